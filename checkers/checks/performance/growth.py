@@ -121,11 +121,12 @@ def _theil_sen_line(x: Float, y: Float) -> Trend:
 
 
 def _pairwise_differences(done: Float, value: Float) -> tuple[Float, Float]:
-    """Return the differences in `done` and in `value` for all pairs of points whose `done` differs."""
-    earlier, later = np.triu_indices(len(value), 1)
-    distances = done[later] - done[earlier]
-    rises = value[later] - value[earlier]
-    return distances[distances > 0], rises[distances > 0]
+    """Return (dx, dy) for every pair of points, where x is `done` (thousands of operations, ascending) and y is
+    `value`. Pairs with the same x are left out, because they have no slope."""
+    earlier, later = np.triu_indices(len(value), 1)  # all pairs of indices with earlier < later
+    dx = done[later] - done[earlier]
+    dy = value[later] - value[earlier]
+    return dx[dx > 0], dy[dx > 0]
 
 
 def _rises_in_each_quarter(value: Float) -> bool:
@@ -136,10 +137,11 @@ def _rises_in_each_quarter(value: Float) -> bool:
 
 
 def _mostly_rises(differences: Float) -> bool:
-    """Tell whether the positive differences outnumber the negative ones by the share `RISING` of both."""
-    surplus = np.sign(differences).sum()
-    changes = max(int(np.count_nonzero(differences)), 1)
-    return bool(surplus / changes >= RISING)
+    """Tell whether clearly more differences are positive than negative: (rises - falls) / (rises + falls) must reach
+    `RISING`."""
+    rises_minus_falls = np.sign(differences).sum()
+    rises_plus_falls = max(int(np.count_nonzero(differences)), 1)
+    return bool(rises_minus_falls / rises_plus_falls >= RISING)
 
 
 def growth(done: Float, value: Float, limit: Limit) -> tuple[Trend, bool] | None:

@@ -68,25 +68,30 @@ def check_latency(facts: Facts) -> Record:
 
 
 def _load_mode(facts: Facts, sends: _TimedSends) -> str:
-    """Return "open loop" if every measured send has a scheduled time, and else a warning about a closed loop."""
+    """Return "open loop" if every acknowledged send had a scheduled (`intended`) time, and else a warning. In a closed
+    loop a client sends only after the previous answer, so a stall shows in few latencies."""
     is_unscheduled = facts.history.sends.intended[sends.acknowledged] < 0
     return "closed loop: stalls hide the sends that were not issued" if is_unscheduled.any() else "open loop"
 
 
 def _record_measurements(facts: Facts, findings: Findings, sends: _TimedSends) -> dict[str, Any] | None:
-    """Store the tables and counts of the report. Return the quantiles of all deliveries, if any were expected."""
+    """Store the latency tables and counts in `findings`. Return the table row with the delivery latency of the whole
+    run, or None if no delivery was expected."""
     phases = _sends_by_phase(facts)
     delivery_rows = _delivery_rows(facts, sends, phases)
     _record_quantiles(findings, _send_rows(sends, phases) + delivery_rows)
     findings.details["queues ms"] = _by_queue(facts, sends.acknowledged, sends.took)
     findings.details["histogram ms"] = _histogram(sends.took[sends.acknowledged])
-    overall = next((row for row in delivery_rows if row["phase"] == "all"), None)
-    _record_counts(facts, findings, sends, never_delivered=overall["censored"] if overall else 0)
-    return overall
+    whole_run_row = next((row for row in delivery_rows if row["phase"] == "all"), None)
+    _record_counts(facts, findings, sends, never_delivered=whole_run_row["censored"] if whole_run_row else 0)
+    return whole_run_row
 
 
 def _timed_sends(facts: Facts) -> _TimedSends:
-    """Time all sends. One that a fault of its own client has disturbed does not count as a part of the load."""
+    """Return the latency and the outcome of every send. Latency counts from the time for which the send was scheduled.
+
+    Not part of the load are the lab's end-of-queue markers, later sends, and sends whose own client was hit by a fault.
+    """
     history = facts.history
     sends = history.sends
     due = history.intended_times()
@@ -168,8 +173,9 @@ class _TimedDeliveries:
 
 
 def _record_quantiles(findings: Findings, table: list[dict[str, Any]]) -> None:
-    """Store the rows that are not empty, and make metrics of the overall times of acknowledged messages."""
-    rows = [row for row in table if row["count"] or row["censored"]]
+    """Store the non-empty rows of the latency table. Also publish p50, p99 and max of the whole run as metrics, except
+    for the sends without a full acknowledgement."""
+    rows = [row for row in table if row["count"] or row["censored"]]  # censored: never finished
     findings.details["quantiles ms"] = rows
     for row in rows:
         if row["phase"] == "all" and row["what"] not in (_WEAKER_ANSWER, _NO_ANSWER):
@@ -189,8 +195,11 @@ def _record_counts(facts: Facts, findings: Findings, sends: _TimedSends, never_d
 
 
 def phases_of(facts: Facts, when: Int) -> tuple[Int, list[str]]:
-    """Return for each instant the number of its phase, and the phases' names: *before* all faults, *during* each,
-    *recovery* from the end of its healing until the service is back, and *steady*."""
+    """Assign each time in `when` to a phase of the run. Return (index into the names for each time, names).
+
+    The phases are "before" the first fault, "during" each fault, "recovery" from its healing until the service is back,
+    and "steady" for all other times.
+    """
     names = ["before", "steady"]
     for fault in facts.windows:
         names += [f"during {fault.id}", f"recovery {fault.id}"]
@@ -217,7 +226,7 @@ def _recovery_begin_ns(fault: Window) -> int:
 
 
 def _recovery_ends(facts: Facts) -> list[int]:
-    """Return for each fault when it had ended and sends worked again."""
+    """Return for each fault (`facts.windows`) the time by which it was over and sends succeeded again."""
     load_end = facts.span.load_end
     all_sends = send_scope(facts, send_answers(facts))
     send_outages = outages(all_sends, facts.windows, (facts.span.load_begin, load_end))
@@ -237,24 +246,25 @@ def _recovery_end_ns(fault: Window, its_outages: list[Outage], load_end: int) ->
 
 
 def _first_delivery_by_value(facts: Facts) -> Int:
-    """Return for each value when a successful read first returned it, or NEVER. The lab's final read does not count."""
+    """Return for each message id (`value`) when a client first read the message, or NEVER. The lab's final read
+    (`DRAIN`) does not count."""
     history = facts.history
     reads = facts.history.reads
     entries = facts.history.entries
     is_client_read = (reads.kind != DRAIN) & (reads.type == OK)
     is_delivery = is_client_read[entries.read] & (entries.value >= 0)  # an entry is one message of a read
-    completions = reads.returned[entries.read[is_delivery]]
+    completion_events = reads.returned[entries.read[is_delivery]]
     first_time_by_value = np.full(len(history.values), NEVER, dtype=np.int64)
-    np.minimum.at(first_time_by_value, entries.value[is_delivery], history.events.time[completions])
+    np.minimum.at(first_time_by_value, entries.value[is_delivery], history.events.time[completion_events])
     return first_time_by_value
 
 
 def _is_sent_to_read_queue(facts: Facts) -> Mask:
-    """Mark the sends to queues that somebody reads during the load; of others no delivery is expected."""
+    """Mark the sends to queues that some client reads. The lab's final read (`DRAIN`) does not count."""
     reads = facts.history.reads
-    read = np.zeros(len(facts.history.queues) + 1, dtype=bool)  # the extra element is for an unknown queue (-1)
-    read[np.unique(reads.queue[(reads.kind != DRAIN) & (reads.queue >= 0)])] = True
-    marked: Mask = read[facts.send_queue]
+    is_read_by_queue = np.zeros(len(facts.history.queues) + 1, dtype=bool)  # one more for the unknown queue, -1
+    is_read_by_queue[np.unique(reads.queue[(reads.kind != DRAIN) & (reads.queue >= 0)])] = True
+    marked: Mask = is_read_by_queue[facts.send_queue]
     return marked & (facts.send_queue >= 0)
 
 
@@ -280,17 +290,18 @@ def _quantile_row(quantity: str, phase: str, took: Int, censored: int = 0) -> di
 
 
 def _acknowledgement_quantiles(sends: _TimedSends) -> dict[str, Any] | None:
-    """Return the quantiles of the time until an acknowledgement; None without sends.
+    """Return a table row with the quantiles of the time until a full acknowledgement; None without sends.
 
-    A send that ended without one would have needed longer, so its duration is a lower bound.
+    Sends that never got one rank as the slowest (`censored`). A quantile that falls among them is only known to be
+    "above x". A second row, with the time that they waited in vain, may raise that x.
     """
-    exact = sends.took[sends.acknowledged]
-    lower_bounds = sends.took[(sends.weakly_acknowledged | sends.outcome_unknown) & sends.has_returned]
-    if not len(exact) + len(lower_bounds):
+    acknowledged_ns = sends.took[sends.acknowledged]
+    waited_in_vain_ns = sends.took[(sends.weakly_acknowledged | sends.outcome_unknown) & sends.has_returned]
+    if not len(acknowledged_ns) + len(waited_in_vain_ns):
         return None
-    row = _quantile_row("send", phase="all", took=exact, censored=len(lower_bounds))
-    at_least = _quantile_row("send", phase="all", took=np.concatenate([exact, lower_bounds]))
-    return row | {name: _raise_lower_bound(row[name], at_least[name]) for name in QUANTILES}
+    row = _quantile_row("send", phase="all", took=acknowledged_ns, censored=len(waited_in_vain_ns))
+    lower_bounds_row = _quantile_row("send", phase="all", took=np.concatenate([acknowledged_ns, waited_in_vain_ns]))
+    return row | {name: _raise_lower_bound(row[name], lower_bounds_row[name]) for name in QUANTILES}
 
 
 def _raise_lower_bound(quantile: Any, at_least: float) -> Any:
@@ -315,10 +326,11 @@ def _by_queue(facts: Facts, is_acknowledged: Mask, took: Int) -> list[dict[str, 
 
 
 def _histogram(took_ns: Int) -> list[list[float]]:
-    """Return a histogram of durations as [upper end in ms, count] for each bin that is not empty. The bins grow by the
-    factor `BIN`, and begin at one microsecond."""
+    """Return a logarithmic histogram of durations, as [upper end in ms, count] for each bin that is not empty. Bin
+    number n ends at `BIN` ** n milliseconds."""
     if not len(took_ns):
         return []
+    # n is the logarithm to the base BIN of the milliseconds, rounded up. The floor of 0.001 ms avoids log(0).
     bin_numbers = np.ceil(np.log(np.maximum(took_ns / 1e6, 1e-3)) / np.log(BIN)).astype(np.int64)
     bins, counts = np.unique(bin_numbers, return_counts=True)
     return [[round(float(BIN**number), 4), int(count)] for number, count in zip(bins, counts, strict=True)]
@@ -327,7 +339,8 @@ def _histogram(took_ns: Int) -> list[list[float]]:
 def _check_bounds(
     facts: Facts, findings: Findings, quantity: str, bounds: Mapping[str, float], row: dict[str, Any] | None
 ) -> None:
-    """Compare the quantiles over the whole load with their bounds in the plan."""
+    """Compare the measured latency quantiles (`row`) with the plan's limits in ms (`bounds`), such as {"p99": 50}. A
+    limit that cannot be checked makes the check undecided (`doubt`)."""
     for name, bound in sorted(bounds.items()):
         if name not in QUANTILES:
             findings.doubt(f"there is no quantile {name}; there are {', '.join(QUANTILES)}")

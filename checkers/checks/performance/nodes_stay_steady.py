@@ -211,8 +211,7 @@ def _middle_of_load_ns(facts: Facts) -> int:
 
 
 def outside_faults(facts: Facts) -> Mask:
-    """Mark the events under load that are outside of all faults, and further from each fault than the time that an
-    operation may take."""
+    """Mark the events during the load that are more than one operation timeout away from every fault."""
     time = facts.history.events.time
     is_undisturbed: Mask = (time >= facts.span.load_begin) & (time <= facts.span.load_end)
     timeout_ns = facts.history.meta.operation_timeout_ns
@@ -222,13 +221,13 @@ def outside_faults(facts: Facts) -> Mask:
 
 
 def operations(facts: Facts) -> Int:
-    """Return when the operations of clients under load ended ok. The handling of a message does not count, since it
-    asks no node for anything."""
+    """Return the completion times of the clients' successful requests during the load, outside its pauses. A consumer's
+    processing of a message ("handle") does not count, since it is no request to a node."""
     events = facts.history.events
     functions = facts.history.functions
-    handling = functions.index("handle") if "handle" in functions else -1
+    handle_function_id = functions.index("handle") if "handle" in functions else -1
     is_under_load = ~facts.idle.is_idle_at(events.time) & (events.time <= facts.span.load_end)
-    is_client_request = (events.process >= 0) & (events.f != handling)
+    is_client_request = (events.process >= 0) & (events.f != handle_function_id)  # f: the function's id
     end_times: Int = events.time[is_under_load & is_client_request & (events.type == OK)]
     return end_times
 
@@ -271,7 +270,7 @@ def _cpu_cost_trend(run: _Run, samples: NodeSamples) -> Iterator[_JudgedTrend]:
 
 
 def _was_sampled_throughout(samples: NodeSamples, operation_ends: Int) -> bool:
-    """Tell whether a node's samples reach from the first operation into the last of `BLOCKS` equal blocks of them."""
+    """Tell whether a node was sampled from the first operation until nearly the last: into the last 1/`BLOCKS`."""
     block_size = len(operation_ends) // BLOCKS
     last_block = operation_ends[-block_size:]
     return bool(samples.time[0] <= operation_ends[0] and samples.time[-1] >= last_block[0])
@@ -286,28 +285,29 @@ def _fit_and_judge(node: str, figure: Figure, progress: Float, values: Float) ->
 
 
 def _report_slowing(run: _Run, reporter: _Reporter, all_times: Iterable[ResponseTimes]) -> list[_JudgedTrend]:
-    """Report nodes whose answers take ever longer. Return a trend for each node and kind of request: the first that
-    grows, or else the first."""
-    chosen: dict[tuple[str, str], _JudgedTrend] = {}
+    """Report the nodes whose latency grows, once for each node and kind of request. Each such pair has up to two
+    trends: of the whole run and of its later half. Return the first that grows, or else the first."""
+    trend_by_key: dict[tuple[str, str], _JudgedTrend] = {}
     for times, judged in _response_time_trends(run, all_times):
         key = (times.node, times.kind)
-        is_reported = key in chosen and chosen[key].is_growing
+        is_reported = key in trend_by_key and trend_by_key[key].is_growing
         if judged.is_growing and not is_reported:
             _report_latency_growth(run, reporter, times, judged)
-            chosen[key] = judged
-        chosen.setdefault(key, judged)
-    return list(chosen.values())
+            trend_by_key[key] = judged
+        trend_by_key.setdefault(key, judged)
+    return list(trend_by_key.values())
 
 
 def _response_time_trends(
     run: _Run, all_times: Iterable[ResponseTimes]
 ) -> Iterator[tuple[ResponseTimes, _JudgedTrend]]:
-    """Yield each series of response times with its trend over the whole run, and then each over the later half."""
-    curves = [curve for times in all_times if (curve := _latency_curve(run, times))]
+    """Fit a line to each series of response times, and yield (series, line with its verdict): first for the whole run,
+    then for its later half. The limits depend on all lines, which show whether the whole machine slowed down."""
+    curves = [curve for series in all_times if (curve := _latency_curve(run, series))]
     for fit in (trend, later_trend):
-        lines = _fit_lines(curves, fit)
-        for times, line in lines:
-            yield times, _judge_latency_line(times, line, _slowdown_limits(times, lines))
+        all_series_with_lines = _fit_lines(curves, fit)
+        for series, line in all_series_with_lines:
+            yield series, _judge_latency_line(series, line, _slowdown_limits(series, all_series_with_lines))
 
 
 def _fit_lines(
@@ -325,19 +325,21 @@ def _judge_latency_line(times: ResponseTimes, line: Trend, limits: list[Limit]) 
 
 
 def _slowdown_limits(times: ResponseTimes, trends: Sequence[tuple[ResponseTimes, Trend]]) -> list[Limit]:
-    """Return the limits beyond any of which response times count as growing.
+    """Return the limits on the growth of a latency; exceeding any one counts. Slopes are in ms per 1,000 operations.
 
-    If other nodes show how much the machine slowed down, that is allowed for, and a second, finer limit is safe.
+    The latency must grow `LONGER`-fold. If the `trends` of other nodes show how much the whole machine slowed down,
+    that factor is allowed on top, and a second limit with a smaller slope and total rise applies.
     """
     machine_slowdown = _slowdown_of_other_nodes(times.kind, trends)
-    ratio = LONGER * (machine_slowdown or 1.0)
-    coarse = Limit(slope=LONGER_MS, total=times.min_difference_ms, ratio=ratio)
-    fine = Limit(slope=CLEAR_MS, total=times.min_clear_difference_ms, ratio=ratio)
-    return [coarse] if machine_slowdown is None else [coarse, fine]
+    min_growth_factor = LONGER * (machine_slowdown or 1.0)
+    coarse = Limit(slope=LONGER_MS, total=times.min_difference_ms, ratio=min_growth_factor)
+    sensitive = Limit(slope=CLEAR_MS, total=times.min_clear_difference_ms, ratio=min_growth_factor)
+    return [coarse] if machine_slowdown is None else [coarse, sensitive]
 
 
 def _slowdown_of_other_nodes(kind: str, trends: Sequence[tuple[ResponseTimes, Trend]]) -> float | None:
-    """Return the median slowdown, at least 1, of the nodes that serve no request of this kind; None without any."""
+    """Estimate by which factor (at least 1) the whole machine slowed down: the median growth of latency on the nodes
+    that serve no request of this kind. None without such nodes."""
     serving = {times.node for times, _ in trends if times.kind == kind}
     ratios = [line.ratio for times, line in trends if times.node not in serving and line.ratio > 0]
     return max(float(np.median(ratios)), 1.0) if ratios else None
@@ -352,13 +354,14 @@ class _LatencyCurve(NamedTuple):
 
 
 def _latency_curve(run: _Run, times: ResponseTimes) -> _LatencyCurve | None:
-    """Reduce the answers after the warm-up to a point per block: (median progress, low quantile of the latency)."""
+    """Smooth the response times after the warm-up to one point per block of requests; None if there are too few. x is
+    the run's progress in thousands of operations, and y a low quantile, which other load disturbs least."""
     progress = run.progress_at(times.asked_at)
     blocks = _split_into_blocks(np.flatnonzero(run.is_after_warm_up(progress)))
     took_ms = times.took_ms
-    middles = [np.median(progress[block]) for block in blocks]
-    quick_ms = [np.quantile(took_ms[block], QUICK_QUANTILE) for block in blocks]
-    return _LatencyCurve(times, np.array(middles), np.array(quick_ms)) if blocks else None
+    x_by_block = [np.median(progress[block]) for block in blocks]
+    y_by_block = [np.quantile(took_ms[block], QUICK_QUANTILE) for block in blocks]
+    return _LatencyCurve(times, np.array(x_by_block), np.array(y_by_block)) if blocks else None
 
 
 def _split_into_blocks(rows: Int) -> list[Int]:
@@ -370,10 +373,10 @@ def _split_into_blocks(rows: Int) -> list[Int]:
 def _report_partly_slowing(
     run: _Run, reporter: _Reporter, all_times: Iterable[ResponseTimes], is_undisturbed: Mask
 ) -> list[_JudgedTrend]:
-    """Report and return the growing trends of subsets of sends, such as those to one queue."""
+    """Report and return the trends in which only a subset of a node's sends gets slower, such as those to one queue."""
     sends_by_node = {times.node: times for times in all_times if times.kind == SENT}
     warm_up_end_ns = int(run.ends_after_warm_up[0])
-    subsets = courses(run.facts, is_undisturbed, warm_up_end_ns)
+    subsets = courses(run.facts, is_undisturbed, warm_up_end_ns)  # a time series of extra latency for each subset
     growing = [judged for subset in subsets for judged in _subset_trend(run, subset) if judged.is_growing]
     for judged in growing:
         _report_latency_growth(run, reporter, sends_by_node[judged.node], judged)
@@ -381,18 +384,20 @@ def _report_partly_slowing(
 
 
 def _subset_trend(run: _Run, subset: Course) -> Iterator[_JudgedTrend]:
-    """Yield the latency trend of a subset of a node's sends. Its limit allows for the slowdown of all its sends."""
-    slowdown_of_all_sends = subset.longer
+    """Yield the line fitted to the extra latency of a subset of a node's sends; nothing for too few points. It counts
+    as growing if it reaches a slope (ms per 1,000 operations), a total rise (ms) and a ratio of end to beginning."""
+    slowdown_of_all_sends = subset.longer  # a factor, for which the subset is not blamed
     limit = Limit(slope=LONGER_MS, total=subset.min_difference_ms, ratio=LONGER * slowdown_of_all_sends)
     figure = Figure(finding="latency-growth", label=f"time for {subset.label}", limit=limit, unit="ms")
     yield from _fit_and_judge(subset.node, figure, run.progress_at(subset.time), subset.ms)
 
 
 def _report_latency_growth(run: _Run, reporter: _Reporter, times: ResponseTimes, judged: _JudgedTrend) -> None:
-    """Report that a node's response times grew. It is only a note if a shortage of CPUs explains the growth."""
-    is_in_fitted_range = run.progress_at(times.asked_at) >= judged.fitted.since  # both in thousands of operations
-    request_times = times.asked_at[is_in_fitted_range]
-    lacked_cpu = run.cpu_times.explains_growth(times, request_times, grown_ms=judged.fitted.rise)
+    """Report that a node's response `times` grew along the line `judged.fitted`. It is only a note if waiting for a CPU
+    explains the rise during the part of the run that the line covers."""
+    is_covered_by_line = run.progress_at(times.asked_at) >= judged.fitted.since  # both in thousands of operations
+    request_starts_ns = times.asked_at[is_covered_by_line]
+    lacked_cpu = run.cpu_times.explains_growth(times, request_starts_ns, grown_ms=judged.fitted.rise)
     reporter.report(judged.figure.finding, judged.node, _growth_text(judged), lacked_cpu=lacked_cpu)
 
 
@@ -442,10 +447,13 @@ class _Comparison(NamedTuple):
         return self.node_ms >= factor * self.peers_ms and self.node_ms - self.peers_ms >= difference_ms
 
     def is_much_slower(self) -> bool:
-        """Tell whether the node is too slow. Within one role, a larger factor makes up for a smaller difference."""
+        """Tell whether the node's latency exceeds that of its peers by both a factor and some milliseconds.
+
+        The usual factor is `SLOWER` (4). Within one role, fewer milliseconds suffice at the factor `CLEARLY` (8).
+        """
         if self.peers.have_same_role and self.exceeds(factor=CLEARLY, difference_ms=self.times.min_clear_difference_ms):
             return True
-        tolerance = self.peers.tolerance
+        tolerance = self.peers.tolerance  # 1 within a role; 2 between leaders and followers, whose work differs
         return self.exceeds(factor=SLOWER * tolerance, difference_ms=self.times.min_difference_ms * tolerance**2)
 
     def text(self) -> str:
@@ -488,9 +496,10 @@ def _report_slower(run: _Run, reporter: _Reporter, comparisons: Iterable[_Compar
 
 
 def _peers_of(times: ResponseTimes, all_times: Sequence[ResponseTimes]) -> _Peers:
-    """Return the response times of the same kind on other nodes. Two kinds stand for the roles leader and follower.
+    """Return the response times to compare a node with: those of other nodes for the same kind of request.
 
-    The other role is used instead if the node is alone in its role, or if all followers are slow.
+    For status requests, the kind is the node's role (`LEADING`, `FOLLOWING`). The other role is used if the node is
+    alone in its own, or if all followers are slow, since none of them would then stand out.
     """
     same_kind = [other for other in all_times if other.kind == times.kind and other.node != times.node]
     is_alone_in_role = times.kind in (LEADING, FOLLOWING) and not same_kind
@@ -512,13 +521,14 @@ def _are_all_followers_slow(all_times: Sequence[ResponseTimes]) -> bool:
 
 
 def _lacked_cpu(cpu_times: CpuTimes, comparison: _Comparison) -> bool:
-    """Tell whether waiting for a CPU, and not more computing, explains that a node was slower than its peers."""
-    times, peers = comparison.times, comparison.peers
-    span = (int(times.asked_at[0]), int(times.answered_at[-1]))
-    if peers.have_same_role and _uses_more_cpu(cpu_times, times.node, peers, span):
+    """Tell whether waiting for a free CPU explains a node's extra latency over its peers. It does not if the node
+    computes much more per operation than peers in the same role."""
+    requests, peers = comparison.times, comparison.peers
+    span = (int(requests.asked_at[0]), int(requests.answered_at[-1]))
+    if peers.have_same_role and _uses_more_cpu(cpu_times, requests.node, peers, span):
         return False
-    cpu_wait_ms = cpu_times.explains(times.node, *span)
-    return comparison.node_ms - comparison.peers_ms <= cpu_wait_ms * peers.tolerance
+    cpu_wait_ms = cpu_times.explains(requests.node, *span)  # how much of one latency such waits may explain
+    return comparison.node_ms - comparison.peers_ms <= cpu_wait_ms * peers.tolerance  # more lenient across roles
 
 
 def _uses_more_cpu(cpu_times: CpuTimes, node: str, peers: _Peers, span: tuple[int, int]) -> bool:
@@ -541,7 +551,8 @@ def _much_slower_quantile(times: ResponseTimes, peers: _Peers) -> _Comparison | 
 
 
 def _report_unanswered(reporter: _Reporter, finding_type: str, requests: Sequence[UnansweredRequest]) -> None:
-    """Report requests that waited in vain while their node served others. A few may be accidents, and are notes."""
+    """Report requests that waited in vain while their node served others. Fewer than `FORGETFUL` may be accidents, and
+    are only notes."""
     are_few = len(requests) < FORGETFUL
     if are_few:
         reporter = replace(reporter, severity=Severity.NOTE)

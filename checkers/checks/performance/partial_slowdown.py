@@ -99,14 +99,18 @@ def _client_series(facts: Facts, sends: _NodeSends) -> Iterator[Course]:
 
 
 def _subset_series(sends: _NodeSends, subset: str, extra_ms: Float, usual_ms: float) -> Course:
-    """Return the time series of the extra time that a subset of sends took, such as those "of client 3"."""
-    noise_ms = max(APART_MS, usual_ms)  # a smaller rise is ignored
+    """Build the time series (`Course`) of the extra latency of a subset of sends, such as those "of client 3".
+
+    `extra_ms` has one value for each equal block of the sends, so evenly spaced sends supply the times. A rise counts
+    only if it reaches both a fixed floor (`APART_MS`) and the typical latency of all sends (`usual_ms`).
+    """
+    min_rise_ms = max(APART_MS, usual_ms)
     return Course(
         node=sends.node,
         label=f"{SENT} {subset} beyond that of others",
         time=_evenly_picked(sends.sent_at, len(extra_ms)),
         ms=extra_ms,
-        min_difference_ms=noise_ms,
+        min_difference_ms=min_rise_ms,
     )
 
 
@@ -116,8 +120,8 @@ def _evenly_picked(times: Int, count: int) -> Int:
 
 
 def _tail_excess(sends: _NodeSends, quantile: float, block_count: int) -> Course:
-    """Divide the sends into blocks, and return the time series of how far a high quantile of each block's durations
-    exceeds `USUAL` times its median."""
+    """Build a time series (`Course`) of a node's tail latency, with one point for each block of consecutive sends. A
+    point is the block's high `quantile`, such as p99, minus `USUAL` (2) times its median."""
     blocks = np.array_split(sends.took_ms, block_count)
     median_ms = np.array([np.median(block) for block in blocks])
     tail_ms = np.array([np.quantile(block, quantile) for block in blocks])
@@ -126,8 +130,8 @@ def _tail_excess(sends: _NodeSends, quantile: float, block_count: int) -> Course
         label=f"the slowest {1 - quantile:.0%} of {SENT} beyond the usual",
         time=_evenly_picked(sends.sent_at, block_count),
         ms=tail_ms - USUAL * median_ms,
-        min_difference_ms=max(TAIL_MS, float(np.median(median_ms))),
-        longer=_slowdown_factor(median_ms),
+        min_difference_ms=max(TAIL_MS, float(np.median(median_ms))),  # a smaller rise is ignored
+        longer=_slowdown_factor(median_ms),  # how much ordinary sends slowed down; the tail may do so, too
     )
 
 
@@ -140,19 +144,19 @@ def _slowdown_factor(durations_ms: Float) -> float:
 
 
 def _extra_times_by_key(key_of_send: Int, took_ms: Float) -> Iterator[tuple[int, Float, float]]:
-    """Compare the durations of the sends with one key, such as a queue or a client, with those of all sends over time.
+    """Yield for each key, such as a queue, how much slower its sends were than all sends over time.
 
-    The sends are divided into consecutive blocks, each represented by its quantile `QUICK_QUANTILE`. Yields (key, extra
-    ms of its sends in each block, typical ms of all sends); nothing for a single key or too few sends.
+    Each result is (key, extra ms in each block of consecutive sends, typical ms of all sends). Blocks are compared by a
+    low quantile of their latencies, which other load on the machine disturbs least.
     """
-    keys, key_index = np.unique(key_of_send, return_inverse=True)
+    keys, column_by_send = np.unique(key_of_send, return_inverse=True)
     blocks = _split_into_blocks(took_ms, key_count=len(keys))
-    if not blocks:
+    if not blocks:  # only one key, or too few sends
         return
-    overall_ms = np.array([np.quantile(block, QUICK_QUANTILE) for block in blocks])
-    ms_by_block_and_key = _quantile_table(blocks, key_index, key_count=len(keys))
-    for index, key in enumerate(keys.tolist()):
-        yield key, ms_by_block_and_key[:, index] - overall_ms, float(np.median(overall_ms))
+    overall_ms_by_block = np.array([np.quantile(block, QUICK_QUANTILE) for block in blocks])
+    ms_by_block_and_key = _quantile_table(blocks, column_by_send, key_count=len(keys))
+    for column, key in enumerate(keys.tolist()):
+        yield key, ms_by_block_and_key[:, column] - overall_ms_by_block, float(np.median(overall_ms_by_block))
 
 
 def _split_into_blocks(took_ms: Float, key_count: int) -> list[Float]:

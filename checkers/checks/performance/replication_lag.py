@@ -34,15 +34,18 @@ class _GroupLogs:
 
 
 def replication_lags(facts: Facts, calm: Mask) -> list[ResponseTimes]:
-    """Return how long each replica lagged behind its leader, at the events outside of faults that `calm` marks. Only
-    groups count that had exactly one leader, whose log grew."""
+    """Return for each follower a time series of how far it lagged behind its leader.
+
+    `calm` marks the events outside of faults, and only those are used. A replica group is skipped unless it had exactly
+    one leader, and that leader's log grew.
+    """
     lags = []
     for group in _reported_logs(facts, calm):
         if len(group.leaders) != 1:
             continue
         (leader,) = group.leaders
         leader_times, leader_ends = _growth_points(group.ends[leader])
-        for node, reports in group.ends.items():
+        for node, reports in group.ends.items():  # reports: (time, log end offset)
             if node != leader and len(leader_ends) >= 2:
                 lags.append(_replica_lag(node, reports, leader_times, leader_ends))
     return lags
@@ -91,8 +94,11 @@ def _parse_status(status: Mapping[str, Any], answered_at: int) -> _LogReport | N
 
 
 def _replica_lag(node: str, reports: list[tuple[int, int]], leader_times: Int, leader_ends: Int) -> ResponseTimes:
-    """Return a replica's lag at each of its `reports` (time, end of its log) as a response time: from when the leader's
-    log had that end, by interpolation, until the report."""
+    """Return a follower's lag at each of its `reports` (time, log end offset).
+
+    The lag runs from when the leader's log reached that offset until the report. The first of these times is
+    interpolated between the leader's own reports (`leader_times`, `leader_ends`).
+    """
     times, ends = np.array(reports, dtype=np.int64).T
     can_interpolate = (ends > leader_ends[0]) & (ends < leader_ends[-1])
     written_at = np.interp(ends[can_interpolate], leader_ends, leader_times).astype(np.int64)
@@ -114,7 +120,7 @@ def _as_response_times(replica: str, written_at: Int, copied_at: Int) -> Respons
 
 
 def _growth_points(reports: list[tuple[int, int]]) -> tuple[np.ndarray[Any, Any], np.ndarray[Any, Any]]:
-    """From pairs (time, end of a log), return the times and the ends of the first and of each new maximum."""
+    """Keep the reports (time, log end offset) at which a log was longer than ever before. Return (times, offsets)."""
     times, log_ends = np.array(sorted(reports), dtype=np.int64).T
     is_new_maximum = np.concatenate([[True], log_ends[1:] > np.maximum.accumulate(log_ends)[:-1]])
     return times[is_new_maximum], log_ends[is_new_maximum]

@@ -93,8 +93,8 @@ class UnansweredRequest:
 
 
 def crosses_network(kind: str) -> bool:
-    """Tell whether a kind of question travels between hosts. The lab asks each node for its state on the node's own
-    host."""
+    """Tell whether a kind of request travels between hosts. Status requests (`STATE`) and the lab's own route requests
+    do not, since the lab makes them on the node's host."""
     return not kind.startswith(STATE) and kind != ROUTES_LAB
 
 
@@ -326,19 +326,25 @@ def _stored_text(facts: Facts, value: int) -> str:
 def _unanswered_other_operations(
     facts: Facts, is_undisturbed: Mask, all_times: Sequence[ResponseTimes]
 ) -> Iterator[UnansweredRequest]:
-    """Yield the operations other than sends that got no answer or a late one, while other requests were served."""
-    broker_times = _merged_by_node([times for times in all_times if times.kind in (SENT, READ)])
-    for function, completions in _unanswered_by_function(facts):
-        successes = _successful_operations(facts, function)
-        for wait, request in _described_requests(facts, successes.kind, completions, all_times):
-            if is_undisturbed[wait.invocation] and _were_others_served(successes, broker_times, wait):
+    """Yield the requests other than sends that timed out or were late, outside of faults. One counts only if its client
+    host got other answers meanwhile: to the same operation, or from every broker."""
+    answers_of_brokers = _merged_by_node([times for times in all_times if times.kind in (SENT, READ)])
+    # A timeout is recorded as a completion event, too.
+    for function, slow_completions in _unanswered_by_function(facts):
+        same_operation = _successful_operations(facts, function)
+        for wait, request in _described_requests(facts, same_operation.kind, slow_completions, all_times):
+            if is_undisturbed[wait.invocation] and _were_others_served(same_operation, answers_of_brokers, wait):
                 yield request
 
 
 def _described_requests(
     facts: Facts, name: str, completions: Int, all_times: Sequence[ResponseTimes]
 ) -> Iterator[tuple[_Wait, UnansweredRequest]]:
-    """Yield the wait and the description of each slow operation with a name such as "poll", given its completion."""
+    """Yield (the client's wait, the request as it is reported) for each of the events `completions`.
+
+    These events end calls of the operation `name`, such as "poll", that timed out or succeeded late. An event's
+    `partner` is its invocation. `all_times` only helps to infer which node was asked.
+    """
     events = facts.history.events
     node_by_event = _asked_nodes(facts, name, all_times)
     waits = _waits(
@@ -350,7 +356,8 @@ def _described_requests(
 
 
 def _unanswered_by_function(facts: Facts) -> Iterator[tuple[int, Int]]:
-    """Yield the id of each function but sending and handling, with its completions that have no or a late answer."""
+    """Yield (id of a client function such as "poll", the events that end its timed-out or late calls). Sends, appends
+    and a consumer's processing of a message ("handle") are left out."""
     function_by_event = facts.history.events.f
     is_slow = _client_events_under_load(facts) & _slow_completions(facts)
     for function in np.unique(function_by_event[is_slow]).tolist():
@@ -412,7 +419,8 @@ def _asked_nodes(facts: Facts, name: str, all_times: Iterable[ResponseTimes]) ->
 
 
 def _nodes_of_unanswered_reads(facts: Facts, all_times: Iterable[ResponseTimes]) -> dict[int, str]:
-    """Return {completion event: node} for each unanswered read in whose broker group only one node served clients."""
+    """Infer which node each timed-out read had asked, as {completion event: node}. That is possible where only one node
+    of the queue's broker group served clients."""
     reads = facts.history.reads
     node_by_group = _sole_serving_nodes(facts, all_times)
     has_timed_out = (reads.type == INFO) & (reads.returned >= 0)  # completed with an unknown outcome
@@ -434,7 +442,7 @@ def _sole_serving_nodes(facts: Facts, all_times: Iterable[ResponseTimes]) -> dic
 
 
 def _merged_by_node(all_times: Iterable[ResponseTimes]) -> list[ResponseTimes]:
-    """Return for each node its response times for all kinds of questions together."""
+    """Merge each node's response times for all kinds of requests into one series."""
     by_node: dict[str, list[ResponseTimes]] = {}
     for times in all_times:
         by_node.setdefault(times.node, []).append(times)
@@ -461,7 +469,8 @@ def _unanswered_status_and_route_requests(
 
 
 def _were_asked_by_lab(times: ResponseTimes) -> bool:
-    """Tell whether the lab made these requests. The first tells, since they are never mixed with those of clients."""
+    """Tell whether the lab itself, and not a client, made these requests. A series never mixes the two, so its first
+    request decides."""
     return bool(len(times.host) and times.host[0] == LAB)
 
 
@@ -480,8 +489,11 @@ def _any_served_during(others: Iterable[ResponseTimes], request: Status | Route)
 
 
 def served_meanwhile(times: ResponseTimes, host: int, begin: int, end: int) -> bool:
-    """Tell whether, in each of the `PARTS` equal parts of a wait, a client of the same host asked and was answered.
-    False for a wait that is too short for a timeout."""
+    """Tell whether a client `host` kept getting answers while one of its requests waited from `begin` to `end`.
+
+    The wait is cut into `PARTS` equal parts, and each must contain a whole request of `times`. A wait that is too short
+    for a timeout gives False.
+    """
     if end - begin < MIN_TIMEOUT_NS:
         return False
     first, last = np.searchsorted(times.asked_at, (begin, end))

@@ -16,15 +16,19 @@ from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Severity
 
 
 def term_decreases(terms: Int, *, begin: Int, end: Int) -> tuple[Int, Int]:
-    """Find the observations that began after one of a higher term had ended. Return their indices, and for each the
-    index of the highest such observation."""
+    """Find where a term went backwards. Observation i saw `terms[i]` at some time from `begin[i]` to `end[i]`.
+
+    Returns two parallel arrays of indices: the observations that began after a higher term had been seen, and for each
+    the earlier observation with the highest term.
+    """
     highest_ended_term, index_of_highest = prefix_maximum(end=end, key=terms, begin=begin)
     lower = np.flatnonzero(terms < highest_ended_term)
     return lower, index_of_highest[lower]
 
 
 def _promises_replication(facts: Facts, acks: Acks) -> Mask:
-    """Mark the full acknowledgements (SEND_OK) that promise replication: all in a Raft group, else by their level."""
+    """Mark the acknowledgements which promise that the message is replicated. In Raft every full acknowledgement
+    (SEND_OK) does. Elsewhere it must also be recorded with the durability level "replicated"."""
     is_send_ok = acks.strong
     if facts.history.meta.abilities.commits_by_majority:
         return is_send_ok
@@ -33,7 +37,7 @@ def _promises_replication(facts: Facts, acks: Acks) -> Mask:
 
 
 def sends_with_level(facts: Facts, level: str) -> Mask:
-    """Mark the sends that were acknowledged with a level such as "replicated"."""
+    """Mark the sends whose acknowledgement promised this level of durability, such as "replicated"."""
     level_names = list(facts.history.acks)
     level_index_by_send = facts.history.sends.ack
     if level not in level_names:
@@ -120,6 +124,7 @@ class _LeaderPromises:
     """The sends for which one leader promised copies, each with the number of other replicas that it could reach."""
 
     def __init__(self, facts: Facts, acks: Acks, rows: Int, group: str, node: str) -> None:
+        """Take the `rows` of `acks` that the leader `node` gave, and count the replicas it could reach during each."""
         self._facts = facts
         self._group = group
         self._node = node
@@ -130,8 +135,9 @@ class _LeaderPromises:
         self._reachable_peers = _count_reachable_peers(facts, group, node, self._sent_at, self._answered_at)
 
     def report_impossible(self, findings: Findings) -> None:
-        """Report the sends for whose copies the leader could reach too few replicas."""
-        may_answer_alone = self._facts.history.meta.elects(self._group) == "in-sync"  # that set may have shrunk
+        """Report the sends that the leader acknowledged while it could reach too few replicas for the promised copies.
+        With an in-sync replica set this is only a note, since the set may have shrunk to the leader."""
+        may_answer_alone = self._facts.history.meta.elects(self._group) == "in-sync"
         kind = "impossible-ack-weak" if may_answer_alone else "impossible-ack"
         severity = Severity.NOTE if may_answer_alone else Severity.VIOLATION
         impossible = self._with_too_few_peers()

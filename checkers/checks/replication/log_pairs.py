@@ -46,7 +46,7 @@ class _LogPair:
 
     @property
     def committed_until(self) -> int:
-        """Return the offset up to which both replicas call their log committed."""
+        """Return the lower of the two replicas' commit offsets. A replica that reports none counts with `begin`."""
         return min(self.begin if dump.commit is None else dump.commit for dump in (self.left, self.right))
 
     @property
@@ -104,6 +104,7 @@ def _same_contents(left: Dump, right: Dump, in_left: Int, in_right: Int) -> Mask
 
 
 def _term_ids(dump: Dump) -> dict[int, str]:
+    """Return {number of a term (epoch): its unique id} from a replica's table of epochs."""
     return {epoch.number: epoch.id for epoch in dump.epochs}
 
 
@@ -135,7 +136,8 @@ def _compare_epochs(facts: Facts, pair: _LogPair, findings: Findings) -> None:
 
 
 def _epochs_conflict(facts: Facts, left: Epoch, right: Epoch, trimmed_until: int) -> bool:
-    """Tell whether two replicas' entries for one epoch differ in start or id, unless both starts were trimmed away."""
+    """Tell whether two replicas disagree on the start offset or the id of one leader epoch. They are not compared if
+    both starts lie in the part of the log that was deleted (up to `trimmed_until`)."""
     if trimmed_until > 0 and max(left.start, right.start) <= trimmed_until:
         return False
     is_raft = facts.history.meta.abilities.commits_by_majority
@@ -202,7 +204,8 @@ def _report_committed_divergence(facts: Facts, pair: _LogPair, findings: Finding
 
 
 def _lacks_committed_records(pair: _LogPair) -> bool:
-    """Tell whether the common part of two usable dumps ends below their commit position, which one of them reaches."""
+    """Tell whether one log ends below the offset that both replicas call committed, while the other reaches it. False
+    if either dump is unusable."""
     are_usable = pair.left.problem is None and pair.right.problem is None
     one_reaches_commit = max(pair.left.end, pair.right.end) >= pair.committed_until
     return are_usable and one_reaches_commit and pair.equal_until < pair.committed_until
@@ -228,8 +231,12 @@ def _report_different_tails(facts: Facts, pair: _LogPair, offset: int, findings:
 
 
 def _report_missing_tail(facts: Facts, pair: _LogPair, findings: Findings) -> None:
-    """Report a log that is only a prefix of the other. It is a note if it lacks only records after the last end marker
-    that the lab sent for its final read, since those may still be on their way."""
+    """Report a replica whose log is only a prefix of the other's.
+
+    It is a violation if the missing part begins at or before the lab's last end-of-queue marker (sentinel). Later
+    records may still be on their way, which is a note. The finding is undecided without a marker, with an unusable
+    dump, or if the lab had not seen the replicas catch up before it dumped them (`had_become_equal`).
+    """
     if len(pair.left_rows) > len(pair.right_rows):
         longer = pair.left
         shorter = pair.right
@@ -238,18 +245,18 @@ def _report_missing_tail(facts: Facts, pair: _LogPair, findings: Findings) -> No
         longer = pair.right
         shorter = pair.left
         first_missing = pair.right_rows[pair.equal_count]
-    offset = int(longer.offset[first_missing])
+    missing_from = int(longer.offset[first_missing])
     end_marker_offset = _last_sentinel(facts, longer)
     has_end_marker = end_marker_offset >= 0
     is_conclusive = has_end_marker and shorter.problem is None and had_become_equal(facts, pair.left.group)
     if not is_conclusive:
         severity = Severity.UNDECIDED
-    elif offset > end_marker_offset:
+    elif missing_from > end_marker_offset:
         severity = Severity.NOTE
     else:
         severity = Severity.VIOLATION
-    text = f"{shorter.node} of {pair.left.group} lacks what {longer.node} holds from {offset} on"
-    pair.report(findings, "unreconciled-tail", severity, text, offset)
+    text = f"{shorter.node} of {pair.left.group} lacks what {longer.node} holds from {missing_from} on"
+    pair.report(findings, "unreconciled-tail", severity, text, missing_from)
 
 
 def _last_sentinel(facts: Facts, dump: Dump) -> int:

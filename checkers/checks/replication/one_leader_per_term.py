@@ -122,26 +122,26 @@ def _seconds(time_ns: int | None) -> float | None:
 
 
 def _add_doubts(facts: Facts, acks: Acks, terms: Mapping[str, list[Term]], findings: Findings) -> None:
-    """Make the check undecided for each gap in the evidence in which a second leader could go unseen, such as a node
-    that was not asked for its status all the time."""
+    """Make the check undecided (`doubt`) for each gap in the evidence that could hide a second leader."""
     meta = facts.history.meta
     span = facts.span
     if not meta.abilities.one_leader_per_term:
         findings.doubt(
             "terms are those of groups that elect, and the groups of this run do not promise one leader a term"
         )
-    for doubt in status_gap_texts(facts.history, facts.observed, facts.drain.excluded, span.load_begin, span.load_end):
-        findings.doubt(doubt)
+    # Nodes whose status was not polled throughout the load; `excluded` ones were removed for good.
+    for gap in status_gap_texts(facts.history, facts.observed, facts.drain.excluded, span.load_begin, span.load_end):
+        findings.doubt(gap)
     for group in sorted(meta.groups):
         if not terms.get(group):
             findings.doubt(f"{group}: nothing shows who led which term")
         statuses = facts.observed.of_group(group)
-        if without_term := sum(s.answered and s.term is None for s in statuses):
+        if without_term := sum(status.answered and status.term is None for status in statuses):
             findings.doubt(f"{group}: {without_term} status answers do not tell their term")
-    _report_unattributed_acknowledgements(facts, acks, findings)
+    _report_unattributed_acknowledgements(facts, acks, findings)  # those that name no node or no term
     if count := facts.observed.unreadable.get("election", 0):
         findings.doubt(f"{count} election events could not be read")
-    _report_unknown_cuts(facts, acks, findings)
+    _report_unknown_cuts(facts, acks, findings)  # network faults that do not record which links they cut
 
 
 def _report_unattributed_acknowledgements(facts: Facts, acks: Acks, findings: Findings) -> None:
@@ -163,32 +163,31 @@ def _should_name_node_and_term(facts: Facts) -> bool:
 
 
 def _report_unknown_cuts(facts: Facts, acks: Acks, findings: Findings) -> None:
-    """Make the check undecided if a send was acknowledged during a fault that does not say which links it cut."""
-    for window in facts.windows:
-        if not has_unknown_cut(window):
+    """Make the check undecided if a send was fully acknowledged (`strong`) during a network fault that does not record
+    which links it cut. Nobody can then tell whether the leader could reach its replicas."""
+    for fault in facts.windows:
+        if not has_unknown_cut(fault):
             continue
-        is_during_fault = (acks.begin >= window.inject_end) & (acks.end <= window.heal_begin)
+        is_during_fault = (acks.begin >= fault.inject_end) & (acks.end <= fault.heal_begin)
         if (acks.strong & is_during_fault).any():
-            findings.doubt(
-                f"{window.kind} ({window.id}) does not say what it cut, so promises made inside are unjudged"
-            )
+            findings.doubt(f"{fault.kind} ({fault.id}) does not say what it cut, so promises made inside are unjudged")
 
 
 def _report_two_leaders(evidence: Sequence[Claim], findings: Findings) -> None:
-    """Report each term of a group for which the evidence shows two different leaders."""
-    by_term: dict[tuple[str, int], dict[str, Claim]] = {}
+    """Report each term of a replica group that had two leaders. Each `Claim` is evidence that a node led a term."""
+    by_term: dict[tuple[str, int], dict[str, Claim]] = {}  # {(group, term): {node: its first claim}}
     for claim in evidence:
         by_term.setdefault((claim.group, claim.term), {}).setdefault(claim.node, claim)
-    for (group, term), nodes in sorted(by_term.items()):
-        if len(nodes) < 2:
+    for (group, term), claim_by_node in sorted(by_term.items()):
+        if len(claim_by_node) < 2:
             continue
-        first, second = list(nodes.values())[:2]
+        first, second = list(claim_by_node.values())[:2]
         text = (
             f"{group}: {first.node} led term {term} (by its {first.kind}{_time_text(first)}), and so did {second.node} "
             f"(by its {second.kind}{_time_text(second)})"
         )
-        ops = tuple(dict.fromkeys((*first.ops, *second.ops)))
-        findings.found(Anomaly("two-leaders-one-term", Severity.VIOLATION, text, scope=group, ops=ops, core=ops))
+        events = tuple(dict.fromkeys((*first.ops, *second.ops)))
+        findings.found(Anomaly("two-leaders-one-term", Severity.VIOLATION, text, scope=group, ops=events, core=events))
 
 
 def _time_text(claim: Claim) -> str:
@@ -253,30 +252,32 @@ def _may_have_lost_store_between(facts: Facts, one: _Vote, other: _Vote) -> bool
 
 
 def _report_forgotten_votes(facts: Facts, findings: Findings) -> None:
-    """Report nodes that forgot their vote while they were still in its term (Raft, figure 2: votedFor).
+    """Report a node that voted in a term, and later in the same term said that it had not voted.
 
-    Such a node may vote again, whether or not a candidate asks it to before the term is over.
+    Raft must persist `votedFor`, or the node could vote twice. Each node is reported once per term, and is excused if a
+    fault destroyed its store in between.
     """
     earliest_votes = _earliest_votes(facts)
     reported: set[_Voter] = set()
     for status in facts.observed.statuses:
-        voter = _Voter(status.group, status.node, status.term if status.term is not None else -1)
+        # An unknown term becomes -1, which matches no vote.
+        node_in_term = _Voter(status.group, status.node, status.term if status.term is not None else -1)
         denies_voting = status.vote == ""  # None means that the status does not tell
-        if not denies_voting or voter in reported or voter not in earliest_votes:
+        if not denies_voting or node_in_term in reported or node_in_term not in earliest_votes:
             continue
-        voted_at, candidate, vote_event = earliest_votes[voter]
+        voted_at, candidate, vote_event = earliest_votes[node_in_term]
         may_predate_vote = status.asked_at <= voted_at
         lost_store = any(voted_at <= lost_at <= status.time for lost_at in _store_loss_times(facts, status.node))
         if may_predate_vote or lost_store:
             continue
-        reported.add(voter)
+        reported.add(node_in_term)
         text = (
             f"{status.node} of {status.group} gave its vote of term {status.term} to {candidate} at "
             f"{seconds_text(voted_at)}, and at "
             f"{seconds_text(status.time)}, still in that term, it has voted for nobody: it forgot its vote"
         )
-        ops = tuple(sorted({vote_event, status.index}))
-        findings.found(Anomaly("forgotten-vote", Severity.VIOLATION, text, scope=status.group, ops=ops, core=ops))
+        events = tuple(sorted({vote_event, status.index}))
+        findings.found(Anomaly("forgotten-vote", Severity.VIOLATION, text, scope=status.group, ops=events, core=events))
 
 
 def _earliest_votes(facts: Facts) -> dict[_Voter, tuple[int, str, int]]:
@@ -289,8 +290,8 @@ def _earliest_votes(facts: Facts) -> dict[_Voter, tuple[int, str, int]]:
 
 
 def _store_loss_times(facts: Facts, node: str) -> list[int]:
-    """Return the sorted times by which faults had destroyed a node's store, and with it its term and its vote."""
-    return sorted(w.inject_end for w in facts.windows if w.has(*TAKES_STORE) and node in w.targets)
+    """Return the sorted times at which faults destroyed a node's data (`TAKES_STORE`), including its term and vote."""
+    return sorted(fault.inject_end for fault in facts.windows if fault.has(*TAKES_STORE) and node in fault.targets)
 
 
 class _SeenTerms(NamedTuple):
@@ -371,47 +372,55 @@ def _regression_anomaly(node: str, seen: _SeenTerms, earlier: int, later: int) -
 
 
 def _report_logged_term_regressions(facts: Facts, findings: Findings) -> None:
-    """Report a term that falls from one line of a node's election log to the next, among the lines without a time."""
-    logs: dict[str, list[tuple[int, int]]] = {}
+    """Report a term that falls from one line (`ballot`) of a node's election log to the next.
+
+    Lines with a timestamp are checked elsewhere. A node whose store was destroyed may forget its term, and is skipped.
+    """
+    logs: dict[str, list[tuple[int, int]]] = {}  # {node: [(term, event index)]}
     for ballot in facts.observed.ballots:
         if ballot.time is None:
             logs.setdefault(ballot.node, []).append((ballot.term, ballot.index))
     for node, lines in sorted(logs.items()):
         if _store_loss_times(facts, node):
             continue
-        for (earlier, earlier_event), (later, later_event) in pairwise(lines):
-            if later < earlier:
-                text = f"the log of {node} tells of term {earlier}, and after that of term {later}"
+        for (earlier_term, earlier_event), (later_term, later_event) in pairwise(lines):
+            if later_term < earlier_term:
+                text = f"the log of {node} tells of term {earlier_term}, and after that of term {later_term}"
                 ops = (earlier_event, later_event)
                 findings.found(Anomaly("term-regression", Severity.VIOLATION, text, scope=node, ops=ops, core=ops))
 
 
 def _measure_overlaps(facts: Facts, terms: Mapping[str, list[Term]], findings: Findings) -> None:
-    """Record for each change of leader how many seconds the old and the new one both called themselves leader, as an
-    interval [proven, possible]. The largest values become a metric."""
-    answers = _statuses_with_term_by_node(facts)
+    """Record for each change of leader how long the old and the new leader both called themselves leader.
+
+    Each overlap is a table row with [least, most] seconds, and the maxima of both become a metric. Terms without known
+    times or with several leaders are skipped.
+    """
+    statuses_by_node = _statuses_with_term_by_node(facts)
     rows: list[dict[str, Any]] = []
-    worst = (0.0, 0.0)
+    maxima_s = (0.0, 0.0)  # (least, most)
     for group in sorted(terms):
-        timed = [
-            t for t in terms[group] if t.first_led_at is not None and t.last_led_at is not None and len(t.leaders) == 1
+        usable_terms = [
+            term
+            for term in terms[group]
+            if term.first_led_at is not None and term.last_led_at is not None and len(term.leaders) == 1
         ]
-        for old, new in pairwise(timed):
-            if (overlap := _overlap_s(facts, answers, old, new)) is None:
+        for old, new in pairwise(usable_terms):
+            if (overlap := _overlap_s(facts, statuses_by_node, old, new)) is None:
                 continue
-            proven, possible = overlap
-            worst = (max(worst[0], proven), max(worst[1], possible))
+            least_s, most_s = overlap
+            maxima_s = (max(maxima_s[0], least_s), max(maxima_s[1], most_s))
             rows.append(
                 {
                     "group": group,
                     "terms": [old.number, new.number],
                     "leaders": [old.leaders[0], new.leaders[0]],
-                    "overlap": [proven, None if possible == inf else possible],
+                    "overlap": [least_s, None if most_s == inf else most_s],  # None: no end was seen
                 }
             )
     findings.details["overlaps"] = rows
     if rows:
-        findings.metrics["overlap s"] = worst
+        findings.metrics["overlap s"] = maxima_s
 
 
 def _statuses_with_term_by_node(facts: Facts) -> dict[str, list[Status]]:
@@ -424,17 +433,19 @@ def _statuses_with_term_by_node(facts: Facts) -> dict[str, list[Status]]:
 
 
 def _overlap_s(facts: Facts, answers: Mapping[str, list[Status]], old: Term, new: Term) -> tuple[float, float] | None:
-    """Return for how many seconds the leaders of two terms both called themselves leader, at least and at most. None
-    if the same node led both, or if their times are not known."""
+    """Return the (least, most) seconds for which the leaders of two terms both called themselves leader. None if the
+    same node led both, or if a term has no dated evidence. `answers` has each node's statuses."""
     if old.leaders == new.leaders or new.may_have_led_from is None:
         return None
     if old.last_led_at is None or new.first_led_at is None:
         return None
-    proven_ns = max(0, old.last_led_at - new.first_led_at)
+    # At least: from when the new one was first seen leading, until the old one was last seen leading.
+    least_ns = max(0, old.last_led_at - new.first_led_at)
+    # At most: from when the new one was last seen not leading, until the old one was first seen deposed.
     old_ended_by = _surely_deposed_at(facts, answers, old, since=old.last_led_at)
     new_began_after = _surely_not_leading_at(answers, new, until=new.first_led_at)
-    possible_ns = inf if old_ended_by is None else max(proven_ns, old_ended_by - new_began_after)
-    return round(proven_ns / 1e9, 3), round(possible_ns / 1e9, 3)
+    most_ns = inf if old_ended_by is None else max(least_ns, old_ended_by - new_began_after)
+    return round(least_ns / 1e9, 3), round(most_ns / 1e9, 3)
 
 
 def _surely_deposed_at(
@@ -448,7 +459,8 @@ def _surely_deposed_at(
 
 
 def _step_down_times(statuses: Sequence[Status], term: int, since: int) -> Iterator[int]:
-    """Yield the arrival of each status, requested from `since` on, in which a node no longer led a term."""
+    """Yield the times by which a node had stopped leading `term`: one for each status that shows another role or a
+    later term. Statuses requested before `since` are ignored."""
     for status in statuses:
         is_in_later_term = (status.term or 0) > term
         if status.asked_at >= since and (status.role != "leader" or is_in_later_term):
@@ -456,7 +468,8 @@ def _step_down_times(statuses: Sequence[Status], term: int, since: int) -> Itera
 
 
 def _surely_not_leading_at(statuses_by_node: Mapping[str, list[Status]], term: Term, until: int) -> int:
-    """Return the last time at which a term's leader did not lead it yet, by statuses that arrived by `until`; or 0."""
+    """Return the last time at which a term's future leader reported another role or an older term; 0 if it never did.
+    Only statuses that had arrived by `until` count."""
     (leader,) = term.leaders
     arrived = [status for status in statuses_by_node.get(leader, []) if status.time <= until]
     not_leading = [status for status in arrived if status.role != "leader" or (status.term or 0) < term.number]
@@ -465,7 +478,7 @@ def _surely_not_leading_at(statuses_by_node: Mapping[str, list[Status]], term: T
 
 
 def _has_terms(facts: Facts) -> bool:
-    """Tell whether the groups of a run elect their leaders themselves, one for each term."""
+    """Tell whether the check applies: the system promises one leader per term, and its nodes store or report terms."""
     abilities = facts.history.meta.abilities
     return abilities.one_leader_per_term and (abilities.durable_terms or has_reported_terms(facts))
 

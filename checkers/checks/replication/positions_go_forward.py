@@ -32,7 +32,8 @@ _MONOTONIC_FIELDS: Final = (("term", "term-decrease"), ("commit", "commit-decrea
 
 
 def check_positions(facts: Facts) -> Record:
-    """Check that terms, commit positions and the ends of queues never go back."""
+    """Check in the nodes' status answers that terms, commit positions and the ends of queues never go back: neither
+    between two restarts of a node (an incarnation), nor from one leader to the next."""
     findings = Findings(NAME, TITLE)
     statuses = [status for status in facts.observed.statuses if status.answered]
     incarnations: dict[tuple[str, str, str | None], list[Status]] = {}
@@ -41,36 +42,38 @@ def check_positions(facts: Facts) -> Record:
         _judge_answer(status, findings)
     for key in sorted(incarnations, key=str):
         _judge_incarnation(incarnations[key], findings)
-    leaders = [status for status in statuses if status.leads and status.serving is True]
-    _report_rollbacks(facts, leaders, findings)
+    leader_statuses = [status for status in statuses if status.leads and status.serving is True]
+    _report_rollbacks(facts, leader_statuses, findings)
     findings.counts["status answers"] = len(statuses)
     findings.counts["incarnations"] = len(incarnations)
-    findings.counts["answers of serving leaders"] = len(leaders)
-    _report_missing_evidence(facts, statuses, leaders, findings)
+    findings.counts["answers of serving leaders"] = len(leader_statuses)
+    _report_missing_evidence(facts, statuses, leader_statuses, findings)
     return findings.record()
 
 
 def _report_missing_evidence(
     facts: Facts, statuses: Sequence[Status], leaders: Sequence[Status], findings: Findings
 ) -> None:
-    """Make the check undecided where a position could have gone back unseen: if status answers are missing or lack a
-    field, or if no serving leader reported the end of a queue."""
+    """Make the check undecided (`doubt`) wherever an offset or a term could have gone back unseen. `leaders` are those
+    of the `statuses` that came from serving leaders."""
     meta = facts.history.meta
     span = facts.span
-    for doubt in status_gap_texts(facts.history, facts.observed, facts.drain.excluded, span.load_begin, span.load_end):
-        findings.doubt(doubt)
+    # Nodes whose status was not polled throughout the load; `excluded` ones were removed for good.
+    for gap in status_gap_texts(facts.history, facts.observed, facts.drain.excluded, span.load_begin, span.load_end):
+        findings.doubt(gap)
     for group in sorted(meta.groups):
         of_group = [status for status in statuses if status.group == group]
-        for name in ("incarnation", "term", "commit", "begin", "end"):
-            if missing := sum(getattr(status, name) is None for status in of_group):
-                findings.doubt(f"{group}: {missing} of {len(of_group)} status answers do not tell {name}")
+        for field in ("incarnation", "term", "commit", "begin", "end"):
+            if count := sum(getattr(status, field) is None for status in of_group):
+                findings.doubt(f"{group}: {count} of {len(of_group)} status answers do not tell {field}")
+        # Leaders must report the end offset of some queue, and of every queue with an acknowledged send.
         serving = [status for status in leaders if status.group == group]
         reported_queues = {queue for status in serving for queue in status.queues}
         if of_group and not reported_queues:
             findings.doubt(f"{group}: no serving leader told how far its queues reach, so a rollback could go unseen")
-        elif hidden := sorted(_queues_with_acknowledgements(facts, group) - reported_queues):
+        elif unreported := sorted(_queues_with_acknowledgements(facts, group) - reported_queues):
             findings.doubt(
-                f"{group}: no serving leader told how far {names_text(hidden)} reach, so a rollback could go unseen"
+                f"{group}: no serving leader told how far {names_text(unreported)} reach, so a rollback could go unseen"
             )
 
 
@@ -100,7 +103,8 @@ def _report(
 
 
 def _judge_answer(status: Status, findings: Findings) -> None:
-    """Report positions that contradict each other in one answer."""
+    """Report impossible offsets in one status answer: a commit offset, a synced offset or a start offset beyond the end
+    of the log, or a queue that begins after its end."""
     if status.commit is not None and status.end is not None and status.commit > status.end:
         text = (
             f"{_node_text(status)} calls {status.commit} committed, but its log ends at "
@@ -134,8 +138,11 @@ class _Maximum:
 
 
 def _with_earlier_answers(statuses: Sequence[Status]) -> Iterator[tuple[Status, list[Status]]]:
-    """Yield each status in the order of the requests, with the answers that arrived between the previous request and
-    its own. A caller that accumulates those knows all statuses that are certainly older than the current one."""
+    """Yield (status, newly arrived answers) in the order in which the statuses were requested.
+
+    Requests overlap, so an answer is certainly older than a status only if it arrived (`time`) before that status was
+    requested (`asked_at`). Each answer is listed once, with the first such status.
+    """
     by_arrival = sorted(statuses, key=lambda answer: (answer.time, answer.index))
     next_arrival = 0
     for status in sorted(statuses, key=lambda answer: (answer.asked_at, answer.index)):
@@ -251,6 +258,7 @@ class _AcknowledgedOffsets:
     """
 
     def __init__(self, facts: Facts) -> None:
+        """Mark the sends that were acknowledged with an offset. The lookup index of each queue is built on demand."""
         sends = facts.history.sends
         self._facts = facts
         self._is_acknowledged = facts.is_acknowledged_by_send & (sends.offset >= 0) & (sends.returned >= 0)
@@ -258,8 +266,8 @@ class _AcknowledgedOffsets:
         self._index_by_queue_and_leader: dict[tuple[int, _Leader | None], _HighestOffsets] = {}
 
     def highest_send(self, queue: int, leader: _Leader, before: int) -> int | None:
-        """Return the send with a queue's highest offset that was acknowledged before a time, and that a leader must
-        have; None if there is none."""
+        """Return the row of the send with the highest offset that `leader` must have in a queue, or None. It must have
+        the sends that were acknowledged before the time `before`, in its own term or an earlier one."""
         highest_of_all = self._index(queue, required_of=None).send_before(before)
         if highest_of_all is None or self._must_have(leader, highest_of_all):
             return highest_of_all
@@ -267,14 +275,16 @@ class _AcknowledgedOffsets:
         return self._index(queue, required_of=leader).send_before(before)
 
     def _must_have(self, leader: _Leader, send: int) -> bool:
-        """Tell whether a send was acknowledged up to a leader's term or, if its term is unknown, by that very node."""
+        """Tell whether a leader must have a send's message, because it was acknowledged in the leader's term or an
+        earlier one. If the send's term is unknown (negative), only the node that acknowledged it must have it."""
         term = int(self._facts.send_term[send])
         if term >= 0:
             return term <= leader.term
         return int(self._facts.history.sends.node[send]) in self._addresses_by_node.get(leader.node, [])
 
     def _required_sends(self, leader: _Leader, send_rows: Int) -> Int:
-        """Keep the sends that were acknowledged up to a leader's term or, with an unknown term, by that very node."""
+        """Keep the sends that a leader must have: those acknowledged in its term or an earlier one. A send with an
+        unknown (negative) term is kept only if this node acknowledged it."""
         terms = self._facts.send_term[send_rows]
         is_own = np.isin(self._facts.history.sends.node[send_rows], self._addresses_by_node.get(leader.node, []))
         is_required: Mask = np.where(terms >= 0, terms <= leader.term, is_own)

@@ -50,23 +50,23 @@ def check_replicas_agree(facts: Facts) -> Record:
     """Check that the replicas of each group hold the same log, with every acknowledged and committed message."""
     findings = Findings(NAME, TITLE)
     groups = sorted(set(facts.history.meta.groups) | set(facts.replicas.final))
-    read_whole = 0
+    fully_dumped_groups = 0
     for group in groups:
         _doubt_incomplete_dumps(facts, group, findings)
         if _was_read_whole(facts, group):
-            read_whole += 1
+            fully_dumped_groups += 1
         _compare_final_dumps(facts, group, findings)
     if facts.history.meta.abilities.dumps_logs:
         _report_undone_commits(facts, findings)
-    _report_missing_copies(facts, findings)
-    _report_stranded(facts, findings)
-    report_misplaced(facts, findings)
-    report_unheld(facts, findings)
-    report_early_answers(facts, findings)
+    _report_missing_copies(facts, findings)  # a message is on fewer replicas than promised
+    _report_stranded(facts, findings)  # a replica has a message that no reader can get
+    report_misplaced(facts, findings)  # a message was read at another position than its record has
+    report_unheld(facts, findings)  # a message was read, but no replica has it
+    report_early_answers(facts, findings)  # a message was acknowledged in a term before that of its record
     if not groups:
         findings.doubt("no group and no dump is known, so no replica log was compared")
     else:
-        findings.coverage["groups"] = read_whole / len(groups)
+        findings.coverage["groups"] = fully_dumped_groups / len(groups)
     findings.counts["dumps"] = len(facts.replicas.dumps)
     findings.counts["records"] = sum(len(dump) for dumps in facts.replicas.final.values() for dump in dumps)
     return findings.record()
@@ -132,7 +132,8 @@ def _doubt_missing_dumps(facts: Facts, group: str, findings: Findings) -> None:
     missing = _replicas_without_dump(facts, group)
     if missing or not facts.replicas.final.get(group):
         findings.doubt(f"{group}: there is no log dump of {names_text(missing) or 'any replica'}")
-    has_last_dump_failed = facts.drain.step(DrainRule.REPLICAS_READ, group_scopes(group)) is False  # None: not recorded
+    # `drain.step` looks up whether a step of the run's final phase succeeded; None if it was not recorded.
+    has_last_dump_failed = facts.drain.step(DrainRule.REPLICAS_READ, group_scopes(group)) is False
     if has_last_dump_failed:
         reason = facts.drain.detail(DrainRule.REPLICAS_READ, group_scopes(group))
         findings.doubt(f"{group}: not all of its replicas could be read in the end (D7): {reason}")
@@ -172,7 +173,8 @@ def _was_wiped_between(facts: Facts, node: str, begin: int, end: int) -> bool:
 
 
 def _undone_commits(before: Dump, after: Dump) -> Int:
-    """Return the rows of the committed records of `before` that `after` lacks, although it is not trimmed that far."""
+    """Compare two dumps of one log, and return the rows of `before` that were committed but are missing or changed in
+    `after`. Records below the first offset that `after` retains do not count."""
     if before.commit is None:
         return np.zeros(0, dtype=np.int64)
     record_ends = before.offset + before.size
@@ -182,7 +184,7 @@ def _undone_commits(before: Dump, after: Dump) -> Int:
 
 
 def _store_losses(facts: Facts, node: str) -> list[Window]:
-    """Return the faults that destroyed the data of a node."""
+    """Return the faults that destroyed a node's stored data, which the effects in `TAKES_STORE` do."""
     return [fault for fault in facts.windows if fault.has(*TAKES_STORE) and node in fault.targets]
 
 
@@ -197,7 +199,8 @@ def _has_records(dump: Dump, offsets: Int, digests: npt.NDArray[Any]) -> Mask:
 
 
 def _report_lost_commit(facts: Facts, dump: Dump, findings: Findings) -> None:
-    """Report a log that ends below a position that its node had called committed."""
+    """Report a dumped log that ends below an offset that its node had reported as committed. Nothing is reported if the
+    dump is unusable, or if a fault has since destroyed the node's data."""
     commit = _highest_own_commit(facts, dump) if dump.problem is None else None
     if commit is None or commit.position <= dump.end:
         return
@@ -224,7 +227,8 @@ def _highest_own_commit(facts: Facts, dump: Dump) -> _Commit | None:
 
 
 def _statuses_since_data_loss(facts: Facts, dump: Dump) -> list[Status]:
-    """Return the statuses of a dump's group that were asked and answered between its last loss of data and the dump."""
+    """Return the status answers of a dump's replica group from before the dump was taken. If faults destroyed data in
+    that group, only the answers requested after the last such fault count."""
     targets = _target_names(facts, dump.group)
     losses = [fault.inject_end for fault in facts.windows if fault.touches(targets) and fault.has(*LOSES_DATA)]
     last_loss = max(losses, default=-1)
@@ -244,19 +248,19 @@ def _highest_commit_by_term(statuses: Sequence[Status]) -> dict[int, _Commit]:
 
 
 def _report_replaced_commit(facts: Facts, dump: Dump, findings: Findings) -> None:
-    """Report committed records of a Raft group that a later term has replaced.
+    """Report committed records of a Raft log that a later term (epoch) has overwritten.
 
-    A node in term T holds records of terms up to T only. So where it called the log committed up to C, a record below C
-    that is of a later term has taken the place of a committed one.
+    If a node reported offset 100 as committed in term 3, then term 4 must not start below 100 in the dumped log. A
+    start before the first retained offset (`dump.begin`) is not judged.
     """
     if dump.problem is not None or not facts.history.meta.abilities.commits_by_majority:
         return
     commit_by_term = _highest_commit_by_term(_statuses_since_data_loss(facts, dump))
     highest_commit = RunningMaximum(commit_by_term.items(), rank=lambda commit: commit.position)
     for term in sorted(dump.epochs, key=lambda term: term.number):
-        of_earlier_terms = highest_commit.before(term.number)
-        if of_earlier_terms is not None and dump.begin <= term.start < of_earlier_terms.position:
-            findings.found(_replacement_anomaly(dump, term, of_earlier_terms))
+        earlier_commit = highest_commit.before(term.number)  # the highest in any lower term
+        if earlier_commit is not None and dump.begin <= term.start < earlier_commit.position:
+            findings.found(_replacement_anomaly(dump, term, earlier_commit))
 
 
 def _replacement_anomaly(dump: Dump, term: Epoch, commit: _Commit) -> Anomaly:
@@ -278,7 +282,8 @@ def _target_names(facts: Facts, group: str) -> tuple[str, ...]:
 
 
 def _report_missing_copies(facts: Facts, findings: Findings) -> None:
-    """Report acknowledged messages that are on fewer replicas than their acknowledgement promised."""
+    """Report acknowledged messages that are on fewer replicas than their acknowledgement promised. That is only
+    undecided if the log dumps are incomplete, or the replicas had not caught up (`had_become_equal`)."""
     for group, dumps in facts.replicas.final.items():
         if group not in facts.history.meta.groups:
             continue
@@ -324,9 +329,10 @@ def _report_under_replicated(
 
 
 def _required_copies(facts: Facts, group: GroupMeta) -> Int:
-    """Return for each send the number of copies that its level of acknowledgement promises in a group.
+    """Return for each send how many replicas of a group must hold its message.
 
-    It is 0 for a lost message with only one promised copy, which the check acknowledged-survive reports.
+    Raft requires at least a majority. Elsewhere a send acknowledged as replicated requires the configured copies, and
+    any other send one. If that one copy is lost, the result is 0, since the check acknowledged-survive reports it.
     """
     send_count = len(facts.history.sends)
     if facts.history.meta.abilities.commits_by_majority:  # whatever level was recorded
@@ -337,7 +343,8 @@ def _required_copies(facts: Facts, group: GroupMeta) -> Int:
 
 
 def _replicated_sends(facts: Facts, group: GroupMeta) -> Mask:
-    """Mark the sends acknowledged as "replicated", and those without a level if the group guarantees several copies."""
+    """Mark the sends whose acknowledgement promises replication. If a send has no recorded level of durability, the
+    group's configured number of copies decides."""
     has_no_level = facts.history.sends.ack < 0
     marked: Mask = sends_with_level(facts, "replicated") | (has_no_level & (group.copies >= 2))
     return marked

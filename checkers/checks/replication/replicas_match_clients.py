@@ -29,10 +29,9 @@ _KEYS_PER_QUEUE: Final = 2**40
 
 
 def compare_messages(facts: Facts, left: Dump, right: Dump, findings: Findings) -> dict[str, Any]:
-    """Compare two replicas that list their messages, and return a row for the report that says how far they agree.
+    """Report the differences between two replicas' lists of messages, and return a table row on how far they agree.
 
-    Where a leader's acknowledgement waits for followers, all must have caught up after the recovery. Elsewhere one that
-    only lacks the end of the other is a note. Whether each message has its promised copies is judged separately.
+    The lists are compared in order if the system gives messages offsets (positions), and otherwise as sets.
     """
     if not _has_positions(facts):
         return _compare_unordered(facts, left, right, findings)
@@ -94,11 +93,15 @@ def _first_difference_text(facts: Facts, left: Dump, right: Dump, equal_count: i
 
 
 def _must_have_caught_up(facts: Facts, group: str, replica: Dump, lacked_values: Int) -> bool:
-    """Tell whether a replica with a usable dump lacks an acknowledged message, in a group that waits for followers."""
+    """Tell whether it is an error that a replica still lacks these messages (`lacked_values`, as ids).
+
+    It is if one of them was acknowledged, and the group's acknowledgements wait for followers. Otherwise the replica
+    may lag. An unusable dump (`problem`) proves nothing.
+    """
     if not _waits_for_followers(facts, group) or replica.problem:
         return False
-    known_values = lacked_values[lacked_values >= 0]
-    is_acknowledged = facts.logs.is_acknowledged_by_value[known_values]
+    known_messages = lacked_values[lacked_values >= 0]
+    is_acknowledged = facts.logs.is_acknowledged_by_value[known_messages]
     return bool(is_acknowledged.any())
 
 
@@ -154,8 +157,10 @@ def _compare_unordered(facts: Facts, left: Dump, right: Dump, findings: Findings
 def _report_lacked(
     facts: Facts, dump: Dump, other: Dump, lacked: Int, ops: tuple[int, int], findings: Findings
 ) -> None:
-    """Report the messages `lacked`, which the replica `other` has and `dump` does not. Only acknowledged ones count,
-    since another one may have arrived between the two readings."""
+    """Report the messages `lacked`, which the replica `other` has and `dump` does not. `ops` are the evidence events.
+
+    Expired messages do not count, nor do unacknowledged ones, which may have arrived between the two dumps.
+    """
     is_retained = ~_may_have_expired(facts, lacked, at=dump.time)
     acknowledged = lacked[facts.logs.is_acknowledged_by_value[lacked] & is_retained]
     if not len(acknowledged) or dump.problem:
@@ -174,18 +179,18 @@ def _has_positions(facts: Facts) -> bool:
 
 
 def report_misplaced(facts: Facts, findings: Findings) -> None:
-    """Report records that carry another position than the one at which the final drain read their message."""
+    """Report stored records whose queue or offset differs from where the lab's final read found their message."""
     if not _has_positions(facts):
         return
-    read = _rows_of_final_read(facts)
-    positions = _ReadPositions(facts, read)
+    final_read_rows = _rows_of_final_read(facts)
+    read_positions = _ReadPositions(facts, final_read_rows)
     client_queues = _client_queues(facts)
     for group, dumps in facts.replicas.final.items():
         severity = _violation_if_settled(facts, group)
         for dump in dumps:
-            misplaced = positions.misplaced(dump, _readable_records(facts, dump, client_queues))
+            misplaced = read_positions.misplaced(dump, _readable_records(facts, dump, client_queues))
             for row in misplaced[:KEPT_PER_TYPE].tolist():
-                findings.found(_misplaced_anomaly(facts, dump, row, read, severity))
+                findings.found(_misplaced_anomaly(facts, dump, row, final_read_rows, severity))
             findings.count_beyond_kept("index-mismatch", severity, total=len(misplaced))
 
 
@@ -202,9 +207,10 @@ class _ReadPositions:
         self._is_rerouted = _rerouted_messages(facts)
 
     def misplaced(self, dump: Dump, rows: Int) -> Int:
-        """Return those `rows` of a dump whose message was read at another queue or offset than its record has.
+        """Return those `rows` of a log dump whose message was read at another queue or offset than its record has.
 
-        Left out are duplicates, which other checks report, and records from a send's attempt at another queue.
+        Messages that were read several times are left to other checks. A send that was retried on another queue
+        (rerouted) may rightly have left a record in a second queue.
         """
         messages = dump.value[rows]
         was_read_once = (self._read_count[messages] == 1) & (self._queue[messages] >= 0)
@@ -245,7 +251,7 @@ def _readable_records(facts: Facts, dump: Dump, queues: Mask) -> Int:
 
 
 def report_unheld(facts: Facts, findings: Findings) -> None:
-    """Report messages that the final drain read in a queue, although no replica's log has a record of them there."""
+    """Report messages that the lab's final read got from a queue, although no replica's log has them in that queue."""
     read_rows = _up_to_end_markers(facts, _rows_of_final_read(facts))
     for group, dumps in facts.replicas.final.items():
         if _are_dumps_conclusive(facts, group, dumps):
@@ -263,7 +269,8 @@ def _up_to_end_markers(facts: Facts, log_rows: Int) -> Int:
 
 
 def _missing_in_dumps(facts: Facts, group: str, dumps: Sequence[Dump], log_rows: Int) -> Int:
-    """Keep the rows of `facts.logs` in a group's queues that are in none of its dumps, without another explanation."""
+    """Return those messages (`log_rows` of `facts.logs`) of a group's queues that none of its replicas' dumps has.
+    Messages that are damaged, expired or reported as under-replicated are left out."""
     is_in_group = queues_of_group(facts, group)[facts.logs.queue[log_rows]]
     missing = _rows_in_no_dump(facts, log_rows[is_in_group], dumps)
     return missing[~_is_absence_explained(facts, group, dumps, missing)]
@@ -276,17 +283,19 @@ def queues_of_group(facts: Facts, group: str) -> Mask:
 
 
 def _are_dumps_conclusive(facts: Facts, group: str, dumps: Sequence[Dump]) -> bool:
-    """Tell whether every surviving replica was read from the beginning of its log, after all had become equal."""
+    """Tell whether a message that is in none of the `dumps` is really on no replica. For that, every surviving replica
+    must have been dumped from offset 0, after the replicas had caught up with each other."""
     meta = facts.history.meta.groups.get(group)
     if meta is None:
         return False
-    undumped = set(meta.nodes) - facts.drain.excluded - {dump.node for dump in dumps}
+    undumped = set(meta.nodes) - facts.drain.excluded - {dump.node for dump in dumps}  # excluded: gone for good
     is_any_partial = any(dump.problem is not None or dump.begin > 0 for dump in dumps)
     return not undumped and not is_any_partial and had_become_equal(facts, group)
 
 
 def _rows_in_no_dump(facts: Facts, rows: Int, dumps: Sequence[Dump]) -> Int:
-    """Return those rows of the log table for which no dump has a record with the same queue and value."""
+    """Return those messages (`rows` of `facts.logs`) that no replica's dump has in the same queue. `value` is the id of
+    a message, and is negative for a record without a known one."""
     wanted = _queue_key(facts.logs.queue[rows], facts.logs.value[rows])
     is_held = np.zeros(len(rows), dtype=bool)
     for dump in dumps:
@@ -296,7 +305,8 @@ def _rows_in_no_dump(facts: Facts, rows: Int, dumps: Sequence[Dump]) -> Int:
 
 
 def _is_absence_explained(facts: Facts, group: str, dumps: Sequence[Dump], log_rows: Int) -> Mask:
-    """Mark the messages (rows of `facts.logs`) that are damaged, may have expired, or count as under-replicated."""
+    """Mark the messages (rows of `facts.logs`) whose absence from the replicas' dumps needs no finding here: the body
+    is damaged, retention may have removed it, or it is already reported as under-replicated."""
     messages = facts.logs.value[log_rows]
     is_damaged = _is_stored_damaged(facts, log_rows, dumps)
     is_expired = _may_have_expired(facts, messages, at=min(dump.time for dump in dumps))
@@ -315,7 +325,7 @@ def _acknowledged_without_copy(facts: Facts, group: str, messages: Int) -> Mask:
 
 
 def _unheld_anomaly(facts: Facts, group: str, dumps: Sequence[Dump], row: int) -> Anomaly:
-    """Return the violation for a row of the log table that the final drain read and that no dump has."""
+    """Return the violation for a message (`row` of `facts.logs`) that the final read found and no replica has."""
     queue = facts.queue_name(int(facts.logs.queue[row]))
     value = value_text(facts.history, int(facts.logs.value[row]))
     offset = int(facts.logs.offset[row])
@@ -330,7 +340,8 @@ def _unheld_anomaly(facts: Facts, group: str, dumps: Sequence[Dump], row: int) -
 
 
 def _is_stored_damaged(facts: Facts, rows: Int, dumps: Sequence[Dump]) -> Mask:
-    """Mark the rows of `facts.logs` that were read with a damaged body, where a replica has an unknown body, too."""
+    """Mark the messages (`rows` of `facts.logs`) that are corrupt on a replica: a client read a damaged body, and a
+    replica's dump has an unrecognisable body at the same queue and offset."""
     logs = facts.logs
     message_names = [facts.history.values[message] for message in logs.value[rows]]
     was_read_damaged = np.array([name.endswith(DAMAGED) for name in message_names], dtype=bool)
@@ -400,19 +411,22 @@ def _first_record_of_each_message(dump: Dump) -> Int:
 def _early_answer_anomaly(facts: Facts, group: str, dump: Dump, row: int, ack_term: int) -> Anomaly:
     """Return the violation for a record whose message was acknowledged in `ack_term`, before the record's own term."""
     sends = facts.history.sends
-    value = int(dump.value[row])
+    message = int(dump.value[row])
     offset = int(dump.offset[row])
-    send = int(facts.logs.send_by_value[value])
+    send = int(facts.logs.send_by_value[message])
     text = (
-        f"{value_text(facts.history, value)} was acknowledged in term {ack_term} of {group}, but "
+        f"{value_text(facts.history, message)} was acknowledged in term {ack_term} of {group}, but "
         f"its record at {offset} on {dump.node} is of term {int(dump.epoch[row])}"
     )
-    ops = (int(sends.invoked[send]), int(sends.returned[send]), dump.index)
-    return Anomaly("ack-before-record", Severity.VIOLATION, text, scope=group, offsets=(offset,), ops=ops, core=ops)
+    events = (int(sends.invoked[send]), int(sends.returned[send]), dump.index)
+    return Anomaly(
+        "ack-before-record", Severity.VIOLATION, text, scope=group, offsets=(offset,), ops=events, core=events
+    )
 
 
 def had_become_equal(facts: Facts, group: str) -> bool:
-    """Tell whether the lab saw the replicas of a group become equal at the end of the run, before it read them."""
+    """Tell whether the replicas of a group had caught up with each other before their logs were dumped. The lab waits
+    for that in the step READY of the run's final phase (`drain`); a missing result counts as False."""
     return facts.drain.step(DrainRule.READY, group_scopes(group)) is True
 
 

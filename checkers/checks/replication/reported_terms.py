@@ -50,7 +50,10 @@ def _claims_of_replica(statuses: Sequence[Status]) -> list[Claim]:
 
 
 def _claim_from(term: int, status_pairs: Sequence[tuple[Status, Status]]) -> Claim:
-    """Return the claim that a node led a term from the first to the last status, each dated as (request, answer)."""
+    """Summarise the evidence that a node led a term as one `Claim`.
+
+    Each pair is two successive statuses of the node as leader, since a single status may have a stale role or term.
+    """
     first, second = status_pairs[0]
     _, last = status_pairs[-1]
     return Claim(
@@ -58,10 +61,10 @@ def _claim_from(term: int, status_pairs: Sequence[tuple[Status, Status]]) -> Cla
         term,
         first.node,
         kind=STATUS,
-        first=(first.asked_at, first.time),
+        first=(first.asked_at, first.time),  # a status describes some instant between its request and its answer
         last=(last.asked_at, last.time),
         count=len(status_pairs),
-        ops=(first.index, second.index),
+        ops=(first.index, second.index),  # the events to cite; one pair is enough
     )
 
 
@@ -95,10 +98,14 @@ def _is_proven_before(claim: Claim, time: int) -> bool:
 
 
 def _may_lose_terms(facts: Facts, window: Window) -> bool:
-    """Tell whether a fault may make a node forget its term and vote, given the durability that the system claims."""
-    claims = facts.history.meta.claims
+    """Tell whether a fault (`window`) may make a node forget its term and vote.
+
+    Damage to its store always may. A loss of unsynced data may unless the system promises to fsync (`synced`). The end
+    of its process may unless the system promises that its data survives a kill (`written`).
+    """
+    promises = facts.history.meta.claims
     return (
         window.has(Effect.LOSES_STORE, Effect.CORRUPTS_STORE)
-        or (window.has(Effect.LOSES_UNSYNCED) and not claims.synced)
-        or (window.has(Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS) and not claims.written)
+        or (window.has(Effect.LOSES_UNSYNCED) and not promises.synced)
+        or (window.has(Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS) and not promises.written)
     )

@@ -138,7 +138,8 @@ def _doubt_unknown_indexing(dump: Dump, replica: str, findings: Findings) -> Non
 
 
 def _indexing_is_due(facts: Facts, dump: Dump) -> Mask:
-    """Mark the records that must be indexed by now: the committed ones, or all if a group without Raft had settled."""
+    """Mark the records of a dump that their queue's index must already point to. These are the committed records.
+    Without Raft, they are all records once the replicas have caught up with each other (`had_become_equal`)."""
     is_raft = facts.history.meta.abilities.commits_by_majority
     if not is_raft and had_become_equal(facts, dump.group):
         return np.ones(len(dump), dtype=bool)
@@ -157,16 +158,18 @@ def _report_index_misses(facts: Facts, dump: Dump, rows: Int, severity: Severity
 
 
 def _report_shared_entries(facts: Facts, dump: Dump, must_be_indexed: Mask, replica: str, findings: Findings) -> None:
-    """Report two records that claim the same position in a queue."""
+    """Report two records of a replica's log that have the same queue and `queue_offset`. A record's `offset` is its
+    place in the log, which all queues share."""
     rows = np.flatnonzero(must_be_indexed & (dump.queue_offset >= 0))
+    # Sorting by queue, then queue offset, then log offset makes such records neighbours.
     rows = rows[np.lexsort((dump.offset[rows], dump.queue_offset[rows], dump.queue[rows]))]
-    shared = np.flatnonzero(equals_next(dump.queue[rows]) & equals_next(dump.queue_offset[rows]))
-    for index in shared[:KEPT_PER_TYPE].tolist():
+    same_as_next = np.flatnonzero(equals_next(dump.queue[rows]) & equals_next(dump.queue_offset[rows]))
+    for index in same_as_next[:KEPT_PER_TYPE].tolist():
         first, second = dump.offset[rows[index : index + 2]].tolist()
         entry = _index_entry_text(facts, dump, int(rows[index]))
         text = f"{replica}: the records at {first} and {second} both claim {entry}"
         report_in_dumps(findings, "index-mismatch", Severity.VIOLATION, text, replica, (first, second), dump)
-    findings.count_beyond_kept("index-mismatch", Severity.VIOLATION, total=len(shared))
+    findings.count_beyond_kept("index-mismatch", Severity.VIOLATION, total=len(same_as_next))
 
 
 def _index_entry_text(facts: Facts, dump: Dump, row: int) -> str:

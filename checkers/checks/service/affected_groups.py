@@ -19,16 +19,16 @@ def classify_downtime(
     """Tell whether a fault's `outage` hit some broker groups, the whole topic, or only some sends; None if it was too
     short to tell.
 
-    `rows` has the outages of single groups and queues after any fault, since another fault may have stopped other
-    groups at the same time. `by_group` has the sends to each group.
+    `rows` has the outages of single groups and queues, from all faults. `by_group` has the sends to each group; if it
+    is empty, the cluster counts as one group.
     """
-    span = outage.certain_span
-    if not outage.has_outage or all_sends.idle.non_idle_ns(*span) < MIN_OUTAGE_NS:
+    proven_span = outage.certain_span
+    if not outage.has_outage or all_sends.idle.non_idle_ns(*proven_span) < MIN_OUTAGE_NS:
         return None
-    silence = _longest_silence(all_sends, span)
-    groups = _groups_down_alone(span, rows, by_group)
-    affected = Affected.GROUPS if groups else _topic_or_some_sends(all_sends, span, silence)
-    return Downtime(affected, _seconds(span), _seconds(silence), groups, group_count=max(1, len(by_group)))
+    silence = _longest_silence(all_sends, proven_span)  # the part in which no send at all succeeded
+    groups_down = _groups_down_alone(proven_span, rows, by_group)
+    affected = Affected.GROUPS if groups_down else _topic_or_some_sends(all_sends, proven_span, silence)
+    return Downtime(affected, _seconds(proven_span), _seconds(silence), groups_down, group_count=max(1, len(by_group)))
 
 
 def _longest_silence(sends: ScopeOperations, span: Span) -> Span:
@@ -40,7 +40,8 @@ def _longest_silence(sends: ScopeOperations, span: Span) -> Span:
 def _groups_down_alone(
     span: Span, outages: Sequence[Recovery], sends_by_group: Mapping[str, ScopeOperations]
 ) -> tuple[str, ...]:
-    """Return the groups that had an outage during a span, provided that some other group served; else none."""
+    """Return the broker groups with a proven outage during a span. Empty if no other group acknowledged a send in that
+    span, since the outage was then not limited to these groups."""
     down = {outage.group for outage in outages if _overlap_ns(outage.certain_span, span) >= MIN_OUTAGE_NS}
     has_other_served = any(_serves_during(sends, span) for group, sends in sends_by_group.items() if group not in down)
     return tuple(sorted(down)) if has_other_served else ()

@@ -12,7 +12,8 @@ from checkers.facts.serving_conditions import Span, merge_spans
 
 
 def vacancy_excuse(facts: Facts, group: str, consumer_group: str, stall: Span) -> Excuse | None:
-    """Excuse a stall of deliveries from the brokers `group` if deployments had left a queue without a consumer."""
+    """Return an excuse for a `stall` of deliveries from a broker `group`, if the plan's deployments of consumers had
+    left one of its queues without a consumer for nearly all that time; else None."""
     unread_periods = _periods_without_consumer(facts, group, consumer_group, stall)
     if not _spans_explain_stall(facts, _spans_of(unread_periods), stall):
         return None
@@ -74,7 +75,7 @@ def _periods_without_consumer(facts: Facts, group: str, consumer_group: str, sta
 
 
 def _spans_explain_stall(facts: Facts, spans: list[Span], stall: Span) -> bool:
-    """Tell whether the spans cover so much of a stall that each remaining part is within the allowed silence."""
+    """Tell whether `spans` cover a stall so far that no uncovered part exceeds the allowed time without progress."""
     if not spans:
         return False
     allowed_silence_ns = facts.history.meta.progress.window_s * 1e9

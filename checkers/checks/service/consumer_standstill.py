@@ -124,36 +124,50 @@ class Standstills:
         return is_at_end and all(fault.end < outage.certain_begin for fault in self._periods)
 
     def _is_only_backlog(self, scope: ScopeOperations, outage: Outage) -> bool:
-        """Tell whether messages waited only because every consumer was busy with other messages."""
-        is_measured_from_reads = scope.may_wait  # no backlog explains a read that failed
+        """Tell whether an apparent outage was only a backlog: every consumer handled messages for nearly all of it.
+
+        This applies where outages are measured from waiting messages. Where they are measured from reads (only those
+        have `may_wait` set), reads have failed, which no backlog explains.
+        """
+        is_measured_from_reads = scope.may_wait
         return not is_measured_from_reads and self._not_busy_ns(*outage.certain_span) < _min_spare_ns(outage)
 
     def _not_busy_ns(self, begin: int, end: int) -> int:
-        """Return the longest time within a span that any one consumer did not spend on handling messages: it was asking
-        for more, or a fault had killed, paused or isolated it."""
-        away = (min(end, fault.heal_end) - max(begin, fault.inject_begin) for fault in self._consumer_faults)
-        return max(*self._members.asking_ns(begin, end), *away, 0)
+        """Return for how long within a span the least busy consumer handled no message: it was polling (`asking_ns`),
+        or a fault had killed, paused or isolated it."""
+        away_ns = (min(end, fault.heal_end) - max(begin, fault.inject_begin) for fault in self._consumer_faults)
+        return max(*self._members.asking_ns(begin, end), *away_ns, 0)
 
     def began_before(self, outage: Outage, window: Window) -> bool:
-        """Tell whether consumers had already stalled when the fault `window` was injected. This is never said of the
-        promotion of a replica, which belongs to the recovery from an earlier fault and shares its outage."""
+        """Tell whether consumers had already stalled when a fault (`window`) was injected.
+
+        Always False for the promotion of a replica: that step repairs an earlier fault, and shares that fault's outage.
+        """
         handling_ns = self._facts.history.meta.handling_ns or 0
         normal_wait_ns = STALL_THRESHOLD_NS + handling_ns  # a message also waits while the previous one is handled
         waited_before_fault_ns = window.inject_begin - outage.certain_begin
         return waited_before_fault_ns >= normal_wait_ns and not window.has_only(Effect.PROMOTES)
 
     def began_with(self, outage: Outage, window: Window, period: FaultPeriod) -> bool:
-        """Tell whether an outage began during the `period` of the fault `window`, or during the recovery from it."""
+        """Tell whether a consumer outage is attributed to a fault (`window`), which was in force during `period`.
+
+        It is if it began during the fault. If it began in the recovery time allowed after the fault, it is attributed
+        only if neither another fault nor a backlog explains it.
+        """
         if self._began_after_recovery(outage, fault_end=period.end) or self.began_before(outage, window):
             return False
         began_during_fault = outage.certain_begin <= period.end
         return began_during_fault or self._may_be_late_effect(outage)
 
     def _began_after_recovery(self, outage: Outage, fault_end: int) -> bool:
-        """Tell whether an outage began only when the time allowed for the recovery from a fault was over."""
+        """Tell whether an outage began too late to be blamed on a fault: after its end plus the allowed recovery time.
+
+        If nothing was delivered since the fault ended, a pause of the load may have hidden the outage. The deadline is
+        then extended by the pauses up to the outage's proven start (`certain_begin`).
+        """
         deadline = fault_end + self._allowed_recovery_ns()
         last_delivery = outage.possible_begin
-        if last_delivery <= fault_end:  # a pause of the load may have hidden the outage since then
+        if last_delivery <= fault_end:
             deadline += self._facts.idle.idle_ns(fault_end, outage.certain_begin)
         onset = outage.noticed - MIN_OUTAGE_NS  # a wait is noticed once it has lasted that long
         return onset > deadline
@@ -166,12 +180,14 @@ class Standstills:
         return recovery_ns + redelivery_ns
 
     def _may_be_late_effect(self, outage: Outage) -> bool:
-        """Tell whether neither a new fault nor a backlog explains an outage, so that an earlier fault may."""
+        """Tell whether an outage may be a delayed effect of an earlier fault: it did not begin with a new fault, and
+        the consumers were not just busy with a backlog."""
         end = self._end_of_fault_free_part(outage)
         return end is not None and self._had_spare_time(outage.certain_begin, end)
 
     def _end_of_fault_free_part(self, outage: Outage) -> int | None:
-        """Return until when an outage overlaps no harmful fault; None if it began with such a fault."""
+        """Return the proven end of an outage, or the start of a harmful fault that was injected well into it. Return
+        None if the outage overlaps such a fault and had not clearly begun before it."""
         end = outage.certain_end
         for fault, period in zip(self._facts.windows, self._periods, strict=True):
             overlaps = outage.certain_begin <= period.end and period.begin < end
@@ -182,7 +198,7 @@ class Standstills:
         return end
 
     def _had_spare_time(self, begin: int, end: int) -> bool:
-        """Tell whether some consumer handled no message for a notable time and a notable share of a span."""
+        """Tell whether some consumer was not busy with messages for long enough in a span to rule out a backlog."""
         length_ns = end - begin
         spare_ns = self._not_busy_ns(begin, end)
         is_notable_time = spare_ns >= min(MIN_OUTAGE_NS, length_ns)
@@ -198,7 +214,8 @@ class Standstills:
         return max(stalls, key=lambda outage: outage.certain_end - outage.certain_begin, default=None)
 
     def _unexplained_stalls(self, scope: ScopeOperations) -> list[Outage]:
-        """Return the outages of a scope that began with no fault, and during which all members asked for messages."""
+        """Return the consumer outages in a `scope`, such as one queue, that no fault caused and in which all consumers
+        were polling."""
         stalls = self.of(scope)
         explained = self._caused_by_faults(stalls)
         return [stall for stall in stalls if stall not in explained and self._have_all_polled(stall)]
@@ -213,16 +230,20 @@ class Standstills:
         return caused
 
     def _have_all_polled(self, outage: Outage) -> bool:
-        """Tell whether every consumer polled in vain during an outage. Otherwise a queue may wait for a busy one."""
+        """Tell whether every consumer was polling (`asking_ns`) during the proven part of an outage, both for a fixed
+        minimum time and for a minimum share of it (`_min_spare_ns`). If one was not, it may just have been busy."""
         shortest_polling_ns = min(self._members.asking_ns(*outage.certain_span))
         is_long_enough_for_stall = shortest_polling_ns >= STALL_THRESHOLD_NS
         return is_long_enough_for_stall and shortest_polling_ns >= _min_spare_ns(outage)
 
 
 def _redelivery_evidence(facts: Facts, waits: ScopeOperations, at: int) -> list[int]:
-    """Return events which prove that the messages that waited at a time had been delivered before. Empty if one had
-    not, or if the newest message was still waiting."""
-    ready_at = waits.due  # for each message
+    """Return events which show that all messages that were still waiting at the time `at` only awaited a redelivery.
+
+    The list is empty if that is not shown. Consumers must have taken the newest message, or they may really have
+    stalled. `waits` has no message ids, so the sends are looked up by the time at which they became deliverable.
+    """
+    ready_at = waits.due  # when each message became deliverable; None if `waits` describes reads
     if ready_at is None:
         return []
     is_waiting = waits.end > at
@@ -267,9 +288,13 @@ def _recorded_deliveries(facts: Facts, send_rows: Int, until: int) -> Iterator[_
 
 
 def _interrupted_deliveries(facts: Facts, send_rows: Int) -> Iterator[_DeliveryProof]:
-    """Yield for each fault of brokers or consumers which of these sends it may have hit on their way to a consumer.
-    A user's command does not count as such a fault."""
+    """Yield for each fault of brokers or consumers a mask of the sends whose delivery it may have interrupted.
+
+    No consumer records such a delivery, so the fault's own events (`ops`) stand in as evidence for it. A user's command
+    does not count as a fault here.
+    """
     history = facts.history
+    # `windows` has all faults, and `cluster_windows` leaves out those that hit only clients.
     faults = [fault for fault in facts.windows if fault in facts.cluster_windows or hits_consumer(history, fault)]
     for fault, was_in_flight in zip(faults, under_way(history, faults, facts.send_queue, send_rows), strict=True):
         if was_in_flight.any() and not fault.is_command:
@@ -319,17 +344,22 @@ def waiting_scopes(facts: Facts) -> list[ScopeOperations]:
 
 
 def _with_common_idle_time(facts: Facts, waits: Sequence[ScopeOperations]) -> list[ScopeOperations]:
-    """Give all scopes the same idle time: the pauses of the load in which no message waited for any consumer group."""
-    of_whole_groups = [scope for scope in waits if scope.name == DELIVERY]
+    """Set the same `idle` time, which counts towards no outage, in all `waits`: the pauses of the load in which no
+    message waited for any consumer group."""
+    of_whole_groups = [scope for scope in waits if scope.name == DELIVERY]  # not those of single queues
     idle = idle_without_backlog(facts, of_whole_groups)
     return [replace(scope, idle=idle) for scope in waits]
 
 
 def _scopes_of_group(facts: Facts, group: str, ready_at: Int) -> Iterator[ScopeOperations]:
-    """Yield how long acknowledged messages waited for one consumer group: all together, and then by queue. `ready_at`
-    has for each send the time from which its message could be delivered."""
+    """Yield the times for which messages waited for a consumer group: one set for all queues, then one per queue.
+
+    `ready_at` has for each send when its message became deliverable. `members` are the consumer threads that subscribe
+    to the set's topics.
+    """
     queue_by_send = delivering_queues(facts.history, facts.send_queue, group)
     consumption = _consumption(facts, group, ready_at)
+    # The names are "delivery" for all queues, and "delivery <queue>".
     for name, is_in_scope in _expected_sends(facts, group, queue_by_send, ready_at).items():
         waits = _waits_in_scope(facts, consumption, name, is_in_scope)
         topics = _topics_of(facts, queue_by_send[is_in_scope])
@@ -342,7 +372,8 @@ def _topics_of(facts: Facts, queues: Int) -> set[str]:
 
 
 def _expected_sends(facts: Facts, group: str, queue_by_send: Int, ready_at: Int) -> dict[str, Mask]:
-    """Mark the sends that a consumer group should get during the load: all under "delivery", and those per queue."""
+    """Return {name: mask of sends} for the messages that a consumer group should get during the load. The name is
+    "delivery" for all queues together, and "delivery <queue>" for each queue."""
     history = facts.history
     is_expected = facts.is_acknowledged_by_send & history.sends.is_from_workload & (ready_at <= facts.span.load_end)
     if _uses_grpc(facts):  # such consumers know no queues
@@ -360,9 +391,13 @@ class _Consumption(NamedTuple):
     is_expired: Mask
 
     def wait_ends(self, is_in_scope: Mask) -> Int:
-        """Return when each message was taken. An expired one has waited until the next in the scope was taken."""
-        next_taken_at = _next_times(self.taken_at[is_in_scope & self.is_stored], starts=self.ready_at)
-        return np.where(self.is_expired, next_taken_at, self.taken_at)
+        """Return for each send when its message stopped waiting: when a consumer accepted or rejected it (`taken_at`).
+
+        An expired message was never consumed. Its wait ends at the first time, after it became ready, at which any of
+        the messages marked by `is_in_scope` (such as those of one queue) was consumed.
+        """
+        next_taken_by_send = _next_times(self.taken_at[is_in_scope & self.is_stored], starts=self.ready_at)
+        return np.where(self.is_expired, next_taken_by_send, self.taken_at)
 
 
 def _consumption(facts: Facts, group: str, ready_at: Int) -> _Consumption:
@@ -384,12 +419,16 @@ def _first_taken_times(facts: Facts, group: str) -> Int:
 
 
 def _waits_in_scope(facts: Facts, consumption: _Consumption, name: str, is_in_scope: Mask) -> ScopeOperations:
-    """Return from when until when the messages of the marked sends waited for a consumer group."""
+    """Return from when until when the messages of the marked sends (`is_in_scope`) waited for a consumer group.
+
+    A wait normally ends when the message has been handled. In a topic with few messages it ends at the delivery, since
+    the handling of a single message would look like a stall there.
+    """
     wait_end = consumption.wait_ends(is_in_scope)
-    _, _, queue_name = name.partition(" ")  # "delivery lab/broker-a/0"
-    if is_nearly_idle(facts.history.meta, queue_name):  # there, the handling of one message would look like a stall
+    _, _, queue_name = name.partition(" ")  # the name is "delivery" or "delivery <queue>"
+    if is_nearly_idle(facts.history.meta, queue_name):
         wait_end = np.minimum(wait_end, _delivery_time_by_send(facts, consumption.group))
-    has_waited = is_in_scope & (consumption.is_stored | consumption.is_expired)
+    has_waited = is_in_scope & (consumption.is_stored | consumption.is_expired)  # a lost message does not wait
     return message_waits(name, ready=consumption.ready_at[has_waited], done=wait_end[has_waited])
 
 
@@ -410,15 +449,15 @@ def _known_queues(queues: Int) -> list[int]:
 
 
 def _sends_by_scope(facts: Facts, queues: Int, owed: Mask) -> dict[str, Mask]:
-    """Split the sends that `owed` marks by their `queues`, and return a mask under a name such as "delivery
-    lab/broker-a/0" for each. The entry "delivery" has all of them, except those to nearly idle topics."""
-    parts = {DELIVERY: owed.copy()}
+    """Split the sends that must be delivered (`owed`) by queue, as {"delivery <queue>": mask}. `queues` has each send's
+    queue. The extra entry "delivery" marks all of them, except those to topics that rarely get a message."""
+    mask_by_name = {DELIVERY: owed.copy()}
     for queue in _known_queues(queues[owed]):
         name = facts.queue_name(queue)
-        parts[f"{DELIVERY} {name}"] = owed & (queues == queue)
+        mask_by_name[f"{DELIVERY} {name}"] = owed & (queues == queue)
         if is_nearly_idle(facts.history.meta, name):
-            parts[DELIVERY] &= queues != queue
-    return parts
+            mask_by_name[DELIVERY] &= queues != queue
+    return mask_by_name
 
 
 def idle_without_backlog(facts: Facts, waits: Sequence[ScopeOperations]) -> IdleTime:
@@ -447,7 +486,8 @@ def message_waits(name: str, ready: Int, done: Int) -> ScopeOperations:
 
 
 def _in_delivery_order(ready_at: Int, delivered_at: Int) -> Int:
-    """Return the indices of messages by their delivery. An undelivered one is kept only if no delivery followed it."""
+    """Return the indices of messages, sorted by their delivery time. An undelivered message (NEVER) is dropped if any
+    message was delivered after it became ready, since the consumers were working then."""
     is_delivered = delivered_at < NEVER
     last_delivery = delivered_at[is_delivered].max(initial=-1)
     kept = np.flatnonzero(is_delivered | (ready_at > last_delivery))
@@ -455,11 +495,14 @@ def _in_delivery_order(ready_at: Int, delivered_at: Int) -> Int:
 
 
 def _wait_begins(ready_at: Int, delivered_at: Int) -> Int:
-    """Return when the wait for each delivery began: once the previous one was done and some message was ready. The
-    messages are in the order of their delivery. One that was never delivered waits from when it was ready."""
+    """Return when the wait for each delivery began: once the previous delivery was done and some message was ready.
+
+    The arrays are in delivery order. Messages ready at [1, 2, 9] and delivered at [5, 6, 10] give [1, 5, 9]. A message
+    that was never delivered waits from when it was ready.
+    """
     previous_delivery = np.concatenate([[0], delivered_at])[:-1]
     oldest_ready = _suffix_minimum(ready_at)  # among this message and those delivered later
-    begin = np.minimum(np.maximum(oldest_ready, previous_delivery), delivered_at)
+    begin = np.minimum(np.maximum(oldest_ready, previous_delivery), delivered_at)  # no wait has a negative length
     return np.where(delivered_at < NEVER, begin, ready_at)
 
 

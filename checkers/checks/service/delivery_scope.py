@@ -40,7 +40,10 @@ def _entries_of(facts: Facts, is_selected_read: Mask) -> Mask:
 
 
 def _shows_availability(facts: Facts, deliveries: Mask, idle: IdleTime) -> Mask:
-    """Mark the reads that got a new message, and those that failed, unless the lab broke them off or had no load."""
+    """Mark the reads that show whether consumers were served: those that got a new message, and those that failed.
+
+    A failure does not count if the lab cancelled the read at the end of the load, or the load was paused (`idle`).
+    """
     reads = facts.history.reads
     is_ok = reads.type == OK
     is_excused = _is_broken_off(facts) | idle.is_idle_at(facts.history.events.time[reads.invoked])
@@ -63,7 +66,8 @@ def _as_operations(facts: Facts, read_rows: Int, idle: IdleTime) -> ScopeOperati
 
 
 def _reads_of_consumers(facts: Facts) -> Mask:
-    """Mark the reads under load. In a run with consumer groups only theirs count, so that others hide no outage."""
+    """Mark the reads during the load. If the run has consumer groups, only their reads count, because the successes of
+    other readers would hide a group's outage."""
     marked = reads_under_load(facts)
     if groups := facts.history.meta.consumer_groups:
         marked &= np.any([reads_of(facts.history, group) for group in groups], axis=0)
@@ -80,7 +84,8 @@ def _is_broken_off(facts: Facts) -> Mask:
 
 
 def _has_new_message(facts: Facts, deliveries: Mask) -> Mask:
-    """Mark the reads that were the first to return some message, among the entries that `deliveries` marks."""
+    """Mark the reads that were the first to return some message. `history.entries` has a row for each message that a
+    read returned, and `deliveries` marks the rows to consider."""
     history = facts.history
     message_of_delivery = facts.logs.row_by_entry[deliveries]  # `facts.logs` has a row for each stored message
     read_of_delivery = history.entries.read[deliveries]

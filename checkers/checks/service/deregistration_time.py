@@ -45,7 +45,7 @@ def deregistrations(facts: Facts) -> list[Deregistration]:
     """Return for how long each running name server went on listing each broker that a fault had stopped or cut off."""
     answers: dict[str, list[Route]] = {}
     for route in sorted(facts.observed.routes, key=lambda answer: answer.asked_at):
-        if route.answered and route.source == SIDE_CHANNEL:
+        if route.answered and route.source == SIDE_CHANNEL:  # asked by the lab, and not by a client
             answers.setdefault(route.name_server, []).append(route)
     brokers = [node for group in facts.history.meta.groups.values() for node in group.nodes]
     result = []
@@ -61,12 +61,13 @@ def deregistrations(facts: Facts) -> list[Deregistration]:
 def longest_listing(rows: Iterable[Deregistration], fault: str) -> tuple[float, float] | None:
     """Return the least and the most seconds for which the slowest name server still listed a broker that this fault had
     taken away; None if the fault took none away."""
-    spans = [(row.lower, float("inf") if row.upper is None else row.upper) for row in rows if row.fault == fault]
-    return max(spans, key=lambda span: (span[1], span[0]), default=None)
+    all_bounds_s = [(row.lower, float("inf") if row.upper is None else row.upper) for row in rows if row.fault == fault]
+    return max(all_bounds_s, key=lambda span: (span[1], span[0]), default=None)  # by the upper bound first
 
 
 def _separates_from_name_server(facts: Facts, fault: Window, node: str, name_server: str) -> bool:
-    """Tell whether a proven fault ends the broker's process or loses its packets to the name server."""
+    """Tell whether a fault provably stopped a broker (`node`) or cut it off from a name server. A restart does not
+    count. `fault.cut` has the blocked links as (from host, to host)."""
     if not fault.is_injection_proven:
         return False
     if is_process_fault(fault):
@@ -99,8 +100,11 @@ def _measure_listing_time(
 
 
 def _listed_seconds(fault: Window, node: str, answers: Sequence[Route]) -> tuple[float, float | None]:
-    """Return the least and the most seconds for which answers listed a node after a fault. The most is None if all
-    of them did, and otherwise runs from the start of the injection to the arrival of the first that did not."""
+    """Return the (least, most) seconds for which a name server still listed a node after a fault.
+
+    It did so at least until the last stale answer was requested (`asked_at`), and at most until the first answer
+    without the node arrived (`time`). If no such answer came, the most is None.
+    """
     first_without = next((answer for answer in answers if not _has_broker(answer, node)), None)
     if first_without is None:
         return _seconds_to_last_request(fault, answers), None

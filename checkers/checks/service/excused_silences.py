@@ -17,15 +17,16 @@ _META_EVENT: Final = 0
 
 
 def grace_excuses(facts: Facts, owed: Sequence[Obligation], silences: Sequence[Span], window: int) -> Iterator[Excuse]:
-    """Yield an excuse for each silence (span without an acknowledgement) that only a grace period makes acceptable.
+    """Yield an excuse for each span without an acknowledgement (silence) that only a grace period makes acceptable.
 
-    A grace period precedes each span in which the group had to serve (`owed`). `window` is the allowed silence in ns.
+    `owed` has the spans in which a broker group had to serve; each follows a grace period. `window` is the longest
+    allowed silence in ns. With 5 s allowed, a silence of 8 s is excused if at most 5 s lie after the grace period.
     """
     grace_ns = round(facts.history.meta.progress.grace_s * 1e9)
     for obligation in owed:
         grace_begin = obligation.begin - grace_ns
         for silence in clip_spans(silences, grace_begin, obligation.end):
-            is_too_long = facts.idle.non_idle_ns(*silence) > window
+            is_too_long = facts.idle.non_idle_ns(*silence) > window  # pauses of the load do not count
             if is_too_long and _length_after_ns(facts, silence, obligation.begin) <= window:
                 yield _grace_excuse(facts, obligation.group, silence, grace_begin)
 

@@ -42,10 +42,10 @@ def recoveries(
     last_send: int,
     standstills: Standstills | None = None,
 ) -> list[Recovery]:
-    """Return for each fault in `windows` the outage that it caused among the operations of `scope`.
+    """Return the recovery time of each fault (`windows`) in one set of operations (`scope`), such as a queue's sends.
 
-    `load` has the begin and the end of the load. After `last_send`, a time without a success means nothing. For
-    consumers, `standstills` tells which outages began with a fault, and which before it.
+    All outages are found first, and each fault is then measured by those in its period. `standstills` is given only for
+    consumers: it finds their outages and tells which of them a fault caused. `load` is (begin, end).
     """
     _, load_end = load
     all_outages = outages(scope, windows, load) if standstills is None else standstills.of(scope)
@@ -71,11 +71,14 @@ class _RecoveryMeter:
     """Measures the recovery time of one fault after the other, among the operations of one scope."""
 
     def __init__(self, scope: ScopeOperations, faults: Sequence[Window], *, load_end: int, last_send: int) -> None:
+        """Prepare the sorted times of the faults, and of the failures among some operations (`scope`)."""
         self._scope = scope
         self._load_end = load_end
         self._last_send = last_send
-        self._last_operation_at = int(scope.begin.max(initial=-1))
+        self._last_operation_at = int(scope.begin.max(initial=-1))  # the latest start of any operation
+        # NEVER at the end gives the last fault a "next injection", too.
         self._injection_times = [*(fault.inject_begin for fault in disruptions(faults)), int(NEVER)]
+        # One array for each way to fail: refused, acknowledged with a weaker guarantee, and not answered.
         self._failure_times = [_failure_times(scope, outcome) for outcome in (REFUSED, WEAKER, UNANSWERED)]
 
     def measure(self, fault: Window, period: FaultPeriod, found: _FaultOutages) -> Recovery:
@@ -85,7 +88,9 @@ class _RecoveryMeter:
         return replace(recovery, unobserved_s=_unobserved_s(recovery, period))
 
     def _apply_outages(self, baseline: Recovery, period: FaultPeriod, found: _FaultOutages) -> Recovery:
-        """Fill a fault's own outages into `baseline`, which shows none. Mark it if no outage could have been seen."""
+        """Return a fault's recovery time: `baseline` (no outage), updated with the outages that the fault caused
+        (`found.own`). Without any, it is marked as not measurable if an earlier outage or a lack of load could hide
+        one."""
         if found.own:
             return self._with_own_outages(baseline, period, found)
         if found.has_older:
@@ -95,9 +100,13 @@ class _RecoveryMeter:
         return baseline
 
     def _with_own_outages(self, recovery: Recovery, period: FaultPeriod, found: _FaultOutages) -> Recovery:
-        """Fill in a fault's own outages. Its longest time without a success (`gap`) counts only after older ones."""
+        """Return `recovery` updated with the outages that its fault caused (`found.own`).
+
+        If an older outage was under way at the injection, the longest time without a success (`gap`) is measured again
+        from that outage's end, so that the fault is not blamed for it.
+        """
         if found.has_older:
-            after_older = replace(period, begin=min(found.older_end, self._last_send))
+            after_older = replace(period, begin=min(found.older_end, self._last_send))  # `older_end` may be NEVER
             recovery = replace(recovery, gap=_longest_gap(self._scope, after_older, self._last_send))
         return _with_outages(recovery, found.own, self._next_injection(period), self._load_end)
 
@@ -125,7 +134,8 @@ def _failure_times(scope: ScopeOperations, outcome: int) -> Int:
 def _split_by_cause(
     nearby: Sequence[Outage], fault: Window, period: FaultPeriod, stall_classifier: Standstills | None
 ) -> _FaultOutages:
-    """Separate the outages that began with a fault from older ones. `period` is the time in which the fault acted."""
+    """Split the outages around a fault (`nearby`) into those that it caused (`own`) and those that had begun before it.
+    Of the latter only the last end is returned, or 0 if there are none."""
     if stall_classifier is None:  # only consumers have one: every outage of sends counts as the fault's own
         return _FaultOutages(own=nearby)
     older_ends = [outage.possible_end for outage in nearby if stall_classifier.began_before(outage, fault)]
@@ -149,7 +159,8 @@ def _count_between(sorted_times: Int, after: int, until: int) -> int:
 def _row_without_outage(
     scope: ScopeOperations, fault: Window, period: FaultPeriod, last_send: int, failure_counts: tuple[int, int, int]
 ) -> Recovery:
-    """Return the recovery time of a fault that caused no visible outage: between zero and the longest time without a
+    """Return the recovery time of a fault that caused no visible outage. A short one may still lie between two
+    successes, so the lower bound (`certain_span`) is empty and the upper bound is the longest time without a
     success."""
     empty_span = (period.begin, period.begin)
     return Recovery(
@@ -157,9 +168,9 @@ def _row_without_outage(
         scope=scope.name,
         state=RecoveryState.NONE_VISIBLE,
         certain_span=empty_span,
-        possible_span=_longest_unseen_outage(scope, fault, period, last_send),
-        gap=_longest_gap(scope, period, last_send),
-        answers=failure_counts,
+        possible_span=_longest_unseen_outage(scope, fault, period, last_send),  # may begin before the fault
+        gap=_longest_gap(scope, period, last_send),  # the same, but counted only from the fault on
+        answers=failure_counts,  # (refused, weakly acknowledged, unanswered)
         idle=scope.idle,
     )
 
@@ -179,22 +190,30 @@ def _unobserved_s(recovery: Recovery, period: FaultPeriod) -> float:
 
 
 def _possibly_down_until(recovery: Recovery, period: FaultPeriod) -> int:
-    """Return the latest end of a fault's outage, or else of its period. Without data, it is when the load resumed."""
+    """Return the latest time until which the service may have been down after a fault (`recovery.window`).
+
+    That is the end of the outage if one was seen, and else the end of the fault's `period`. If nothing could be
+    measured (NO_DATA), an outage may have lasted unseen until the load ran again (`next_load`).
+    """
     if recovery.has_outage:
         return recovery.possible_end
     if recovery.state == RecoveryState.NO_DATA:
-        earliest_visible = recovery.window.inject_end + MIN_OUTAGE_NS
+        earliest_visible = recovery.window.inject_end + MIN_OUTAGE_NS  # a shorter wait counts as no outage
         return recovery.idle.next_load(max(period.end, earliest_visible))
     return period.end
 
 
 def _longest_gap(scope: ScopeOperations, period: FaultPeriod, last_send: int) -> Span:
-    """Return the longest span without a success during a fault. Nothing counts after the time `last_send`."""
+    """Return the longest span in which no operation of `scope` succeeded during a fault's `period`.
+
+    Consumers may stall after the fault without any failed read. So for them a second search runs on to the next
+    injection or healing (`next_event`), and the longer result counts. Pauses of the load (`idle`) add no length.
+    """
     during_fault = scope.longest_gap(period.begin, period.end, last_send)
-    is_of_consumers = scope.may_wait
+    is_of_consumers = scope.may_wait  # set only for reads, which may wait for a message
     if not is_of_consumers:
         return during_fault
-    # Consumers that stall record no failure, so the search goes on until the next injection or healing.
+    # `is_cut` ends the last gap at that event, and not at the next success.
     until_next_event = scope.longest_gap(period.begin, period.next_event, last_send, is_cut=True)
     return _longest_span([during_fault, until_next_event], scope.idle)
 
@@ -205,21 +224,26 @@ def _longest_span(spans: Iterable[Span], load_pauses: IdleTime) -> Span:
 
 
 def _with_outages(recovery: Recovery, own: Sequence[Outage], next_fault_at: int, load_end: int) -> Recovery:
-    """Return a fault's recovery time, with the lower and the upper bound of the longest of its `own` outages."""
-    idle = recovery.idle
-    longest = max(own, key=lambda outage: idle.non_idle_seconds(outage.possible_span))
+    """Return `recovery` filled in from the outages that its fault caused (`own`).
+
+    Each outage has a proven extent (`certain_span`) and a widest one (`possible_span`). The lower bound is the longest
+    proven extent. All other fields describe the outage that may have lasted longest.
+    """
+    load_pauses = recovery.idle
+    longest = max(own, key=lambda outage: load_pauses.non_idle_seconds(outage.possible_span))
     return replace(
         recovery,
-        state=_recovery_state(longest, recovery.window, idle),
-        certain_span=_longest_span((outage.certain_span for outage in own), idle),
+        state=_recovery_state(longest, recovery.window, load_pauses),
+        certain_span=_longest_span((outage.certain_span for outage in own), load_pauses),
         possible_span=_upper_bound_span(recovery, longest),
         has_later_faults=longest.possible_begin < next_fault_at < longest.possible_end,
-        cut_short=_load_ended_soon_after(longest, idle, load_end),
+        cut_short=_load_ended_soon_after(longest, load_pauses, load_end),
     )
 
 
 def _upper_bound_span(recovery: Recovery, outage: Outage) -> Span:
-    """Return the longest span that an outage may have had, or the longest time without any success if that is more."""
+    """Return the span that is the upper bound of a recovery time: the widest possible extent of the outage. For all
+    sends or all deliveries together, it is the longest time without a success (`gap`) if that is longer."""
     if recovery.scope in (ALL_SENDS, DELIVERY):
         return _longest_span([outage.possible_span, recovery.gap], recovery.idle)
     return outage.possible_span  # a gap in one queue may be chance, since clients choose the queues
@@ -247,21 +271,29 @@ def _observed_end(outage: Outage, idle: IdleTime) -> int:
 
 
 def service_recovery(rows: Sequence[Recovery], scope: str = ALL_SENDS) -> Recovery | None:
-    """Combine the rows of one fault into its recovery time: the longest outage of any queue, or of the whole scope."""
-    overall = [row for row in rows if row.scope == scope]
-    candidates = _most_informative([*single_queue_rows(rows, scope), *overall])
+    """Combine one fault's recovery times (`rows`) into the worst case for sends or deliveries (`scope`), or None.
+
+    The candidates are the rows of single queues and of all queues together; those that show an outage are preferred.
+    The upper bound is at least the longest time in which no queue had a success (`gap`).
+    """
+    all_queue_rows = [row for row in rows if row.scope == scope]
+    candidates = _most_informative([*single_queue_rows(rows, scope), *all_queue_rows])
     if not candidates:
         return None
-    return _worst_case(candidates, spans_without_success=[row.gap for row in overall])
+    return _worst_case(candidates, spans_without_success=[row.gap for row in all_queue_rows])
 
 
 def _worst_case(rows: Sequence[Recovery], spans_without_success: Sequence[Span]) -> Recovery:
-    """Return the longest recovery time, with its proven and its possible span each raised to the longest of all."""
+    """Merge several recovery times into their worst case, starting from the row with the highest upper bound.
+
+    The lower bound (`certain_span`) becomes the longest of any row. The upper bound (`possible_span`) is raised to the
+    longest of `spans_without_success`. Lengths exclude the pauses of the load (`idle`).
+    """
     worst = max(rows, key=lambda row: (row.upper, row.lower))
-    proven_spans = [row.certain_span for row in [worst, *rows]]  # `worst` is first, to win a tie
+    certain_spans = [row.certain_span for row in [worst, *rows]]  # `worst` is first, to win a tie
     return replace(
         worst,
-        certain_span=_longest_span(proven_spans, worst.idle),
+        certain_span=_longest_span(certain_spans, worst.idle),
         possible_span=_longest_span([worst.possible_span, *spans_without_success], worst.idle),
         unobserved_s=max(row.unobserved_s for row in rows),
     )

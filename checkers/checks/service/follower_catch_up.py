@@ -53,13 +53,17 @@ def _statuses_of_voters(facts: Facts, group: str, begin: int, end: int) -> tuple
 
 
 def _followers_text(answers_by_node: Mapping[str, Sequence[Status]], leader: str, *, were_all_answered: bool) -> str:
-    """Describe why followers were merely late. Empty if one hung, or if the leader had not committed its whole log."""
+    """Return a text which says that followers were only slow to catch up, given each node's status answers.
+
+    It is "" if they do not show that: the leader had not committed its whole log, a follower made no steady progress,
+    or no follower lagged and every status request was answered (`were_all_answered`).
+    """
     leader_end = _committed_end(answers_by_node[leader])
     followers = {node: answers for node, answers in answers_by_node.items() if node != leader}
     if leader_end is None or not all(_follows_steadily(answers, leader) for answers in followers.values()):
         return ""
     lagging = {node: answers for node, answers in followers.items() if not _has_caught_up(answers[-1], leader_end)}
-    if not lagging and not were_all_answered:
+    if not lagging and not were_all_answered:  # missing answers kept the lab from confirming that they were equal
         return "all replicas were equal in their last answers, but some came too late to see it hold"
     return _lagging_text(lagging, leader_end)
 
@@ -79,7 +83,7 @@ def _only_leader(statuses: Sequence[Status], answers_by_node: Mapping[str, Seque
 def _committed_end(answers: Sequence[Status]) -> int | None:
     """Return the end of a leader's log, if it served in all these answers and had committed everything in the last."""
     last = answers[-1]
-    return last.end if last.commit == last.end and all(s.leads and s.serving for s in answers) else None
+    return last.end if last.commit == last.end and all(status.leads and status.serving for status in answers) else None
 
 
 def _lagging_text(answers_by_follower: Mapping[str, Sequence[Status]], leader_end: int) -> str:
@@ -94,9 +98,10 @@ def _lagging_text(answers_by_follower: Mapping[str, Sequence[Status]], leader_en
 
 
 def longest_without_commit(facts: Facts, group: str, voters: Sequence[str], quorum: int, span: tuple[int, int]) -> int:
-    """Return the longest time within `span` in which, by its voters' statuses, a group certainly committed no message.
+    """Return the longest time in ns within `span` in which a replica group provably committed no message.
 
-    Both the commit position and the number of messages are examined, because an election commits a record as well.
+    Two counters in the voters' statuses can show that by standing still: the commit offset, and the number of messages
+    in all queues. The second is needed because an election advances the commit offset without any message.
     """
     answers = [status for status in facts.observed.of_group(group) if status.node in voters and status.answered]
     commits: list[tuple[Status, int]] = []
@@ -107,26 +112,31 @@ def longest_without_commit(facts: Facts, group: str, voters: Sequence[str], quor
         commits.append((status, status.commit))
         if status.queues:
             message_counts.append((status, sum(end for _, end in status.queues.values())))
-    outside_quorum = len(voters) - quorum
+    outside_quorum = len(voters) - quorum  # so many voters may be unaware of a commit
     return max(_longest_standstill(positions, outside_quorum, span) for positions in (commits, message_counts))
 
 
 def _longest_standstill(positions: Sequence[tuple[Status, int]], outside_quorum: int, span: tuple[int, int]) -> int:
-    """Return the longest time within `span` in which the highest reported position did not rise.
+    """Return the longest time in ns within `span` in which the highest position that nodes reported did not rise.
 
-    More than `outside_quorum` nodes must confirm that, since a node that is cut off does not know of later commits.
+    Up to `outside_quorum` nodes (voters minus quorum) may be unaware of a commit. So a standstill counts only up to a
+    time at which one node more than that still reported no rise. Each further status may extend that time.
     """
     begin, end = span
     longest = 0
-    for rose_at, unchanged in _plateaus(positions, begin):
-        in_span = [status for status in unchanged if status.time <= end]
+    for rose_at, statuses_until_next_rise in _plateaus(positions, begin):
+        in_span = [status for status in statuses_until_next_rise if status.time <= end]
         for confirmed_until in _confirmed_times(in_span, node_count=outside_quorum + 1):
             longest = max(longest, confirmed_until - rose_at)
     return longest
 
 
 def _plateaus(positions: Sequence[tuple[Status, int]], begin: int) -> Iterator[tuple[int, list[Status]]]:
-    """Yield when the highest position rose (at the earliest `begin`), with the statuses until its next rise."""
+    """Split (status, position) pairs at each new maximum. Yield (time of the rise, later statuses without a rise).
+
+    Positions 5, 5, 4, 7 yield (`begin`, []), (time of the first 5, [second, third status]) and (time of the 7, []). A
+    time before `begin` is replaced by `begin`.
+    """
     highest = -1
     rose_at = begin
     unchanged: list[Status] = []
@@ -142,7 +152,11 @@ def _plateaus(positions: Sequence[tuple[Status, int]], begin: int) -> Iterator[t
 
 
 def _confirmed_times(statuses: Sequence[Status], node_count: int) -> Iterator[int]:
-    """Yield after each status the latest time from which on `node_count` different nodes have been asked."""
+    """Yield the times until which at least `node_count` nodes confirm a standstill. No status shows any progress.
+
+    A node confirms it until it was last asked: with nodes last asked at 3, 5 and 8, two confirm it until 5. A time is
+    yielded for each status, once enough nodes have answered.
+    """
     asked_at_by_node: dict[str, int] = {}
     for status in statuses:
         asked_at_by_node[status.node] = status.asked_at
@@ -162,7 +176,8 @@ def _follows_steadily(answers: Sequence[Status], leader: str) -> bool:
 
 
 def _progress_text(first: Status, last: Status, leader_end: int) -> str:
-    """Describe how a follower was still copying or committing its leader's log between two statuses; else ""."""
+    """Describe how a lagging follower advanced between two statuses: it copied more of the leader's log, or it had the
+    whole log and committed more. Return "" if it did neither."""
     end = last.end or 0
     commit = last.commit or 0
     copied_bytes = end - (first.end or 0)

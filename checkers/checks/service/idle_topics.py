@@ -28,14 +28,18 @@ def without_pauses_of_idle_topics(meta: Meta, rows: Sequence[Recovery]) -> list[
 
 
 def _observed_part(meta: Meta, row: Recovery) -> Recovery:
-    """Cut an outage to about the time in which operations failed, and count it as recovered, unless it never ended."""
+    """Narrow an outage's upper bound (`possible_span`, `gap`) to the time in which operations really failed or waited
+    (`certain_span`), plus a small margin. A permanent outage is returned unchanged.
+
+    The state becomes AFTER_HEAL if the failures went on when the fault was healed, and otherwise RECOVERED.
+    """
     if _is_permanent(meta, row):
         return row
     fault = row.window
     outlasts_fault = fault.heal_seen and row.certain_begin < fault.heal_begin < row.certain_end
     state = RecoveryState.AFTER_HEAL if outlasts_fault else RecoveryState.RECOVERED
-    span = with_unseen_margins(row.certain_span, limit=row.possible_span)
-    return replace(row, state=state, possible_span=span, gap=span)
+    narrowed_span = with_unseen_margins(row.certain_span, limit=row.possible_span)
+    return replace(row, state=state, possible_span=narrowed_span, gap=narrowed_span)
 
 
 def _is_permanent(meta: Meta, outage: Recovery) -> bool:

@@ -31,18 +31,19 @@ def check_monitoring(facts: Facts) -> Record:
     """Check that the monitoring raised an alert for each fault in time, and none without a fault. If the plan has no
     bound `detect_s`, the times are only measured."""
     findings = Findings(NAME, TITLE)
-    if not facts.history.lab(WATCHES):
+    if not facts.history.lab(WATCHES):  # the event that records the start of the monitoring
         findings.doubt("no monitoring watched the run, so nobody knows what it would have noticed")
         return findings.record()
     all_alerts = alerts(facts.history)
-    fault_notices, causeless = notices(all_alerts, facts.windows, facts.span)
-    bound = facts.history.meta.bounds.detect_s
-    pauses = () if bound is None else machine_pauses(facts)
+    # A notice is a fault together with its first alert, if it got one.
+    fault_notices, false_alarms = notices(all_alerts, facts.windows, facts.span)
+    allowed_delay_s = facts.history.meta.bounds.detect_s
+    pauses = () if allowed_delay_s is None else machine_pauses(facts)  # needed only to excuse an exceeded bound
     for notice in fault_notices:
         _report_detection(facts, notice, pauses, findings)
-    for alert in causeless:
+    for alert in false_alarms:
         text = f"{alert.name} began at {seconds_text(alert.begin)} although nothing was broken: {alert.text}"
-        severity = Severity.NOTE if bound is None else Severity.VIOLATION
+        severity = Severity.NOTE if allowed_delay_s is None else Severity.VIOLATION
         findings.found(Anomaly("without-cause", severity, text, ops=(alert.op,), core=(alert.op,)))
     _report_monitor_problems(facts, fault_notices, findings)
     findings.counts["faults"] = len(fault_notices)
@@ -50,7 +51,7 @@ def check_monitoring(facts: Facts) -> Record:
     findings.counts["alerts"] = len(all_alerts)
     findings.details["notices"] = [entry.to_json() for entry in fault_notices]
     findings.details["without cause"] = [
-        {"alert": alert.name, "text": alert.text, "at": round(alert.begin / 1e9, 3)} for alert in causeless
+        {"alert": alert.name, "text": alert.text, "at": round(alert.begin / 1e9, 3)} for alert in false_alarms
     ]
     return findings.record()
 
@@ -84,7 +85,10 @@ def _report_monitor_problems(facts: Facts, fault_notices: Sequence[Notice], find
 def _detection_problem(
     notice: Notice, allowed_s: float | None, pauses: Sequence[Span], load_begin: int
 ) -> tuple[str, Severity] | None:
-    """Return a text and a severity if the alert for a fault is missing, late or ambiguous; else None."""
+    """Return a text and a severity if the alert for a fault is missing, late or ambiguous; else None.
+
+    `notice.after_s` is the (least, most) delay of the alert, or None without one. `allowed_s` is None without a limit.
+    """
     if notice.after_s is None:
         return _missing_alert_problem(notice, allowed_s, pauses)
     if allowed_s is None:
@@ -117,7 +121,7 @@ def _missing_alert_problem(notice: Notice, bound: float | None, pauses: Sequence
     fault = notice.window
     lasted_s = (fault.heal_begin - fault.inject_end) / 1e9
     text = f"nobody noticed {fault.title} ({fault.id}), which lasted {lasted_s:.1f} s"
-    if notice.doubt:
+    if notice.doubt:  # a reason why the monitoring may not be to blame
         return f"{text}: {notice.doubt}", Severity.NOTE if bound is None else Severity.UNDECIDED
     if bound is None or lasted_s <= bound:
         return text, Severity.NOTE

@@ -35,12 +35,14 @@ def listing_text(listing: Listing | None) -> str:
 
 
 def steady_answers(routes: Sequence[Route], group: str) -> list[SteadyAnswer]:
-    """Merge consecutive equal answers of one name server about a group, and return each with the time for which it
-    held. `routes` are the answers about one topic, in the order of the requests."""
-    answers = list(_proven_answers(routes, group))
-    # An answer may have begun when the previous one was last proven, and lasted until the next one was first proven.
-    earliest_begins = [0, *(answer.last for answer in answers)][:-1]
-    latest_ends = [*(answer.first for answer in answers), int(NEVER)][1:]
+    """Return the successive different answers of one name server about a broker group. `routes` are in request order.
+
+    Each answer was observed from `first` to `last`. The instant of a change is unknown, so it may have been valid from
+    the previous answer's `last` (`since`) to the next answer's `first` (`until`).
+    """
+    answers = list(_proven_answers(routes, group))  # merges consecutive equal answers
+    earliest_begins = [0, *(answer.last for answer in answers)][:-1]  # 0 for the first answer
+    latest_ends = [*(answer.first for answer in answers), int(NEVER)][1:]  # NEVER for the last answer
     return [
         replace(answer, since=since, until=until)
         for answer, since, until in zip(answers, earliest_begins, latest_ends, strict=True)
@@ -48,12 +50,16 @@ def steady_answers(routes: Sequence[Route], group: str) -> list[SteadyAnswer]:
 
 
 def _proven_answers(routes: Sequence[Route], group: str) -> Iterator[SteadyAnswer]:
-    """Merge consecutive equal answers about a group. They held from the first's arrival to the last's request."""
+    """Yield one `SteadyAnswer` for each run of equal answers that a name server gave about a broker group.
+
+    The answer was certainly valid from when it first arrived until it was last requested. The outer bounds `since` and
+    `until` start with the same two times, and the caller widens them.
+    """
     for text, equal_answers in groupby(routes, key=lambda route: listing_text(route.groups.get(group))):
         first, *repeats = equal_answers
-        begin = first.time
-        end = max([begin, *(repeat.asked_at for repeat in repeats)])
-        yield SteadyAnswer(text, since=begin, first=begin, last=end, until=end)
+        first_arrival = first.time
+        last_request = max([first_arrival, *(repeat.asked_at for repeat in repeats)])
+        yield SteadyAnswer(text, since=first_arrival, first=first_arrival, last=last_request, until=last_request)
 
 
 def disagreements(routes: Sequence[Route], group: str) -> list[dict[str, Any]]:
@@ -90,8 +96,8 @@ def _by_question_and_server(routes: Sequence[Route]) -> dict[tuple[str, str], di
 
 
 def _differences(left: Sequence[SteadyAnswer], right: Sequence[SteadyAnswer]) -> Iterator[dict[str, Any]]:
-    """Yield as JSON each span in which the answers of two name servers differed. `lasted` has the least and the most
-    seconds."""
+    """Yield as JSON each span in which the answers of two name servers differed. An answer was observed from its
+    `first` to its `last` time. "lasted" has the least and the most seconds."""
     for one, other in _overlapping(left, right):
         if one.text != other.text:
             begin = max(one.first, other.first)

@@ -26,17 +26,21 @@ def drop_outages_of_other_groups(facts: Facts, measured: list[Recovery]) -> list
 
 
 def _own_outages(outages: Sequence[Recovery], groups_by_fault: Mapping[str, Set[str]]) -> Iterator[Recovery]:
-    """Yield the outages that no fault in another group explains. A cluster-wide one is reduced instead of dropped."""
-    by_scope = _grouped(outages, key=lambda outage: outage.scope)
-    by_fault = _grouped(outages, key=lambda outage: outage.window.id)
+    """Yield each fault's outages, corrected for those that a fault in another replica group has caused.
+
+    Such an outage is dropped if it is that of one group or queue. If it is that of all consumers, it is marked as not
+    measurable if it predates the fault. If it is that of all sends, it is limited to the groups that the fault hit.
+    """
+    outages_by_scope = _grouped(outages, key=lambda outage: outage.scope)
+    outages_by_fault = _grouped(outages, key=lambda outage: outage.window.id)
     for outage in outages:
         fault_id = outage.window.id
-        if not _is_caused_in_other_group(outage, by_scope[outage.scope], groups_by_fault):
+        if not _is_caused_in_other_group(outage, outages_by_scope[outage.scope], groups_by_fault):
             yield outage
-        elif outage.scope == DELIVERY:
+        elif outage.scope == DELIVERY:  # all consumers
             yield _without_older_stall(outage)
-        elif not outage.group:  # of all sends
-            yield _limit_to_own_groups(outage, by_fault[fault_id], groups_by_fault[fault_id])
+        elif not outage.group:  # all sends, to whichever group
+            yield _limit_to_own_groups(outage, outages_by_fault[fault_id], groups_by_fault[fault_id])
 
 
 def _grouped(outages: Sequence[Recovery], key: Callable[[Recovery], str]) -> dict[str, list[Recovery]]:
@@ -49,15 +53,19 @@ def _grouped(outages: Sequence[Recovery], key: Callable[[Recovery], str]) -> dic
 def _is_caused_in_other_group(
     outage: Recovery, of_all_faults: Sequence[Recovery], groups_by_fault: Mapping[str, Set[str]]
 ) -> bool:
-    """Tell whether an outage that was measured for one fault is covered by that of a fault in other replica groups."""
-    own_targets = groups_by_fault[outage.window.id]
-    if outage.group in own_targets:
+    """Tell whether an outage that was measured for one fault (its `window`) is really due to a fault elsewhere.
+
+    For example, fault 1 hit group A, and group B was down meanwhile because of fault 2. `of_all_faults` has every
+    fault's outage in the same operations. The other fault's outage must overlap this one, and be at least as long.
+    """
+    own_groups = groups_by_fault[outage.window.id]
+    if outage.group in own_groups:
         return False
-    other_targets = (groups_by_fault[other.window.id] for other in of_all_faults if _covers_outage(other, outage))
+    groups_per_suspect = (groups_by_fault[other.window.id] for other in of_all_faults if _covers_outage(other, outage))
     is_cluster_wide = not outage.group
     if is_cluster_wide:  # then the two faults must have no group in common
-        return any(own_targets.isdisjoint(groups) for groups in other_targets)
-    return any(outage.group in groups for groups in other_targets)
+        return any(own_groups.isdisjoint(groups) for groups in groups_per_suspect)
+    return any(outage.group in groups for groups in groups_per_suspect)
 
 
 def _covers_outage(outer: Recovery, row: Recovery) -> bool:
@@ -76,7 +84,11 @@ def _limit_to_own_groups(cluster_wide: Recovery, of_same_fault: Sequence[Recover
 
 
 def _without_older_stall(recovery: Recovery) -> Recovery:
-    """Mark the consumers' recovery time as not measurable if they had stalled before the fault was injected."""
+    """Mark a fault's recovery time as not measurable (NO_DATA) if consumers had already stalled at its injection.
+
+    No downtime is then proven for this fault, so the lower bound (`certain_span`) and the time without a success
+    (`gap`) become empty. The upper bound (`possible_span`) keeps its end, since the fault may have prolonged the stall.
+    """
     injected_at = recovery.window.inject_begin
     if not recovery.has_outage or recovery.certain_begin >= injected_at:
         return recovery

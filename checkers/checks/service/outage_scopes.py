@@ -72,7 +72,11 @@ def _idle_time_of_producers(facts: Facts, sends: _Sends) -> IdleTime:
 
 
 def _load_sends(facts: Facts, outcome: Int) -> _Sends:
-    """Return all sends, of which only those are counted whose failure would show an outage of the cluster."""
+    """Return the times and outcomes of all sends. Their mask `is_counted` leaves out those that say nothing about the
+    cluster, such as the sends of a client that a fault had stopped or cut off.
+
+    In a workload without messages each client stays with one node, so its failures are left out while others succeed.
+    """
     sends = _recorded_sends(facts, outcome)
     for fault, is_client_hit in absences(facts.history, facts.windows, facts.history.sends.process):
         sends = _cut_at_client_fault(sends, fault, is_client_hit)
@@ -90,7 +94,11 @@ def _recorded_sends(facts: Facts, outcome: Int) -> _Sends:
 
 
 def _cut_at_client_fault(sends: _Sends, fault: Window, is_client_hit: Mask) -> _Sends:
-    """Discount the sends of clients that a fault has stopped or cut off. A send in flight ends unanswered there."""
+    """Correct the sends of the clients that a fault stopped or cut off, so that they do not look like an outage.
+
+    Sends that began during the fault no longer count. A send in flight ends unanswered at the injection, and counts
+    only if it had already waited long enough for an outage.
+    """
     fault_begin = fault.inject_begin
     is_in_flight = is_client_hit & (sends.begin < fault_begin) & (sends.end > fault_begin)
     is_during_fault = is_client_hit & (sends.begin >= fault_begin) & (sends.begin <= fault.heal_end)
@@ -126,7 +134,7 @@ def _send_scopes(facts: Facts) -> Iterator[ScopeOperations]:
     groups = {split_queue(queue).group for queue in facts.history.queues} - {""}
     for group in sorted(groups):
         yield _scope_of_sends(facts, sends, f"send {group}", sends.is_counted & sends_to(facts, group))
-    if not producers_choose_queues(facts):  # otherwise no producer depends on a single queue
+    if not producers_choose_queues(facts):  # a producer that may choose does not depend on any single queue
         yield from _queue_scopes(facts, sends)
 
 

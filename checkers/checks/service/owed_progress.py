@@ -71,7 +71,11 @@ def _voters_needed(meta: Meta, group: str, voter_count: int, election_quorum: in
 
 
 def _declared_minimum(meta: Meta, group: str, voter_count: int) -> int | None:
-    """Return the replicas that a group declares to need, plus the voters added since; None if its quorum decides."""
+    """Return how many replicas a send needs by the group's setting `needed_replicas`, given its current voter count.
+
+    None means that the current quorum decides: the setting is absent, or only repeats the initial quorum (`votes`). A
+    group with an in-sync replica set keeps using the setting once it has more voters than at first (`electors`).
+    """
     configured = meta.groups[group]
     if configured.needed_replicas is None:
         return None
@@ -80,13 +84,14 @@ def _declared_minimum(meta: Meta, group: str, voter_count: int) -> int | None:
     has_grown_in_sync_set = meta.elects(group) == "in-sync" and added_voters > 0
     if is_just_initial_quorum and not has_grown_in_sync_set:
         return None
-    return configured.needed_replicas + added_voters  # more members need not tolerate more failures
+    return configured.needed_replicas + added_voters  # so the number of tolerated failures stays the same
 
 
 def obligations(facts: Facts, group: str, *, every_client: bool = False) -> list[Obligation]:
     """Return the time spans in which a replica group must serve, because enough of its nodes are reachable.
 
-    Sends are owed as soon as one client can reach it. Pass `every_client` for deliveries, which need all to reach it.
+    `every_client` asks about deliveries, which need all clients to reach the group; sends need only one. So a fault
+    that stops or isolates a client host suspends the duty to deliver, while sends are still due to the other hosts.
     """
     client_faults = [fault for fault in facts.windows if absent_hosts(facts.history, fault)]
     if not client_faults:
@@ -99,14 +104,14 @@ def obligations(facts: Facts, group: str, *, every_client: bool = False) -> list
 
 
 def _delivery_spans_outside_absences(facts: Facts, group: str, absences: list[Window]) -> list[tuple[int, int]]:
-    """Return the spans in which a group must deliver messages, without the faults that take clients away and the time
-    that a redelivery may need after each."""
+    """Return the spans in which a replica group must deliver messages: those in which it can serve all client hosts,
+    minus each fault that stops or isolates a client (`absences`) and the time allowed for redeliveries after it."""
     meta = facts.history.meta
     redelivery_ns = round((meta.claims.redelivery_s or 0) * 1e9)
     excused = merge_spans((fault.inject_begin, fault.heal_end + redelivery_ns) for fault in absences)
     spans: list[tuple[int, int]] = []
     for obligation in _obligations_to_hosts(facts, group, tuple(meta.clients), for_deliveries=True):
-        spans += subtract_spans(excused, obligation.begin, obligation.end)
+        spans += subtract_spans(excused, obligation.begin, obligation.end)  # the parts that are not excused
     return spans
 
 
@@ -141,7 +146,8 @@ def send_obligations(facts: Facts, group: str) -> list[Obligation]:
 def _obligations_to_hosts(
     facts: Facts, group: str, clients: tuple[str, ...], *, for_deliveries: bool = False
 ) -> list[Obligation]:
-    """Return the spans in which a group is able to serve these client hosts, each without its grace period."""
+    """Return the spans in which a replica group must serve these client hosts. Each begins a grace period after the
+    group became able to serve them, and ends when faults or members change."""
     result = []
     for since, until in _spans_able_to_serve(facts, group, clients, for_deliveries=for_deliveries):
         grace_end = _end_of_grace(facts, since, for_deliveries=for_deliveries)
@@ -187,7 +193,8 @@ def _states_with_quorum(
 
 
 def _membership_periods(facts: Facts, group: str, *, for_deliveries: bool) -> list[tuple[int, int]]:
-    """Return the time of the load as (begin, end) periods, split at each change of a group's members."""
+    """Split the time of the load into (begin, end) periods at each change of a replica group's members. The last period
+    ends with the clients' requests, or at a manual promotion that may have cost the group its quorum."""
     begin = facts.span.load_begin
     end = min([_end_of_requests(facts, for_deliveries=for_deliveries), *_promotions_that_risk_quorum(facts, group)])
     memberships = facts.observed.memberships
@@ -196,14 +203,18 @@ def _membership_periods(facts: Facts, group: str, *, for_deliveries: bool) -> li
 
 
 def _end_of_requests(facts: Facts, *, for_deliveries: bool) -> int:
-    """Return the time of the last send. Deliveries go on until the end of the load if that ends with a pause."""
+    """Return until when clients needed service: until the last send. If the load ends with a pause, consumers keep
+    polling, so for deliveries it is then the end of the load."""
     load_end = facts.span.load_end
     ends_with_pause = facts.idle.covers(load_end - 1)
     return load_end if for_deliveries and ends_with_pause else last_send(facts)
 
 
 def _promotions_that_risk_quorum(facts: Facts, group: str) -> list[int]:
-    """Return the times of promotions in a group that needs a follower, since the old leader need not become one."""
+    """Return when an operator promoted a follower to leader; empty if the group can serve with a single node.
+
+    The old leader may never rejoin as a follower, so after a promotion the group may lack the nodes for its quorum.
+    """
     needs_follower = participants(facts, group, at=facts.span.load_begin).quorum > 1
     return [promotion.inject_begin for promotion in promotions(facts, group)] if needs_follower else []
 

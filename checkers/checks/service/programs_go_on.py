@@ -40,7 +40,8 @@ PROGRAM_EVENTS: Final = (*EVENTS.values(), PROGRAM_FINDING, PROGRAM_HANDLING)
 
 
 def has_programs(facts: Facts) -> bool:
-    """Tell whether the check applies: programs were observed, or a command may have sent to the topic of the load."""
+    """Tell whether the check applies: the user's own programs were observed, or a user's command ran and the history
+    has a message that the lab did not send (a foreign value)."""
     has_events = any(facts.history.lab(name) for name in PROGRAM_EVENTS)
     return has_events or (_has_commands(facts) and has_foreign_value(facts.history.values))
 
@@ -74,9 +75,14 @@ def _copy_verdict(findings: Findings, result: ProgramsResult) -> None:
 
 
 def _add_message_counts(findings: Findings, result: ProgramsResult, *, is_beside_load: bool) -> None:
-    """Add how many of the programs' messages were lost or not handled, in the topics with known acknowledgements."""
+    """Record how many messages of the user's programs were lost or never handled. `result.flows` has one entry per
+    topic; those with unknown acknowledgements are skipped.
+
+    `is_beside_load` means that the lab's own clients ran, too. Only then are losses added here, because the check
+    acknowledged-survive then covers the lab's messages instead of those of the programs.
+    """
     topics = [flow for flow in result.flows if flow.acknowledged is not None]
-    if topics and is_beside_load:  # without a load of the lab, the check acknowledged-survive reports these losses
+    if topics and is_beside_load:
         _add_losses(findings, topics)
     consumed_topics = [topic for topic in topics if topic.has_consumers]
     if consumed_topics:
@@ -119,8 +125,8 @@ def _add_losses(findings: Findings, flows: list[FlowFigures]) -> None:
 
 
 def _handling_of(flows: list[FlowFigures], *, is_beside_load: bool) -> _ConsumerFigures:
-    """Add up the figures of the programs' flows. Their stalls are left out if the lab's own load ran beside them, since
-    the summary then shows the downtime of the lab's consumers."""
+    """Sum up the consumer figures of the user's programs over their topics (`flows`). Stalls are left out if the lab's
+    own clients ran, too (`is_beside_load`), since the summary then shows the downtime of those."""
     redelivered = [flow.redelivered for flow in flows if flow.redelivered is not None]
     stalls_s = [flow.stall_s for flow in flows if flow.stall_s is not None and not is_beside_load]
     return _ConsumerFigures(

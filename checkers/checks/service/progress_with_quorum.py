@@ -92,7 +92,7 @@ def _add_doubts(reasons: Iterable[str], findings: Findings) -> None:
 
 
 def _check_stalls(facts: Facts, recovered_by_group: Mapping[str, bool], findings: Findings) -> None:
-    """Report the stalls of all groups, and record when they had to serve (obligations) and when they were excused."""
+    """Report when groups made no progress (stalls), and record when they had to (obligations) or were excused."""
     all_obligations, stalls = _judge_groups(facts, recovered_by_group, findings)
     _record_obligations(all_obligations, stalls, findings)
     if not all_obligations and all(recovered_by_group.values()):
@@ -193,11 +193,11 @@ class _BlockedRestarts:
         return self._silence_text((max(restarted_at.values()), fault_end), reason)
 
     def _unfinished_restarts(self, since: int, until: int) -> dict[str, int]:
-        """Return {voter: time of its restart} for the restarts between two times that were not finished by then."""
+        """Return {voter: time of its restart} for the voters that restarted in a span and were not up by its end."""
         return {node: begin for node, begin, end in self._startups if since <= begin < until and end >= until}
 
     def _silence_text(self, span: Span, reason: str) -> str:
-        """Return a sentence that excuses a span's last long time without an acknowledgement; empty if it has none."""
+        """Describe the last overlong gap between acknowledgements in a span, excused by `reason`; "" without one."""
         idle = self._facts.idle
         allowed_ns = round(self._facts.history.meta.progress.window_s * 1e9)
         silences = gaps_under_load(idle, self._ack_times, span, allowed_ns)
@@ -232,12 +232,12 @@ def _voter_doubts(facts: Facts, group: str) -> Iterator[str]:
 
 
 def _fault_doubts(facts: Facts) -> Iterator[str]:
-    """Yield the faults whose effect is not recorded or not proven, each as a reason."""
-    if opaque := sorted({window.id for window in facts.windows if window.cut is None}):
-        yield f"what {', '.join(opaque)} cut is not recorded, so it is not known when progress was owed"
-    for window in facts.windows:
-        if not window.is_injection_proven:
-            yield f"{window.kind} ({window.id}) is not proven, so it is not known when progress was owed"
+    """Yield a reason to leave the check undecided for faults with unknown blocked links (`cut`) or unproven effect."""
+    if unknown_ids := sorted({fault.id for fault in facts.windows if fault.cut is None}):
+        yield f"what {', '.join(unknown_ids)} cut is not recorded, so it is not known when progress was owed"
+    for fault in facts.windows:
+        if not fault.is_injection_proven:
+            yield f"{fault.kind} ({fault.id}) is not proven, so it is not known when progress was owed"
 
 
 def _obligation_row(obligation: Obligation, stalls: Sequence[Stall]) -> dict[str, Any]:
@@ -348,7 +348,8 @@ def _stalled_sends(facts: Facts, stall: Stall) -> tuple[int, ...]:
 
 
 def _check_recovery(facts: Facts, findings: Findings) -> dict[str, bool]:
-    """Return for each group whether it recovered after all faults were healed, and report those that did not."""
+    """Return for each group whether it recovered after all faults were healed, and report those that did not. It must
+    have passed the readiness check of the run's final phase (`drain`), and then really have served."""
     ready_groups: dict[str, bool] = {}
     for group in sorted(facts.history.meta.groups):
         was_ready = facts.drain.step(DrainRule.READY, group_scopes(group))
@@ -411,7 +412,7 @@ def _slow_machine_text(facts: Facts, group: str, begin: int, end: int) -> str:
 
 
 def _is_healed(facts: Facts, group: str) -> bool:
-    """Tell whether it is proven that no fault acted any more in the drain, and that all nodes ran."""
+    """Tell whether all faults were provably over, and all nodes running, in the final phase of the run (`drain`)."""
     rules = (DrainRule.HEALED, DrainRule.ALL_RUNNING)
     has_lab_confirmed = all(facts.drain.step(rule, group_scopes(group)) for rule in rules)
     return has_lab_confirmed and all(_is_over(facts, fault) for fault in facts.windows)
@@ -454,10 +455,11 @@ def _can_recover_alone(facts: Facts, group: str) -> bool:
 
 
 def _was_restarted_too_early(facts: Facts, group: str, waited_s: float) -> bool:
-    """Tell whether the lab restarted a group within its allowed recovery time, or while followers were catching up."""
+    """Tell whether the lab restarted a group that might still have recovered: it had waited no longer than a recovery
+    may take, or the group had failed the readiness check while its followers were still catching up."""
     if waited_s <= _allowed_recovery_s(facts.history.meta):
         return True
-    return bool(_readiness_problem(facts, group) and _final_catch_up_text(facts, group))
+    return bool(_readiness_problem(facts, group) and _final_catch_up_text(facts, group))  # each is "" if not so
 
 
 def _needed_restart_anomaly(facts: Facts, group: str, *, waited_s: float, gave_up_at: int, event: int) -> Anomaly:
@@ -469,13 +471,14 @@ def _needed_restart_anomaly(facts: Facts, group: str, *, waited_s: float, gave_u
 
 
 def _allowed_recovery_s(meta: Meta) -> float:
-    """Return how long a healed group may take until it has shown that it serves."""
+    """Return how long a healed group may take to acknowledge a send: the longer of the grace period and the system's
+    promised recovery time, plus the time that is always allowed between two acknowledgements (`window_s`)."""
     return max(meta.progress.grace_s, meta.claims.recovery_s) + meta.progress.window_s
 
 
 def _endless_silence(facts: Facts, group: str) -> Anomaly | None:
-    """Return a finding if a healed group acknowledged nothing, not even the drain's end markers, for longer than its
-    recovery may take."""
+    """Return a finding if a healed group acknowledged nothing for longer than its recovery may take, up to and
+    including the end markers: the last message that the lab sends to each queue. Else None."""
     markers = _end_markers(facts, group)
     if not markers or any(marker.ok for marker in markers) or not _was_able_to_serve(facts, group):
         return None
@@ -504,12 +507,13 @@ def _silence_anomaly(facts: Facts, group: str, since: int, end: int, events: tup
 
 
 def _was_able_to_serve(facts: Facts, group: str) -> bool:
-    """Tell whether a group had all that it needs to acknowledge sends in the drain."""
+    """Tell whether a replica group could be expected to acknowledge sends at the end of the run. All faults must be
+    healed, with no damage left that needs an operator."""
     if not _can_recover_alone(facts, group):
         return False
-    system_states_quorum = facts.history.meta.abilities.owes_progress
-    # Without a stated quorum it is not known how many stores a group may lose, or whether it can acknowledge at all.
-    return system_states_quorum or _is_intact_and_has_acknowledged(facts, group)
+    is_quorum_known = facts.history.meta.abilities.owes_progress  # set if the run says which nodes a send needs
+    # With an unknown quorum, any damaged store may have been one too many.
+    return is_quorum_known or _is_intact_and_has_acknowledged(facts, group)
 
 
 def _is_intact_and_has_acknowledged(facts: Facts, group: str) -> bool:
@@ -519,11 +523,12 @@ def _is_intact_and_has_acknowledged(facts: Facts, group: str) -> bool:
 
 
 def _silent_since(facts: Facts, group: str, end: int) -> int:
-    """Return from when on a group is proven not to have served, after its last acknowledgement, fault and restart."""
+    """Return when a replica group's final outage, which lasted until `end`, provably began: at the latest of its last
+    acknowledgement, the end of the last fault, and the end of the last restart."""
     ack_times, send_times = acknowledgement_and_send_times(facts, group)
     since = max(last_before(ack_times, end), _last_disturbance(facts, group))
-    claimed_to_be_ready = facts.drain.step(DrainRule.READY, group_scopes(group))
-    if claimed_to_be_ready:  # then the proof begins only with the next send, which failed
+    looked_healthy = facts.drain.step(DrainRule.READY, group_scopes(group))  # the result of the final readiness check
+    if looked_healthy:  # then only a failed send shows an outage, so it counts from the next send
         return int(send_times[send_times >= since].min(initial=end))
     return since
 

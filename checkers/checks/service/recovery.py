@@ -78,22 +78,22 @@ class Recovery:
         with_later_faults = list(self.interval) if self.has_later_faults else None
         row: dict[str, Any] = {
             "fault": self.window.id,
-            "scope": self.scope,
+            "scope": self.scope,  # the measured operations, such as "send broker-a"
             "state": self.state,
-            "rto": list(self.interval),
-            "certain": certain,
-            "possible": span_seconds(self.possible_span),
-            "gap": round(self.idle.non_idle_seconds(self.gap), 3),
+            "rto": list(self.interval),  # [least, most] seconds of downtime
+            "certain": certain,  # [from, to] in which the service was provably down
+            "possible": span_seconds(self.possible_span),  # [from, to] in which it may have been down
+            "gap": round(self.idle.non_idle_seconds(self.gap), 3),  # the longest time without a success
             **self._failure_counts(),
             "after_heal": self._seconds_after_heal(),
-            "with_later_faults": with_later_faults,
-            "cut_short": self.cut_short,
-            "since": self._seconds_until_outage(),
+            "with_later_faults": with_later_faults,  # repeats "rto" if another fault began during the outage
+            "cut_short": self.cut_short,  # the load ended too soon to show a stable service
+            "since": self._seconds_until_outage(),  # counted from the injection
         }
         if self.began_before:
             row["began_before"] = True
         if self.unobserved_s:
-            row["idle_s"] = self.unobserved_s
+            row["idle_s"] = self.unobserved_s  # the load was paused, so nothing was observed
         return row
 
     def _failure_counts(self) -> dict[str, int]:
@@ -102,8 +102,8 @@ class Recovery:
         return {"failing": sum(self.answers), "refused": refused, "weaker": weaker, "unanswered": unanswered}
 
     def _seconds_after_heal(self) -> list[float | None] | None:
-        """Return [least, most] seconds by which the outage outlasted the healing; None if it did not. An unbounded
-        time in the list is None."""
+        """Return the [least, most] seconds from the healing of the fault (`window`) to the end of the outage, without
+        pauses of the load. None unless the service came back only after the healing."""
         if self.state != RecoveryState.AFTER_HEAL:
             return None
         least_ns = self.idle.non_idle_ns(self.window.heal_end, self.certain_end)

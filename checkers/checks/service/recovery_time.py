@@ -62,11 +62,14 @@ NOTABLE_WAIT_SHARE: Final = 0.2
 
 
 def _with_one_delivery_row(rows: list[Recovery]) -> list[Recovery]:
-    """Return the rows of a fault, with the longest outage of its consumers in place of those of single queues."""
-    longest = service_recovery(rows, DELIVERY) if single_queue_rows(rows, DELIVERY) else None
-    if longest is None:
+    """Merge one fault's consumer recovery times into a single row named "delivery", which has their worst case.
+
+    The producers' rows are kept. If consumers were not measured per queue, there is nothing to merge.
+    """
+    worst_case = service_recovery(rows, DELIVERY) if single_queue_rows(rows, DELIVERY) else None
+    if worst_case is None:
         return rows
-    return [*_producer_rows(rows), replace(longest, scope=DELIVERY)]
+    return [*_producer_rows(rows), replace(worst_case, scope=DELIVERY)]
 
 
 def _producer_rows(rows: Iterable[Recovery]) -> list[Recovery]:
@@ -87,15 +90,17 @@ def check_recovery_time(facts: Facts) -> Record:
 
 
 def _measure_outages(facts: Facts, findings: Findings) -> tuple[list[ScopeOperations], list[Recovery]]:
-    """Return the sets of operations (scopes), and each fault's recovery time in each of them. Stalls of consumers that
-    are excused or have no fault are recorded in `findings`."""
-    consumer_waits = waiting_scopes(facts)
-    stall_classifier = Standstills(facts)
+    """Measure each fault's recovery time in each scope: a set of operations, such as the sends to one queue.
+
+    Returns (scopes, recovery times). Consumer outages (stalls) that are blamed on no fault go into `findings`.
+    """
+    consumer_waits = waiting_scopes(facts)  # how long messages waited for consumers
+    stall_classifier = Standstills(facts)  # decides which fault, if any, caused a stall
     all_scopes = scopes(facts, consumer_waits)
     _record_stall_without_fault(stall_classifier, consumer_waits, findings)
-    measured = _measure_all(facts, all_scopes, stall_classifier)
-    findings.excuses += stall_classifier.excuses
-    return all_scopes, measured
+    recovery_times = _measure_all(facts, all_scopes, stall_classifier)
+    findings.excuses += stall_classifier.excuses  # collected during the two calls above
+    return all_scopes, recovery_times
 
 
 def _record_stall_without_fault(classifier: Standstills, waits: Sequence[ScopeOperations], findings: Findings) -> None:
@@ -113,11 +118,11 @@ def _report_recoveries(
     by_fault = _recoveries_by_fault(measured)
     findings.details["recoveries"] = _recoveries_json(measured, by_fault)
     _measure_availability(facts, all_scopes, findings)
-    if facts.history.meta.bounds.rto_s is not None:
+    if facts.history.meta.bounds.rto_s is not None:  # that limit cannot be checked for a group that never served
         _report_groups_without_acknowledgement(facts, findings)
-    producer_outages = {fault: service_recovery(rows) for fault, rows in by_fault.items()}
-    findings.details["service"] = _services_json(facts, all_scopes, producer_outages, _producer_rows(measured))
-    _report_each_fault(facts, findings, by_fault, producer_outages)
+    worst_send_outages = {fault: service_recovery(rows) for fault, rows in by_fault.items()}
+    findings.details["service"] = _services_json(facts, all_scopes, worst_send_outages, _producer_rows(measured))
+    _report_each_fault(facts, findings, by_fault, worst_send_outages)
 
 
 def _recoveries_json(measured: Sequence[Recovery], by_fault: Mapping[str, list[Recovery]]) -> list[dict[str, Any]]:
@@ -142,7 +147,8 @@ def _last_send_ns(facts: Facts, scope_by_name: Mapping[str, ScopeOperations]) ->
 
 
 def _measure_all(facts: Facts, all_scopes: Sequence[ScopeOperations], stall_classifier: Standstills) -> list[Recovery]:
-    """Measure every fault in every scope, and then take out the pauses that a fault has not caused."""
+    """Return each fault's recovery time in each set of operations (scope), such as the sends to one queue. Gaps that
+    the fault did not cause, such as those of an empty queue, are taken out."""
     scope_by_name = {scope.name: scope for scope in all_scopes}
     last_send = _last_send_ns(facts, scope_by_name)
     rows: list[Recovery] = []
@@ -161,7 +167,9 @@ def _measure_scope(facts: Facts, scope: ScopeOperations, last_send: int, classif
 def _without_unrelated_pauses(
     facts: Facts, rows: list[Recovery], sends_by_group: dict[str, ScopeOperations], last_send: int
 ) -> list[Recovery]:
-    """Correct recovery times for empty queues, groups out of service, faults of other groups, and idle topics."""
+    """Remove from recovery times the gaps that their fault did not cause: a queue was empty, a broker group was not yet
+    or no longer in service, another group's fault was to blame, or a topic rarely gets a message."""
+    # `routes` is set for a load with several topics or consumer groups.
     may_queues_run_empty = producers_choose_queues(facts) or facts.history.meta.traits.routes is not None
     if may_queues_run_empty:
         rows = [_while_messages_waited(row, facts.span.load_end) for row in rows]
@@ -195,10 +203,13 @@ class _OutageExtent:
     """Tells which part of the cluster was down during an outage of the producers."""
 
     def __init__(self, facts: Facts, all_scopes: Sequence[ScopeOperations], producer_rows: Sequence[Recovery]) -> None:
+        """Index the measured sets of operations (`all_scopes`) and the producers' recovery times by broker group."""
         self._facts = facts
         self._scope_by_name = {scope.name: scope for scope in all_scopes}
         self._sends_by_group = _sends_by_group(facts, self._scope_by_name)
+        # For each fault, the groups that it hit and that were down while others served.
         self._groups_down_by_fault = _groups_down(facts, self._scope_by_name, _last_send_ns(facts, self._scope_by_name))
+        # The outages of single groups or queues, whichever fault caused them.
         self._group_outages = [row for row in producer_rows if row.has_outage and row.group]
 
     def to_json(self, outage: Recovery, fault_id: str) -> dict[str, Any]:
@@ -241,6 +252,7 @@ class _BoundsJudge:
     """Records recovery times, and compares them with the bounds of the plan."""
 
     def __init__(self, facts: Facts, findings: Findings) -> None:
+        """Take the plan's limits on recovery times. Pauses of the machine are needed only to excuse an exceeded one."""
         self._findings = findings
         self._bounds = facts.history.meta.bounds
         has_bound = self._bounds.rto_s is not None or self._bounds.consumer_rto_s is not None
@@ -286,7 +298,7 @@ class _BoundsJudge:
 
 
 def _named_for_workload(downtime: Downtime, facts: Facts) -> Downtime:
-    """Return a downtime that speaks of writes if the workload has no messages."""
+    """Relabel a downtime of "some sends" as one of "some writes" if the workload sends no messages."""
     if facts.history.meta.traits.sends_messages or downtime.affected is not Affected.SOME_SENDS:
         return downtime
     return msgspec.structs.replace(downtime, affected=Affected.SOME_WRITES)
@@ -301,10 +313,10 @@ def _with_topic_count(facts: Facts, downtime: Downtime) -> Downtime:
 
 
 def _while_messages_waited(row: Recovery, load_end: int) -> Recovery:
-    """Cut the upper bound of a consumer outage in one queue to the time in which messages waited there.
+    """Narrow the upper bound (`possible_span`) of one queue's consumer outage to the time in which messages provably
+    waited there (`certain_span`), plus a small margin. An empty queue has no deliveries although its consumers work.
 
-    A queue has no deliveries while producers avoid it or a filter rejects its messages, although its consumers work.
-    Other rows are returned unchanged.
+    Other rows stay unchanged, and so do outages that began before the fault or may have outlasted the load.
     """
     is_delivery_from_one_queue = bool(single_queue_rows([row], DELIVERY))
     if not is_delivery_from_one_queue or row.began_before or row.possible_end > load_end:
@@ -315,24 +327,29 @@ def _while_messages_waited(row: Recovery, load_end: int) -> Recovery:
 
 
 def _sends_by_group(facts: Facts, named: Mapping[str, ScopeOperations]) -> dict[str, ScopeOperations]:
-    """Return the sends to each group that got any, from all scopes by their names."""
-    names = {group: f"{ALL_SENDS} {group}" for group in facts.history.meta.groups}
-    return {group: named[name] for group, name in names.items() if name in named}
+    """Return {broker group: its sends}, picked from the entries of `named` with keys such as "send broker-a". A group
+    that got no sends has no such entry, and is left out."""
+    key_by_group = {group: f"{ALL_SENDS} {group}" for group in facts.history.meta.groups}
+    return {group: named[key] for group, key in key_by_group.items() if key in named}
 
 
 def _groups_down(
     facts: Facts, scope_by_name: Mapping[str, ScopeOperations], last_send: int
 ) -> dict[str, list[GroupOutage]]:
-    """Return by the id of each fault the groups of its targets that were down while others served."""
+    """Return {fault id: outages of the broker groups that the fault hit while the rest of the cluster kept serving}.
+
+    `scope_by_name` has all sends and each group's sends, and `last_send` is when the last one ended. The result is
+    empty unless groups can fail independently.
+    """
     if not has_independent_groups(facts.history.meta) or ALL_SENDS not in scope_by_name:
         return {}
-    by_group = _sends_by_group(facts, scope_by_name)
-    in_service = service_periods(facts, by_group)
-    found = {}
+    sends_by_group = _sends_by_group(facts, scope_by_name)
+    in_service = service_periods(facts, sends_by_group)  # groups may be added or removed during the run
+    outages_by_fault = {}
     for fault, period in zip(facts.windows, fault_periods(facts.windows, facts.span.load_end), strict=True):
-        down = group_outages(scope_by_name[ALL_SENDS], by_group, in_service, fault, period, last_send)
-        found[fault.id] = [outage for outage in down if _targets_group(facts, fault, outage.group)]
-    return found
+        down = group_outages(scope_by_name[ALL_SENDS], sends_by_group, in_service, fault, period, last_send)
+        outages_by_fault[fault.id] = [outage for outage in down if _targets_group(facts, fault, outage.group)]
+    return outages_by_fault
 
 
 def _targets_group(facts: Facts, fault: Window, group: str) -> bool:
@@ -384,6 +401,7 @@ def _sharing_faults(own: Recovery, of_all_faults: Iterable[Recovery | None]) -> 
 
 
 def _metric(row: Recovery) -> tuple[float, float]:
+    """Return the least and the most seconds of a recovery time, rounded."""
     return round(row.lower, 3), round(row.upper, 3)
 
 

@@ -30,6 +30,7 @@ class GroupTerms:
     """Who really led one group in which term, indexed by time so that judging an answer need not scan all terms."""
 
     def __init__(self, group: str, terms: Sequence[Term]) -> None:
+        """Keep all leader terms of a broker group, and select those by which name servers are judged (`served`)."""
         self.group = group
         self._all = terms
         self._term_leader_pairs = {(term.number, leader) for term in terms for leader in term.leaders}
@@ -38,13 +39,14 @@ class GroupTerms:
 
     @cached_property
     def _newest_serving(self) -> RunningMaximum[Term]:
-        """An index by time of the newest term whose leader had begun to serve."""
+        """A lookup whose `before(time)` gives the newest term whose leader had begun to serve before that time."""
         starts = [(term.first_served_at, term) for term in self.served if term.first_served_at is not None]
         return RunningMaximum(starts, rank=_TERM_NUMBER)
 
     @cached_property
     def _highest_begun(self) -> RunningMaximum[int]:
-        """An index by time of the highest number of a term that may have begun."""
+        """A lookup whose `before(time)` gives the highest term number that may have begun before that time. A term with
+        an unknown start counts from time 0."""
         return RunningMaximum(((term.may_have_led_from or 0, term.number) for term in self.served), rank=int)
 
     @cached_property
@@ -57,7 +59,10 @@ class GroupTerms:
 
     @cached_property
     def _timeline_by_leader(self) -> dict[str, RunningMaximum[int]]:
-        """For each node, an index by time of the highest number of a term that it may have begun to lead."""
+        """For each node, a lookup whose `before(time)` gives the highest term that the node may have led by then.
+
+        It is built from pairs (earliest possible start, term number); `rank=int` compares the numbers themselves.
+        """
         timelines = {}
         for leader, terms in self._terms_by_leader.items():
             begins = [(term.may_have_led_from, term.number) for term in terms if term.may_have_led_from is not None]
@@ -93,7 +98,8 @@ class GroupTerms:
         return listing.term if (listing.term, listing.leader) in self._term_leader_pairs else None
 
     def term_of(self, answer: Route) -> int | None:
-        """Return the term that an answer states, or else the newest that its leader had led by then, or None."""
+        """Return the leader term that a name server's answer refers to; None if that is unknown. If the answer states
+        no valid term, it is the newest term that the listed leader had led by then."""
         listing = answer.groups.get(self.group)
         if listing is None or listing.leader is None:
             return None
@@ -111,7 +117,8 @@ class GroupTerms:
         return named is not None and named >= term.number
 
     def possible_terms(self, answer: Route) -> tuple[int | None, int | None]:
-        """Return the oldest and the newest term that an answer may refer to."""
+        """Return the (oldest, newest) leader term that a name server's answer may refer to; (None, None) if unknown. An
+        answer without a valid term may mean any term that the listed leader has led."""
         listing = answer.groups.get(self.group)
         if listing is None or listing.leader is None:
             return None, None
@@ -122,7 +129,8 @@ class GroupTerms:
         return (led[0].number, led[-1].number) if led else (None, None)
 
     def newest_sightings(self, answers: Sequence[Route]) -> RunningMaximum[TermSighting]:
-        """Index answers by their arrival, to find the newest term that any had certainly named before a time."""
+        """Return a lookup whose `before(time)` gives the answer with the highest leader term that had arrived by then.
+        An answer that may refer to several terms counts with the oldest."""
         arrivals = []
         for answer in sorted(answers, key=attrgetter("time", "index")):
             term_at_least, _ = self.possible_terms(answer)
@@ -135,9 +143,12 @@ class Obstructions:
     """When faults may have kept a name server from learning of a leader."""
 
     def __init__(self, facts: Facts, answers: Sequence[Route]) -> None:
+        """Prepare to tell when faults kept leaders from registering. `answers` are the name servers' route answers."""
         self._facts = facts
         self._answers = answers
+        # A cache of when the faults between a name server and a leader ended.
         self._ends_by_server_and_leader: dict[tuple[str, str], RunningMaximum[int]] = {}
+        # A cache of when each node answered requests, which shows when it was back after a restart.
         self._signs_of_life_by_node: dict[str, FirstAnswers] = {}
 
     def may_have_hidden(self, leader: str, answer: Route, *, within_ns: int) -> bool:
@@ -152,7 +163,10 @@ class Obstructions:
         return self.may_have_hidden(answer.name_server, answer, within_ns=within_ns)
 
     def _fault_ends(self, name_server: str, leader: str) -> RunningMaximum[int]:
-        """Return the ends of the faults between two nodes, indexed by their beginnings. The result is cached."""
+        """Return a cached lookup of until when faults may have kept a leader from registering with a name server.
+
+        Its `before(time)` gives the latest end among the faults that began before that time.
+        """
         key = (name_server, leader)
         if key not in self._ends_by_server_and_leader:
             faults = [fault for fault in self._facts.windows if self._may_obstruct(fault, name_server, leader)]
@@ -171,10 +185,10 @@ class Obstructions:
         return not fault.has_only(Effect.PROMOTES) and fault.touches([name_server, leader])
 
     def _obstructs_until(self, fault: Window, name_server: str, leader: str) -> int:
-        """Return the last instant at which a fault may keep a leader from registering.
+        """Return the last instant at which a fault may keep a leader from registering with a name server.
 
-        A process may need long to start. A leader registers again only when it serves again, and nobody registers with
-        a name server before it answers.
+        That is the end of the fault. If it stopped the process of either node, it lasts until that node first answered
+        again, since a process may need long to start.
         """
         end = last_effect(fault)
         if not (is_process_fault(fault) and fault.heal_seen):
@@ -210,10 +224,13 @@ class NodeDeaths:
     """The periods in which one node was certainly dead."""
 
     def __init__(self, faults: Sequence[Window], node: str) -> None:
+        """Find the spans in which faults had provably killed or removed a node. A span ends when any of the node's
+        kills is healed, since that may start the node again."""
         kills = [
             fault for fault in faults if fault.has(Effect.ENDS_PROCESS, Effect.REMOVES_MEMBER) and node in fault.targets
         ]
         self._deaths = [_death_by(kill, kills) for kill in kills if kill.is_injection_proven]
+        # `before(time)` gives the latest end among the spans that began before that time.
         self._latest_end = RunningMaximum(((death.since, death.until) for death in self._deaths), rank=int)
 
     def cause_throughout(self, begin: int, end: int) -> Window | None:

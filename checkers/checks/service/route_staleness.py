@@ -60,8 +60,11 @@ def _by_server_and_source(answers: Sequence[Route]) -> dict[tuple[str, str], lis
 def _seconds_until_listed(
     terms: GroupTerms, term: Term, since: int, answers: Sequence[Route]
 ) -> tuple[float, float] | None:
-    """Return the least and the most seconds from `since` until a name server named this term's leader or a later one;
-    None if it never did. It changed between the last stale answer's request and the first fresh answer's arrival."""
+    """Return the (least, most) seconds from `since` until a name server listed the leader of `term` or a newer one.
+
+    The name server switched after its last stale answer was requested (`asked_at`), and before its first fresh answer
+    arrived (`time`). Returns None if no answer is fresh. `terms` has all leader terms of the group.
+    """
     fresh = next((one for one in _requested_after(answers, since) if terms.names_term_or_newer(one, term)), None)
     if fresh is None:
         return None
@@ -108,8 +111,8 @@ def _duration_bounds_s(disagreement: Mapping[str, Any]) -> tuple[float, float]:
 
 
 def _measure_client_view(staleness: Sequence[Mapping[str, Any]], findings: Findings) -> None:
-    """Measure by how much the answers to client hosts were staler than those to the lab, at the worst change of
-    leader."""
+    """Record how much later than the lab the clients saw a new leader in the name servers' answers, at the worst change
+    of leader. The lab's own requests are those from `SIDE_CHANNEL`."""
     lab_s: dict[tuple[str, int], float] = {}
     clients_s: dict[tuple[str, int], float] = {}
     for row in staleness:
@@ -117,6 +120,6 @@ def _measure_client_view(staleness: Sequence[Mapping[str, Any]], findings: Findi
         _, most_s = row["stale"]
         worst_s = lab_s if row["from"] == SIDE_CHANNEL else clients_s
         worst_s[change] = max(worst_s.get(change, 0.0), most_s)
-    behind = [clients_s[change] - lab_s[change] for change in clients_s if change in lab_s]
-    if behind:
-        findings.metrics["clients' view later by s"] = round(max(behind), 3)
+    client_delays_s = [clients_s[change] - lab_s[change] for change in clients_s if change in lab_s]
+    if client_delays_s:
+        findings.metrics["clients' view later by s"] = round(max(client_delays_s), 3)

@@ -178,7 +178,8 @@ class _LatestAnswers:
         by_server[answer.name_server] = TermSighting(answer, expected.number)
 
     def of_other_servers(self, answer: Route, expected: Term) -> list[Route]:
-        """Return the other name servers' latest answers to the same question, if they had to know the same term."""
+        """Return the other name servers' latest answers to the same host about the same topic. Only answers count that
+        also had to list the leader of the term `expected`."""
         by_server = self._by_host_and_topic.get((answer.source, answer.topic), {})
         return [
             latest.answer
@@ -206,7 +207,8 @@ class _Judge:
         self.staleness = Staleness()
 
     def _allowed_lag_ns(self, route: Route) -> int:
-        """Return how long after a change of leader an answer may be stale. A client's may be older by one refresh."""
+        """Return how long after a change of leader a name server's answer may be stale. The lab asks directly
+        (`SIDE_CHANNEL`), while a client's view may be older by one refresh interval."""
         return self._registration_ns if route.source == SIDE_CHANNEL else self._registration_ns + self._refresh_ns
 
     def judge_group(self, terms: GroupTerms) -> None:
@@ -263,19 +265,21 @@ class _Judge:
         return [route for route in routes if not self._is_contested(group, route, faults)]
 
     def _faults_around_promotions(self, group: str) -> list[Window]:
-        """Return the healed faults of a group that left their nodes running, and during which a node was promoted."""
+        """Return the faults after which a replaced leader may come back and still act as leader: a node of the group
+        was promoted during the fault, the fault killed no process, and it was healed."""
         nodes = set(self._meta.groups[group].nodes)
         faults = [fault for fault in self._facts.windows if fault.touches(nodes)]
-        promotions = [fault.inject_begin for fault in faults if fault.has_only(Effect.PROMOTES)]
+        promotion_times = [fault.inject_begin for fault in faults if fault.has_only(Effect.PROMOTES)]
         found = []
         for fault in faults:
-            has_promotion = any(fault.inject_begin < promoted < fault.heal_begin for promoted in promotions)
+            has_promotion = any(fault.inject_begin < promoted < fault.heal_begin for promoted in promotion_times)
             if has_promotion and fault.heal_seen and not fault.has(Effect.ENDS_PROCESS, Effect.PROMOTES):
                 found.append(fault)
         return found
 
     def _is_contested(self, group: str, route: Route, faults: Sequence[Window]) -> bool:
-        """Tell whether an answer came just after one of the faults was healed, and names its target or no leader."""
+        """Tell whether a name server's answer may be wrong because a replaced leader has just come back: it arrived
+        soon after one of the `faults` was healed, and lists that fault's target as the leader, or no leader."""
         leader = _listed_leader(route, group)
         lag_ns = self._allowed_lag_ns(route)
         just_healed = [fault for fault in faults if fault.heal_begin <= route.time <= fault.heal_end + lag_ns]
@@ -313,7 +317,8 @@ class _Judge:
                 self._report("disagreement", _disagreement_text(group, answer, other, expected), group, other, answer)
 
     def _conflict(self, one: Listing, other: Listing, route: Route) -> bool:
-        """Tell whether two answers differ in their leader, or in a number of queues that no step has changed."""
+        """Tell whether two name servers list different leaders or numbers of queues. The numbers may differ if the plan
+        had requested more queues for the topic by the time of the answer `route`."""
         may_have_grown = bool(requested_queue_counts(self._facts.windows, route.topic, route.time))
         return one.leader != other.leader or (one.queues != other.queues and not may_have_grown)
 
@@ -332,26 +337,29 @@ class _Judge:
             self._report("route-to-dead", text, group, route, fault=fault.id)
 
     def _death_older_than_expiry(self, node: str, answer: Route) -> Window | None:
-        """Return the fault that, at the time of an answer, had kept a broker dead for longer than it may be listed."""
+        """Return the fault that killed a broker so long before a name server's answer that the broker's registration
+        must have expired. None if there is no such fault, or if the broker may have been started again."""
         if node not in self._deaths_by_node:
             self._deaths_by_node[node] = NodeDeaths(self._facts.windows, node)
         must_have_died_by = answer.asked_at - self._allowed_dead_listing_ns(answer)
         return self._deaths_by_node[node].cause_throughout(begin=must_have_died_by, end=answer.time)
 
     def _allowed_dead_listing_ns(self, route: Route) -> int:
-        """Return how long after a broker's death an answer may still list it."""
+        """Return how long after a broker's death a name server's answer may still list it. The lab asks directly
+        (`SIDE_CHANNEL`), while a client's view may be older by one refresh interval."""
         return self._expiry_ns if route.source == SIDE_CHANNEL else self._expiry_ns + self._refresh_ns
 
     def _report_wrong_queues(self, group: str, route: Route, listing: Listing | None) -> None:
-        """Report an answer whose number of queues is neither the configured one nor one that a step has requested."""
-        wanted = self._meta.topics.get(route.topic, {}).get(group)
-        if listing is None or listing.queues is None or wanted is None or listing.leader is None:
+        """Report a name server's answer with a number of queues that is neither configured nor requested by the plan.
+        Answers without a leader are skipped, and so are those from the start of the load, which may still be stale."""
+        configured = self._meta.topics.get(route.topic, {}).get(group)
+        if listing is None or listing.queues is None or configured is None or listing.leader is None:
             return
         if listing.queues in requested_queue_counts(self._facts.windows, route.topic, route.time):
             return
-        if listing.queues != wanted and route.asked_at > self._facts.span.load_begin + self._allowed_lag_ns(route):
+        if listing.queues != configured and route.asked_at > self._facts.span.load_begin + self._allowed_lag_ns(route):
             text = f"{route.name_server} told {listing.queues} queues of {route.topic} on {group} "
-            text += f"at {seconds_text(route.time)}, configured are {wanted}"
+            text += f"at {seconds_text(route.time)}, configured are {configured}"
             self._report("wrong-queues", text, group, route)
 
     # --- how answers follow each other
@@ -396,7 +404,8 @@ class _Judge:
             self._report("unregistered-leader", text, group, answers[0])
 
     def _unobstructed_answers(self, leader: str, answers: Sequence[Route]) -> list[Route]:
-        """Return the answers to the lab from name servers with which no fault kept the leader from registering."""
+        """Keep the name servers' answers to the lab that should list `leader`: no fault had recently kept it from
+        registering with that name server."""
         return [
             answer
             for answer in _answers_to_lab(answers)
