@@ -28,17 +28,25 @@ _OFFSET_CHECKS: Final = (CheckCode.READ_AS_WRITTEN, CheckCode.LOG_FOLLOWS_TIME)
 
 
 def judge_with_commands(check: Callable[[Facts], Record], facts: Facts) -> Record:
-    """Run a check, and return its record. Checks demand less around an operator's command, so a pass is rechecked."""
+    """Run a check, and make sure that an operator's command in the test plan does not hide a failure.
+
+    Checks treat a command as a fault of all nodes, and demand less. So a check that passes is repeated without the
+    commands, unless its purpose is to verify that every step of the plan ran.
+    """
     record = check(facts)
-    commands = [step for step in facts.windows if step.is_command]
+    commands = [step for step in facts.windows if step.is_command]  # `windows` has the faults and the commands
     if commands and record.valid is Validity.VALID and record.checker not in _CHECKS_NEEDING_ALL_STEPS:
         return _recheck(check, facts, commands, passed=record)
     return record
 
 
 def _recheck(check: Callable[[Facts], Record], facts: Facts, commands: Sequence[Window], passed: Record) -> Record:
-    """Repeat a passed check without allowing for operators' commands. If it fails then, note them as its excuse."""
-    if passed.checker in _OFFSET_CHECKS:  # a command that deletes the topic hides earlier errors in offsets
+    """Repeat a check as if no operator's command had run. `passed` is its result with the commands counted as faults.
+
+    If it now fails, return `passed` with a record (excuse) that blames the commands. A check of offsets is first run on
+    the history before each deletion of the topic, and a failure there is returned as it is.
+    """
+    if passed.checker in _OFFSET_CHECKS:  # a recreated topic reuses offsets, which hides earlier errors
         hidden_failure = _failure_before_deletion(check, facts)
         if hidden_failure is not None:
             return hidden_failure
@@ -51,17 +59,16 @@ def _recheck(check: Callable[[Facts], Record], facts: Facts, commands: Sequence[
 def _excuse_by_effects(
     check: Callable[[Facts], Record], facts: Facts, commands: Sequence[Window], failure: Record
 ) -> Excuse:
-    """Return the justification for a check that passes only if operators' `commands` count as faults.
+    """Return the record that blames operators' `commands` for a `failure`, the result of a check that ignored them.
 
-    The check is repeated with only the commands that had an observed effect, such as a new leader. If it passes, those
-    effects are the evidence. Otherwise there is no evidence, which leaves the run unknown.
+    The check is rerun, allowing for only the commands with an observed effect, such as a new leader.
     """
     effects = command_effects(facts)
     effective_commands = [effect.command for effect in effects]
-    repeated = check(_with_commands(facts, effective_commands)) if effects else failure
-    if repeated.valid:
+    result = check(_with_commands(facts, effective_commands)) if effects else failure  # no effects, so same result
+    if result.valid:  # the effects explain the failure, so their events are the evidence
         return _excuse(facts, failure, effective_commands, evidence=sorted({effect.evidence for effect in effects}))
-    return _excuse(facts, failed=repeated, commands=commands, evidence=())
+    return _excuse(facts, failed=result, commands=commands, evidence=())  # no evidence makes the verdict unknown
 
 
 def _failure_before_deletion(check: Callable[[Facts], Record], facts: Facts) -> Record | None:
@@ -76,10 +83,10 @@ def _failure_before_deletion(check: Callable[[Facts], Record], facts: Facts) -> 
 
 
 def _with_commands(facts: Facts, commands: Sequence[Window]) -> Facts:
-    """Return a copy of a run's facts in which only these operators' commands count as faults, beside the real faults.
-    Removals of messages that the plan allows stay allowed."""
+    """Copy a run's facts so that the faults (`windows`) are the real faults plus only these commands."""
     faults = [window for window in facts.windows if not window.is_command]
     windows = tuple(sorted((*faults, *commands), key=lambda window: window.inject_begin))
+    # What the queues' logs must guarantee depends on the faults, so they are rebuilt. Known topic recreations stay.
     logs = queue_logs(facts.history, cluster_faults(facts.history, windows), facts.drain, facts.logs.recreations)
     return replace(facts, windows=windows, logs=logs)
 

@@ -85,7 +85,10 @@ class Excuse(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def text(self) -> str:
-        """What the excuse covers. If it does not hold, the text also says why, and what would decide the run."""
+        """A sentence that says which step or setting (`source`) justifies an apparent violation (`harm`).
+
+        If evidence is lacking, or other steps (`rivals`) may be the cause, it says so and suggests how to find out.
+        """
         if self.holds:
             return f"{self.source} excuses {self.harm}"
         remedy = _DECIDING_RUNS.get(self.kind, "Repeat the run.")
@@ -95,7 +98,8 @@ class Excuse(msgspec.Struct, frozen=True, kw_only=True):
         return f"Either {self.source} or the {rivals} may have caused {self.harm}. {remedy}"
 
     def render(self) -> str:
-        """Return the excuse as an item of a list, with its time and its first events."""
+        """Return one line for the report: the kind of this justification, its time span and its text. An accepted one
+        (`holds`) also cites its first events."""
         when = f", {self.span_s[0]:.1f}–{self.span_s[1]:.1f} s" if self.span_s else ""
         if not self.holds:
             return f"{self.kind}{when}, does not hold: {self.text}"
@@ -108,5 +112,5 @@ class Excuse(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def span_s(begin_ns: int, end_ns: int) -> tuple[float, float]:
-    """Return two times of a history as `Excuse.span_s`."""
+    """Convert a span from nanoseconds to seconds, rounded to milliseconds."""
     return round(begin_ns / 1e9, 3), round(end_ns / 1e9, 3)

@@ -12,8 +12,11 @@ from checkers.workload_traits import ModelTraits
 
 
 def call_sentences(traits: ModelTraits, records: Sequence[Record], valid: Validity) -> list[Sentence]:
-    """Return the opening sentences of a verdict on linearizability: the counter-example if there is one, the success if
-    the whole run is `valid`, and otherwise that no violation is known."""
+    """Return the opening sentences of a verdict on linearizability.
+
+    There are four cases: the check did not run, it found a counter-example, the whole run passed, or the run failed or
+    is undecided for another reason. `valid` is the result of the whole run, and `records` those of its checks.
+    """
     record = next((record for record in records if record.checker == CheckCode.OPERATIONS_LINEARIZABLE), None)
     result = call_result_of(record)
     if record is None or result is None:
@@ -29,10 +32,10 @@ def call_sentences(traits: ModelTraits, records: Sequence[Record], valid: Validi
     if valid is Validity.VALID:
         operations = f"{many(result.succeeded, 'successful operation')} on {many(result.keys, 'key')}"
         claim = "fit the model" if result.model == "set-full" else "are linearizable"
-        limit = "" if traits.reads else "The workload has no reads, so the final state was not read back."
+        caveat = "" if traits.reads else "The workload has no reads, so the final state was not read back."
         return [
             Sentence(SentenceKind.RESULT, f"All {operations} {claim} ({result.model})."),
-            Sentence(SentenceKind.CAVEAT, limit),
+            Sentence(SentenceKind.CAVEAT, caveat),  # an empty sentence is dropped later
         ]
-    rest = "the cluster broke other promises" if valid is Validity.INVALID else "the run proves nothing"
-    return [Sentence(SentenceKind.RESULT, f"No operation is known to violate the model, but {rest}.")]
+    run_outcome = "the cluster broke other promises" if valid is Validity.INVALID else "the run proves nothing"
+    return [Sentence(SentenceKind.RESULT, f"No operation is known to violate the model, but {run_outcome}.")]

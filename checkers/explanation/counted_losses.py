@@ -43,16 +43,15 @@ class _Count(NamedTuple):
 
 
 def counted_loss(facts: Facts, records: Sequence[Record], unhandled: int) -> Sentence | None:
-    """Return the verdict's first sentence if other checks show more loss, certain or possible, than the final read.
-
-    `unhandled` is the number of messages that no consumer has handled.
-    """
+    """Return the verdict's opening sentence on lost messages, if another check says more than the final read of the
+    queues; otherwise None. `unhandled` is the number of messages that no consumer has handled."""
     acknowledged = int(np.count_nonzero(facts.is_acknowledged_by_send))
     known_missing = proven_lost_count(facts, records) + unhandled
-    largest = _largest_count(records, LOST_MESSAGES)
-    if largest.violations > known_missing or (unhandled > 0 and _has_log_lost_exactly(records, known_missing)):
-        return _certain_loss(largest, acknowledged)
-    return None if known_missing else _possible_loss(facts, records, acknowledged)
+    largest_loss = _largest_count(records, LOST_MESSAGES)  # each of its `violations` is one lost message
+    # A check has found more lost messages, or shows that the unhandled ones were in fact lost from the log.
+    if largest_loss.violations > known_missing or (unhandled > 0 and _has_log_lost_exactly(records, known_missing)):
+        return _certain_loss(largest_loss, acknowledged)
+    return None if known_missing else _possible_loss(facts, records, acknowledged)  # a known loss takes precedence
 
 
 def _has_log_lost_exactly(records: Sequence[Record], count: int) -> bool:

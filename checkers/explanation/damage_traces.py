@@ -24,11 +24,10 @@ DAMAGED_MAX: Final = 100
 
 
 def damage_traces(facts: Facts) -> Iterator[LossTrace]:
-    """Yield for each group the messages that a power cut has torn, and those that a flipped bit has changed or has
-    taken from one replica."""
-    damaged = damaged_sends(facts)[:DAMAGED_MAX]
+    """Yield the evidence (`LossTrace`) of torn writes and flipped bits in each replica group."""
+    damaged_rows = damaged_sends(facts)[:DAMAGED_MAX]  # sends whose message was read with a wrong body
     for group in facts.history.meta.groups:
-        in_group = [row for row in damaged if facts.group_of(int(facts.send_queue[row])) == group]
+        in_group = [row for row in damaged_rows if facts.group_of(int(facts.send_queue[row])) == group]
         yield from _traces_of_group(facts, group, in_group)
 
 
@@ -112,10 +111,11 @@ def _was_later_send_acknowledged(facts: Facts, row: int, until: int) -> bool:
 
 
 def _is_changed_by(facts: Facts, row: int, flip: Window, group: str) -> bool:
-    """Tell whether a flipped bit can have damaged a message, which all other replicas have whole."""
-    others = [dump for dump in facts.replicas.final.get(group, ()) if dump.node not in flip.targets]
-    is_whole_elsewhere = bool(others) and all(facts.history.sends.value[row] in dump.value for dump in others)
-    return is_whole_elsewhere and _lies_between_send_and_damage(facts, row, flip)
+    """Tell whether an injected bit flip explains the damaged body of the send `row`: it came between the send and the
+    damaged read, and the final logs of all other replicas have the message intact."""
+    other_logs = [dump for dump in facts.replicas.final.get(group, ()) if dump.node not in flip.targets]
+    is_intact_elsewhere = bool(other_logs) and all(facts.history.sends.value[row] in dump.value for dump in other_logs)
+    return is_intact_elsewhere and _lies_between_send_and_damage(facts, row, flip)
 
 
 def _lies_between_send_and_damage(facts: Facts, row: int, fault: Window) -> bool:
@@ -135,38 +135,45 @@ def _damaged_read_times(facts: Facts, row: int) -> Int:
 
 
 def _is_power_cut_with_unsynced_data(fault: Window) -> bool:
-    """Tell whether a fault is a power cut that recorded unsynced bytes on some node, and so may have torn a write. A
-    power cut that drops all unsynced data records none."""
-    evidence = fault.evidence.get("inject")
-    if not fault.has(Effect.LOSES_UNSYNCED) or not isinstance(evidence, Mapping):
+    """Tell whether a fault is a power cut that may have torn a write, by keeping only a part of the unsynced data.
+
+    Only that kind of power cut reports `unsynced_bytes`. The ordinary kind discards all unsynced data.
+    """
+    report_by_node = fault.evidence.get("inject")
+    if not fault.has(Effect.LOSES_UNSYNCED) or not isinstance(report_by_node, Mapping):
         return False
-    return any(isinstance(node_proof, Mapping) and node_proof.get("unsynced_bytes") for node_proof in evidence.values())
+    return any(isinstance(report, Mapping) and report.get("unsynced_bytes") for report in report_by_node.values())
 
 
 def _taken_by_flips(facts: Facts, group: str, faults: Sequence[Window]) -> list[int]:
-    """Return the rows of the sends that one replica's final log lacks or has damaged because of injected bit flips.
+    """Return the rows of the sends that injected bit flips have destroyed in one replica's final log (dump).
 
-    The list is empty unless flips are the only explanation: they hit just this replica, no other fault can have
-    destroyed its data, and all other replicas are equal.
+    The list is empty unless the flips are the only explanation.
     """
     flips = [fault for fault in faults if fault.has(Effect.CORRUPTS_STORE)]
     dumps = facts.replicas.final.get(group, ())
-    flipped = [dump for dump in dumps if any(dump.node in flip.targets for flip in flips)]
-    intact = [dump for dump in dumps if dump not in flipped]
-    if len(flipped) != 1 or not intact or any(dump.problem is not None for dump in dumps):
+    hit_logs = [dump for dump in dumps if any(dump.node in flip.targets for flip in flips)]
+    other_logs = [dump for dump in dumps if dump not in hit_logs]
+    # Exactly one replica must have been hit, and all logs must be readable.
+    if len(hit_logs) != 1 or not other_logs or any(dump.problem is not None for dump in dumps):
         return []
-    (replica,) = flipped
-    reference = intact[0]
-    if _may_have_lost_data(facts, replica.node, faults) or not _is_part_of(replica, reference):
+    (hit_log,) = hit_logs
+    intact_log = other_logs[0]
+    # No other fault may have cost it data, and its undamaged records must match the intact log.
+    if _may_have_lost_data(facts, hit_log.node, faults) or not _is_part_of(hit_log, intact_log):
         return []
-    if not all(np.array_equal(dump.digest, reference.digest) for dump in intact):
+    # The other replicas must agree with each other.
+    if not all(np.array_equal(dump.digest, intact_log.digest) for dump in other_logs):
         return []
-    return _sends_in_gaps(facts, replica, reference, flips)
+    return _sends_in_gaps(facts, hit_log, intact_log, flips)
 
 
 def _sends_in_gaps(facts: Facts, replica: Dump, whole: Dump, flips: Sequence[Window]) -> list[int]:
-    """Return the sends that the log `whole` has and `replica` lacks, if each gap has its own later bit flip."""
-    is_message = whole.value >= 0  # for each record
+    """Return the sends that are in the intact log (`whole`) but not in `replica`; [] unless bit flips explain that.
+
+    One flip explains one gap of consecutive records, and only if the gap's first message was sent before the flip.
+    """
+    is_message = whole.value >= 0  # `value` has each record's message number, or -1
     is_missing = is_message & ~np.isin(whole.digest, replica.digest)
     first_sends_of_gaps = _sends_of_values(facts, whole.value[_run_starts(is_missing)])
     if not _each_has_later_fault(_times_of_sends(facts)[first_sends_of_gaps], flips):
@@ -202,6 +209,6 @@ def _may_have_lost_data(facts: Facts, node: str, faults: Sequence[Window]) -> bo
 
 
 def _is_part_of(replica: Dump, whole: Dump) -> bool:
-    """Tell whether another replica has all undamaged messages of this one, in the same order."""
-    undamaged = replica.digest[replica.value >= 0]
+    """Tell whether the log `whole` has all undamaged messages of the log `replica`, in the same order."""
+    undamaged = replica.digest[replica.value >= 0]  # a damaged record matches no sent message, and has -1
     return np.array_equal(undamaged, whole.digest[np.isin(whole.digest, undamaged)])

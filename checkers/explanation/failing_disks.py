@@ -67,12 +67,13 @@ def _error_name(disk_fault: Window, node: str) -> str:
 
 
 def _disk_fault(facts: Facts, stop: Window, node: str) -> Window | None:
-    """Return the proven fault of a node's disk that lasted when the node was stopped, or started again."""
-    if destroys_disk(stop):
+    """Return the disk fault, such as a full disk, that was active when the fault `stop` took a node down or when the
+    node was restarted; None if there was none."""
+    if destroys_disk(stop):  # the data is then gone whether or not the disk worked
         return None
     for fault in facts.windows:
         is_disk_fault = fault.has(Effect.FAILS_DISK) and fault.is_injection_proven and node in fault.targets
-        instants = (stop.inject_end, stop.heal_begin)
-        if is_disk_fault and any(fault.inject_end <= instant <= fault.heal_begin for instant in instants):
+        stop_and_restart_times = (stop.inject_end, stop.heal_begin)
+        if is_disk_fault and any(fault.inject_end <= instant <= fault.heal_begin for instant in stop_and_restart_times):
             return fault
     return None

@@ -13,17 +13,19 @@ _ROLE = re.compile(r"^role\.[^.]+\.")
 
 
 def restart_hazard_sentences(facts: Facts, advised: Mapping[str, str]) -> Iterator[Sentence]:
-    """Yield one warning for each setting that loses messages if a restart deploys it: first for those that the run's
-    rolling restarts deployed, then for the `advised` ones."""
-    claims = facts.history.meta.claims
-    rolled: dict[str, str] = {}
+    """Yield a warning for each setting that can lose messages when a restart applies it.
+
+    Settings that the run's rolling restarts applied come first, then those that the verdict recommends (`advised`).
+    """
+    claims = facts.history.meta.claims  # what the system declares about itself, including such settings
+    warning_by_applied_change: dict[str, str] = {}
     for roll in rolls(facts.history):
-        if roll.steps:
-            rolled |= _warnings(claims, roll.settings)
-    for warning in rolled.values():
+        if roll.steps:  # it got as far as its first node
+            warning_by_applied_change |= _warnings(claims, roll.settings)
+    for warning in warning_by_applied_change.values():
         yield Sentence(SentenceKind.OTHER, sentence(warning))
     for change, warning in _warnings(claims, advised).items():
-        if change not in rolled:
+        if change not in warning_by_applied_change:
             yield Sentence(SentenceKind.DRAWBACK, sentence(warning))
 
 

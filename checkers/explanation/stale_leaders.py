@@ -55,7 +55,7 @@ def _stop_of_old_leader(facts: Facts, loss: Loss, until: int) -> Window | None:
 def _may_have_lost_copies(facts: Facts, loss: Loss, group: GroupMeta, until: int) -> bool:
     """Tell whether a follower may have had the lost messages, and have lost them to a fault of its store between their
     first acknowledgement and `until`."""
-    followers = [node for node in group.nodes if node != loss.holder]
+    followers = [node for node in group.nodes if node != loss.holder]  # `holder` acknowledged the messages
     store_faults = proven_faults(facts, [*TAKES_COPIES, Effect.CORRUPTS_STORE], followers, loss.first_ack)
     return any(loss.first_ack < fault.inject_begin <= until for fault in store_faults)
 
@@ -74,21 +74,22 @@ def _explanation(loss: Loss, leader: Successor, absence: Window, stop: Window | 
 
 
 def _kept_away(fault: Window, loss: Loss, leader: Successor) -> bool:
-    """Tell whether a fault stopped the next `leader` before the lost messages came, and was healed before it led."""
+    """Tell whether a fault killed or paused the future `leader` before the lost messages were acknowledged, and its
+    healing began before that node took over."""
     kills_or_pauses = fault.is_injection_proven and fault.has(*SILENCES)
     fits_in_time = fault.inject_begin <= loss.first_ack and fault.heal_begin <= leader.since
     return kills_or_pauses and leader.node in fault.targets and fits_in_time
 
 
 def _had_no_time_to_copy(facts: Facts, loss: Loss, leader: Successor, absence: Window, stop: Window | None) -> bool:
-    """Tell whether the next `leader` could not copy the lost messages after its `absence`.
+    """Tell whether the new `leader` had no chance to copy the lost messages from the old leader.
 
-    Either the fault `stop` had already taken the old leader away, or the node led as soon as it was back.
+    The fault `absence` had kept the new leader down, and the fault `stop`, if any, took the old one down.
     """
     statuses = _statuses_until_takeover(facts, loss.group, leader, after=absence.inject_end)
     if any(_could_copy(status, loss, stop) for status in statuses):
-        return False
-    was_old_leader_gone = stop is not None and stop.inject_begin <= absence.heal_end
+        return False  # a status poll shows that both were up at the same time
+    was_old_leader_gone = stop is not None and stop.inject_begin <= absence.heal_end  # when the new one came back
     led_as_soon_as_back = bool(statuses) and statuses[0].leads
     return was_old_leader_gone or led_as_soon_as_back
 

@@ -53,9 +53,11 @@ def _term_trace(facts: Facts, group: str, read_logs: Callable[[str], Sequence[Lo
 
 
 def _have_same_records(left: Dump, right: Dump) -> bool:
+    """Tell whether two replicas' logs were read without a problem, and have the same records at the same offsets."""
     are_whole = left.problem is None and right.problem is None
     return are_whole and np.array_equal(left.offset, right.offset) and np.array_equal(left.digest, right.digest)
 
 
 def _term_starts(dump: Dump) -> dict[int, int]:
+    """Return the offset at which each term (epoch) begins in a replica's log."""
     return {epoch.number: epoch.start for epoch in dump.epochs}

@@ -65,16 +65,22 @@ def unexplained_checks(facts: Facts, verdict: Verdict, matches: Matches) -> tupl
 
 
 def _consequences_of_defects(facts: Facts, verdict: Verdict, matches: Matches) -> _Consequences:
-    """Split the evidence (traces) into what known defects explain, and the outcomes, such as "lost", that remain."""
-    recognized = [trace for trace, defects in matches if defects]
-    unmatched = {trace.outcome for trace, defects in matches if not defects}
-    partly_explained = _outcomes_with_further_messages(facts, verdict, recognized)
-    return _Consequences(facts, recognized, unmatched | partly_explained, _OffsetShifts(facts, matches))
+    """Return an object that tells which violations of a run follow from known defects of the broker.
+
+    `matches` pairs the evidence of each incident (trace) with the defects that fit it. A kind of harm (outcome), such
+    as "lost", stays unexplained if an incident fits no defect, or if it hit more messages than the defects account for.
+    """
+    explained_traces = [trace for trace, defects in matches if defects]
+    unexplained = {trace.outcome for trace, defects in matches if not defects}
+    partly_explained = _outcomes_with_further_messages(facts, verdict, explained_traces)
+    return _Consequences(facts, explained_traces, unexplained | partly_explained, _OffsetShifts(facts, matches))
 
 
 def _outcomes_with_further_messages(facts: Facts, verdict: Verdict, recognized: Sequence[LossTrace]) -> set[str]:
-    """Return those of the outcomes lost, never handled and damaged that affect more messages than the `recognized`
-    traces of known defects account for. Only the largest losses have a trace at all."""
+    """Return the kinds of harm (lost, never handled, damaged) that hit more messages than known defects explain.
+
+    `recognized` has the evidence (traces) of the incidents that match a defect. Only the largest losses have a trace.
+    """
     outcomes: set[str] = set()
     for outcome in (traces.LOST, traces.NEVER_HANDLED):
         affected = sum(cause.messages for cause in verdict.causes if cause.outcome == outcome)
@@ -87,7 +93,10 @@ def _outcomes_with_further_messages(facts: Facts, verdict: Verdict, recognized: 
 
 
 def _offset_shifts(facts: Facts, matches: Matches) -> Iterator[tuple[str, int]]:
-    """Yield a broker group and a time for each loss in which a known defect moved other messages to new offsets."""
+    """Yield a broker group and a time for each loss in which a known defect moved other messages to new offsets.
+
+    The time is that of the first fault from the first lost send on. `matches` pairs each loss (trace) with its defects.
+    """
     for trace, defects in matches:
         shifts_offsets = trace.outcome == traces.LOST and any(defect.shifts_positions for defect in defects)
         later_fault_times = [fault.begin for fault in trace.faults if fault.begin >= trace.first_sent]
@@ -156,8 +165,11 @@ def _damaged_rows(recognized: Sequence[LossTrace]) -> set[int]:
 
 
 def _defects_explain_outages(recognized: Sequence[LossTrace], unexplained_outcomes: set[str]) -> bool:
-    """Tell whether known defects, whose traces are `recognized`, account for a run's downtime: one has broken a crashed
-    node or removed the topic, or there were outages and each matches a defect."""
+    """Tell whether known defects of the broker account for a run's downtime.
+
+    They do if a defect broke a crashed node or removed the topic, or if there were outages and each matches a defect.
+    `recognized` has the evidence (traces) of the incidents that match one.
+    """
     if any(trace.crash is not None or trace.is_topic_gone for trace in recognized):
         return True
     has_recognized_outage = any(trace.outcome in _OUTAGES for trace in recognized)
@@ -171,13 +183,18 @@ class _Consequences:
     def __init__(
         self, facts: Facts, recognized: Sequence[LossTrace], unexplained_outcomes: set[str], shifts: _OffsetShifts
     ) -> None:
-        """Collect the messages, servers and findings that known defects account for. `recognized` is their evidence."""
-        self._offset_shifts = shifts
+        """Build the lookups with which `explain` attributes violations to known defects of the broker.
+
+        `recognized` has the evidence of the incidents that match a defect. `unexplained_outcomes` are the kinds of
+        harm, such as "lost", that defects do not fully explain.
+        """
+        self._offset_shifts = shifts  # where and when defects moved messages to new offsets
         self._lost = LostMessages(facts)
         self._damaged_values = {damaged_name(facts, row) for row in _damaged_rows(recognized)}
         self._affected_servers = _AffectedServers(facts, recognized)
         self._explained_findings = _finding_types(recognized)
         self._explains_outages = _defects_explain_outages(recognized, unexplained_outcomes)
+        # (type of finding, event indices) for each time that a node went back on a commit, a term or a vote.
         self._regressions = {(trace.cause, trace.regression.events) for trace in recognized if trace.regression}
         self._unexplained_checks = {_CHECK_OF_OUTCOME.get(outcome) for outcome in unexplained_outcomes}
 
@@ -192,7 +209,7 @@ class _Consequences:
 
     def _is_explained(self, check: str, violation: Anomaly) -> bool:
         """Tell whether a known defect explains a violation: by its type, its messages, its offsets or its servers."""
-        if violation.type in REGRESSION_FINDINGS:
+        if violation.type in REGRESSION_FINDINGS:  # a node went back on a commit, a term or a vote
             return (violation.type, violation.ops) in self._regressions
         return (
             violation.type in self._explained_findings

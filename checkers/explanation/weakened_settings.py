@@ -51,15 +51,21 @@ def _last_change_before(facts: Facts, node: str, time: int) -> tuple[ChangedSett
 
 
 def _earliest_change_time(step: Window) -> int:
-    """Return from when on a step may have changed settings: a command while it runs, and a fault by its restart."""
+    """Return the earliest time at which a step of the plan can have changed a node's settings.
+
+    A command can do so as soon as it begins. A fault does so when its healing restarts the node.
+    """
     return step.heal_begin if step.heal_seen and not step.is_command else step.inject_begin
 
 
 def _unprotected_fault(facts: Facts, loss: Loss, change: ChangedSettings) -> Window | None:
-    """Return the fault that can have lost the messages only because `change` dropped a safeguard, or None: a crash
-    without writes, a power cut without syncs, or a failover or a lost disk without copies."""
+    """Return the fault that lost messages because a `change` of settings had turned off a safeguard, or None.
+
+    Writing to a file before the acknowledgement guards against a crash, and fsync against a power cut. Replication
+    (`COPIES`) guards against a failover or a lost disk.
+    """
     for safeguard, threat in ((Safeguard.WRITE, Effect.ENDS_PROCESS), (Safeguard.SYNC, Effect.LOSES_UNSYNCED)):
-        fault = fatal_fault(facts, loss, effects=[threat])
+        fault = fatal_fault(facts, loss, effects=[threat])  # such a fault of the node that acknowledged them
         # Neither writes nor syncs would have helped against the loss of the disk.
         if safeguard in change.dropped and fault is not None and not destroys_disk(fault):
             return fault

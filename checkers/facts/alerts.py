@@ -49,7 +49,7 @@ class Notice:
         return least_ns / 1e9, most_ns / 1e9
 
     def to_json(self) -> dict[str, Any]:
-        """Return plain values."""
+        """Return the fault and its first alert as JSON values. `after` is the alert's delay: [least, most] seconds."""
         after = self.after_s
         return {
             "fault": self.window.id,
@@ -62,19 +62,19 @@ class Notice:
 
 
 def alerts(history: History) -> tuple[Alert, ...]:
-    """Read the alerts of a run in the order in which they began."""
-    begun: dict[str, Alert] = {}
+    """Pair the events at which alerts fired and ended, and return the alerts in the order in which they began."""
+    firing_by_id: dict[str, Alert] = {}
     ended: list[Alert] = []
     for event in history.lab("alert"):
-        value: Mapping[str, Any] = event.value if isinstance(event.value, dict) else {}
-        name = str(value.get("name", ""))
-        identity = str(value.get("id", name))  # several alerts may have one name
-        if value.get("state") == "firing":
-            if identity not in begun:
-                begun[identity] = Alert(name, str(value.get("text", "")), event.time, None, event.index)
-        elif (alert := begun.pop(identity, None)) is not None:
+        fields: Mapping[str, Any] = event.value if isinstance(event.value, dict) else {}
+        name = str(fields.get("name", ""))
+        alert_id = str(fields.get("id", name))  # several alerts may have one name
+        if fields.get("state") == "firing":
+            if alert_id not in firing_by_id:
+                firing_by_id[alert_id] = Alert(name, str(fields.get("text", "")), event.time, None, event.index)
+        elif (alert := firing_by_id.pop(alert_id, None)) is not None:
             ended.append(Alert(alert.name, alert.text, alert.begin, event.time, alert.op))
-    return tuple(sorted((*ended, *begun.values()), key=lambda alert: (alert.begin, alert.op)))
+    return tuple(sorted((*ended, *firing_by_id.values()), key=lambda alert: (alert.begin, alert.op)))
 
 
 def notices(all_alerts: Sequence[Alert], windows: Sequence[Window], span: Phases) -> tuple[list[Notice], list[Alert]]:
@@ -107,7 +107,7 @@ def _first_alert(window: Window, windows: Sequence[Window], all_alerts: Sequence
 
 def _is_explained(alert: Alert, windows: Sequence[Window]) -> bool:
     """Tell whether an alert began during some fault, or within `AFTERMATH_NS` of its healing."""
-    return any(window.inject_begin <= alert.begin <= window.heal_end + AFTERMATH_NS for window in windows)
+    return any(fault.inject_begin <= alert.begin <= fault.heal_end + AFTERMATH_NS for fault in windows)
 
 
 def _under_load(alert: Alert, span: Phases) -> bool:
@@ -120,7 +120,10 @@ def _under_load(alert: Alert, span: Phases) -> bool:
 
 
 def _doubt(window: Window, first: Alert | None, windows: Sequence[Window], all_alerts: Sequence[Alert]) -> str:
-    """Return why a fault's `first` alert, or the lack of one, is inconclusive; empty if it is conclusive."""
+    """Return why it is unclear whether the monitoring noticed a fault (`window`); "" if it is clear.
+
+    Without a `first` alert, an older one may still have been firing. With one, another fault may have raised it.
+    """
     if first is None:
         for alert in all_alerts:
             had_ended = alert.end is not None and alert.end <= window.inject_begin

@@ -16,9 +16,9 @@ from checkers.risk import UNDER_WAY_NS
 
 
 def backlogs(facts: Facts) -> dict[str, int]:
-    """Return by the id of each fault the backlog at its beginning."""
-    counts = backlogs_at(facts, [window.inject_begin for window in facts.windows])
-    return {window.id: int(count) for window, count in zip(facts.windows, counts, strict=True)}
+    """Return by fault id how many acknowledged messages were waiting for a consumer when the fault began."""
+    counts = backlogs_at(facts, [fault.inject_begin for fault in facts.windows])
+    return {fault.id: int(count) for fault, count in zip(facts.windows, counts, strict=True)}
 
 
 def backlogs_at(facts: Facts, instants: Sequence[int]) -> Int:

@@ -16,9 +16,13 @@ from checkers.workload_routes import Subscription
 
 
 def _bindings(history: History) -> list[Subscription]:
-    """Return the subscription of each bound queue."""
+    """Return the bindings of a RabbitMQ-style exchange; [] if the workload has no exchange.
+
+    The workload models each queue behind the exchange as a topic (listed in `routes.bound`), and the queue's binding as
+    the subscription to that topic.
+    """
     routes = history.meta.traits.routes
-    return [] if routes is None else [one for one in routes.subscriptions if one.topic in routes.bound]
+    return [] if routes is None else [binding for binding in routes.subscriptions if binding.topic in routes.bound]
 
 
 def is_bound(history: History, queue: Int) -> Mask:
@@ -48,10 +52,10 @@ def _bound_queue_of(history: History, consumer_group: str) -> int | None:
 
 
 def storing_queues(history: History, named: Int) -> Int:
-    """Return for each send the number of a queue that must store its message.
+    """Return for each send the number of a queue that must store its message, where an exchange routes messages.
 
-    That is the queue that the send has `named`. If that one is no longer bound to the message's label (routing key), it
-    is the first queue that is.
+    `named` has the queue that each send addressed. If that queue is no longer bound to the message's routing key, the
+    first queue with a matching binding takes its place.
     """
     first_match = named
     is_named_still_bound = np.zeros(len(named), dtype=bool)

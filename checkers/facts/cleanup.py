@@ -45,14 +45,14 @@ def _greatest_possible_age_ns(history: History, faults: Sequence[Window]) -> int
 def _possible_lack_of_space(cleanup: Cleanup, windows: Sequence[Window], statuses: Sequence[Status]) -> str:
     """Return a clause that says why a full disk may have made these nodes delete old messages; empty if it cannot
     have."""
-    if cleanup.disk_share is None:
+    if cleanup.disk_share is None:  # the disk usage at which brokers delete; None if they never do
         return ""
     nodes = {status.node for status in statuses}
-    used = [status.disk_used for status in statuses if status.disk_used is not None]
-    if not used:
+    used_shares = [status.disk_used for status in statuses if status.disk_used is not None]
+    if not used_shares:
         return "the run does not show how full the disks were"
-    has_failed = any(window.has(Effect.FAILS_DISK) and window.touches(nodes) for window in windows)
-    if has_failed or max(used) >= cleanup.disk_share - DISK_MARGIN:
+    had_disk_fault = any(fault.has(Effect.FAILS_DISK) and fault.touches(nodes) for fault in windows)
+    if had_disk_fault or max(used_shares) >= cleanup.disk_share - DISK_MARGIN:
         return f"a disk may have been {cleanup.disk_share:.0%} full"
     return ""
 

@@ -23,7 +23,7 @@ _PRODUCER_OR_CONSUMER: Final = re.compile(r"(isolate[-:])?(producer|consumer)s?(
 
 
 def stops_clients(window: Window) -> bool:
-    """Tell whether a fault stops the process of a client host that it targets."""
+    """Tell whether a fault only kills or pauses processes, and so stops the clients on a host that it targets."""
     return window.has_only(*SILENCES)
 
 
@@ -58,13 +58,14 @@ def hits_only_clients(history: History, window: Window) -> bool:
 
 
 def cluster_faults(history: History, windows: Sequence[Window]) -> tuple[Window, ...]:
-    """Return the faults that can explain what the cluster did."""
-    return tuple(window for window in windows if not hits_only_clients(history, window))
+    """Return the faults (`windows`) without those that hit only clients."""
+    return tuple(fault for fault in windows if not hits_only_clients(history, fault))
 
 
 def runs_on(history: History, processes: Int, hosts: Sequence[str]) -> Mask:
     """Mark the processes that run on these hosts; none if the history does not say where they run."""
     threads = [thread for host in hosts for thread in _threads_on(history, host)]
+    # As in Jepsen, thread t runs the processes t, t + threads, and so on. Negative processes are not clients.
     thread_of_process = processes % max(history.meta.threads, 1)
     return (processes >= 0) & np.isin(thread_of_process, threads)
 
@@ -81,15 +82,18 @@ def _threads_on(history: History, host: str) -> Iterator[int]:
 
 
 def absences(history: History, windows: Sequence[Window], processes: Int) -> Iterator[tuple[Window, Mask]]:
-    """Yield each fault that takes clients away, with a mask of the processes that it hits."""
-    for window in windows:
-        if hosts := absent_hosts(history, window):
-            yield window, runs_on(history, processes, hosts)
+    """Yield each fault that kills, pauses or cuts off clients, with a mask of the `processes` that it hits."""
+    for fault in windows:
+        if hosts := absent_hosts(history, fault):
+            yield fault, runs_on(history, processes, hosts)
 
 
 def disturbed(history: History, windows: Sequence[Window], processes: Int, begin: Int, end: Int) -> Mask:
-    """Mark the operations whose client may have been absent at some time between `begin` and `end`."""
-    marked = np.zeros(len(processes), dtype=bool)
-    for window, is_hit in absences(history, windows, processes):
-        marked |= is_hit & (begin <= window.heal_end) & (end > window.inject_begin)
-    return marked
+    """Mark the operations during which a fault may have killed, paused or cut off their own client.
+
+    `processes`, `begin` and `end` have one element for each operation.
+    """
+    is_disturbed = np.zeros(len(processes), dtype=bool)
+    for fault, is_hit in absences(history, windows, processes):
+        is_disturbed |= is_hit & (begin <= fault.heal_end) & (end > fault.inject_begin)
+    return is_disturbed

@@ -77,7 +77,7 @@ class ClientWaits:
         return first_fault_at if first_fault_at > self._facts.idle.first_load else self.load_end
 
     def loaded_span(self, window: Window) -> Span:
-        """Return the part of the load in which a fault was in effect; it may be empty."""
+        """Return the span from a fault's injection to its healing, cut off at the end of the load; it may be empty."""
         return window.inject_end, max(window.inject_end, min(window.heal_begin, self.load_end))
 
     def under_way(self, window: Window) -> int:
@@ -131,7 +131,7 @@ class ClientWaits:
         return processes % threads if threads else processes
 
     def _waits(self, operations: Collection[str]) -> tuple[Int, Int]:
-        """Return when the sending clients began and ended operations of some kinds, if their end is recorded."""
+        """Return the begin and end times of the producers' completed operations with these names, such as "send"."""
         history = self._facts.history
         events = history.events
         operation_numbers = [number for number, name in enumerate(history.functions) if name in operations]

@@ -30,11 +30,11 @@ def _error_ns(window: Window) -> float:
     The result is `UNBOUNDED_NS` if the fault has not recorded both.
     """
     injection = window.evidence.get("inject")
-    seen = injection.get(window.targets[0]) if isinstance(injection, Mapping) and window.targets else None
-    if not isinstance(seen, Mapping):
+    clock_report = injection.get(window.targets[0]) if isinstance(injection, Mapping) and window.targets else None
+    if not isinstance(clock_report, Mapping):
         return UNBOUNDED_NS
-    step_s = seen.get("step_s")
-    rate = seen.get("rate")
-    if not isinstance(step_s, int | float) or not isinstance(rate, int | float):
+    step_s = clock_report.get("step_s")
+    drift_rate = clock_report.get("rate")
+    if not isinstance(step_s, int | float) or not isinstance(drift_rate, int | float):
         return UNBOUNDED_NS
-    return abs(step_s) * 1e9 + abs(rate) * (window.heal_end - window.inject_begin)
+    return abs(step_s) * 1e9 + abs(drift_rate) * (window.heal_end - window.inject_begin)

@@ -80,16 +80,16 @@ def _may_be_caused_by_fault(facts: Facts, change: _Change) -> bool:
 
 
 def _leader_changes(facts: Facts) -> Iterator[_Change]:
-    """Yield the answers in which a node has begun or ceased to lead, or leads in another term."""
+    """Yield a change for each status poll in which a node has begun or ceased to lead, or leads in another term."""
     for group in facts.history.meta.groups:
-        led_terms: dict[str, int | None] = {}
+        led_term_by_node: dict[str, int | None] = {}
         for status in facts.observed.of_group(group):
             if not status.answered:
                 continue
-            led_term = (status.term or 0) if status.leads else None
-            if status.node in led_terms and led_terms[status.node] != led_term:
+            led_term = (status.term or 0) if status.leads else None  # None: not a leader; 0: no term reported
+            if status.node in led_term_by_node and led_term_by_node[status.node] != led_term:
                 yield _Change(status.index, status.time)
-            led_terms[status.node] = led_term
+            led_term_by_node[status.node] = led_term
 
 
 def _exits(facts: Facts) -> Iterator[_Change]:

@@ -75,5 +75,5 @@ def failure_text(command: Window) -> str:
 
 
 def removing_commands(windows: Sequence[Window]) -> list[Window]:
-    """Return the commands that may remove messages."""
-    return [window for window in windows if recorded_command(window).may_remove in (CONSUMED, ALL)]
+    """Return the operators' commands that the test plan allows to remove messages: the consumed ones, or all."""
+    return [step for step in windows if recorded_command(step).may_remove in (CONSUMED, ALL)]

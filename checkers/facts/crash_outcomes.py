@@ -98,10 +98,11 @@ def _failed_start_outcome(facts: Facts, crashes: Sequence[Crash], failure: Faile
     The node's last crash is blamed. The record has an excuse if the failure is no defect: the plan damaged the store,
     the vendor documents a repair, or the power was cut and the settings promise no sync.
     """
-    if not (unrecovered := _unrecovered_crashes(facts, crashes, failure)):
+    if not (crashes_since_ready := _unrecovered_crashes(facts, crashes, failure)):
         return None
-    claims = facts.history.meta.claims
-    has_lost_power = _has_lost_power(facts, unrecovered)
+    claims = facts.history.meta.claims  # what the system promises and documents
+    has_lost_power = _has_lost_power(facts, crashes_since_ready)
+    # A documented repair is recognized by the line that the node logged when it failed.
     repair = next(
         (repair for repair in claims.repairs if repair.fits(failure.line, has_lost_power=has_lost_power)), None
     )
@@ -110,16 +111,16 @@ def _failed_start_outcome(facts: Facts, crashes: Sequence[Crash], failure: Faile
         excuse = Excuse.PLAN
     elif repair is not None:
         excuse = Excuse.REPAIR
-    elif has_lost_power and not (claims.synced or claims.metadata_synced):
+    elif has_lost_power and not (claims.synced or claims.metadata_synced):  # syncs neither messages nor metadata
         excuse = Excuse.NO_SYNC
     return CrashOutcome(
         finding=FAILED_START,
-        crash=unrecovered[-1],
+        crash=crashes_since_ready[-1],
         index=failure.index,
         time=failure.time,
         excuse=excuse,
         repair=repair,
-        earlier=tuple(unrecovered[:-1]),
+        earlier=tuple(crashes_since_ready[:-1]),
     )
 
 
@@ -212,15 +213,12 @@ def _crash_to_blame(facts: Facts, crashes: Sequence[Crash], vanished: Vanished) 
 
 
 def _lacking_since(facts: Facts, vanished: Vanished) -> int:
-    """Return since when a node has been reporting that it lacks the vanished topic or consumer group.
-
-    The search goes back through the node's statuses, and stops at one in which it was ready and did not lack it.
-    """
+    """Return since when a node's status answers have listed the vanished topic or consumer group as missing."""
     since = vanished.time
     for time, answer in _status_answers_newest_first(facts, vanished):
         if vanished.missing in as_strings(answer.get("lacks")):
             since = time
-        elif answer.get("ready"):
+        elif answer.get("ready"):  # the node was ready and still had it
             break
     return since
 
@@ -336,13 +334,14 @@ def _may_command_have_deleted(missing: Missing, steps: Sequence[Window]) -> bool
 def _is_topic_volatile(claims: Claims) -> bool:
     """Tell whether a system's settings allow it to lose a whole topic, even without a power cut."""
     may_expire = claims.idle_limit is not None
-    may_be_evicted = bool(claims.to_stop_eviction)  # advice that is given only while eviction is on
+    may_be_evicted = bool(claims.to_stop_eviction)  # the settings that would turn eviction off; empty if it is off
     is_stored_like_messages = claims.metadata_synced is None  # no separate promise for metadata
     return may_expire or may_be_evicted or (is_stored_like_messages and _may_kill_lose_messages(claims))
 
 
 def _may_kill_lose_messages(claims: Claims) -> bool:
     """Tell whether a system acknowledges messages before it has replicated them, or has written them to a file."""
+    # `copies` and `written` say what an acknowledgement waits for.
     acknowledges_before_replication = claims.replicas > 1 and claims.copies == 1
     return acknowledges_before_replication or not claims.written
 

@@ -88,9 +88,14 @@ class _Messages(NamedTuple):
 
 
 def _under_way_during(fault: Window, messages: _Messages, received: _Receipts) -> Mask:
-    """Mark the messages that a proven fault may have met in their queue, or in the buffer of a consumer that it hit."""
+    """Mark the messages whose delivery a fault may have interrupted; none if its injection is not proven.
+
+    Such a message was sent before the fault ended. When the fault began, it had not yet left its queue or the prefetch
+    buffer of an affected consumer.
+    """
     history = messages.history
-    is_pending: Mask = messages.overtaken_at >= fault.inject_begin  # no consumer had got a later message yet
+    # A message has left its queue at the latest when a consumer gets a later one (`overtaken_at`).
+    is_pending: Mask = messages.overtaken_at >= fault.inject_begin
     for member_receipts in _receipts_of_hit_members(history, fault, received):
         is_pending |= _may_be_in_buffer(messages, member_receipts, instant=fault.inject_begin)
     sent_at = history.events.time[history.sends.invoked[messages.rows]]
@@ -124,14 +129,16 @@ def _receipts_of_hit_members(history: History, fault: Window, received: _Receipt
 
 
 def _may_be_in_buffer(messages: _Messages, received: _Receipts, instant: int) -> Mask:
-    """Mark the messages that may have been in one consumer's prefetch buffer at an instant, by what it had `received`.
+    """Mark the messages that may have been in one consumer's prefetch buffer at an instant.
 
-    Either it was still handling an older message of the queue, or other consumers had only just got a later one.
+    This consumer must not have `received` a later message of the queue (`is_not_overtaken`). In addition, it was still
+    handling a message of that queue, or it reads the queue and the message may still have been in transit.
     """
     is_busy_with_queue = messages.shares_queue_with(_sends_being_handled(messages.history, received, instant))
     reads_queue = messages.shares_queue_with(received.send)
-    is_just_overtaken = messages.overtaken_at >= instant - UNDER_WAY_NS
-    return messages.is_not_overtaken(received, instant) & (is_busy_with_queue | (reads_queue & is_just_overtaken))
+    # `overtaken_at` is when any consumer first got a later message. A delivery takes up to `UNDER_WAY_NS`.
+    may_be_in_transit = messages.overtaken_at >= instant - UNDER_WAY_NS
+    return messages.is_not_overtaken(received, instant) & (is_busy_with_queue | (reads_queue & may_be_in_transit))
 
 
 def _sends_being_handled(history: History, received: _Receipts, instant: int) -> Int:
@@ -141,11 +148,12 @@ def _sends_being_handled(history: History, received: _Receipts, instant: int) ->
 
 
 def _last_affected_send_time(history: History, fault: Window) -> int:
-    """Return the latest time of a send whose delivery a fault can have interrupted; -1 if it can have interrupted none.
+    """Return a cutoff time: a fault cannot have interrupted the delivery of messages sent after it. -1 excludes all.
 
-    A clean stop of consumers affects only messages that the server has sent ahead (prefetch) to a member that leaves.
+    Usually that is the fault's end. A clean stop of consumers affects only prefetched messages, so there it is when the
+    last consumer left.
     """
-    stops_consumers_cleanly = fault.has(Effect.CHANGES_CONSUMERS)
+    stops_consumers_cleanly = fault.has(Effect.CHANGES_CONSUMERS)  # a deployment of consumers
     if not stops_consumers_cleanly:
         return fault.heal_end
     if history.meta.claims.pops_singly:  # consumers take one message at a time, without prefetch
@@ -155,18 +163,19 @@ def _last_affected_send_time(history: History, fault: Window) -> int:
 
 
 def caught_by_fault_of_consumer(history: History, faults: Sequence[Window], queue: Int, rows: Int) -> Mask:
-    """Mark the sends in `rows` whose delivery a fault of a consumer may have interrupted, but no fault of the cluster.
+    """Mark the sends in `rows` whose delivery only a fault of a consumer can have interrupted.
 
-    The array `queue` has the queue of each send.
+    Sends that a fault of the cluster may also have hit are left out. The array `queue` has the queue of each send.
     """
-    overtaken_at = passed_by_consumers(history, queue, rows)
+    left_queue_by = passed_by_consumers(history, queue, rows)  # when a consumer first got a later message
     by_consumer_fault = np.zeros(len(rows), dtype=bool)
     by_cluster_fault = np.zeros(len(rows), dtype=bool)
-    for fault, is_under_way in zip(faults, under_way(history, faults, queue, rows), strict=True):
+    for fault, is_in_delivery in zip(faults, under_way(history, faults, queue, rows), strict=True):
         if _hits_cluster(history, fault):
-            by_cluster_fault |= is_under_way & _is_exposed_to(fault, overtaken_at)
+            # Once a message has left its queue, it is exposed only to faults that break connections.
+            by_cluster_fault |= is_in_delivery & _is_exposed_to(fault, left_queue_by)
         elif hits_consumer(history, fault):
-            by_consumer_fault |= is_under_way
+            by_consumer_fault |= is_in_delivery
     return by_consumer_fault & ~by_cluster_fault
 
 

@@ -39,8 +39,8 @@ def member_changes(history: History, group: str | None = None) -> list[MemberCha
 
 
 def deployments(windows: Sequence[Window]) -> list[Window]:
-    """Return the steps that change consumers."""
-    return [window for window in windows if window.has(Effect.CHANGES_CONSUMERS)]
+    """Return the steps of the test plan that start, stop or reconfigure consumers."""
+    return [step for step in windows if step.has(Effect.CHANGES_CONSUMERS)]
 
 
 def vacancies(history: History, group: str) -> Iterator[Vacancy]:
@@ -58,8 +58,10 @@ def vacancies(history: History, group: str) -> Iterator[Vacancy]:
 
 
 def filter_periods(history: History, group: str, first_labels: Sequence[str]) -> list[FilterPeriod]:
-    """Return the successive sets of labels (tags) to which any member of a consumer group subscribed in the load's
-    first topic, each with the time until which it held. A stopped member still counts."""
+    """Return how a consumer group's filter on the load's first topic changed: each set of tags with its end time.
+
+    The filter is the union over all members, including stopped ones that will return. The last period ends at NEVER.
+    """
     labels = frozenset(first_labels)
     periods = []
     for change, next_labels in _labels_after_each_change(history, group):
@@ -88,8 +90,8 @@ def first_filter_change(history: History, group: str, first_labels: Sequence[str
 
 
 def disputed_labels(history: History, group: str) -> dict[str, int]:
-    """Return the labels to which only some members of a group subscribed at the end, each with the time of the first
-    change that made it so."""
+    """Return the filter labels (tags) on which a consumer group's members disagreed at the end of the run: some
+    subscribed to them and others did not. Each label maps to the time at which the disagreement began."""
     labels_by_thread = _initial_labels_by_thread(history, group)  # each member is one thread
     disputed_since: dict[str, int] = {}
     for change in member_changes(history, group):
@@ -115,8 +117,10 @@ def _initial_labels_by_thread(history: History, group: str) -> dict[int, tuple[s
 
 
 def _known_to_brokers_at(history: History, change: MemberChange) -> int:
-    """Return when the deployment step that started or stopped a consumer (`change`) reported that all its consumers had
-    joined, so that the brokers knew of the change; NEVER if the step's report does not confirm that."""
+    """Return by when the brokers certainly knew that a consumer had started or stopped (`change`), or NEVER.
+
+    That is the time of the next report of a deployment step, if it confirms that all consumers joined (`all_answered`).
+    """
     for event in history.nemesis:
         evidence = event.value.get("evidence") if isinstance(event.value, dict) else None
         if event.time >= change.time and isinstance(evidence, dict) and "all_answered" in evidence:
@@ -125,20 +129,22 @@ def _known_to_brokers_at(history: History, change: MemberChange) -> int:
 
 
 def work_of_absent_member(history: History, step: Window) -> int | None:
-    """Return the event index of the first operation that a consumer began after a deployment `step` had stopped it, and
-    before it was started again; None if there is none."""
+    """Find an operation that a consumer began while a deployment `step` should have kept it stopped.
+
+    Return the index of its event, or None.
+    """
     events = history.events
-    changes = member_changes(history)
-    is_invocation = (events.process >= 0) & (events.type == INVOKE)
-    thread_of_event = events.process % history.meta.threads
+    changes = member_changes(history)  # starts (`consumes`) and stops of consumers
+    is_invocation = (events.process >= 0) & (events.type == INVOKE)  # negative processes are not clients
+    thread_of_event = events.process % history.meta.threads  # as in Jepsen; each consumer is one thread
     stops = [
         change for change in changes if not change.consumes and step.inject_begin <= change.time <= step.inject_end
     ]
     for stop in stops:
-        absence = slice(stop.index, _next_start_event(changes, stop))
-        is_own_invocation = is_invocation[absence] & (thread_of_event[absence] == stop.thread)
+        while_stopped = slice(stop.index, _next_start_event(changes, stop))
+        is_own_invocation = is_invocation[while_stopped] & (thread_of_event[while_stopped] == stop.thread)
         if is_own_invocation.any():
-            return stop.index + int(np.flatnonzero(is_own_invocation)[0])
+            return stop.index + int(np.flatnonzero(is_own_invocation)[0])  # the slice begins at `stop.index`
     return None
 
 

@@ -56,7 +56,10 @@ class Downtime(msgspec.Struct, frozen=True):
 
 
 def downtime_of(rto: Mapping[str, Any] | None) -> Downtime | None:
-    """Return what was down in a recovery time of the fault table; None without an outage, and in older verdicts."""
+    """Return what was down, from a verdict's JSON record of one fault's recovery time (`rto`).
+
+    Return None if there was no outage, or if the verdict is too old to say.
+    """
     return msgspec.convert(rto["down"], Downtime) if rto and "down" in rto else None
 
 

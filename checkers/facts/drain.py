@@ -110,20 +110,25 @@ class Drain:
         return {queue: tuple(map(str, doubts)) for queue, doubts in self.doubts.items()}
 
     def broken_rules(self, queue: int) -> set[str | None]:
-        """Return the rules that leave a queue undecided."""
+        """Return the preconditions for proving a loss, such as "all faults healed", that a queue did not meet."""
         return {doubt.rule for doubt in self.doubts.get(queue, ())}
 
     def step(self, rule: str, scopes: Sequence[str]) -> bool | None:
-        """Tell whether a rule was kept in all of these scopes that the lab reported on; None if it reported on none."""
+        """Tell whether a precondition (`rule`) of the final read, such as "all faults healed", was met.
+
+        `scopes` names the queues, topics or groups to look at. Return None if the lab reported on none of them.
+        """
         reported = _reported(self.steps, rule, scopes)
         return all(step.ok for step in reported) if reported else None
 
     def time(self, rule: str, scopes: Sequence[str]) -> int:
-        """Return when the lab last reported on a rule in these scopes; 0 if it never did."""
+        """Return when the lab last reported on a precondition (`rule`) of the final read for these queues, topics or
+        groups (`scopes`); 0 if it never did."""
         return max((step.time for step in _reported(self.steps, rule, scopes)), default=0)
 
     def detail(self, rule: str, scopes: Sequence[str]) -> str:
-        """Return why a rule was not kept, as the lab reported it."""
+        """Return why a precondition (`rule`) of the final read failed for these queues, topics or groups (`scopes`); ""
+        if it did not."""
         return _failures_text(_reported(self.steps, rule, scopes))
 
     @property
@@ -133,17 +138,17 @@ class Drain:
 
     @property
     def is_final_by_read(self) -> Mask:
-        """For each row of `Reads`, whether it belongs to the final drain."""
+        """For each read, whether it is part of the last read-back of all queues at the end of the run."""
         return self.final
 
     @property
     def end_marker_event_by_queue(self) -> Int:
-        """For each queue number, the index of the event that sent its sentinel, or -1."""
+        """For each queue, the index of the event that sent its end marker, at which the final read stops; or -1."""
         return self.asked
 
 
 def _reported(steps: Mapping[tuple[str, str], Step], rule: str, scopes: Sequence[str]) -> list[Step]:
-    """Return the lab's reports on a rule in these scopes."""
+    """Return the lab's reports on one precondition (`rule`) of the final read, for these queues, topics or groups."""
     return [steps[rule, scope] for scope in scopes if (rule, scope) in steps]
 
 
@@ -153,32 +158,35 @@ def _failures_text(steps: Sequence[Step]) -> str:
 
 
 def group_scopes(group: str) -> tuple[str, ...]:
-    """Return the scopes under which the lab reports drain steps that concern a group: the whole run, and the group."""
+    """Return the keys (scopes) of the reports on the final read that apply to a group: the whole run's, and its own."""
     return (*_WHOLE_RUN, group)
 
 
 def queue_scopes(name: str) -> tuple[str, ...]:
-    """Return the scopes under which the lab reports drain steps that concern a queue such as `lab/broker-a/0`: the
-    whole run, its group, its topic, and the queue itself."""
+    """Return the keys (scopes) of the reports on the final read that apply to a queue such as `lab/broker-a/0`: the
+    whole run, its replica group, its topic, and the queue itself."""
     topic, group, _ = split_queue(name)
     return (*_WHOLE_RUN, group, topic, name) if group else (*_WHOLE_RUN, name)
 
 
 def read_steps(history: History) -> dict[tuple[str, str], Step]:
-    """Collect the lab's drain steps by rule and scope. The last report counts."""
+    """Return the lab's last report on each precondition of the final read (drain), by (rule, scope).
+
+    A rule is, for example, "all faults healed". A scope is a queue, a topic, a group, or "*" for the whole run.
+    """
     steps: dict[tuple[str, str], Step] = {}
     for event in history.lab("drain-step"):
-        value: dict[str, Any] = event.value if isinstance(event.value, dict) else {}
-        rule = str(value.get("rule", ""))
-        scope = str(value.get("scope", "*"))
+        fields: dict[str, Any] = event.value if isinstance(event.value, dict) else {}
+        rule = str(fields.get("rule", ""))
+        scope = str(fields.get("scope", "*"))
         steps[(rule, scope)] = Step(
-            rule, scope, value.get("ok") is True, str(value.get("detail") or ""), event.index, event.time
+            rule, scope, fields.get("ok") is True, str(fields.get("detail") or ""), event.index, event.time
         )
     return steps
 
 
 def excluded_nodes(history: History) -> frozenset[str]:
-    """Return the nodes the drain left out by name, since the plan destroyed them."""
+    """Return the nodes that the final read of the queues (drain) left out, since the test plan had destroyed them."""
     names: set[str] = set()
     for event in history.lab("drain-step"):
         if isinstance(event.value, dict):
@@ -187,8 +195,8 @@ def excluded_nodes(history: History) -> frozenset[str]:
 
 
 def unhealed(windows: Sequence[Window], excluded: frozenset[str]) -> list[Window]:
-    """Return the faults whose healing is not proven, except those that acted only on nodes that are gone."""
-    return [window for window in windows if not window.is_healing_proven and not window.gone_with(excluded)]
+    """Return the faults whose healing is not proven, except those that hit only destroyed (`excluded`) nodes."""
+    return [fault for fault in windows if not fault.is_healing_proven and not fault.gone_with(excluded)]
 
 
 def judge_drain(history: History, windows: Sequence[Window], load_end: int = 0, gone_from: Int | None = None) -> Drain:
@@ -219,14 +227,17 @@ def _collect_evidence(history: History, faults: Sequence[Window], load_end: int)
 
 
 def _combine_queues(queues: Sequence[_QueueDrain], evidence: _DrainEvidence) -> Drain:
-    """Turn the results of the single queues into one record, whose fields are indexed by queue number."""
+    """Merge the results of each queue's final read into one record (`Drain`), indexed by queue number."""
     return Drain(
         steps=evidence.steps,
+        # A missing message is proven lost only if there is no reason (doubt) to distrust the read.
         decided=np.array([not queue.doubts for queue in queues], dtype=bool),
         doubts={number: queue.doubts for number, queue in enumerate(queues) if queue.doubts},
         entries={number: queue.entries for number, queue in enumerate(queues)},
+        # The offset of each queue's end marker, and the event that sent it.
         sentinel=np.array([queue.sentinel_offset for queue in queues], dtype=np.int64),
         asked=np.array([queue.sentinel_event for queue in queues], dtype=np.int64),
+        # The queues whose two readings differ.
         unstable=tuple(queue.difference for queue in queues if queue.difference is not None),
         excluded=evidence.excluded,
         final=evidence.is_final_read,
@@ -266,20 +277,21 @@ class _QueueDrain:
 
 
 def _judge_queue(history: History, queue: int, evidence: _DrainEvidence, gone_from: Int | None) -> _QueueDrain:
-    """Compare the two rounds in which a queue was finally read up to its end marker (sentinel).
+    """Return what the final read of a queue found, and the reasons (`doubts`) why it cannot prove a loss.
 
-    `gone_from` has for each message the time from which retention may have removed it.
+    The lab sends an end marker (sentinel) and reads the queue up to it in two rounds, which must agree. `gone_from` has
+    for each message the time from which retention may have removed it.
     """
-    sentinel_row = evidence.sentinel_by_queue.get(queue)
+    sentinel_send = evidence.sentinel_by_queue.get(queue)  # a row of `sends`; None if none was acknowledged
     is_of_queue = history.reads.queue[evidence.final_reads] == queue
     read_rows = evidence.final_reads[is_of_queue]
-    first, second = (_drain_round(history, read_rows, number, sentinel_row) for number in evidence.rounds)
+    first, second = (_drain_round(history, read_rows, number, sentinel_send) for number in evidence.rounds)
     difference = _difference(history, queue, first, second, gone_from)
     return _QueueDrain(
         doubts=(*_preparation_doubts(history, queue, evidence), *_reading_doubts(first, second, difference)),
-        entries=_entry_rows(history.reads, read_rows),
+        entries=_entry_rows(history.reads, read_rows),  # the messages that were read
         sentinel_offset=_end_marker_offset(first, second),
-        sentinel_event=-1 if sentinel_row is None else int(history.sends.invoked[sentinel_row]),
+        sentinel_event=-1 if sentinel_send is None else int(history.sends.invoked[sentinel_send]),
         difference=difference,
     )
 
@@ -324,7 +336,7 @@ def _exclusion_doubts(faults: Sequence[Window], excluded: frozenset[str]) -> lis
 
 
 def _destroyed_nodes(faults: Sequence[Window]) -> set[str]:
-    """Return the nodes whose stored data a fault took away, if that fault is permanent or was never healed."""
+    """Return the nodes that a fault wiped or removed from their group (`TAKES_STORE`), and left that way."""
     lasting = [fault for fault in faults if fault.permanent or not fault.heal_seen]
     return {node for fault in lasting if fault.has(*TAKES_STORE) for node in fault.targets}
 
@@ -339,8 +351,10 @@ def _last_activity(faults: Sequence[Window], load_end: int) -> _Ending:
 
 
 def _final_reads(reads: Reads) -> tuple[Mask, tuple[int, int]]:
-    """Mark the reads of the last drain, and return the numbers of its two rounds: 1 and 2, or later ones if everything
-    was restarted and drained again."""
+    """Mark the reads of the last read-back of all queues (drain), and return the numbers of its two rounds.
+
+    Each drain reads every queue twice. A second drain happens if the lab had to restart the cluster.
+    """
     drain_pass = (reads.round.astype(np.int64) + 1) // 2  # rounds 1 and 2 are pass 1, rounds 3 and 4 are pass 2
     is_drain = reads.kind == DRAIN
     last_pass = int(drain_pass[is_drain].max()) if bool(is_drain.any()) else 1
@@ -348,13 +362,14 @@ def _final_reads(reads: Reads) -> tuple[Mask, tuple[int, int]]:
 
 
 def _last_acknowledged_sentinels(history: History) -> dict[int, int]:
-    """Return for each queue that has one the row of `Sends` with its last acknowledged sentinel."""
-    rows = np.flatnonzero((history.sends.sentinel == 1) & promises(history))
-    return dict(zip(history.sends.queue[rows].tolist(), rows.tolist(), strict=True))
+    """Return by queue number the row of the send of its last acknowledged end marker (sentinel)."""
+    rows = np.flatnonzero((history.sends.sentinel == 1) & promises(history))  # `promises` marks acknowledged sends
+    return dict(zip(history.sends.queue[rows].tolist(), rows.tolist(), strict=True))  # a queue's last row wins
 
 
 def _rule_doubts(steps: Mapping[tuple[str, str], Step], queue_name: str) -> list[Doubt]:
-    """Return a reason for each rule of the drain that the lab did not report as kept for a queue."""
+    """Return a reason to distrust a queue's final read (`Doubt`) for each precondition, such as "all faults healed",
+    that failed or was never reported. `steps` has the lab's reports."""
     doubts = []
     for rule in RULES:
         reported = _reported(steps, rule, queue_scopes(queue_name))
@@ -366,7 +381,8 @@ def _rule_doubts(steps: Mapping[tuple[str, str], Step], queue_name: str) -> list
 
 
 def _end_marker_doubts(history: History, marker_row: int | None, last_activity: _Ending) -> list[Doubt]:
-    """Return a doubt if a queue has no end marker, or if the marker was sent before the load and all faults ended."""
+    """Return a reason to distrust a queue's final read if its end marker, the message at which the read stops, was
+    never acknowledged or was sent before the load and all faults had ended."""
     if marker_row is None:
         return [Doubt(DrainRule.END_MARKER, f"no end marker of this queue was {history.meta.words.acknowledged}")]
     sent_at = history.time_of(int(history.sends.invoked[marker_row]))
@@ -468,16 +484,16 @@ def _symmetric_difference(left: Int, right: Int) -> Int:
 
 
 def _entry_rows(reads: Reads, rows: Int) -> Int:
-    """Return the rows of `Entries` that these reads returned."""
-    places = [np.arange(reads.start[row], reads.stop[row]) for row in rows]
-    return np.concatenate(places) if places else np.zeros(0, dtype=np.int64)
+    """Return the messages that the reads at `rows` returned, as row numbers of the table `Entries`."""
+    ranges = [np.arange(reads.start[row], reads.stop[row]) for row in rows]
+    return np.concatenate(ranges) if ranges else np.zeros(0, dtype=np.int64)
 
 
 def _content_keys(history: History, read_rows: Int) -> Int:
-    """Return one integer for each distinct (offset, value) that some reads returned, in ascending order."""
+    """Pack each distinct (offset, message number) that some reads returned into one integer, and return them sorted."""
     entries = history.entries
     rows = _entry_rows(history.reads, read_rows)
-    shifted_values = entries.value[rows] + 1  # an entry without a value has -1
+    shifted_values = entries.value[rows] + 1  # `value` is the message number, or -1 if unreadable
     return distinct(entries.offset[rows] * (len(history.values) + 1) + shifted_values)
 
 
@@ -488,8 +504,10 @@ def _offsets_and_values(history: History, keys: Int) -> tuple[Int, Int]:
 
 
 def promises(history: History) -> Mask:
-    """Mark the sends whose answer promises that the message is kept: SEND_OK, or a success without any status whose
-    level of acknowledgement is not "weak"."""
+    """Mark the sends that were acknowledged with a promise to keep the message.
+
+    That is the status SEND_OK. A success without a status counts too, unless its acknowledgement is recorded as "weak".
+    """
     sends = history.sends
     no_match = -2  # the columns have indices of names, or -1 for none
     send_ok = list(history.statuses).index("SEND_OK") if "SEND_OK" in history.statuses else no_match

@@ -46,15 +46,21 @@ PERMANENT_KINDS: Final = frozenset({"destroy", "promote", "remove"})
 
 @lru_cache(maxsize=1024)
 def family(kind: str, asked: str = "") -> str:
-    """Return the first word of a fault's kind, such as `partition` for `partition:halves`. A disk that fails only for
-    a time has a family of its own."""
+    """Return the first word of a fault's kind, such as `partition` for `partition:halves`.
+
+    `asked` has the fault's targets and options. A `disk` fault with an option such as `how=slow` keeps its data, while
+    a plain one loses it, so the former gets a family of its own.
+    """
     first_word = re.split(r"[^a-z0-9]+", kind.lower(), maxsplit=1)[0]
     return FAILING_DISK if first_word == "disk" and "how=" in asked else first_word
 
 
 @lru_cache(maxsize=1024)
 def effects_by_name(kind: str, asked: str) -> frozenset[Effect]:
-    """Return the effects of a fault whose event records none; no effects for an unknown kind."""
+    """Look up a fault's effects by its kind and options (`asked`), for old histories that do not record effects.
+
+    An unknown kind has none.
+    """
     name = family(kind, asked)
     if name == FAILING_DISK and "how=slow" in asked.split(","):
         return frozenset({Effect.SLOWS_DISK})

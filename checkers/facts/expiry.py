@@ -36,7 +36,10 @@ def earliest_expiry(queue: StoredMessages) -> Int:
 
 
 def expiry_under(queue: StoredMessages, limit: Limit) -> Expiry:
-    """Return when each message expires under a limit on the queue's length or on the age of its messages."""
+    """Return when each message expires under a limit on the queue's length or on the age of its messages.
+
+    Of the two times, `possibly_at` also allows for wrong clocks and for sends with an unknown outcome.
+    """
     if limit.messages is not None:
         return _expiry_by_length(queue, limit.messages)
     expires_at = _age_reached_at(queue, limit.age_s)
@@ -70,8 +73,11 @@ def _expiry_by_length(queue: StoredMessages, max_messages: int) -> Expiry:
 
 
 def _expiry_by_send_order(queue: StoredMessages, max_messages: int) -> Expiry:
-    """Return when each message had `max_messages` newer ones, in a queue without offsets. With a limit of 100, a
-    message that has 5 older ones expires with the send number 105."""
+    """Return when a length limit lets each message be dropped from a queue without offsets.
+
+    With a limit of 100, a message with 5 older ones is pushed out at `send_times[105]`. That is `certainly_at`.
+    `possibly_at` may be earlier: it assumes that sends with an unknown outcome take up room too (`_least_room`).
+    """
     send_times = np.sort(queue.sent_at)
     older_count = np.searchsorted(np.sort(queue.acknowledged_at), queue.sent_at)  # acknowledged before each was sent
     return Expiry(
@@ -86,12 +92,16 @@ def _least_room(queue: StoredMessages, max_messages: int) -> int:
 
 
 def _expiry_by_offsets(queue: StoredMessages, max_messages: int) -> Expiry:
-    """Return when each message had `max_messages` newer ones, going by their offsets."""
+    """Return when a length limit lets each message be dropped, because `max_messages` newer ones follow it in the log.
+
+    `certainly_at` counts only messages with known offsets. `possibly_at` may be earlier: it assumes that sends with an
+    unknown outcome take up room too (`_least_room`).
+    """
     log = _GrowingLog(queue)
     possibly_at = log.followed_at(newer_count=_least_room(queue, max_messages))
-    if queue.logs.may_be_truncated_by_queue[queue.queue_number]:  # offsets may be reused, so the send order counts too
+    if queue.logs.may_be_truncated_by_queue[queue.queue_number]:  # offsets may be reused: take the earlier estimate
         possibly_at = np.minimum(possibly_at, _expiry_by_send_order(queue, max_messages).possibly_at)
-    else:  # sends with an unknown outcome need offsets too, so the log must have grown that far
+    else:  # but not before the log has grown `max_messages` beyond the message's offset (`min_position`)
         possibly_at = np.maximum(possibly_at, log.reached_at(queue.min_position + max_messages))
     return Expiry(certainly_at=log.followed_at(newer_count=max_messages), possibly_at=possibly_at)
 
@@ -100,14 +110,18 @@ class _GrowingLog:
     """The earliest times at which a queue's log can have reached each of its known offsets."""
 
     def __init__(self, queue: StoredMessages) -> None:
-        """Find for each distinct offset when messages had been sent for it and for all offsets before it."""
+        """Work out the earliest time at which the log can have been filled up to each known offset.
+
+        If the messages at three successive offsets were sent at the times 5, 9 and 7, the result is 5, 9, 9.
+        """
+        # `min_position` is each message's offset. Its rank is the index of that offset among the sorted, distinct ones.
         self._offsets, self._rank_by_message = np.unique(queue.min_position, return_inverse=True)
-        first_sent_at = np.full(len(self._offsets), NEVER, dtype=np.int64)
-        np.minimum.at(first_sent_at, self._rank_by_message, queue.sent_at)
-        self._filled_at: Int = np.maximum.accumulate(first_sent_at)
+        first_sent_at_by_rank = np.full(len(self._offsets), NEVER, dtype=np.int64)
+        np.minimum.at(first_sent_at_by_rank, self._rank_by_message, queue.sent_at)
+        self._filled_at: Int = np.maximum.accumulate(first_sent_at_by_rank)
 
     def followed_at(self, newer_count: int) -> Int:
-        """Return for each message when so many known offsets after it were filled; NEVER if they never were."""
+        """Return for each message when the log had `newer_count` known offsets after it; NEVER if it never had."""
         return _times_at(self._filled_at, self._rank_by_message + newer_count)
 
     def reached_at(self, offsets: Int) -> Int:

@@ -29,8 +29,8 @@ class RecordedExtent(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def extents_by_queue(history: History) -> dict[str, list[RecordedExtent]]:
-    """Return the extents of each queue in the order of time, by the queue's name. Of two readings that overlap, the
-    second may show the older state."""
+    """Return by queue name the readings of its size and offset range (extents), in the order of time. Of two concurrent
+    readings, the second may show the older state."""
     by_queue: dict[str, list[RecordedExtent]] = {}
     for extent in recorded_values(history, EXTENT, RecordedExtent):
         by_queue.setdefault(extent.queue, []).append(extent)

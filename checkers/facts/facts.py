@@ -31,7 +31,10 @@ from checkers.history.columns import OK, History, Int, Mask, Sends
 
 
 def _decidable_by_replicas(history: History, drain: Drain, replicas: Replicas) -> Iterator[tuple[int, Mask]]:
-    """Yield each queue for which log dumps can replace an inconclusive final read, with a mask of the dumped values."""
+    """Yield the queues whose final read (drain) cannot prove a loss, but whose replicas' log dumps can.
+
+    Each comes with a mask, indexed by message, of what is in at least one dump.
+    """
     inconclusive_queues = drain.doubts.keys()
     queues = [queue for queue in inconclusive_queues if _can_dumps_prove_loss(history, drain, queue)]
     for group, group_queues in _queues_by_group(history, queues).items():
@@ -81,7 +84,7 @@ def _received_by_consumers(history: History) -> Mask:
 def _dropped_in_delivery(history: History, faults: Sequence[Window], queue_of_send: Int, is_received: Mask) -> Mask:
     """With auto-ack, mark the unreceived sends that may have been on their way to a consumer when a fault hit it."""
     sends = history.sends
-    has_auto_ack = bool(history.meta.claims.to_acknowledge_late)  # advice on how to turn auto-ack off
+    has_auto_ack = bool(history.meta.claims.to_acknowledge_late)  # settings to turn auto-ack off; empty if it is off
     unreceived = np.flatnonzero((sends.type == OK) & sends.is_from_workload & ~is_received)
     is_dropped = np.zeros(len(sends), dtype=bool)
     if has_auto_ack and len(unreceived):
@@ -104,12 +107,13 @@ def _too_new_for_retention(history: History, drain: Drain, queue_of_send: Int) -
 
 
 def _overwritten(history: History, drain: Drain, queue_of_send: Int) -> Mask:
-    """Mark the sends at whose offsets the final read found other messages, so that the leader has gone on without them.
+    """Mark the sends at whose offsets the final read (drain) found other messages.
 
-    Only queues are examined in which unequal replicas are the sole obstacle to proving a loss.
+    While a queue's replicas differ, a message's absence proves no loss. A reused offset does: the leader has gone on
+    without the message.
     """
     is_overwritten = np.zeros(len(history.sends), dtype=bool)
-    for queue in _queues_breaking_only(drain, DrainRule.READY):  # this rule demands equal replicas
+    for queue in _queues_breaking_only(drain, DrainRule.READY):  # the replicas differed, but all else was in order
         is_overwritten |= (queue_of_send == queue) & _is_offset_reused(history, entry_rows=drain.entries[queue])
     return is_overwritten
 
@@ -123,12 +127,13 @@ def _is_offset_reused(history: History, entry_rows: Int) -> Mask:
 
 
 def _decided_by_drain(history: History, drain: Drain, queue_of_send: Int) -> Mask:
-    """Mark the sends whose messages are proven to be gone if the final read (drain) has not found them."""
+    """Mark the sends that the final read of the queues (drain) had to find, so that their absence proves a loss."""
     is_decided = (
-        _is_queue_conclusive(drain, queue_of_send)
+        _is_queue_conclusive(drain, queue_of_send)  # the queue was read completely, from a healthy cluster
         | _too_new_for_retention(history, drain, queue_of_send)  # the queue was trimmed, but older messages remain
         | _overwritten(history, drain, queue_of_send)  # replicas differ, but another message has the offset
     )
+    # The read stops at an end marker, so it may miss a message that was stored after the marker.
     return is_decided & ~_answered_after_end_marker(history.sends, drain, queue_of_send)
 
 
@@ -210,14 +215,18 @@ def _losses(history: History, drain: Drain, replicas: Replicas, retention: Reten
 def _judge_missing(
     history: History, drain: Drain, replicas: Replicas, retention: Retention, sends: _SendStates
 ) -> tuple[Mask, Mask]:
-    """Return two masks of the sends that are missing without a known cause: proven lost, and undecided."""
-    values = history.sends.value
-    is_missing = ~(sends.is_in_final_read | sends.is_consumed | retention.removed[values])
-    may_have_expired = retention.doubtful[values]
-    drain_decides = _decided_by_drain(history, drain, sends.queue)
-    dumps_decide, is_in_no_dump = _decided_by_dumps(history, drain, replicas, sends.queue)
-    is_lost = is_missing & (drain_decides | is_in_no_dump) & ~may_have_expired
-    is_decided = (drain_decides | dumps_decide) & ~may_have_expired
+    """Return two masks of the sends that are missing at the end of the run: proven lost, and undecided.
+
+    The proof is a reliable final read (drain), or absence from all replicas' log dumps. If only the dumps are reliable
+    and one of them has the message, it has survived and is in neither mask.
+    """
+    message_by_send = history.sends.value
+    is_missing = ~(sends.is_in_final_read | sends.is_consumed | retention.removed[message_by_send])
+    may_have_expired = retention.doubtful[message_by_send]
+    is_drain_reliable = _decided_by_drain(history, drain, sends.queue)
+    are_dumps_reliable, is_in_no_dump = _decided_by_dumps(history, drain, replicas, sends.queue)
+    is_lost = is_missing & (is_drain_reliable | is_in_no_dump) & ~may_have_expired
+    is_decided = (is_drain_reliable | are_dumps_reliable) & ~may_have_expired
     return is_lost, is_missing & ~is_decided
 
 
@@ -229,7 +238,10 @@ def _expired(history: History, retention: Retention, sends: _SendStates) -> Mask
 
 
 def _loss_rows(sends: _SendStates, is_lost: Mask, is_undecided: Mask, is_expired: Mask) -> Lost:
-    """Turn masks of sends into row numbers, split by the kind of acknowledgement and by whether they were read."""
+    """Turn masks of sends into row numbers, split by the kind of acknowledgement and by whether they were read.
+
+    A weak acknowledgement, such as SLAVE_NOT_AVAILABLE, is one that promises no durability.
+    """
     return Lost(
         lost=np.flatnonzero(sends.is_acknowledged & is_lost & ~sends.was_ever_read),
         vanished=np.flatnonzero(sends.is_acknowledged & is_lost & sends.was_ever_read),
@@ -254,7 +266,10 @@ def _with_explained_trimming(drain: Drain, sends: _SendStates, is_removed: Mask)
 
 
 def _without_retention_doubt(drain: Drain, queues: Iterable[int]) -> Drain:
-    """Drop the doubt "retention may have deleted messages" from some queues. One with no other doubt is decided."""
+    """Return a copy of the final read's result (`drain`) in which retention is ruled out for these queues.
+
+    `doubts` has the reasons why a queue's missing messages may not be lost. A queue with none left is `decided`.
+    """
     decided = drain.is_conclusive_by_queue.copy()
     doubts = dict(drain.doubts)
     for queue in queues:
@@ -288,7 +303,10 @@ def _is_reported_trimmed(drain: Drain, queue_name: str) -> bool:
 def _with_doubts_of_limits(
     history: History, drain: Drain, retention: Retention, queue_of_send: Int, lost: Lost
 ) -> Drain:
-    """Make the final read (drain) inconclusive for each queue in which a retention limit may hide a loss."""
+    """Make the final read (drain) inconclusive for each queue in which a retention limit may hide a loss.
+
+    Such a queue is no longer `decided`, and gets retention as the reason (`doubts`) unless it already has one.
+    """
     decided = drain.is_conclusive_by_queue.copy()
     doubts = dict(drain.doubts)
     hidden_sends = _sends_hidden_by_retention(history, retention, lost)
@@ -306,22 +324,30 @@ def _retention_doubt(history: History, retention: Retention, send_rows: Int) -> 
 
 
 def _sends_hidden_by_retention(history: History, retention: Retention, lost: Lost) -> Int:
-    """Return the rows of the missing sends whose loss cannot be told from their removal by a retention limit."""
+    """Return the rows of the missing sends whose loss cannot be told from their removal by a retention limit.
+
+    If retention would have deleted a message anyway, only a consumer can show whether it was lost before. So in a run
+    without consumers, even the messages that certainly expired (`lost.removed`) are included.
+    """
     perhaps_removed = _perhaps_removed_by_limit(history, retention, send_rows=lost.undecided)
-    if history.meta.consumer_groups:  # consumers show whether the certainly removed messages had arrived
+    if history.meta.consumer_groups:
         return perhaps_removed
     return np.union1d(perhaps_removed, lost.removed)
 
 
 def _perhaps_removed_by_limit(history: History, retention: Retention, send_rows: Int) -> Int:
-    """Return those of the sends that retention may have removed, unless something else may have lost them."""
-    values = history.sends.value[send_rows]
-    is_possible: Mask = retention.doubtful[values] & ~retention.contested[values]
+    """Return the sends in `send_rows` that retention may or may not have removed (`doubtful`), except those that a
+    fault or another step may have lost (`contested`)."""
+    messages = history.sends.value[send_rows]
+    is_possible: Mask = retention.doubtful[messages] & ~retention.contested[messages]
     return send_rows[is_possible]
 
 
 def gather(history: History, dumps: Path | None = None, model: Any = None) -> Facts:
-    """Work out the facts of a history. `dumps` is the folder of its replica dump files; `model` judges its calls."""
+    """Derive from a run's history what all checks need (`Facts`), such as its faults and its lost messages.
+
+    `dumps` is the folder with the replicas' logs. `model` judges workloads of calls, such as a key-value store's.
+    """
     facts = _gathered(history, dumps, model)
     if not (hangs := tuple(recorded_hangs(history))):
         return facts
@@ -339,6 +365,8 @@ def _gathered(history: History, dumps: Path | None, model: Any) -> Facts:
     replicas = load_replicas(history, dumps)
     sends = _send_states(history, faults, logs)
     observed = observe(history)
+    # A queue that lacks its oldest messages proves no loss, unless declared limits explain the gap or the brokers
+    # cannot have deleted anything. Settle that before counting the losses.
     drain = _with_explained_trimming(raw_drain, sends, is_removed=retention.removed[history.sends.value])
     drain = _without_retention_doubt(drain, _queues_wrongly_reported_trimmed(history, faults, drain, observed))
     lost = _losses(history, drain, replicas, retention, sends)
@@ -346,6 +374,7 @@ def _gathered(history: History, dumps: Path | None, model: Any) -> Facts:
         history=history,
         span=span,
         windows=faults,
+        # Only the missing messages show in which queues retention may hide a loss.
         drain=_with_doubts_of_limits(history, drain, retention, sends.queue, lost),
         logs=logs,
         replicas=replicas,
@@ -362,10 +391,13 @@ def _gathered(history: History, dumps: Path | None, model: Any) -> Facts:
 
 def _judge_final_read(history: History, faults: Sequence[Window], span: Phases) -> tuple[Drain, QueueLogs, Retention]:
     """Evaluate the final read (drain), and derive from it what the queues held and what retention has removed."""
-    load_end = span.load_end if "load-end" in span.seen else 0
+    load_end = span.load_end if "load-end" in span.seen else 0  # 0: not recorded
+    # If users' own programs made the load, the lab's readings of their topics stand in for the final read.
     drain = judge_readings(history) if history.meta.traits.from_programs else judge_drain(history, faults, load_end)
     logs = queue_logs(history, cluster_faults(history, faults), drain)
     retention = judge_retention(history, faults, drain, logs)
-    if drain.unstable and history.meta.claims.limits:  # its two rounds differ, perhaps only by expired messages
+    # Each queue is read twice. If the results differ and there are retention limits, compare them again without the
+    # messages that may have expired, which are known only now.
+    if drain.unstable and history.meta.claims.limits:
         drain = judge_drain(history, faults, load_end, gone_from=retention.perhaps_gone)
     return drain, logs, retention

@@ -13,8 +13,10 @@ from checkers.history.columns import NEVER
 
 
 def answers_while_down(facts: Facts, window: Window) -> list[Status]:
-    """Return the status answers that disprove a kill, destruction or pause (`window`): the very process that it hit
-    gave them, between the injection and any healing."""
+    """Return the status answers that a process gave while a fault (`window`) should have kept it dead or paused.
+
+    Answers of a restarted process, which has another incarnation number, do not count.
+    """
     if not window.has(*SILENCES):
         return []
     impossible: list[Status] = []
@@ -31,7 +33,7 @@ def answers_while_down(facts: Facts, window: Window) -> list[Status]:
 
 
 def _incarnation_at(facts: Facts, node: str, instant: int) -> str | None:
-    """Return the incarnation that a node last reported up to an instant, or None if it had reported none."""
+    """Return the incarnation (it changes with each restart) that a node last reported up to an instant, or None."""
     asked_before = facts.answers.statuses(node, -int(NEVER), instant + 1)
     answers = [status for status in asked_before if status.time <= instant and status.incarnation is not None]
     if not answers:
@@ -80,14 +82,18 @@ def _incarnation_answers(facts: Facts, node: str) -> list[_IncarnationAnswer]:
 
 
 def _kept_its_process(facts: Facts, fault: Window, node: str, healed_at: int) -> bool:
-    """Tell whether a node's status answers prove that it was not restarted between a fault and its healing."""
+    """Tell whether a node's status answers prove that it was not restarted between a fault and its healing.
+
+    Each answer has an incarnation number, which rises with every start of the node.
+    """
     answers = _incarnation_answers(facts, node)
     before = [answer.incarnation for answer in answers if answer.answered_at <= fault.inject_begin]
-    hit_incarnation = before[-1] if before else None
-    if hit_incarnation is None or _incarnations_between(answers, fault.inject_end, healed_at) - {hit_incarnation}:
-        return False
+    original = before[-1] if before else None
+    if original is None or _incarnations_between(answers, fault.inject_end, healed_at) - {original}:
+        return False  # the original process is unknown, or another one answered during the fault
+    # A restart that no poll saw shows in the first answer after the healing. Healing a kill adds one start itself.
     starts_by_healing = 1 if fault.has(Effect.ENDS_PROCESS) else 0
-    return _is_next_incarnation_at_most(answers, since=healed_at, highest=hit_incarnation + starts_by_healing)
+    return _is_next_incarnation_at_most(answers, since=healed_at, highest=original + starts_by_healing)
 
 
 def _incarnations_between(answers: Sequence[_IncarnationAnswer], begin: int, end: int) -> set[int | None]:
@@ -96,7 +102,8 @@ def _incarnations_between(answers: Sequence[_IncarnationAnswer], begin: int, end
 
 
 def _is_next_incarnation_at_most(answers: Sequence[_IncarnationAnswer], since: int, highest: int) -> bool:
-    """Tell whether the first answered poll from `since` on has an incarnation up to `highest`; true without one."""
+    """Tell whether a node's start count (incarnation) is at most `highest` in its first status answer from `since` on.
+    True if there is no such answer."""
     later = [answer for answer in answers if answer.asked_at >= since]
     if not later:
         return True
@@ -107,7 +114,7 @@ def _is_next_incarnation_at_most(answers: Sequence[_IncarnationAnswer], since: i
 def answers_across_cut(facts: Facts, window: Window) -> list[Route]:
     """Return the name servers' answers that disprove a network partition (`window`): a client's host asked and was
     answered while the link between the two should have been cut."""
-    if not window.cut:
+    if not window.cut:  # the cut (source, destination) pairs; None if they are unknown
         return []
     return [
         route

@@ -67,15 +67,15 @@ def _last_handled_by_group(history: History, group: str) -> Int:
 
 
 def _disturbs_nodes(step: Window) -> bool:
-    """Tell whether a step on the cluster is known to disturb a node, which a command or a wrong clock is not."""
+    """Tell whether a step is known to disturb a node. Commands and harmless faults, such as a wrong clock, are not."""
     return not step.is_command and not step.has(*HARMLESS_EFFECTS)
 
 
 def _refused_writes(window: Window) -> int | None:
-    """Return how often the targets of a full disk have reported a lack of space; None if the fault did not count it."""
-    healing = window.evidence.get("heal")
-    proofs = [healing.get(node) for node in window.targets] if isinstance(healing, Mapping) else []
-    counts = [proof.get("refused_writes") for proof in proofs if isinstance(proof, Mapping)]
+    """Return how many writes a full-disk fault (`window`) refused on all its targets; None if it did not count them."""
+    report_by_node = window.evidence.get("heal")
+    reports = [report_by_node.get(node) for node in window.targets] if isinstance(report_by_node, Mapping) else []
+    counts = [report.get("refused_writes") for report in reports if isinstance(report, Mapping)]
     known = [count for count in counts if isinstance(count, int)]
     return sum(known) if known else None
 
@@ -127,11 +127,12 @@ class _Run:
         return fault.inject_end < producers_started_at < self._facts.span.load_end
 
     def _why_nothing_was_stored(self, fault: Window) -> RiskGap | None:
-        """Return why a fault's targets stored no message whose loss would show; None if they may have."""
+        """Return why a fault's targets had no message whose loss could be detected; None if they may have had one."""
+        # A fault that came before the producers were started is exempt: it tests what happens to later messages.
         if self._first_send_ns > fault.heal_end and not self._precedes_load(fault):
             return RiskGap.NOTHING_SENT
         if self._is_all_deleted_by_commands(fault):
-            return RiskGap.ALL_EXCUSED
+            return RiskGap.ALL_EXCUSED  # an operator's command was allowed to delete them all
         if fault.is_command:  # it may act on any node, and on later messages
             return None
         if self._is_all_expired(fault):
@@ -139,22 +140,27 @@ class _Run:
         return RiskGap.NO_REPLICA if self._misses_replicas(fault) else None
 
     def _why_no_send_was_affected(self, fault: Window) -> RiskGap | None:
-        """For a fault that is meant to block sends, return why it blocked none; otherwise None."""
+        """Return why a fault that is meant to block sends tested none; None if it did, or is of another kind.
+
+        Three kinds block sends: stopping replication or fsync for a time (risk window), stalling connections, and
+        filling a disk. The last two have a count, which is None rather than 0 for other faults.
+        """
         untested = self._untested_risk_windows.get(fault.id)
-        if untested is not None:  # no send waited or was acknowledged while the lab blocked replication or fsync
+        if untested is not None:  # either the sends may have been stuck behind an older fsync, or none met the window
             return RiskGap.STUCK_WINDOW if untested.may_be_stuck else RiskGap.IDLE_WINDOW
-        if self._send_counts_by_fault[fault.id].held == 0:  # None unless the fault stalls connections
+        if self._send_counts_by_fault[fault.id].held == 0:
             return RiskGap.NO_SEND_HELD
-        if _refused_writes(fault) == 0 and not self._has_disturbed_sends(fault):  # None unless it fills a disk
+        if _refused_writes(fault) == 0 and not self._has_disturbed_sends(fault):
             return RiskGap.NO_SPACE_NEEDED
         return None
 
     def _why_queue_had_nothing(self, fault: Window) -> RiskGap | None:
-        """If consumers had left no message in the queue for a fault to lose, return that as a reason; otherwise
-        None."""
+        """Return why consumers had left no message in the queue for a fault to lose; None if one may have been at
+        risk."""
         if not self._meta.claims.consuming_removes or self._precedes_load(fault):
-            return None
+            return None  # consumed messages stay stored, or the fault tests the messages that are sent after it
         if self._prefetch_empties_queue():
+            # The queue is empty, but a message that was never handled may have been lost on its way to a consumer.
             may_have_lost_delivery = _disturbs_nodes(fault) and self._has_unhandled()
             return None if may_have_lost_delivery else RiskGap.REMOVED_BY_DELIVERY
         return RiskGap.EMPTY_QUEUE if self._least_backlogs[fault.id] == 0 else None
@@ -162,8 +168,9 @@ class _Run:
     def _prefetch_empties_queue(self) -> bool:
         """Tell whether a backlog leaves the queue for the consumers' buffers, since they prefetch with auto-ack."""
         claims = self._meta.claims
-        has_auto_ack = bool(claims.to_acknowledge_late)  # advice on how to turn auto-ack off
-        has_prefetch = not claims.pops_singly
+        # `to_acknowledge_late` lists the settings that would turn auto-ack off, so it is empty unless auto-ack is on.
+        has_auto_ack = bool(claims.to_acknowledge_late)
+        has_prefetch = not claims.pops_singly  # `pops_singly`: consumers take one message at a time
         return has_auto_ack and has_prefetch
 
     def _is_all_deleted_by_commands(self, fault: Window) -> bool:
@@ -175,8 +182,8 @@ class _Run:
         return len(at_risk) > 0 and bool(was_deleted_unhandled.all())
 
     def _is_all_expired(self, fault: Window) -> bool:
-        """Tell whether all acknowledged sends up to a fault's healing expired, and none was seen after its
-        injection."""
+        """Tell whether retention hides any loss by a fault: it deleted all acknowledged messages that were sent before
+        the healing, and none of them was seen after the injection."""
         expired_rows = self._facts.lost.removed
         if not len(expired_rows):
             return False
@@ -205,7 +212,7 @@ class _Run:
         `MIN_OUTAGE_NS`."""
         sends = self._history.sends
         time = self._history.events.time
-        is_late = time[sends.returned] - time[sends.invoked] > MIN_OUTAGE_NS  # one that never returned is not promised
+        is_late = time[sends.returned] - time[sends.invoked] > MIN_OUTAGE_NS  # meaningless for an unanswered send
         return np.flatnonzero(~self._facts.is_acknowledged_by_send | (sends.attempts > 1) | is_late)
 
     def _misses_replicas(self, window: Window) -> bool:
@@ -227,15 +234,15 @@ class _Run:
 
         It is the smaller of the counts at the injection's beginning and end, since consumers go on during a shutdown.
         """
-        windows = self._facts.windows
-        instants = [instant for window in windows for instant in (window.inject_begin, window.inject_end)]
+        faults = self._facts.windows
+        instants = [instant for fault in faults for instant in (fault.inject_begin, fault.inject_end)]
         least = backlogs_at(self._facts, instants).reshape(-1, 2).min(axis=1)
-        return {window.id: int(count) for window, count in zip(windows, least, strict=True)}
+        return {fault.id: int(count) for fault, count in zip(faults, least, strict=True)}
 
     def _has_unhandled(self) -> bool:
-        """Tell whether the consumers lack a message, which a fault may have taken on its way."""
-        values = self._history.sends.value[self._facts.is_acknowledged_by_send]
-        return bool(self._meta.consumer_groups) and bool((self._last_handled_ns[values] == NEVER).any())
+        """Tell whether some acknowledged message was never handled by a consumer group that subscribes to it."""
+        acknowledged = self._history.sends.value[self._facts.is_acknowledged_by_send]
+        return bool(self._meta.consumer_groups) and bool((self._last_handled_ns[acknowledged] == NEVER).any())
 
     def _kills_idle_consumer(self, fault: Window) -> bool:
         """Tell whether a fault killed a consumer that had nothing left to do."""

@@ -44,7 +44,7 @@ class FaultSends(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def fault_sends(facts: Facts) -> dict[str, FaultSends]:
-    """Return the sends that each fault has met, by its id."""
+    """Return by fault id how many sends began, were acknowledged or were held up before and during each fault."""
     if not facts.windows:
         return {}
     counter = _Counter(facts)
@@ -52,15 +52,17 @@ def fault_sends(facts: Facts) -> dict[str, FaultSends]:
 
 
 def untested_windows(facts: Facts) -> dict[str, RiskWindow]:
-    """Return, by the fault's id, the risk windows in which no send was acknowledged and none was kept waiting.
+    """Return by fault id the risk windows that tested nothing: no send was acknowledged or kept waiting in them.
 
-    A risk window is the time just before a fault in which the lab blocks replication or fsync.
+    A risk window is the time just before a fault in which the lab blocks replication or fsync, to see whether
+    acknowledgements wait for it.
     """
-    windows = [(fault, window) for fault in facts.windows if (window := _proven_risk_window(facts, fault))]
-    if not windows:
+    # `facts.windows` lists the run's faults.
+    faults_with_window = [(fault, window) for fault in facts.windows if (window := _proven_risk_window(facts, fault))]
+    if not faults_with_window:
         return {}
     counter = _Counter(facts)
-    return {fault.id: window for fault, window in windows if not counter.in_window(fault, window).has_tested}
+    return {fault.id: window for fault, window in faults_with_window if not counter.in_window(fault, window).has_tested}
 
 
 def _proven_risk_window(facts: Facts, fault: Window) -> RiskWindow | None:
@@ -93,8 +95,12 @@ class _Counter:
         self._sorted_acknowledgements = np.sort(self._acknowledged_at)
 
     def of(self, fault: Window) -> FaultSends:
-        """Count the sends before and during a fault."""
-        during_fault = self._begun_in(fault.inject_end, fault.heal_begin)
+        """Count the sends that were acknowledged before a fault, and those begun and acknowledged during it.
+
+        Two counts are None unless they apply: `window`, for the sends while the lab blocked replication or fsync just
+        before the fault, and `held`, for the sends on connections that the fault stalled.
+        """
+        during_fault = self._begun_in(fault.inject_end, fault.heal_begin)  # a slice of the time-sorted sends
         can_count_stalled = _are_send_times_recorded(self._facts) and _stalls_producers(fault)
         return FaultSends(
             acknowledged_before=int(np.searchsorted(self._sorted_acknowledgements, fault.inject_end)),
@@ -105,8 +111,10 @@ class _Counter:
         )
 
     def _count_in_risk_window(self, fault: Window) -> WindowSends | None:
-        """Count the sends while replication or fsync was blocked before a fault; None unless it was, in known
-        groups."""
+        """Count the sends in the time just before a fault in which the lab blocked replication or fsync (risk window).
+
+        Return None if there was no such time, or if it is unknown which replica groups were blocked.
+        """
         risk_window = _proven_risk_window(self._facts, fault)
         if risk_window is None or not risk_window.groups:
             return None
@@ -130,8 +138,10 @@ class _Counter:
         )
 
     def _may_go_to_targets(self, fault: Window, groups: tuple[str, ...], part: slice, is_acknowledged: Mask) -> Mask:
-        """Mark the sends in `part` that may have gone to a fault's targets, which led `groups`; all if those are
-        unknown."""
+        """Mark the sends in the slice `part` that may have gone to the nodes that a fault hit.
+
+        `groups` are the replica groups that those nodes led. If it is empty, they are unknown and every send counts.
+        """
         if not groups:
             return np.ones_like(is_acknowledged)
         went_elsewhere = is_acknowledged & self._is_answered_by_others(fault, part)

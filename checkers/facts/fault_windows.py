@@ -61,7 +61,7 @@ class Window:
 
     @property
     def family(self) -> str:
-        """Return the first word of the kind, by which faults are counted. What a fault does, `effects` tells."""
+        """Return the first word of the fault's kind, such as `partition` for `partition:halves`."""
         return family(self.kind, self.asked)
 
     @property
@@ -109,7 +109,7 @@ class Window:
 
     @property
     def has_unknown_outcome(self) -> bool:
-        """Tell whether only the request of a step is proven, since another failure came before its confirmation."""
+        """Tell whether it is unknown if this step took effect: another failure came before it could be confirmed."""
         evidence = self.evidence.get("inject")
         return isinstance(evidence, Mapping) and "unknown_outcome" in evidence
 
@@ -159,7 +159,7 @@ class Window:
     @property
     def loses_packets(self) -> bool:
         """Tell whether the fault separates hosts from each other, even if it is not known which."""
-        return self.has(Effect.CUTS_NETWORK) or self.cut != frozenset()
+        return self.has(Effect.CUTS_NETWORK) or self.cut != frozenset()  # `cut` is None if the links are unknown
 
     def covers(self, time: int) -> bool:
         """Tell whether an instant lies between the request for the fault and the end of its healing."""
@@ -194,20 +194,23 @@ class Phases:
 
 
 def phases(history: History) -> Phases:
-    """Read the run's phases. Without marks the load lasts from the first event to the last."""
-    last = int(history.events.time[-1]) if len(history) else 0
-    marks: dict[str, int] = {}
+    """Return when the load began and ended, and whether the final read (drain) finished, from the `phase` events.
+
+    Without such events, the load lasts for the whole history.
+    """
+    last_event_at = int(history.events.time[-1]) if len(history) else 0
+    time_by_phase: dict[str, int] = {}
     for event in history.lab("phase"):
         if isinstance(event.value, str):
-            marks[event.value] = event.time
-    load_end = marks.get("load-end", marks.get("drain-begin", last))
+            time_by_phase[event.value] = event.time
+    load_end = time_by_phase.get("load-end", time_by_phase.get("drain-begin", last_event_at))
     return Phases(
-        load_begin=marks.get("load-begin", 0),
+        load_begin=time_by_phase.get("load-begin", 0),
         load_end=load_end,
-        end=last,
-        drained="drain-end" in marks,
-        interrupted="interrupted" in marks,
-        seen=frozenset(marks),
+        end=last_event_at,
+        drained="drain-end" in time_by_phase,
+        interrupted="interrupted" in time_by_phase,
+        seen=frozenset(time_by_phase),
     )
 
 
@@ -244,14 +247,14 @@ def _cut(effects: frozenset[Effect], value: Mapping[str, Any]) -> frozenset[tupl
     """
     recorded_pairs = value.get("cut")
     if recorded_pairs is None and Effect.CUTS_NETWORK not in effects:
-        return frozenset()
+        return frozenset()  # not a network cut
     if isinstance(recorded_pairs, Sequence) and not isinstance(recorded_pairs, str):
         if not all(_is_pair_of_names(pair) for pair in recorded_pairs):
-            return None
+            return None  # a malformed list
         pairs = [(source, destination) for source, destination in recorded_pairs]
-    else:
+    else:  # the event lists no pairs, so take those between which probes could open no new connection
         pairs = _marked_pairs(value.get("evidence"), "new_flows", _PACKETS_LOST)
-    return frozenset(pairs) or None
+    return frozenset(pairs) or None  # a cut without any pair is unknown, not harmless
 
 
 def _is_pair_of_names(value: Any) -> bool:
@@ -283,10 +286,10 @@ def _marked_pairs(evidence: Any, name: str, mark: str) -> list[tuple[str, str]]:
 
 
 def _correct_proofs(window: Window, windows: Iterable[Window], probed_by: int) -> Window:
-    """Return the window with its proofs corrected by the connectivity matrices of the probes.
+    """Return a fault (`window`) with its injection or healing marked as disproven if network probes contradict it.
 
-    An injection is not proven if packets still passed between hosts that the fault separates. Healing is not proven if
-    such packets were still lost when the probes ran (by `probed_by`), unless another cut was active.
+    The injection is disproven if packets still passed over a cut link. The healing is disproven if packets were still
+    lost, unless another cut was active before the probes ended (at the time `probed_by`).
     """
     if window.injected is Proof.TRUE and _probes_found(window, "inject", _PACKETS_PASS):
         window = replace(window, injected=Proof.FALSE)
@@ -374,8 +377,10 @@ def _stops_load(event: Event) -> bool:
 
 
 def _steps(history: History, span: Phases) -> tuple[Window, ...]:
-    """Return a window for each step of the nemesis, in order of injection, with its proofs checked against the
-    probes."""
+    """Return a record (`Window`) from injection to healing for each fault or other step, in the order of injection.
+
+    A network cut or its healing is marked as disproven if the connectivity probes contradict it.
+    """
     pairing = _EventPairing(history, span)
     for event in history.nemesis:
         pairing.add(event)
@@ -393,6 +398,7 @@ class _EventPairing:
     """Builds a window for each fault from its events: the request and the end of its injection and of its healing."""
 
     def __init__(self, history: History, span: Phases) -> None:
+        """Start without faults. `add` builds a record (`Window`) for each from the events of the nemesis."""
         self._history = history
         self._span = span
         self._open_requests: dict[tuple[int | str, str, str], Event] = {}  # by process, fault name and action
@@ -402,16 +408,20 @@ class _EventPairing:
         self._ambiguous_cuts: set[str] = set()  # ids of network faults whose events do not list the cut links
 
     def add(self, event: Event) -> None:
-        """Apply the next event of the nemesis: it opens, completes, heals or cancels the window of one fault."""
+        """Update the record of a fault with the next event of the nemesis.
+
+        An injection and a healing each write two events: a request, and later its result.
+        """
         value = _value(event)
         name = str(value.get("id", event.f))
         action = str(value.get("action", "inject"))
+        # For a result, its request; a request is stored and gives None.
         request = self._match_request(event, name, action)
         if _is_skip(self._history, event):
             if request is not None:
-                self._remove_latest(name)
+                self._remove_latest(name)  # the fault was skipped, so drop the record that its request opened
         elif action == "heal":
-            self._add_healing(name, request or event, event)
+            self._add_healing(name, request or event, event)  # the healing's first and latest event
         else:
             self._add_injection(name, request, event)
 
@@ -446,7 +456,10 @@ class _EventPairing:
             self._window_by_id[window_id] = _with_healing(self._window_by_id[window_id], first_event, event, self._span)
 
     def _add_injection(self, name: str, request: Event | None, event: Event) -> None:
-        """Complete the window that `request` has opened, or open a new one."""
+        """Store the record (`Window`) of a fault from an event of its injection.
+
+        If the event is the result of an earlier `request`, it replaces that request's record. Otherwise it adds one.
+        """
         is_open = request is not None and name in self._latest_id_by_name
         window_id = self._latest_id_by_name[name] if is_open else self._register_id(name)
         window = _injected_window(window_id, first_event=request or event, event=event, span=self._span)
@@ -469,9 +482,8 @@ class _EventPairing:
 
 
 def _end_and_proof(event: Event, span: Phases) -> tuple[int, Proof]:
-    """Return when an injection or a healing ended and what proves it, by its latest event. If that is only the
-    request, it may have gone on until the load ended."""
-    if not _is_end(event):
+    """Return when an injection or a healing ended, and whether probes confirmed it (`Proof`), from its latest event."""
+    if not _is_end(event):  # only the request is recorded, so it may have gone on until the load ended
         return span.load_end, Proof.MISSING
     value = _value(event)
     return min(int(value.get("t_done", event.time)), event.time), _proof(value.get("verified"))
@@ -495,16 +507,16 @@ def _ended_if_instantaneous(fault: Window) -> Window:
 
 def _unhealed_window(window_id: str, request: Event, latest_event: Event, span: Phases) -> Window:
     """Copy the fields of an injection's events into the record of a fault that lasts to the end of the load."""
-    value = _value(latest_event)
+    fields = _value(latest_event)
     injected_at, proof = _end_and_proof(latest_event, span)
     lasts_until = max(span.load_end, request.time)
     return Window(
         id=window_id,
-        kind=str(value.get("kind", latest_event.f)),
-        asked=str(value.get("asked", "")),
-        targets=_flat_names(value.get("targets", ())),
-        done=str(value.get("done", "")),
-        inject_begin=_effect_begin(value, request.time, injected_at),
+        kind=str(fields.get("kind", latest_event.f)),
+        asked=str(fields.get("asked", "")),  # the targets as the plan names them, such as "leader"
+        targets=_flat_names(fields.get("targets", ())),
+        done=str(fields.get("done", "")),
+        inject_begin=_effect_begin(fields, request.time, injected_at),
         inject_end=max(injected_at, request.time),
         heal_begin=lasts_until,
         heal_end=lasts_until,
@@ -513,8 +525,8 @@ def _unhealed_window(window_id: str, request: Event, latest_event: Event, span: 
         heal_seen=False,
         permanent=False,
         ops=tuple(sorted({request.index, latest_event.index})),
-        evidence={"inject": value.get("evidence")},
-        recorded_effects=_recorded_effects(value),
+        evidence={"inject": fields.get("evidence")},
+        recorded_effects=_recorded_effects(fields),
     )
 
 
@@ -542,8 +554,10 @@ def _with_healing(window: Window, first_event: Event, event: Event, span: Phases
 
 
 def _drop_ambiguous_cut(window: Window, windows: Iterable[Window]) -> Window:
-    """Return the window with an unknown cut (None) if another network fault overlaps it, for a connectivity matrix
-    shows what all active faults cut together."""
+    """Return a network fault (`window`) with its cut links set to unknown (None) if another network fault overlaps it.
+
+    The links were found by probes, which cannot tell which of two faults cut a link.
+    """
     overlapped = _is_other_cut_active(window, windows, window.inject_begin, window.heal_end)
     return replace(window, cut=None) if overlapped else window
 

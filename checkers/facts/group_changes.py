@@ -28,9 +28,9 @@ def _starts_without_topic(facts: Facts, group: str) -> bool:
 
 def removed_at(facts: Facts, group: str) -> int:
     """Return when the proven removal of a group began; NEVER if the group stayed in service."""
-    removals = (window for window in facts.windows if window.has(Effect.REMOVES_GROUP) and window.is_injection_proven)
+    removals = (step for step in facts.windows if step.has(Effect.REMOVES_GROUP) and step.is_injection_proven)
     nodes = facts.history.meta.groups[group].nodes
-    return min((window.inject_begin for window in removals if window.touches(nodes)), default=int(NEVER))
+    return min((step.inject_begin for step in removals if step.touches(nodes)), default=int(NEVER))
 
 
 def is_removed(facts: Facts, group: str) -> bool:

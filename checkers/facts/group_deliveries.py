@@ -27,25 +27,25 @@ class Occurrences:
     event: Int
 
     def mask(self, history: History) -> Mask:
-        """Mark the values that occur."""
+        """Return a mask, indexed by message number (`value`), of the messages that occur in these operations."""
         marked = np.zeros(len(history.values), dtype=bool)
         marked[self.value] = True
         return marked
 
     def last_events(self, history: History) -> Int:
-        """Return the last event of each value; -1 if it does not occur."""
+        """Return for each message (`value`) the index of the last event in which it occurs; -1 if there is none."""
         events = np.full(len(history.values), -1, dtype=np.int64)
         np.maximum.at(events, self.value, self.event)
         return events
 
     def first_times(self, history: History) -> Int:
-        """Return the time of the first event of each value; NEVER if it does not occur."""
+        """Return for each message (`value`) the time of the first event in which it occurs; NEVER if there is none."""
         times = np.full(len(history.values), NEVER, dtype=np.int64)
         np.minimum.at(times, self.value, history.events.time[self.event])
         return times
 
     def repetitions(self) -> Occurrences:
-        """Return the rows whose value has occurred before."""
+        """Return these occurrences without the first one of each message (`value`), which leaves the duplicates."""
         _, first_rows = np.unique(self.value, return_index=True)
         return Occurrences(np.delete(self.value, first_rows), np.delete(self.event, first_rows))
 
@@ -59,19 +59,25 @@ def reads_of(history: History, group: str) -> Mask:
 
 
 def occurrences(history: History, group: str, kind: int, outcome: int | None = OK) -> Occurrences:
-    """Return the messages in a group's reads of one kind that had an outcome, or any outcome if that is None."""
+    """Return each message that a consumer group's reads returned, with the event that completed the read.
+
+    Only reads of this `kind`, such as POLL, and with this `outcome` count. None accepts any outcome.
+    """
     reads = history.reads
-    entries = history.entries
+    entries = history.entries  # a row for each message that a read returned
     is_wanted_read = reads_of(history, group) & (reads.kind == kind)
     if outcome is not None:
         is_wanted_read &= reads.type == outcome
-    rows = is_wanted_read[entries.read] & (entries.value >= 0)
+    rows = is_wanted_read[entries.read] & (entries.value >= 0)  # `value` is the message number, or -1 if unreadable
     return Occurrences(entries.value[rows], reads.returned[entries.read[rows]])
 
 
 def deliveries_to(history: History, group: str) -> Occurrences:
-    """Return each time that a consumer of the group got a message. Without polls, that is each call of a handler."""
-    if group == RECEIVERS:
+    """Return every delivery of a message to a consumer group.
+
+    Push consumers record no polls, so their handler calls count. A failed call was a delivery too (`outcome=None`).
+    """
+    if group == RECEIVERS:  # a placeholder name for the gRPC consumers, whose operations name no group
         return _grpc_deliveries(history)
     polled = occurrences(history, group, POLL)
     return polled if len(polled.value) else occurrences(history, group, HANDLE, outcome=None)

@@ -35,7 +35,10 @@ class Members:
         return durations or [0]
 
     def asking_ns(self, begin: int, end: int) -> list[int]:
-        """Return for how long each member asked for messages within a span; the whole span if no member is known."""
+        """Return for each consumer how long it polled within a span, which is all the time that it was not busy.
+
+        If no consumer is known, the list has one element: the length of the span.
+        """
         durations = []
         for busy_from, busy_until in self.occupied:
             busy_ns = np.clip(busy_until, begin, end) - np.clip(busy_from, begin, end)
@@ -44,11 +47,12 @@ class Members:
 
 
 def members_of(history: History, threads: frozenset[int] | None = None) -> Members:
-    """Return for each consumer when it did not poll, and when it polled without getting a waiting message.
+    """Return for each consumer when it was busy or paused (`occupied`), and when it polled `in_vain`.
 
-    `threads` selects some of the consumers. Push consumers are left out, since they poll while they handle.
+    A poll is in vain if it returned no backlog: nothing at all, or only messages sent after it began. `threads` selects
+    the consumers; None means all.
     """
-    if "poll" not in history.functions:
+    if "poll" not in history.functions:  # push consumers record no polls
         return Members()
     consumers = _split_by_thread(history, _consumer_operations(history, threads))
     return Members(
@@ -67,8 +71,12 @@ class _Operations(NamedTuple):
 
 
 def _consumer_operations(history: History, threads: frozenset[int] | None) -> _Operations:
-    """Classify the polls of some threads (None: all), and collect the handlings. Each is an invocation's index."""
-    reads = history.reads
+    """Return the polls of some client threads (None: all) and all handler calls, as indices of invocation events.
+
+    Two subsets of the successful polls are listed too: those that returned nothing, and those that returned no message
+    sent before the poll began (no backlog).
+    """
+    reads = history.reads  # a row for each poll, handler call or other read
     polls = _polls_of_threads(history, threads)
     completions = history.events.partner[polls]
     successful_polls = polls[history.events.type[completions] == OK]
@@ -77,7 +85,7 @@ def _consumer_operations(history: History, threads: frozenset[int] | None) -> _O
         polls=polls,
         empty_polls=np.setdiff1d(successful_polls, reads_with_messages),
         polls_without_backlog=np.setdiff1d(successful_polls, _polls_with_older_messages(history)),
-        handlings=np.unique(reads.invoked[(reads.kind == HANDLE) & (reads.type != INFO)]),
+        handlings=np.unique(reads.invoked[(reads.kind == HANDLE) & (reads.type != INFO)]),  # INFO: outcome unknown
     )
 
 

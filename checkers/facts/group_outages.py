@@ -53,8 +53,11 @@ def group_outages(
     period: FaultPeriod,
     last_send: int,
 ) -> list[GroupOutage]:
-    """Return the groups that were down during a fault while the cluster was not. `by_group` has the sends to each
-    group, `in_service` the time in which it owed service, and `last_send` is when the load's last send ended."""
+    """Return the outages of single replica groups during a fault, while other groups went on acknowledging sends.
+
+    `by_group` has the sends to each group, and `in_service` the span from its addition to its removal. `last_send` is
+    when the load's last send ended.
+    """
     return [
         _outage(all_sends, group, fault, begin, end)
         for group, (begin, end) in _longest_silences(by_group, in_service, period, last_send)
@@ -77,8 +80,8 @@ def _longest_silences(
 
 
 def _is_too_long_for_chance(all_sends: ScopeOperations, begin: int, end: int, group_count: int) -> bool:
-    """Tell whether one group's silence spans too much time, and too many sends to others, to be the producers'
-    choice."""
+    """Tell whether a group acknowledged nothing for so long, while the others acknowledged so much, that the producers
+    cannot merely have chosen other queues."""
     other_group_count = max(1, group_count - 1)
     is_long = all_sends.idle.non_idle_ns(begin, end) >= SHORTEST_NS
     return is_long and _acknowledged_between(all_sends, begin, end) >= SENDS_PER_GROUP * other_group_count
@@ -104,9 +107,13 @@ def _outage(all_sends: ScopeOperations, group: str, fault: Window, begin: int, e
 
 
 def _has_cluster_served(all_sends: ScopeOperations, begin: int, end: int, period: FaultPeriod, last_send: int) -> bool:
-    """Tell whether the cluster went on acknowledging sends while one group was silent from `begin` to `end`."""
+    """Tell whether the cluster went on acknowledging sends while one group was silent from `begin` to `end`.
+
+    It did if its own longest silence is less than the fraction `CLUSTER_SHARE` of the group's. The producers' planned
+    pauses (`idle`) count in neither.
+    """
     idle = all_sends.idle
-    until = min(end, _comparison_end(all_sends, begin, period))
+    until = min(end, _comparison_end(all_sends, begin, period))  # usually no further than the fault's `period`
     cluster_silence = all_sends.longest_gap(begin, until, last_send, is_cut=True)  # cut off at `until`
     return idle.non_idle_ns(*cluster_silence) < CLUSTER_SHARE * idle.non_idle_ns(begin, until)
 

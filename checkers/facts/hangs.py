@@ -40,10 +40,12 @@ def history_before(history: History, index: int) -> History:
 
     The lab's events about the whole run are kept, and all events keep their numbers.
     """
+    # Keep the sends that had begun, and the reads and end-offset queries (`ends`) that had returned. Each table is in
+    # that order, so the count of such rows is where to cut it.
     sends = _first_rows(history.sends, int(np.count_nonzero(history.sends.invoked < index)))
     reads = _first_rows(history.reads, int(np.count_nonzero(history.reads.returned < index)))
     ends = _first_rows(history.ends, int(np.count_nonzero(history.ends.returned < index)))
-    entries = _first_rows(history.entries, int(reads.stop.max(initial=0)))
+    entries = _first_rows(history.entries, int(reads.stop.max(initial=0)))  # the messages of the kept reads
     other_events = {name: _events_before(name, events, index) for name, events in history.other_events.items()}
     return replace(history, sends=sends, reads=reads, entries=entries, ends=ends, other_events=other_events)
 
@@ -64,15 +66,16 @@ def _first_rows(table: Table, count: int) -> Table:
 def facts_with_restart(before: Facts, after: Facts, hangs: tuple[Hang, ...]) -> Facts:
     """Return the facts to judge for a run in which the cluster hung and the lab restarted it.
 
-    `before` is derived from the history up to the restart, and `after` from all of it. The more conclusive one is used.
+    `before` covers the history up to the restart, and `after` all of it. `after` is used unless it proves less. Losses
+    that the restart itself may have caused then become undecided.
     """
     restart_event = hangs[0].index  # the restart follows the first hang
-    is_doubtful = _may_be_lost_by_restart(before, after, restart_event)
-    restart = _restart_summary(after, hangs, is_doubtful)
-    until_restart = replace(before, restart=restart)
-    if _is_less_conclusive(after, until_restart):
-        return until_restart
-    return replace(after, lost=_with_undecided(after, is_doubtful), restart=restart, before_restart=until_restart)
+    doubtful_mask = _may_be_lost_by_restart(before, after, restart_event)
+    summary = _restart_summary(after, hangs, doubtful_mask)
+    before_restart = replace(before, restart=summary)
+    if _is_less_conclusive(after, before_restart):
+        return before_restart
+    return replace(after, lost=_with_undecided(after, doubtful_mask), restart=summary, before_restart=before_restart)
 
 
 def _restart_summary(facts: Facts, hangs: tuple[Hang, ...], may_be_lost_by_restart: Mask) -> OperatorRestart:
@@ -93,19 +96,18 @@ def _is_less_conclusive(after: Facts, before: Facts) -> bool:
 
 
 def _with_undecided(facts: Facts, is_doubtful: Mask) -> Lost:
-    """Return the losses with the doubtful sends moved from lost to undecided.
-
-    Sends whose acknowledgement promised no durability (`weak`) have their own two lists.
-    """
-    lost = facts.lost
+    """Return a run's missing sends, with those in the mask `is_doubtful` moved from proven lost to undecided."""
+    missing = facts.lost
     is_certain = ~is_doubtful
     return replace(
-        lost,
-        lost=_rows_where(lost.never_read_sends, is_certain),
-        vanished=_rows_where(lost.read_then_lost_sends, is_certain),
-        undecided=np.union1d(lost.undecided, _rows_where(_lost_rows(facts), is_doubtful)),
-        weak=_rows_where(lost.weak, is_certain),
-        weak_undecided=np.union1d(lost.weak_undecided, _rows_where(lost.weak, is_doubtful)),
+        missing,
+        # Acknowledged sends: `lost` ones were never read, and `vanished` ones were read before they disappeared.
+        lost=_rows_where(missing.never_read_sends, is_certain),
+        vanished=_rows_where(missing.read_then_lost_sends, is_certain),
+        undecided=np.union1d(missing.undecided, _rows_where(_lost_rows(facts), is_doubtful)),
+        # The same for sends whose acknowledgement promised no durability.
+        weak=_rows_where(missing.weak, is_certain),
+        weak_undecided=np.union1d(missing.weak_undecided, _rows_where(missing.weak, is_doubtful)),
     )
 
 
@@ -127,8 +129,11 @@ def _serves(facts: Facts, group: str) -> bool:
 
 
 def _may_be_lost_by_restart(before: Facts, after: Facts, restart_event: int) -> Mask:
-    """Mark the sends whose loss may be due to the lab's restart: they were there before it, or it may have cut them
-    off."""
+    """Mark the sends that the lab's restart of a hung cluster may have lost.
+
+    Their messages were readable `before` the restart, or may have been cut off the end of a log by it. Sends that were
+    already proven lost are left out.
+    """
     values = after.history.sends.value  # both facts number their sends and values alike
     was_there_before = before.logs.in_final_read_by_value[values]
     is_suspect: Mask = was_there_before | _may_be_truncated(after, restart_event)

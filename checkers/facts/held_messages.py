@@ -27,17 +27,20 @@ class StuckMessages:
 
 
 def ready_times(history: History) -> Int:
-    """Return for each send the time from which its message can be delivered: its acknowledgement plus its delay, or, if
-    later, when the producer first answered "commit" to the broker's query about its transaction."""
+    """Return for each send the time from which its message must be deliverable.
+
+    That is its acknowledgement plus any delivery delay. A transactional message may be due later: when the producer
+    first answered "commit" to the broker's query (check-back).
+    """
     delay_ns = history.meta.delay_ns
-    longest_delay_ns = delay_ns + TIMER_PRECISION_NS if delay_ns else 0
+    longest_delay_ns = delay_ns + TIMER_PRECISION_NS if delay_ns else 0  # the broker's timer may fire late
     delay_ends_at: Int = history.events.time[history.sends.returned] + longest_delay_ns
-    first_commit_by_value = np.zeros(len(history.values), dtype=np.int64)
-    for event in reversed(history.lab("check-back")):
-        number = history.value_numbers.get(event.value["value"], -1)
-        if number >= 0 and event.value["answer"] == "commit":
-            first_commit_by_value[number] = event.time
-    return np.maximum(delay_ends_at, first_commit_by_value[history.sends.value])
+    committed_at_by_message = np.zeros(len(history.values), dtype=np.int64)  # 0 without a check-back
+    for event in reversed(history.lab("check-back")):  # newest first, so that the earliest commit is written last
+        message = history.value_numbers.get(event.value["value"], -1)  # the payload's number; -1 if unknown
+        if message >= 0 and event.value["answer"] == "commit":
+            committed_at_by_message[message] = event.time
+    return np.maximum(delay_ends_at, committed_at_by_message[history.sends.value])
 
 
 def stuck_messages(facts: Facts) -> list[StuckMessages]:
@@ -54,7 +57,10 @@ def stuck_messages(facts: Facts) -> list[StuckMessages]:
 
 
 def _unreleased_on_all_replicas(facts: Facts, group: str) -> Int:
-    """Return the rows of the missing sends that every completely read log of a group has only outside their queues."""
+    """Return the rows of the missing sends that all replicas of a group have stored, but not in the addressed queue.
+
+    An example is a delayed message that is still in the broker's internal topic. Only completely read logs count.
+    """
     dumps = [dump for dump in facts.replicas.final.get(group, ()) if dump.complete]
     if not dumps:
         return np.zeros(0, dtype=np.int64)

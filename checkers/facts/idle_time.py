@@ -66,7 +66,7 @@ class IdleTime:
         return is_idle
 
     def next_load(self, instant: int) -> int:
-        """Return the first time from an instant on at which the load was not idle."""
+        """Return the end of the producers' pause that contains an instant; without one, the instant itself."""
         return next((end for begin, end in self.spans if begin <= instant < end), instant)
 
     def load_times(self, instants: Int) -> Int:
@@ -119,7 +119,7 @@ class IdleTime:
         return replace(self, spans=tuple(spans))
 
     def idle_ns(self, begin: int, end: int) -> int:
-        """Return how much of a span was idle."""
+        """Return for how long the producers were paused between `begin` and `end`."""
         return sum(max(0, min(end, until) - max(begin, since)) for since, until in self.spans)
 
     def non_idle_ns(self, begin: int, end: int) -> int:
@@ -127,7 +127,7 @@ class IdleTime:
         return max(0, end - begin) - self.idle_ns(begin, end)
 
     def loaded_spans(self, begin: int, end: int) -> list[Span]:
-        """Return the parts of a span that were not idle."""
+        """Return the parts of `[begin, end]` that lie between the producers' pauses (`spans`)."""
         resumes = [0, *(until for _, until in self.spans)]
         stops = [*(since for since, _ in self.spans), int(NEVER)]
         parts = ((max(begin, since), min(end, until)) for since, until in zip(resumes, stops, strict=True))
@@ -172,7 +172,7 @@ def _initial_pause_begin(history: History, pauses: Sequence[Span]) -> int:
 
 
 def _load_send_times(history: History) -> Int:
-    """Return when each send of the load began, without the end markers of the drain."""
+    """Return when each send of the workload began. The end markers that the lab sends afterwards are left out."""
     sends = history.sends
     times: Int = history.events.time[sends.invoked[sends.is_from_workload]]
     return times

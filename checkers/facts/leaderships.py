@@ -93,8 +93,11 @@ def _failover_at(facts: Facts, fault: Window, leaders_by_group: list[list[Leader
 
 
 def _replaced_at(leaders: list[Leadership], fault: Window) -> int:
-    """Return when a node that a fault did not hit took over from the leader that it hit; NEVER if the fault hit no
-    leader or nobody took over. `leaders` are those of one group, in the order of time."""
+    """Return when a new leader replaced the one that a fault hit; NEVER if it hit no leader or nobody took over.
+
+    `leaders` has one group's periods of leadership, sorted by their start (`first`). Targets of the fault do not count
+    as new leaders.
+    """
     earlier_count = bisect_right(leaders, fault.inject_begin, key=lambda leader: leader.first)
     if not earlier_count or leaders[earlier_count - 1].node not in fault.targets:
         return int(NEVER)

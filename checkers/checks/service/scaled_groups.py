@@ -30,13 +30,14 @@ def service_periods(facts: Facts, by_group: Mapping[str, ScopeOperations]) -> di
 def limit_to_service_periods(
     measured: Sequence[Recovery], periods: Mapping[str, Span], by_group: Mapping[str, ScopeOperations], last_send: int
 ) -> list[Recovery]:
-    """Correct the `measured` recovery times for broker groups that were in the cluster only during their `periods`.
+    """Return the `measured` recovery times, without downtime that only reflects adding or removing a broker group.
 
-    `by_group` has the sends to each group. `last_send` is the time of the last send to any group.
+    A removed group's endless outage ends with the last send to it (`by_group`). A measurement without an outage is
+    dropped unless it lies within the group's time in the cluster (`periods`). `last_send` is a time, over all groups.
     """
     corrected = []
     for recovery in measured:
-        added, removed = periods.get(recovery.group, (0, int(NEVER)))
+        added, removed = periods.get(recovery.group, (0, int(NEVER)))  # by default, the whole run
         if removed < NEVER and _is_endless_send_outage(recovery):
             corrected.append(_ended_with_last_use(recovery, by_group[recovery.group], last_send))
         elif _saw_outage(recovery) or (added <= recovery.possible_begin and recovery.possible_end <= removed):
@@ -56,9 +57,13 @@ def _is_endless_send_outage(recovery: Recovery) -> bool:
 
 
 def _ended_with_last_use(outage: Recovery, group_sends: ScopeOperations, last_send: int) -> Recovery:
-    """Return the endless outage of a removed broker group as one that ended when producers stopped using the group."""
+    """Return the endless outage of a removed broker group as one that ended when producers stopped using the group.
+
+    `last_send` is the time of the run's last send to any group.
+    """
     last_used_at = int(group_sends.end.max())
-    if last_used_at > last_send - MIN_OUTAGE_NS:  # they never stopped
+    if last_used_at > last_send - MIN_OUTAGE_NS:  # producers tried the group until the end, so the outage stays endless
         return outage
-    span = (outage.possible_begin, last_used_at)
-    return replace(outage, state=RecoveryState.RECOVERED, possible_span=span, gap=span)
+    downtime = (outage.possible_begin, last_used_at)
+    # It is both the outage's upper bound (`possible_span`) and the longest time without a success (`gap`).
+    return replace(outage, state=RecoveryState.RECOVERED, possible_span=downtime, gap=downtime)

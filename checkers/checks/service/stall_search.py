@@ -34,14 +34,20 @@ PERIODS: Final = 3
 
 
 def _allowed_silence_ns(facts: Facts, send_times: Int) -> int:
-    """Return for how long a group may acknowledge nothing: the configured window, or several of the usual intervals
-    between its sends if that is longer."""
+    """Return for how long a replica group may acknowledge nothing before that is a stall.
+
+    It is the setting `window_s`, or, if sends are rare, `PERIODS` times the median interval between them.
+    """
+    # `load_times` cuts out the producers' planned pauses. The median is taken only of two or more intervals.
     send_interval_ns = float(np.median(np.diff(facts.idle.load_times(send_times)))) if len(send_times) > 2 else 0.0
     return max(round(facts.history.meta.progress.window_s * 1e9), round(PERIODS * send_interval_ns))
 
 
 def stalls_of_all_readers(facts: Facts, group: str, allowed_ns: int) -> Iterator[Stall]:
-    """Yield the stalls of a replica group's deliveries to each consumer group, and to the other readers."""
+    """Yield the stalls of a replica group's deliveries to each consumer group, and to the other readers.
+
+    A stall is a wait for an available message that exceeds `allowed_ns` plus the usual duration of a read.
+    """
     meta = facts.history.meta
     if not meta.traits.sends_messages:
         return
@@ -56,6 +62,7 @@ class GroupSends:
     """The sends to one replica group, and the spans in which it had to acknowledge them (obligations)."""
 
     def __init__(self, facts: Facts, group: str) -> None:
+        """Collect the times of a replica group's sends and acknowledgements, and when it had to serve (obligations)."""
         self._facts = facts
         self._group = group
         self._ack_times, self._send_times = acknowledgement_and_send_times(facts, group)
@@ -63,7 +70,8 @@ class GroupSends:
         self._obligations = send_obligations(facts, group)
 
     def excused_silences(self) -> Iterator[Excuse]:
-        """Return an excuse for each long time without an acknowledgement that a grace period makes acceptable."""
+        """Return a record (`Excuse`) for each long gap between acknowledgements that is no violation, because the group
+        was still allowed time to start or to recover from a fault (grace period)."""
         span = self._facts.span
         silences = gaps(self._ack_times, span.load_begin, span.load_end, self.allowed_silence_ns)
         return grace_excuses(self._facts, self._obligations, silences, self.allowed_silence_ns)
@@ -73,6 +81,7 @@ class GroupSends:
         return [span for span in self._obligations if self._exceeds_allowed_silence(span.begin, span.end)]
 
     def _exceeds_allowed_silence(self, begin: int, end: int) -> bool:
+        """Tell whether a span is long enough for a stall. The producers' planned pauses do not count."""
         return self._facts.idle.non_idle_ns(begin, end) > self.allowed_silence_ns
 
     def stalls(self) -> Iterator[Stall]:
@@ -84,18 +93,24 @@ class GroupSends:
                     yield stall
 
     def _classify_silence(self, begin: int, end: int) -> Stall | None:
-        """Return a span without acknowledgements as a stall from its first send on. If that send came too late to
-        prove a stall, return the time before it as "idle"."""
+        """Decide whether the brokers or the producers caused a long span without acknowledgements.
+
+        Return a stall of the brokers if the span is still too long from its first send on. Otherwise return a record of
+        the kind "idle" for the time in which nobody sent. None means that there were too few sends to tell.
+        """
         attempts = _strictly_between(self._send_times, begin, end)
         if len(attempts) < 2 and is_nearly_idle(self._facts.history.meta, self._group):
-            return None  # nothing shows how long a single failure lasted
+            return None  # the plan sends rarely to this group, and one failed send shows no duration
         first_attempt = int(attempts[0]) if len(attempts) else end
         if self._exceeds_allowed_silence(first_attempt, end):
             return self._stall(first_attempt, end, send_count=len(attempts))
         return Stall(self._group, "idle", begin, end=first_attempt)
 
     def _stall(self, begin: int, end: int, send_count: int) -> Stall:
-        """Describe a stall of sends. Its onset is the first send after the last acknowledgement before it."""
+        """Return the record of a span in which a group had to serve, and acknowledged none of `send_count` sends.
+
+        The service may have stopped before `begin`: `onset` is the first send after the last acknowledgement.
+        """
         last_ack = last_before(self._ack_times, begin)
         onset = int(self._send_times[np.searchsorted(self._send_times, last_ack)])
         has_ended = bool((self._ack_times >= end).any())
@@ -118,11 +133,14 @@ def _delivery_stalls(facts: Facts, group: str, readers: Readers, allowed_ns: int
 
 
 def _delivery_stall(group: str, readers: Readers, *, begin: int, end: int, backlog: int) -> Stall:
-    """Describe a stall of deliveries. Its onset is the last delivery, or when a message began to wait if later."""
-    acknowledged_at = readers.acked  # for each message
-    delivered_at = readers.first
-    oldest_undelivered = int(acknowledged_at[delivered_at >= end].min())
-    last_delivery = last_before(readers.got, begin)
+    """Return the record of a span in which `readers` got none of `backlog` waiting messages.
+
+    Deliveries may have stopped before `begin`: `onset` is since when a message waited and nothing was delivered.
+    """
+    due_at_by_message = readers.acked
+    delivered_at_by_message = readers.first
+    backlog_since = int(due_at_by_message[delivered_at_by_message >= end].min())
+    previous_delivery_at = last_before(readers.got, begin)  # `got` has the times of all deliveries
     return Stall(
         group,
         "delivery",
@@ -130,16 +148,19 @@ def _delivery_stall(group: str, readers: Readers, *, begin: int, end: int, backl
         end,
         count=backlog,
         consumer_group=readers.consumer_group,
-        has_ended=readers.last_got >= end,
-        onset=max(last_delivery, oldest_undelivered),
+        has_ended=readers.last_got >= end,  # the run's last delivery came after the stall
+        onset=max(previous_delivery_at, backlog_since),
     )
 
 
 def _spans_that_owe_deliveries(facts: Facts, group: str) -> Iterator[Span]:
-    """Yield the spans in which a group must deliver messages, without waits for redeliveries in pauses of the load."""
-    excused = _idle_redelivery_spans(facts)
-    for obligation in obligations(facts, group, every_client=True):
-        yield from subtract_spans(excused, obligation.begin, obligation.end)
+    """Yield the time spans in which a replica group must deliver messages, because all clients can reach it.
+
+    Pauses of the producers soon after a fault are cut out: nothing new is sent, and redeliveries are not yet due.
+    """
+    pauses = _idle_redelivery_spans(facts)
+    for reachable in obligations(facts, group, every_client=True):
+        yield from subtract_spans(pauses, reachable.begin, reachable.end)  # its parts outside the pauses
 
 
 def _idle_redelivery_spans(facts: Facts) -> list[Span]:
@@ -174,11 +195,11 @@ def last_before(instants: Int, instant: int) -> int:
 
 
 def gaps(done: Int, begin: int, end: int, window: int) -> list[tuple[int, int]]:
-    """Return the spans longer than a window within `[begin, end]` that hold none of the (sorted) instants."""
+    """Return the gaps between the sorted times `done`, within `[begin, end]`, that are longer than `window`."""
     inside = done[np.searchsorted(done, begin, side="left") : np.searchsorted(done, end, side="right")]
     edges = np.concatenate([[begin], inside, [end]])
-    wide = np.flatnonzero(np.diff(edges) > window)
-    return [(int(edges[place]), int(edges[place + 1])) for place in wide]
+    long_gaps = np.flatnonzero(np.diff(edges) > window)
+    return [(int(edges[index]), int(edges[index + 1])) for index in long_gaps]
 
 
 def acknowledgement_and_send_times(facts: Facts, group: str) -> tuple[Int, Int]:
@@ -191,17 +212,25 @@ def acknowledgement_and_send_times(facts: Facts, group: str) -> tuple[Int, Int]:
 
 
 def _successful_sends(facts: Facts, group: str) -> Mask:
-    """Mark the sends that count as served. A weaker answer suffices if the group lacks the slave for a full one."""
-    cannot_fully_acknowledge = not has_slave(facts, group) and group in groups_without_promises(facts)
-    return (facts.is_acknowledged_by_send | facts.weak) if cannot_fully_acknowledge else served_writes(facts)
+    """Mark the sends whose answers show that a broker group was serving.
+
+    A lone master that is configured to wait for a slave never answers SEND_OK. In such a group a `weak` status, such as
+    SLAVE_NOT_AVAILABLE, counts as well.
+    """
+    never_answers_send_ok = not has_slave(facts, group) and group in groups_without_promises(facts)
+    # `served_writes` are the acknowledged sends, plus the writes that a working node rejected.
+    return (facts.is_acknowledged_by_send | facts.weak) if never_answers_send_ok else served_writes(facts)
 
 
 def _attempt_times(facts: Facts, is_to_group: Mask, is_success: Mask) -> Int:
-    """Return the sorted times of the sends to a group or an unknown queue, without failures of stopped clients."""
+    """Return the sorted start times of the sends that may have reached a replica group. Masks are indexed by send.
+
+    A send that failed while its own client was down says nothing about the brokers, and is left out.
+    """
     history = facts.history
     sent_at = history.events.time[history.sends.invoked]
     is_client_down = disturbed(history, facts.windows, history.sends.process, begin=sent_at, end=sent_at)
-    may_be_to_group = is_to_group | (facts.send_queue < 0)
+    may_be_to_group = is_to_group | (facts.send_queue < 0)  # -1: the queue is unknown
     return np.sort(sent_at[may_be_to_group & (is_success | ~is_client_down)])
 
 

@@ -78,9 +78,9 @@ def _symptom_text(meta: Meta, stall: Stall) -> str:
 
 
 def _last_roles_text(facts: Facts, stall: Stall) -> str:
-    """Return a text with the last role that each node reported before the stall ended."""
+    """Return the role that each node last reported before a stall ended, as in "; a leader of term 3, b follower"."""
     last: dict[str, str] = {}
-    words = facts.history.meta.words
+    words = facts.history.meta.words  # this broker's own names for roles and terms
     for status in facts.observed.statuses:
         if status.group == stall.group and status.time <= stall.end and status.answered:
             role = {"leader": words.leader, "follower": words.follower}.get(status.role, status.role)
@@ -89,11 +89,11 @@ def _last_roles_text(facts: Facts, stall: Stall) -> str:
 
 
 def starvation_excuse(facts: Facts, stall: Stall) -> str:
-    """Return a text that excuses a stall because too few nodes for a quorum had a CPU; empty if that is not shown."""
-    shares = starved(facts, stall.group, stall.begin, stall.end)
-    roles = participants(facts, stall.group, stall.begin)
-    starved_nodes = [node for node in roles.voters if shares.get(node, 0.0) >= STARVED]
-    if len(roles.voters) - len(starved_nodes) >= roles.quorum:
+    """Return a clause that blames a stall on the test machine if too few nodes for a quorum got a CPU; otherwise ""."""
+    shares = starved(facts, stall.group, stall.begin, stall.end)  # by node: share of the time spent waiting for a CPU
+    members = participants(facts, stall.group, stall.begin)
+    starved_nodes = [node for node in members.voters if shares.get(node, 0.0) >= STARVED]
+    if len(members.voters) - len(starved_nodes) >= members.quorum:
         return ""
     shares_text = ", ".join(f"{node} for {shares[node]:.0%} of it" for node in starved_nodes)
     return f"; but nodes waited for a CPU ({shares_text}), so the machine may be the reason"

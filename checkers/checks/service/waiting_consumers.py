@@ -85,13 +85,16 @@ class Readers:
         return self._waiting_since(is_undelivered, begin=low, end=high, allowed_ns=window), due_count
 
     def _waiting_since(self, is_undelivered: Mask, begin: int, end: int, allowed_ns: int) -> int:
-        """Return since when in a span readers waited too long for the undelivered messages; `end` if they did not."""
-        requests = self.asked
+        """Return when readers began an overlong wait for the undelivered messages; `end` if there was no such wait.
+
+        Nothing was delivered from `begin` to `end`. That counts as a wait only while the readers asked for messages.
+        """
+        requests = self.asked  # the recorded read requests; None for consumers that subscribe
         if requests is not None:
             available_since = self._available_since(requests.queue, is_undelivered, earliest=begin)
             return _first_request_in_vain(requests, available_since, until=end, allowed_ns=allowed_ns)
         # Without recorded requests, the wait begins with the oldest undelivered message.
-        oldest_due_at = int(self.acked[is_undelivered].min())
+        oldest_due_at = int(self.acked[is_undelivered].min())  # `acked`: when each message became deliverable
         since = min(max(begin, oldest_due_at), end)
         return since if self._have_all_members_waited(since, end, allowed_ns) else end
 
@@ -106,11 +109,12 @@ class Readers:
         return first_to_last_empty_poll_ns > allowed_ns and time_in_polls_ns >= STALL_THRESHOLD_NS
 
     def _available_since(self, queues: Int, undelivered: Mask, earliest: int) -> Int:
-        """Return for each of `queues` since when, from `earliest` on, it held an undelivered message; else NEVER."""
+        """Return for each of `queues` when its oldest undelivered message became available, but no time before
+        `earliest`. A queue without such a message gets NEVER."""
         queue_by_message = self.queue
-        due_times = np.maximum(self.acked[undelivered], earliest)
-        queue_count = max(int(queue_by_message.max()), int(queues.max(initial=0))) + 1
-        return _earliest_by_key(due_times, keys=queue_by_message[undelivered], key_count=queue_count)[queues]
+        available_at = np.maximum(self.acked[undelivered], earliest)  # `acked` has a time for each message
+        queue_count = max(int(queue_by_message.max()), int(queues.max(initial=0))) + 1  # covers both arrays
+        return _earliest_by_key(available_at, keys=queue_by_message[undelivered], key_count=queue_count)[queues]
 
 
 def _earliest_by_key(times: Int, keys: Int, key_count: int) -> Int:
@@ -121,15 +125,17 @@ def _earliest_by_key(times: Int, keys: Int, key_count: int) -> Int:
 
 
 def _first_request_in_vain(requests: Questions, available_since: Int, until: int, allowed_ns: int) -> int:
-    """Return when a read request first waited in vain for an available message; `until` if none did.
+    """Return since when read requests failed to get an available message; `until` if they did not.
 
-    Nothing was delivered before `until`, so a request that ended earlier came back empty.
+    Either one request hung for over `allowed_ns`, or several came back empty. Nothing was delivered before `until`.
+    `available_since` has for each request the time from which its queue had a message.
     """
     waiting_since = np.maximum(requests.begin, available_since)
-    waited_too_long = (requests.end - waiting_since > allowed_ns) & (available_since < until)
+    has_hung = (requests.end - waiting_since > allowed_ns) & (available_since < until)
     came_back_empty = (requests.begin >= available_since) & (requests.end < until)
-    is_persistent = _are_far_apart(requests.begin[came_back_empty], allowed_ns)
-    return int(waiting_since[waited_too_long | (came_back_empty & is_persistent)].min(initial=until))
+    # Empty answers count only if they are spread over time, since a single burst may just have come too early.
+    stayed_empty = _are_far_apart(requests.begin[came_back_empty], allowed_ns)
+    return int(waiting_since[has_hung | (came_back_empty & stayed_empty)].min(initial=until))
 
 
 def _are_far_apart(times: Int, allowed_ns: int) -> bool:
@@ -177,7 +183,7 @@ def _may_still_exist(facts: Facts) -> Mask:
     may_exist = np.ones(len(facts.history.sends), dtype=bool)
     for lost_rows in (facts.lost.never_read_sends, facts.lost.read_then_lost_sends):
         may_exist[lost_rows] = False
-    missing_rows = facts.lost.undecided
+    missing_rows = facts.lost.undecided  # not found at the end, but not proven lost
     may_exist[missing_rows] = _began_after_all_faults(facts, missing_rows)
     return may_exist
 
@@ -195,21 +201,22 @@ def _readers(facts: Facts, is_group_queue: Mask, own_reads: Mask, consumer_group
     `own_reads` marks their rows of `history.reads`, and `is_group_queue` is indexed by queue.
     """
     history = facts.history
-    first_under_load, first_ever = _first_deliveries(facts, is_group_queue, own_reads, consumer_group)
-    was_delivered = first_ever < NEVER
+    delivered_in_load_at, delivered_at = _first_deliveries(facts, is_group_queue, own_reads, consumer_group)
+    was_delivered = delivered_at < NEVER  # by message, including the time after the load
     owed_sends, owed_queues = _owed_sends(facts, is_group_queue, consumer_group, was_delivered[history.sends.value])
-    requests = own_reads & reads_under_load(facts) & is_group_queue[history.reads.queue]
-    offset_reads = requests & _nonempty_offset_reads(history)
+    is_request = own_reads & reads_under_load(facts) & is_group_queue[history.reads.queue]
+    is_read_by_offset = is_request & _nonempty_offset_reads(history)
     return Readers(
         history,
         consumer_group,
-        got=_progress_times(history, first_under_load, offset_reads),
-        last_got=int(first_ever[was_delivered].max(initial=-1)),
+        got=_progress_times(history, delivered_in_load_at, is_read_by_offset),  # the times of all deliveries
+        last_got=int(delivered_at[was_delivered].max(initial=-1)),
+        # For each message that they should get: its queue, when it became deliverable, and when it first arrived.
         queue=owed_queues,
         acked=ready_times(history)[owed_sends],
-        first=first_under_load[history.sends.value[owed_sends]],
-        asked=_recorded_requests(facts, polls=requests & (history.reads.kind != HANDLE)),
-        usual_ns=_usual_read_ns(history, offset_reads),
+        first=delivered_in_load_at[history.sends.value[owed_sends]],
+        asked=_recorded_requests(facts, polls=is_request & (history.reads.kind != HANDLE)),
+        usual_ns=_usual_read_ns(history, is_read_by_offset),
     )
 
 
@@ -256,8 +263,8 @@ def _queue_by_value(history: History, consumer_group: str) -> Int:
 
 
 def first_delivery_times(history: History, marked: Mask) -> Int:
-    """Return for each value when one of the marked entries first delivered it, or NEVER."""
-    entries = history.entries
+    """Return for each message when it was first delivered, or NEVER. Only the `marked` deliveries count."""
+    entries = history.entries  # a row for each message (`value`) that a read returned
     delivered_ns = history.events.time[history.reads.returned[entries.read[marked]]]
     return _earliest_by_key(delivered_ns, keys=entries.value[marked], key_count=len(history.values))
 
@@ -296,22 +303,24 @@ def _usual_read_ns(history: History, marked: Mask) -> int:
 
 
 def _recorded_requests(facts: Facts, polls: Mask) -> Questions | None:
-    """Return the queue, the begin and the end of the marked polls, and of all requests for a stored offset. None if
-    there are no polls, or if consumers subscribe, since their requests are not recorded."""
+    """Return the readers' requests (`Questions`): the marked polls, followed by all fetches of a stored offset.
+
+    Return None if there are no polls, or if consumers subscribe, since their requests are then not recorded.
+    """
     history = facts.history
     reads = facts.history.reads
     time = facts.history.events.time
     if not bool(polls.any()) or bool((reads.mode[polls] == MODE_SUBSCRIBE).any()):
         return None
-    offset_requests = []
+    fetch_rows = []  # (queue number, begin, end)
     for fetch in operations_of(history, "fetch-offset"):
-        name = fetch.field("queue")
-        if isinstance(name, str) and name in history.queue_numbers:
+        queue_name = fetch.field("queue")
+        if isinstance(queue_name, str) and queue_name in history.queue_numbers:
             answered_at = int(NEVER) if fetch.returned is None else fetch.returned.time
-            offset_requests.append((history.queue_numbers[name], fetch.invoked.time, answered_at))
-    queue, begin, end = np.array(offset_requests, dtype=np.int64).reshape(-1, 3).T
+            fetch_rows.append((history.queue_numbers[queue_name], fetch.invoked.time, answered_at))
+    fetch_queues, fetch_begins, fetch_ends = np.array(fetch_rows, dtype=np.int64).reshape(-1, 3).T  # rows to columns
     return Questions(
-        np.concatenate([reads.queue[polls], queue]),
-        np.concatenate([time[reads.invoked[polls]], begin]),
-        np.concatenate([time[reads.returned[polls]], end]),
+        np.concatenate([reads.queue[polls], fetch_queues]),
+        np.concatenate([time[reads.invoked[polls]], fetch_begins]),
+        np.concatenate([time[reads.returned[polls]], fetch_ends]),
     )

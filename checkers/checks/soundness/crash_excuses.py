@@ -35,7 +35,11 @@ def crash_excuse(facts: Facts, outcome: CrashOutcome, ground: Ground) -> Excuse:
 
 
 def _blamed_on_command(facts: Facts, outcome: CrashOutcome, excuse: Excuse) -> Excuse:
-    """Return the excuse with an operator's command as the cause, and earlier deletions of the topic as evidence."""
+    """Return a copy of `excuse` that blames an operator's command for a topic or consumer group that vanished.
+
+    Its evidence is the earlier events in which a command deleted the topic. Without any, the crash remains a possible
+    cause (`rivals`).
+    """
     deletion_indices = [effect.evidence for effect in command_effects(facts) if effect.is_deletion]
     earlier_deletions = [index for index in deletion_indices if index < outcome.index]
     other_possible_causes = () if earlier_deletions else (outcome.crash.fault,)

@@ -51,7 +51,10 @@ _NO_EVIDENCE_OF_DATA: Final = "may have reached no data: the run does not show t
 
 
 def check_fault_proof(facts: Facts) -> Record:
-    """Check that every fault and every healing is proven to have had its effect."""
+    """Check that every fault and every healing is proven to have had its effect.
+
+    Each helper adds one kind of finding. The result also counts the proven injections and healings.
+    """
     findings = Findings(NAME, TITLE)
     for fault in facts.windows:
         _judge_injection(facts, findings, fault)
@@ -60,10 +63,11 @@ def check_fault_proof(facts: Facts) -> Record:
         _report_no_effect(facts, findings, fault)
         _report_hidden_losses(facts, findings, fault)
         _judge_healing(facts, findings, fault)
-    for step in facts.idle.steps:
+    for step in facts.idle.steps:  # planned pauses of the producers
         _judge_injection(facts, findings, step)
         _report_sends_while_idle(facts, findings, step)
         _judge_healing(facts, findings, step)
+    # The remaining findings concern the run as a whole.
     _report_heals_without_injection(facts, findings)
     _report_idle_consumers(facts, findings)
     _report_nothing_at_risk(facts, findings)
@@ -73,7 +77,7 @@ def check_fault_proof(facts: Facts) -> Record:
     findings.counts["faults"] = len(facts.windows)
     findings.counts["injections proven"] = sum(map(_is_effective, facts.windows))
     findings.counts["heals proven"] = sum(1 for fault in facts.windows if fault.healed is Proof.TRUE)
-    if facts.history.meta.skip_missed:
+    if facts.history.meta.skip_missed:  # the plan may skip faults, but at least one must take effect
         _report_skipped(facts, findings)
     elif not facts.windows:
         findings.judged_nothing = "the run had no fault"
@@ -97,12 +101,12 @@ def _is_effective(fault: Window) -> bool:
 
 
 def _report_sends_while_idle(facts: Facts, findings: Findings, step: Window) -> None:
-    """Report an idle step that counts as proven, and during which the producers went on."""
+    """Report a planned pause of the producers (`step`) that was confirmed, although sends began during it."""
     if step.is_injection_proven and len(invoked := sends_during_idle_step(facts.history, step)):
         since = seconds_text(step.inject_end)
         text = f"{step.title} ({step.id}) counts as proven from {since} on, but {len(invoked)} sends began during it"
-        ops = tuple(sorted({*step.ops, int(invoked[0])}))
-        findings.found(Anomaly("no-effect", Severity.UNDECIDED, text, ops=ops, core=ops, fault=step.id))
+        events = tuple(sorted({*step.ops, int(invoked[0])}))
+        findings.found(Anomaly("no-effect", Severity.UNDECIDED, text, ops=events, core=events, fault=step.id))
 
 
 def _report_no_effect(facts: Facts, findings: Findings, fault: Window) -> None:
@@ -129,14 +133,17 @@ def _report_hidden_losses(facts: Facts, findings: Findings, fault: Window) -> No
 
 def _count_removable_at_risk(facts: Facts, fault: Window) -> int:
     """Count the acknowledged messages that either this fault or an operator's command may have removed."""
-    is_ambiguous_by_value = facts.retention.by_commands.hidden.get(fault.id)
-    if is_ambiguous_by_value is None:
+    is_ambiguous_by_message = facts.retention.by_commands.hidden.get(fault.id)
+    if is_ambiguous_by_message is None:  # no command hides a loss by this fault
         return 0
-    return int(np.count_nonzero(facts.logs.is_acknowledged_by_value & is_ambiguous_by_value))
+    return int(np.count_nonzero(facts.logs.is_acknowledged_by_value & is_ambiguous_by_message))
 
 
 def _report_nothing_at_risk(facts: Facts, findings: Findings) -> None:
-    """Report the faults of the cluster that put no message at risk, if too few others did."""
+    """Report each fault that could not have lost a message, for example because the queue was empty.
+
+    Nothing is reported if enough other faults did put messages at risk. Faults of clients are left out.
+    """
     risk_by_fault = fault_risks(facts)
     required_count = facts.history.meta.gate_values().faults_with_risk
     if not lacks_risk([*risk_by_fault.values()], required_count):
@@ -336,11 +343,15 @@ def _why_data_was_missed(facts: Facts, targets: Sequence[str]) -> tuple[str, tup
 
 
 def _doubt_after_inspection(history: History, targets: Sequence[str]) -> tuple[str, tuple[int, ...]]:
-    """Return why the last inspection of the data folders shows no data on these nodes (or ""), and its event index."""
+    """Return a complaint if nothing shows that a disk fault's `targets` had data, and the event indices to cite.
+
+    The lab's last inspection of the data folders decides. The complaint is "" if all is well.
+    """
     meta = history.meta
     inspections = history.lab("stores")
     if inspections:
         return _missing_data_text(meta, targets, inspections[-1].value), (inspections[-1].index,)
+    # Without an inspection, complain if a target is a replica or another node that stores data. No event is cited.
     should_have_data = any(meta.group_of_node(node) or meta.stores_data(node) for node in targets)
     return (_NO_EVIDENCE_OF_DATA if should_have_data else ""), ()
 
@@ -382,14 +393,14 @@ def _brokers_among(meta: Meta, nodes: Sequence[str]) -> list[str]:
 
 
 def _has_data(meta: Meta, node: str, stores: dict[str, Any], *, is_broker: bool) -> bool:
-    """Tell whether the event `stores` shows data on a node. If the node was down and could not be asked, data on
-    another node of its kind counts."""
-    holders = as_strings(stores.get("with_messages" if is_broker else "with_data"))
+    """Tell whether an inspection of the data folders (`stores`) found data on a node. If the node was down and could
+    not be inspected, data on another node of its kind counts."""
+    nodes_with_data = as_strings(stores.get("with_messages" if is_broker else "with_data"))
     if node in as_strings(stores.get("asked")):
-        return node in holders
+        return node in nodes_with_data
     if is_broker:
-        return bool(holders)
-    return meta.role_of(node) in map(meta.role_of, holders)
+        return bool(nodes_with_data)
+    return meta.role_of(node) in map(meta.role_of, nodes_with_data)
 
 
 def _contradiction(facts: Facts, fault: Window) -> tuple[str, tuple[int, ...]] | None:
@@ -399,18 +410,18 @@ def _contradiction(facts: Facts, fault: Window) -> tuple[str, tuple[int, ...]] |
     def answered(name: str, asked: int, circumstances: str, *events: int) -> tuple[str, tuple[int, ...]]:
         return f"{name} answered a question that was asked at {seconds_text(asked)}, {circumstances}", events
 
-    if answers := answers_while_down(facts, fault):
-        answer = min(answers, key=lambda status: status.asked_at)
+    if statuses := answers_while_down(facts, fault):  # a stopped node answered the lab's status poll
+        answer = min(statuses, key=lambda status: status.asked_at)
         return answered(answer.node, answer.asked_at, "without having been started again", answer.index)
-    if served := answers_to_clients(facts, fault):
-        invoked, returned, node = served[0]
+    if client_operations := answers_to_clients(facts, fault):  # a stopped node answered a client
+        invoked, returned, node = client_operations[0]
         return answered(node, facts.history.time_of(invoked), "by a client", invoked, returned)
-    if across := answers_across_cut(facts, fault):
-        route = min(across, key=lambda answer: answer.asked_at)
+    if route_answers := answers_across_cut(facts, fault):  # a name server answered over a cut link
+        route = min(route_answers, key=lambda answer: answer.asked_at)
         return answered(
             route.name_server, route.asked_at, f"from {route.source}, from which it is cut off", route.index
         )
-    if (index := _event_of_stopped_client(facts, fault)) is not None:
+    if (index := _event_of_stopped_client(facts, fault)) is not None:  # a stopped client began an operation
         return f"a client that it hit was at work at {seconds_text(facts.history.time_of(index))}", (index,)
     return None
 
@@ -442,12 +453,11 @@ def _invocations_on_host(history: History, host: str, begin: int, end: int) -> I
 
 
 def _unknown_targets(facts: Facts, fault: Window) -> list[str]:
-    """Return the targets that are neither nodes nor hosts nor groups of the run; empty if the run does not name all
-    of its own."""
+    """Return the targets of a fault that name no node, host or replica group of the run."""
     meta = facts.history.meta
     observed = facts.observed
     if not (meta.groups and meta.clients and meta.entry_nodes()):
-        return []
+        return []  # the history does not describe the whole cluster, so any name may be valid
     known = {*meta.groups, *meta.name_servers, *meta.clients, *meta.hosts, *meta.hosts.values()}
     known.update(node for nodes in meta.roles.values() for node in nodes)
     for group in meta.groups.values():
@@ -459,16 +469,16 @@ def _unknown_targets(facts: Facts, fault: Window) -> list[str]:
 
 
 def _report_heals_without_injection(facts: Facts, findings: Findings) -> None:
-    """Report healings without an injection: the history has lost a part of what was done."""
+    """Report each fault that was healed without a recorded injection, which shows that the history is incomplete."""
     injected: set[str] = set()
     for event in facts.history.nemesis:
-        value = event.value if isinstance(event.value, dict) else {}
-        name = str(value.get("id", event.f))
-        if str(value.get("action", "inject")) != "heal":
-            injected.add(name)
-        elif name not in injected:
-            injected.add(name)  # reported once
-            text = f"{event.f} ({name}) was healed at {seconds_text(event.time)}, and its injection is not recorded"
+        fields = event.value if isinstance(event.value, dict) else {}
+        fault_id = str(fields.get("id", event.f))
+        if str(fields.get("action", "inject")) != "heal":
+            injected.add(fault_id)
+        elif fault_id not in injected:
+            injected.add(fault_id)  # reported once
+            text = f"{event.f} ({fault_id}) was healed at {seconds_text(event.time)}, and its injection is not recorded"
             findings.found(
                 Anomaly("unknown-injection", Severity.UNDECIDED, text, ops=(event.index,), core=(event.index,))
             )

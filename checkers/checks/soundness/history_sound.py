@@ -110,39 +110,41 @@ def _report_broken_history(history: History, findings: Findings) -> None:
 
 
 def _check_meta_event(history: History, findings: Findings) -> None:
-    """Leave the check undecided if the event that describes the run is missing or repeated, or asks for something that
-    no check knows."""
-    for name in history.meta.unheld:
+    """Make the check undecided (`doubt`) if the run's description, the `meta` event, is missing or repeated, or asks
+    for something that no check knows."""
+    for name in history.meta.unheld:  # requirements that are no longer enforced
         findings.doubt(f"the meta event asks for {name}, which no check enforces")
-    for name in sorted(set(history.meta.gates) - set(GATE_NAMES)):
+    for name in sorted(set(history.meta.gates) - set(GATE_NAMES)):  # a gate is a threshold, such as a minimum of sends
         findings.doubt(f"there is no gate {name}; there are {', '.join(GATE_NAMES)}")
     if unknown_abilities := history.meta.unknown_abilities_text():
         findings.doubt(unknown_abilities)
     if not history.has_meta:
         findings.doubt("there is no meta event: nothing says what the cluster promised")
-    if more := len(history.lab("meta")):
-        findings.doubt(f"there are {more + 1} meta events, and only the first one counts")
+    if extra_count := len(history.lab("meta")):  # this list omits the first meta event
+        findings.doubt(f"there are {extra_count + 1} meta events, and only the first one counts")
 
 
 def _doubt_statuses(history: History, findings: Findings) -> None:
-    """Make the check undecided if sends have an unknown status, or SEND_OK without the outcome ok. Either may hide a
-    promise from the other checks."""
+    """Make the check undecided (`doubt`) if sends have an unknown status, or SEND_OK without the outcome ok.
+
+    Other checks would not count those sends as acknowledged, and so could miss their loss.
+    """
     sends = history.sends
     for number, name in enumerate(history.statuses):
         has_status = sends.status == number
         if name == SEND_OK:
             if count := np.count_nonzero(has_status & (sends.type != OK)):
                 findings.doubt(f"{count} sends were answered {SEND_OK} but are not recorded as ok")
-        elif name not in WEAK_STATUSES and has_status.any():
+        elif name not in WEAK_STATUSES and has_status.any():  # known statuses that promise no durability
             findings.doubt(f"{has_status.sum()} sends have the status {name}, and it is not known what that promises")
 
 
 def _count_outcomes(history: History, findings: Findings) -> None:
     """Count the client operations by name and outcome, under keys such as "send ok"."""
-    _, outcome, function = operations(history)
+    _, outcome_by_operation, function_by_operation = operations(history)
     for number, name in enumerate(history.functions):
-        for kind in (OK, FAIL, INFO):
-            count = int(np.count_nonzero((function == number) & (outcome == kind)))
+        for kind in (OK, FAIL, INFO):  # INFO: the outcome is unknown
+            count = int(np.count_nonzero((function_by_operation == number) & (outcome_by_operation == kind)))
             if count:
                 findings.counts[f"{name} {TYPES[kind]}"] = count
 
@@ -170,14 +172,14 @@ def _check_activity(facts: Facts, findings: Findings) -> None:
 
 def _require_answers(facts: Facts, require: _ThresholdCheck) -> None:
     """Require that only a small share of the operations outside all faults has an unknown outcome."""
-    gates = facts.history.meta.gate_values()
+    thresholds = facts.history.meta.gate_values()
     unanswered, total = unanswered_outside_faults(facts)
-    unknown = len(unanswered)
-    ratio = unknown / total if total else 0.0
+    unknown_count = len(unanswered)
+    ratio = unknown_count / total if total else 0.0
     require(
-        "info_ratio", ratio, gates.info_ratio, at_most=True,
-        message=f"{unknown} of {total} operations outside all faults had an unknown outcome ({ratio:.1%}); "
-        f"at most {gates.info_ratio:.0%} may",
+        "info_ratio", ratio, thresholds.info_ratio, at_most=True,
+        message=f"{unknown_count} of {total} operations outside all faults had an unknown outcome ({ratio:.1%}); "
+        f"at most {thresholds.info_ratio:.0%} may",
     )  # fmt: skip
 
 
@@ -264,14 +266,14 @@ def _deliveries(history: History) -> int:
 
 
 def last_change(facts: Facts) -> int | None:
-    """Return when the last fault of the load was over: healed or, if it is permanent, done. None without faults.
+    """Return when the last fault ended: at its healing or, if it is permanent, at its injection. None without faults.
 
-    A fault that only the drain heals does not count, since no load follows its healing.
+    Faults that were healed only after the load do not count.
     """
     ends = [
-        window.heal_end if window.heal_seen else window.inject_end
-        for window in facts.windows
-        if window.permanent or (window.heal_seen and window.heal_begin < facts.span.load_end)
+        fault.heal_end if fault.heal_seen else fault.inject_end
+        for fault in facts.windows
+        if fault.permanent or (fault.heal_seen and fault.heal_begin < facts.span.load_end)
     ]
     return max(ends, default=None)
 
@@ -301,9 +303,9 @@ def warm_up_end(facts: Facts) -> int:
 
 
 def recovers_while_idle(facts: Facts) -> bool:
-    """Tell whether the load was idle from the end of the last fault on, so that only the drain shows the recovery."""
-    last = last_change(facts)
-    return last is not None and facts.idle.fills(last, facts.span.load_end)
+    """Tell whether the producers were paused from the last fault's end on, so that no send can show the recovery."""
+    last_fault_end = last_change(facts)
+    return last_fault_end is not None and facts.idle.fills(last_fault_end, facts.span.load_end)
 
 
 class _ThresholdCheck(Protocol):
@@ -314,19 +316,19 @@ def _require_messages(facts: Facts, require: _ThresholdCheck) -> None:
     """Require enough acknowledged and delivered messages to judge the run: in all, for each group and topic, and around
     the faults. `require` reports each figure that is too low."""
     history = facts.history
-    gates = history.meta.gate_values()
+    minimums = history.meta.gate_values()
     is_acknowledged = facts.is_acknowledged_by_send & history.sends.is_from_workload
     total = int(np.count_nonzero(is_acknowledged))
     require(
         "send_ok",
         total,
-        gates.send_ok,
-        message=f"only {total} sends were {history.meta.words.acknowledged}; {gates.send_ok:g} are needed",
+        minimums.send_ok,
+        message=f"only {total} sends were {history.meta.words.acknowledged}; {minimums.send_ok:g} are needed",
     )
     delivered = _deliveries(history)
     require(
-        "deliveries", delivered, gates.deliveries,
-        message=f"only {delivered} messages were delivered to readers; {gates.deliveries:g} are needed",
+        "deliveries", delivered, minimums.deliveries,
+        message=f"only {delivered} messages were delivered to readers; {minimums.deliveries:g} are needed",
     )  # fmt: skip
     _require_send_to_each_group(facts, is_acknowledged, require)
     _require_send_to_each_topic(facts, is_acknowledged, require)
@@ -438,20 +440,22 @@ def _require_successful_reads(history: History, require: _ThresholdCheck) -> Non
 
 
 def _require_writes_around_faults(facts: Facts, written_at: Int, require: _ThresholdCheck) -> None:
-    """Require enough successful writes before the first fault, during each fault, and after the last one. `written_at`
-    has the times at which those writes began."""
-    gates = facts.history.meta.gate_values()
-    before = int(np.count_nonzero(written_at < warm_up_end(facts)))
-    _require_count(require, "warm_send_ok", before, gates.warm_send_ok, "writes succeeded before the first fault")
+    """Require enough successful writes before the first fault, during each fault, and after the last one.
+
+    `written_at` has the start times of those writes. `require` reports each count that is below its minimum.
+    """
+    minimums = facts.history.meta.gate_values()
+    before = int(np.count_nonzero(written_at < warm_up_end(facts)))  # the warm-up ends at the first fault
+    _require_count(require, "warm_send_ok", before, minimums.warm_send_ok, "writes succeeded before the first fault")
     successes = FaultSuccesses(facts)
     for fault in _faults_under_load(facts):
         what = f"writes succeeded during {fault.kind} ({fault.id})"
-        _require_count(require, f"ok_per_fault {fault.id}", successes.during(fault), gates.ok_per_fault, what)
+        _require_count(require, f"ok_per_fault {fault.id}", successes.during(fault), minimums.ok_per_fault, what)
     last_fault_end = last_change(facts)
-    if last_fault_end is not None and not recovers_while_idle(facts):
+    if last_fault_end is not None and not recovers_while_idle(facts):  # paused clients cannot write
         after = int(np.count_nonzero(written_at > last_fault_end))
         _require_count(
-            require, "recovered_send_ok", after, gates.recovered_send_ok, "writes succeeded after the last fault"
+            require, "recovered_send_ok", after, minimums.recovered_send_ok, "writes succeeded after the last fault"
         )
 
 
@@ -497,7 +501,8 @@ def _attempts_by_fault(facts: Facts, required: float) -> Iterator[tuple[Window, 
 
 
 def _count_attempted_sends(waits: ClientWaits, fault: Window, required: float) -> int:
-    """Count the sends during a fault. If they are too few, count those that blocked clients would have made."""
+    """Count the sends during a fault. If they are fewer than `required`, clients may have been blocked waiting for
+    answers, so the estimate of the sends that this prevented (`held_back`) counts if it is higher."""
     made = waits.under_way(fault)
     return max(made, waits.held_back(fault)) if made < required else made
 

@@ -67,7 +67,10 @@ def _report_crash_damage(facts: Facts, start_failures: Sequence[FailedStart], fi
 def _accepted_excuses(
     facts: Facts, outcomes: Sequence[CrashOutcome], excused_starts: Mapping[int, str]
 ) -> Iterator[Excuse]:
-    """Yield the justification of each crash outcome that has one. A failed start must also be in `excused_starts`."""
+    """Yield a record (`Excuse`) for each failed start, lost topic or lost consumer group that is no violation.
+
+    A failed start qualifies only if the index of its event is in `excused_starts`.
+    """
     for outcome in outcomes:
         is_rejected = outcome.finding == FAILED_START and outcome.index not in excused_starts
         if outcome.excuse is not None and not is_rejected:
@@ -79,18 +82,22 @@ def _fields(event: Event) -> dict[str, Any]:
 
 
 def _report_exits(facts: Facts, findings: Findings) -> list[FailedStart]:
-    """Report the exits of processes that the lab had not stopped, and return the failed starts that are left to report.
-    A process that exits during its start gets only one of the two findings."""
-    failures = {(failure.node, str(failure.pid)): failure for failure in failed_starts(facts.history)}
+    """Report the exits that the lab had not ordered, and return the failed starts for the caller to report.
+
+    An exit during a start is reported once: as an exit if it may have an outside cause (SIGKILL, or a fault of the
+    node's disk or resources), and otherwise as a failed start.
+    """
+    failed_start_by_process = {(failure.node, str(failure.pid)): failure for failure in failed_starts(facts.history)}
     for node, event in _unintended_exits(facts):
         process = (node, str(_fields(event).get("pid")))
         has_machine_fault = _is_explained(facts, node, event.time, effects=HARMS_MACHINE)
         if has_machine_fault or _fields(event).get("signal") == "SIGKILL":
-            failures.pop(process, None)  # the finding about its exit says more
-        is_reported_as_failed_start = process in failures and failures[process].ending
+            failed_start_by_process.pop(process, None)
+        # `ending` is the exit code or signal. It is "" if the start only hung, so that the exit is a separate finding.
+        is_reported_as_failed_start = process in failed_start_by_process and failed_start_by_process[process].ending
         if not is_reported_as_failed_start:
             findings.found(_exit_anomaly(facts, node, event, has_machine_fault))
-    return list(failures.values())
+    return list(failed_start_by_process.values())
 
 
 def _unintended_exits(facts: Facts) -> Iterator[tuple[str, Event]]:
@@ -146,11 +153,13 @@ def _log_line_anomaly(event: Event) -> Anomaly:
 
 
 def _excuses_of_starts(facts: Facts, outcomes: Sequence[CrashOutcome]) -> dict[int, str]:
-    """Return a sentence for each excused failure of a node to start, by the index of its event. None is excused if more
-    nodes are concerned than the plan's bound `repairs` allows."""
+    """Return by event index a sentence for each failed start that says why it is no violation.
+
+    The result is empty if more nodes failed in this way than the plan allows (`bounds.repairs`).
+    """
     excused = [outcome for outcome in outcomes if outcome.finding == FAILED_START and outcome.excuse is not None]
-    bound = facts.history.meta.bounds.repairs
-    if bound is not None and len({outcome.crash.node for outcome in excused}) > bound:
+    max_nodes = facts.history.meta.bounds.repairs
+    if max_nodes is not None and len({outcome.crash.node for outcome in excused}) > max_nodes:
         return {}
     return {outcome.index: excuse_text(outcome) for outcome in excused}
 
@@ -175,12 +184,16 @@ def _failed_start(facts: Facts, failure: FailedStart, excuse: str) -> Anomaly:
 
 
 def _failed_start_severity(facts: Facts, failure: FailedStart, *, is_excused: bool) -> Severity:
-    """Return how serious it is that a node did not start again."""
-    if failure.awaited:  # it could not start without nodes that were to start after it
+    """Return how serious it is that a node did not start again.
+
+    `is_excused` means that the failure is no defect, for example because the test damaged the node's disk.
+    """
+    if failure.awaited:  # a deadlock in the start order: it waited for nodes that were to start after it
         return Severity.VIOLATION
     if is_excused:  # without a repair, nobody can read what the node has kept
         return Severity.NOTE if is_repaired(facts, failure) else Severity.UNDECIDED
-    has_exited = bool(failure.ending)  # a node that still runs may only be slow
+    has_exited = bool(failure.ending)  # its exit code or signal; "" if it still runs, and may only be slow
+    # `is_final`: no other fault was active, so a retry would not help.
     supervisor_may_retry = failure.node in facts.history.meta.supervised and not failure.is_final
     return Severity.VIOLATION if has_exited and not supervisor_may_retry else Severity.UNDECIDED
 
@@ -205,20 +218,20 @@ def _recovered_at(fault: Window, node_starts: Sequence[tuple[str, int, int]]) ->
 
 
 def _recent_command(facts: Facts, time: int) -> str:
-    """Return the last command that may have asked a node to shut down at an instant; empty if there is none."""
+    """Return the title of the last operator's command that ran at `time` or shortly before; "" if there is none."""
     commands = (window for window in reversed(facts.windows) if window.is_command)
     return next((one.title for one in commands if one.inject_begin <= time <= one.inject_end + MAX_EFFECT_DELAY_NS), "")
 
 
 def _is_explained(facts: Facts, node: str, time: int, effects: tuple[Effect, ...]) -> bool:
-    """Tell whether a proven fault with one of these effects explains the exit of a node at an instant.
+    """Tell whether a proven fault with one of these effects was acting on a node at `time`, and so explains its exit.
 
-    A permanent fault is over when it is done: a node that was promoted must not exit an hour later.
+    A permanent fault, such as a promotion, counts only during its injection: it explains no exit an hour later.
     """
     return any(
-        window.has(*effects) and window.is_injection_proven and node in window.targets
-        and window.inject_begin <= time <= (window.inject_end if window.permanent else window.heal_end)
-        for window in facts.windows
+        fault.has(*effects) and fault.is_injection_proven and node in fault.targets
+        and fault.inject_begin <= time <= (fault.inject_end if fault.permanent else fault.heal_end)
+        for fault in facts.windows
     )  # fmt: skip
 
 

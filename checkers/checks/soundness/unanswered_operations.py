@@ -22,8 +22,8 @@ def operations(history: History) -> tuple[Int, Int, Int]:
     it never ended), and the index of its name in `history.functions`."""
     events = history.events
     invoked = np.flatnonzero((events.type == INVOKE) & (events.process >= 0))
-    partner = events.partner[invoked]
-    outcome = np.where(partner >= 0, events.type[partner], INFO)
+    completions = events.partner[invoked]  # -1 without one
+    outcome = np.where(completions >= 0, events.type[completions], INFO)
     return invoked, outcome.astype(np.int64), events.f[invoked].astype(np.int64)
 
 
@@ -66,19 +66,25 @@ def unanswered_outside_faults(facts: Facts) -> tuple[Int, int]:
 
 
 def _undisturbed_operations(facts: Facts, invoked: Int) -> tuple[Mask, list[Mask]]:
-    """Mark the operations, given by their invocation events, that met no fault. Also return subsets of their sends."""
+    """Return a mask of the operations that overlap no fault. `invoked` has their invocation events.
+
+    Also return two narrower masks, whose shares of timeouts are judged separately: the sends before the first fault,
+    and the sends of the whole run.
+    """
     history = facts.history
     ended_at = _end_times(history, invoked)
     is_send = np.isin(invoked, history.sends.invoked[history.sends.is_from_workload])
     is_undisturbed = _is_outside_faults(facts, invoked, ended_at, is_send)
-    if not history.meta.abilities.has_positions:  # without offsets, it is normal that a final read needs a retry
+    # A queue without offsets must first take back the previous reader's messages, so a final read (drain) may time out.
+    # That is ignored if its retry succeeded.
+    if not history.meta.abilities.has_positions:
         is_undisturbed &= ~np.isin(invoked, _repeated_drains(history.reads))
     return is_undisturbed, _send_subsets(facts, invoked, ended_at, is_send=is_undisturbed & is_send)
 
 
 def _end_times(history: History, invoked: Int) -> Int:
     """Return when the operations with these invocation events ended; NEVER for one that did not."""
-    completions = history.events.partner[invoked]
+    completions = history.events.partner[invoked]  # event indices; -1 without a completion
     return np.where(completions >= 0, history.events.time[completions], NEVER)
 
 
@@ -126,12 +132,14 @@ def _is_outside_faults(facts: Facts, invoked: Int, end: Int, is_send: Mask) -> M
 
 
 def _minus_recovery_time(facts: Facts, times: Int, is_send: Mask) -> Int:
-    """Subtract the allowed recovery time from the times of operations.
+    """Move each operation's time back by the time that the cluster is allowed for a recovery.
 
-    For sends, time in which the producers were idle is skipped, since they learn of a fault only by sending.
+    Sends skip the producers' pauses, since producers learn of a fault only by sending: with a pause from 10 to 15, 17
+    minus 4 is 8.
     """
     recovery_ns = facts.history.meta.recovery_ns
     earlier = times - recovery_ns
+    # `load_times` converts to a clock that stops during pauses, and `history_times` converts back.
     earlier_skipping_idle = facts.idle.history_times(facts.idle.load_times(times) - recovery_ns)
     return np.where(is_send, np.minimum(earlier, earlier_skipping_idle), earlier)
 
