@@ -65,6 +65,7 @@ class _Replacement(ast.NodeTransformer):
     mutant: Mutant
 
     def visit(self, node: ast.AST) -> ast.AST:
+        """Return the syntax tree with the mutant's original node (`before`) replaced by the changed one (`after`)."""
         return self.mutant.after if node is self.mutant.before else self.generic_visit(node)
 
 
@@ -111,7 +112,7 @@ def _value_changes(node: ast.AST) -> Changes:
             yield "opposite", _copy_with(node, id=OPPOSITE_FUNCTIONS[name])
         case ast.Attribute(attr=name, ctx=ast.Load()):
             prefix, separator, last_word = name.rpartition("_")
-            if last_word in OPPOSITE_TIMES:
+            if last_word in OPPOSITE_TIMES:  # such as `heal_begin` for `heal_end`
                 yield "opposite", _copy_with(node, attr=prefix + separator + OPPOSITE_TIMES[last_word])
             elif opposite := OPPOSITE_FUNCTIONS.get(name) or OPPOSITE_LEVELS.get(name):
                 yield "opposite", _copy_with(node, attr=opposite)
@@ -128,7 +129,7 @@ def _flow_changes(node: ast.AST, parent: ast.AST | None) -> Changes:
         yield "dropped branch", ast.BoolOp(ast.And(), [parent.test, ast.Constant(False)])
     elif isinstance(parent, ast.For | ast.comprehension) and node is parent.iter:
         as_list = ast.List([ast.Starred(parent.iter, ast.Load())], ast.Load())
-        yield "only the first", ast.Subscript(as_list, ast.Slice(upper=ast.Constant(1)), ast.Load())
+        yield "only the first", ast.Subscript(as_list, ast.Slice(upper=ast.Constant(1)), ast.Load())  # [*items][:1]
 
 
 def _mutable_nodes(
@@ -147,21 +148,21 @@ def _mutable_nodes(
 
 
 def _proof_functions(tree: ast.Module) -> set[str]:
-    """Return the names of a file's functions that verify that a fault took effect, and of all that they use in it."""
+    """Return the names of a file's functions that verify that a fault took effect, and of their helpers in the file."""
     functions = dict(functions_in(tree))
-    proofs = [name for name in functions if PROOF_NAME.search(name)]
-    for proof in proofs:  # the list grows, so indirect callees are visited too
-        used = {getattr(node, "id", None) or getattr(node, "attr", None) for node in ast.walk(functions[proof])}
-        proofs.extend([name for name, function in functions.items() if function.name in used and name not in proofs])
-    return set(proofs)
+    names = [name for name in functions if PROOF_NAME.search(name)]
+    for caller in names:  # the list grows, so indirect callees are visited too
+        used = {getattr(node, "id", None) or getattr(node, "attr", None) for node in ast.walk(functions[caller])}
+        names.extend([name for name, function in functions.items() if function.name in used and name not in names])
+    return set(names)
 
 
 def mutants_of(source: Source) -> Iterator[Mutant]:
     """Yield every mutant of a file's functions; in `nemesis/`, only of those that verify that a fault took effect."""
-    proofs = _proof_functions(source.tree) if source.path.startswith("nemesis/") else None
+    only_functions = _proof_functions(source.tree) if source.path.startswith("nemesis/") else None  # None: all
     for place, statement in source.statements():
-        if proofs is not None and place.function not in proofs:
+        if only_functions is not None and place.function not in only_functions:
             continue
         for node, parent in _mutable_nodes(statement):
-            for kind, after in (*_operation_changes(node), *_value_changes(node), *_flow_changes(node, parent)):
-                yield Mutant(source, place, kind, node, after)
+            for kind, replacement in (*_operation_changes(node), *_value_changes(node), *_flow_changes(node, parent)):
+                yield Mutant(source, place, kind, node, replacement)

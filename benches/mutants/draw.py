@@ -37,13 +37,20 @@ class Draw:
     outcomes: list[Outcome] = field(default_factory=list)
 
     def pytest_sessionstart(self) -> None:
-        """Find the functions now, since the tests hide all objects from the garbage collector after the collection."""
+        """Load the source files and their function objects. Raises UsageError if `only` matches no file.
+
+        The functions are found through the garbage collector, and the test suite hides all objects from it once the
+        tests are collected. So this cannot wait.
+        """
         self.sources = load_sources(self.patterns)
         if not any(self.only in source.path for source in self.sources):
             raise pytest.UsageError(f"--only {self.only} names none of {', '.join(self.patterns)}")
 
     def pytest_runtestloop(self, session: pytest.Session) -> bool:
-        """Try the drawn mutants, apart from those that an earlier call has tried with the same sources and tests."""
+        """Run the tests against each of some random mutants, and print which test caught it.
+
+        Outcomes are cached in a file, so a later call with the same sources and tests reuses them.
+        """
         if session.testsfailed:
             raise session.Interrupted("some tests could not be collected")
         selection = self._selection(session.items)
@@ -60,7 +67,7 @@ class Draw:
                     stored.write(msgspec.json.encode(outcome) + b"\n")
             self.outcomes.append(outcome)
             click.echo(f"{number:4} {outcome.path}:{mutant.before.lineno} {outcome.caught_by or 'SURVIVED'}")
-        return True
+        return True  # pytest then skips its own loop
 
     def _draw_mutants(self) -> list[Mutant]:
         """Return `count` random mutants of the files whose path contains `only`, and print how many there are."""
@@ -71,8 +78,10 @@ class Draw:
         return drawn
 
     def _selection(self, items: list[pytest.Item]) -> Selection:
-        """Return the selector of tests for mutants. New tests are measured first, and tests that have caught mutants in
-        earlier calls get priority."""
+        """Return the object that chooses the tests for each mutant by their coverage.
+
+        Missing coverage is measured first. Tests that have caught mutants in earlier calls get priority.
+        """
         self.folder.mkdir(parents=True, exist_ok=True)
         selection = Selection(items, self.folder)
         if selection.unmeasured:
@@ -95,7 +104,7 @@ class Draw:
 
 
 def render_outcomes(outcomes: list[Outcome]) -> str:
-    """Return the survivors, and how many mutants of each kind were caught."""
+    """Render a report: the mutants that no test caught, and how many mutants of each kind were caught."""
     survivors = sorted((outcome for outcome in outcomes if not outcome.caught_by), key=lambda outcome: outcome.mutant)
     lines = []
     for survivor in survivors:

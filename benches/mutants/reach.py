@@ -50,6 +50,7 @@ def checksum_of(test: pytest.Item) -> int:
 
 
 def _cpu_s() -> float:
+    """Return the CPU seconds that this process and its finished children have used."""
     times = os.times()
     return time.process_time() + times.children_user + times.children_system
 
@@ -87,19 +88,22 @@ class _Recorder:
     """Installs the probes, and appends the measurement of each test to a file that begins with the list of places."""
 
     def __init__(self, sources: list[Source], file: Path) -> None:
-        """Number all statements, and instrument each so that it sets its byte of `hits`, which forks share."""
-        places = _install_probes(sources)
-        memory = mmap.mmap(-1, len(places))
+        """Instrument the sources for statement coverage, and begin the output `file` with the list of statements.
+
+        When statement n runs, it sets byte n of `hits` to 1.
+        """
+        statement_locations = _install_probes(sources)
+        shared_memory = mmap.mmap(-1, len(statement_locations))  # forked processes write to it too
         for source in sources:
-            setattr(source.module, HITS, memory)
-        self.hits = np.frombuffer(memory, np.uint8)
-        self.hits_of_fixture: dict[str, np.typing.NDArray[np.uint8]] = {}
+            setattr(source.module, HITS, shared_memory)  # the global variable that the instrumented code writes to
+        self.hits = np.frombuffer(shared_memory, np.uint8)
+        self.hits_of_fixture: dict[str, np.typing.NDArray[np.uint8]] = {}  # a copy of `hits` by fixture name
         self.file = file
-        file.write_bytes(msgspec.json.encode(places) + b"\n")
+        file.write_bytes(msgspec.json.encode(statement_locations) + b"\n")
 
     @pytest.hookimpl(wrapper=True)
     def pytest_fixture_setup(self, fixturedef: pytest.FixtureDef[object]) -> Generator[None, object, object]:
-        """Keep what a shared fixture reaches, since it counts for each test that uses the fixture."""
+        """Save the coverage (`hits`) after the setup of a shared fixture, to credit it to each test that uses it."""
         value = yield
         if fixturedef.scope != "function":
             self.hits_of_fixture[fixturedef.argname] = self.hits.copy()

@@ -52,13 +52,16 @@ class Source:
                     yield Place(self.path, name, lines[node.lineno - 1].strip()), node
 
     def install(self) -> None:
-        """Give each loaded function the code that it has now in `tree`. Importing the module again would not reach the
-        functions that other modules have imported by name."""
+        """Compile the syntax tree, and swap the new code into the file's loaded functions.
+
+        Reloading the module would miss the functions that other modules have imported by name.
+        """
         compiled = compile(ast.fix_missing_locations(self.tree), str(self.module.__file__), "exec", dont_inherit=True)
         codes = {(code.co_qualname, code.co_firstlineno): code for code in _codes_in(compiled)}
         for function in self.functions:
             loaded = function.__code__
             code = codes.get((loaded.co_qualname, loaded.co_firstlineno))
+            # Lambdas on one line share a key, and new code must fit the function's existing closure.
             if code is not None and code.co_name != "<lambda>" and code.co_freevars == loaded.co_freevars:
                 function.__code__ = code
 
@@ -77,6 +80,7 @@ def _is_docstring(statement: ast.stmt) -> bool:
 
 
 def _codes_in(code: CodeType) -> Iterator[CodeType]:
+    """Yield a code object and all those nested in it, such as the code of inner functions."""
     yield code
     for constant in code.co_consts:
         if isinstance(constant, CodeType):

@@ -65,8 +65,11 @@ class Trials:
         return passed.value, tests[passed.value] if code else None
 
     def _catches(self, test: MeasuredTest, mutant: Mutant, ran_first: bool) -> bool:
-        """Return whether the mutant is the cause of a failure: the test passes without it, and fails with it also
-        if no other test has run before."""
+        """Tell whether a failed test failed because of the mutant.
+
+        It must pass without the mutant. Unless it `ran_first`, it must also fail again alone, since an earlier test may
+        have disturbed it.
+        """
         name = test.item.nodeid
         if name not in self.passes_without_mutant:
             _, failure = self._first_failure(mutant=None, tests=[test])

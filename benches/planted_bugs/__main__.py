@@ -35,7 +35,7 @@ def _whole_seconds(text: str) -> int:
 
 
 def _run_searches(searches: Sequence[Search]) -> bool:
-    """Carry out the searches that have no score yet; return whether all have one now."""
+    """Run each search for a bug that has no stored result (score) yet. Return whether all have one now."""
     for search in searches:
         if search.stored_score() is None:
             click.echo(f"{search.subject.name}: searching in {search.folder}", err=True)
@@ -52,6 +52,7 @@ def _run_plans(subject: Subject, out: Path) -> bool:
     with the bug found, or valid on a server without it."""
     as_expected = []
     for plan in plan_runs_of(subject):
+        # A server without a bug runs the plans that were written for the servers with one.
         title = subject.name if plan.bug is subject else f"{subject.name} with the plan of {plan.bug.name}"
         try:
             run = plan.carry_out(out)

@@ -18,9 +18,10 @@ class Harm:
     defects: tuple[str, ...] = ()
 
     def shown_by(self, run: ExaminedRun, accepted: Collection[str]) -> list[str]:
-        """Return the expected defects or violations that a run shows. The list is empty if it has not hit this bug.
+        """Return the evidence that a run has hit this bug, or [] if it has not.
 
-        `accepted` has the ids of the release's other known defects.
+        That is the ids in `defects` for a vendor's bug, and violations of checks for a planted one. `accepted` has the
+        ids of the release's other known defects.
         """
         if run.verdict != "invalid":
             return []
@@ -30,7 +31,11 @@ class Harm:
         return self._expected_violations(run) if self._can_be_blamed(run, accepted) else []
 
     def _can_be_blamed(self, run: ExaminedRun, accepted_defects: Collection[str]) -> bool:
-        """Tell whether no accepted defect explains a run, and it had a fault with the effect that the bug `needs`."""
+        """Tell whether the planted bug can be the cause of a failed run.
+
+        It cannot if the run shows one of the vendor's `accepted_defects`, or if no verified fault had the effect that
+        triggers the bug (`needs`), such as the loss of unsynced data.
+        """
         if any(defect in accepted_defects for defect in run.known_losses):
             return False
         proven_fault_kinds = run.proven.keys()

@@ -50,7 +50,8 @@ class Score(msgspec.Struct, kw_only=True):
     other_findings: list[FailedRun] = []
 
     def add_miss(self, run: SearchRun, accepted_defects: Sequence[str]) -> None:
-        """Classify a run that does not show the searched bug: as unknown, a known defect, a stall, or another one."""
+        """Record a run that did not hit the searched bug: as without a verdict (`unknown`), a known defect, a stall, or
+        another finding. A run that passed is ignored."""
         symptom = run.outcome.symptom
         if symptom is None:
             if not run.outcome.passed:
@@ -93,7 +94,7 @@ class Search:
 
     @property
     def folder(self) -> Path:
-        """Has the score, the output of `lab search`, and its runs."""
+        """The folder with this search's result, the output of `lab search`, and its runs."""
         return self.out / self.subject.name / f"from-{self.first_seed}-for-{self.within_s}s"
 
     def stored_score(self) -> Score | None:
@@ -102,7 +103,7 @@ class Search:
         return msgspec.json.decode(path.read_bytes(), type=Score) if path.exists() else None
 
     def arguments(self, version: str) -> list[str]:
-        """Return the arguments of `lab`. With `--keep-going`, a finding that does not count does not end it."""
+        """Return the command line for `lab search`. It keeps going after a failed run, which may show another bug."""
         cluster = self.subject.cluster
         return [
             "search",
@@ -118,7 +119,10 @@ class Search:
         ]
 
     def carry_out(self) -> Score:
-        """Begin or continue the search, and store its score. Raises SetupError if `lab search` ends early."""
+        """Run or resume the search for the bug, and store and return its result. Raises SetupError if it ends early.
+
+        Runs that another version of the lab has made are deleted first.
+        """
         if any(map(has_runs_of_other_code, self._result_files())):
             shutil.rmtree(self.folder)  # `lab search` would start over, too
         score = self._final_score() or self._search()
@@ -140,11 +144,12 @@ class Search:
         return list(self.folder.glob(f"{SEARCH}/*/results.jsonl"))
 
     def _final_score(self) -> Score | None:
-        """Return the score from the stored runs if one has found the bug or the search has ended; otherwise None."""
+        """Return the search's result from its newest file of runs; None until it has found the bug or has ended."""
         newest = max(self._result_files(), key=lambda path: path.stat().st_mtime, default=None)
         if newest is None:
             return None
         lines = newest.read_bytes().splitlines(keepends=True)[1:]  # the first one describes the search
+        # A line without a newline is incomplete. The line `END` marks a finished search.
         runs = [msgspec.json.decode(line, type=SearchRun) for line in lines if line.endswith(b"\n") and line != END]
         score = score_of(self.subject, runs)
         has_ended = END in lines and any(run.outcome.ran for run in runs)
@@ -154,8 +159,11 @@ class Search:
 def searches_by_round(
     subjects: Sequence[Subject], first_seed: int, count: int | None, within_s: int | None, out: Path
 ) -> list[Search]:
-    """Return the first search of each subject, then the second, and so on. None stands for the usual `count` and
-    `within_s` of a subject's kind. A subject's seeds do not depend on which others are chosen."""
+    """Plan `count` searches of each server (subject): first one of each server, then a second one, and so on.
+
+    If `count` or `within_s` is None, the server's default applies. Seeds use the index in the full list `SUBJECTS`, so
+    they do not depend on which servers are chosen.
+    """
     searches = []
     counts = {subject: count or subject.kind.searches for subject in subjects}
     for round_number in range(max(counts.values())):

@@ -18,7 +18,7 @@ def seconds_to_find(search: Search, score: Score) -> float:
 
 
 def render_result(search: Search, score: Score) -> str:
-    """Render whether a search has found its bug, or how many findings a control had."""
+    """Render whether a search found its bug in time or, for a server without one (control), how much else it found."""
     limit = render_span(search.within_s)
     if search.subject.kind is Kind.CONTROL:
         return f"{many(len(score.other_findings), 'finding')} in {limit}"
@@ -75,6 +75,7 @@ def _cells(search: Search, score: Score) -> list[str]:
 
 
 def _summary_of_bugs(scores: Mapping[Search, Score]) -> str:
+    """Summarize how many searches found their bug, and the median time. A miss counts as an infinite time."""
     times_s = [seconds_to_find(search, score) for search, score in scores.items()]
     median_s = statistics.median(times_s)
     median = render_span(median_s) if math.isfinite(median_s) else "beyond the limit"

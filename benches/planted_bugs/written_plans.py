@@ -21,16 +21,16 @@ class PlanRun:
     server: Subject
 
     def carry_out(self, out: Path) -> ExaminedRun:
-        """Run the plan in a folder below `out`. Raises SetupError if it gets no verdict."""
+        """Run the bug's test plan with `lab run` below `out`, and return the result. Raises SetupError without one."""
         folder = out / self.server.name / f"plan-{self.bug.name}"
         log = folder / "output.txt"
-        earlier = _judged_runs(folder)
+        old_run_folders = _judged_runs(folder)
         options = self.server.cluster.options(prepared_version(self.server))
         with running_lab(["run", plan_of(self.bug), *options, f"--out={folder}"], log) as process:
             process.wait()
-        if not (judged := _judged_runs(folder) - earlier):
+        if not (new_run_folders := _judged_runs(folder) - old_run_folders):
             raise SetupError(f"lab run ended without a verdict; see {log}")
-        run = examine(outcome_of(RunDir(judged.pop())))
+        run = examine(outcome_of(RunDir(new_run_folders.pop())))
         assert isinstance(run, ExaminedRun)
         return run
 
@@ -39,11 +39,12 @@ class PlanRun:
         return self.bug.harm.shown_by(run, self.bug.accepted)
 
     def expects(self, run: ExaminedRun) -> bool:
-        """Return whether a control was valid, or another server has shown its harm."""
+        """Tell whether a run ended as expected: a server without a bug (control) passed, or another showed its bug."""
         return run.passed if self.server.kind is Kind.CONTROL else bool(self.harm_in(run))
 
 
 def _judged_runs(folder: Path) -> set[Path]:
+    """Return the folders of the runs below `folder` that have a verdict."""
     return {verdict.parent.resolve() for verdict in folder.glob("*/*/verdict.json")}
 
 

@@ -32,11 +32,14 @@ _SOURCES: Final = {
 
 
 def noted_excuses(facts: Facts, record: Record) -> Iterator[Excuse]:
-    """Yield an excuse for each type of finding that a check tolerated as a note, such as a duplicate after a retry."""
+    """Yield a summary (`Excuse`) for each type of finding that a check tolerated, such as duplicates after retries.
+
+    `record` is the check's result. Only its notes with events as evidence (`ops`) count.
+    """
     notes = [anomaly for anomaly in record.anomalies if anomaly.severity is Severity.NOTE and anomaly.ops]
-    for kind, findings in _FINDING_TYPES_BY_EXCUSE.items():
-        for finding in findings:
-            examples = [note for note in notes if note.type == finding]
+    for kind, finding_types in _FINDING_TYPES_BY_EXCUSE.items():
+        for finding_type in finding_types:
+            examples = [note for note in notes if note.type == finding_type]
             if examples:
                 yield _excuse_for(facts, record, kind, examples)
 

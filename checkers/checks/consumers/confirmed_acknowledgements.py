@@ -78,17 +78,18 @@ def _forgotten_anomaly(
 def _forgotten_acks(
     history: History, group: str, queue: str, acks: list[Operation]
 ) -> Iterator[tuple[Operation, _Delivery]]:
-    """Yield the confirmed acknowledgements whose message was delivered again, each with that delivery.
+    """Yield (acknowledgement, redelivery) for each message that a group got again after the server confirmed its ack.
 
-    One is left out if the group acknowledged an older message in between, which may have moved its position back.
+    Two cases are legal and left out: the queue stores the message twice, or the group acknowledged an older message in
+    between. An ack of offset 3 after one of offset 7 may rewind the group, so that 7 comes again.
     """
     deliveries = list(_deliveries(history, group, queue))
-    positions = _positions_by_value(deliveries)
-    all_acks = _AckTable(history, acks, positions)
-    for ack, delivery in _deliveries_after_confirmation(acks, _stored_once(deliveries, positions)):
-        received_ns = history.time_of(delivery.received)
-        if not all_acks.has_ack_below(delivery.position, begin_ns=ack.invoked.time, end_ns=received_ns):
-            yield ack, delivery
+    offsets_by_message = _positions_by_value(deliveries)
+    ack_lookup = _AckTable(history, acks, offsets_by_message)
+    for ack, redelivery in _deliveries_after_confirmation(acks, _stored_once(deliveries, offsets_by_message)):
+        received_ns = history.time_of(redelivery.received)
+        if not ack_lookup.has_ack_below(redelivery.position, begin_ns=ack.invoked.time, end_ns=received_ns):
+            yield ack, redelivery
 
 
 class _AckTable:
@@ -122,7 +123,7 @@ def _deliveries_after_confirmation(
     for delivery in deliveries:
         if delivery.value in unpaired_acks:
             confirmation_event = unpaired_acks[delivery.value].ops[-1]
-            if delivery.after_event > confirmation_event:
+            if delivery.after_event > confirmation_event:  # `after_event` is known to precede the delivery
                 yield unpaired_acks.pop(delivery.value), delivery
 
 
@@ -150,19 +151,19 @@ def _latest_effect_ns(history: History, ack: Operation) -> int:
 
 
 def _deliveries(history: History, group: str, queue: str) -> Iterator[_Delivery]:
-    """Yield each message that a group polled from a queue, with an event after which the server delivered it.
+    """Yield each message that a group polled from a queue, with a lower bound for when the server delivered it.
 
-    Clients buffer messages, so the poll is no such event. The start of the client is one, and so is the send of any
-    message that it got earlier.
+    Clients prefetch, so a delivery may precede its poll. But it follows the start of the client, and the sends of all
+    messages that the client got before. The bound is the index of the latest of these events.
     """
-    after_event_by_process = _client_start_events(history)
+    lower_bound_by_process = _client_start_events(history)
     send_event_by_value = dict(zip(history.sends.value.tolist(), history.sends.invoked.tolist(), strict=True))
     for entry in _polled_entries(history, group, queue):
         process = int(history.reads.process[history.entries.read[entry]])
-        after_event = after_event_by_process[process]
-        send_event = send_event_by_value.get(int(history.entries.value[entry]), -1)
-        after_event_by_process[process] = max(after_event, send_event)  # for its next message
-        yield _delivery_of(history, entry, after_event)
+        lower_bound = lower_bound_by_process[process]
+        send_event = send_event_by_value.get(int(history.entries.value[entry]), -1)  # -1: never sent
+        lower_bound_by_process[process] = max(lower_bound, send_event)  # for the client's next message
+        yield _delivery_of(history, entry, lower_bound)
 
 
 def _delivery_of(history: History, entry: int, after_event: int) -> _Delivery:
@@ -188,9 +189,10 @@ def _polled_entries(history: History, group: str, queue: str) -> list[int]:
 
 
 def _client_start_events(history: History) -> dict[int, int]:
-    """Return the first event of each process, or -1 if its client may be older than that.
+    """Return for each logical process the index of its first event, or -1 if it may have inherited an older client.
 
-    After an unanswered acknowledgement a thread goes on as a new process, and may keep its client.
+    As in Jepsen, a thread whose call got no answer ("info") goes on as process `number + threads`. After an unanswered
+    acknowledgement it may keep its client.
     """
     processes, first_events = np.unique(history.events.process, return_index=True)
     start_events = dict(zip(processes.tolist(), first_events.tolist(), strict=True))

@@ -59,7 +59,7 @@ def check_consumer_offsets(facts: Facts) -> Record:
 def _judge_group_queues(facts: Facts, findings: Findings) -> list[_GroupQueue]:
     """Report wrong answers to fetches of offsets, and return the result for each consumer group and queue."""
     all_calls = _calls_by_group_and_queue(facts, findings)
-    # Where a client library commits by itself no commit is recorded, and an offset may come from one of those.
+    # A group without recorded commits may still have offsets, since its client library may auto-commit.
     groups_with_commits = set()
     for (group, _), calls in all_calls.items():
         if any(call.operation.f == "commit" for call in calls):
@@ -153,8 +153,10 @@ def _faults_of_queue(facts: Facts, queue: str) -> list[Window]:
 
 
 def _seconds_until_right(fault: Window, answers: list[_Answer]) -> list[float | None]:
-    """Return the least and the most time from a fault until all further `answers` were right. The most is None if no
-    right answer follows the last wrong one."""
+    """Return [at least, at most] how many seconds after a fault the fetched offsets were correct again for good.
+
+    That moment lies between the last wrong answer and the next answer. "At most" is None if there is no next one.
+    """
     least_s = 0.0
     if wrong := [answer for answer in answers if not answer.right]:
         last_wrong = wrong[-1].begin_ns
@@ -279,11 +281,14 @@ class _GroupQueue:
             self._begin_commit(call.operation, offset)
 
     def _begin_commit(self, commit: Operation, offset: int) -> None:
-        """Track a commit from its invocation on. It may take effect late, after a newer commit, if it gets no answer
-        ("info") or overlaps another commit."""
+        """Record the start of an offset commit, and which answers it makes legal for fetches of the offset.
+
+        A commit with an unknown outcome ("info"), or one that overlaps another, may be applied late and overwrite a
+        newer one. An overlap also makes the check undecided.
+        """
         if commit.type != "fail":
             self._allow_as_answer(offset)
-            self._allow_lowering(commit, offset)
+            self._allow_lowering(commit, offset)  # the broker may clamp the offset to the end of the queue
         if commit.type == "info":
             self.possibly_late_offsets.add(offset)
         if self.open_commits:
@@ -291,7 +296,7 @@ class _GroupQueue:
             self.findings.doubt(
                 f"{self.group} had two commits to {self.queue} under way at once: their order is not known"
             )
-        if commit.end < NEVER:
+        if commit.end < NEVER:  # only commits with a known outcome count as under way
             self.open_commits[commit.invoked.index] = offset
 
     def _allow_as_answer(self, offset: int) -> None:
@@ -302,22 +307,28 @@ class _GroupQueue:
             offsets.add(offset)
 
     def _allow_lowering(self, commit: Operation, offset: int) -> None:
-        """If a commit lies beyond the end of the queue, record that the broker may replace it by a lower offset."""
+        """If a commit lies beyond the end of the queue, record that the broker may clamp it to that end.
+
+        Fetches may then return an offset below `lowering_limit` although nobody committed it.
+        """
         if self.queue_lengths is not None and offset > self._length_at(commit.begin):
             self.lowering_limit = max(self.lowering_limit, offset)
             self.largest_commit_beyond_end = max(self.largest_commit_beyond_end, offset)  # only for the report
 
     def _end_commit(self, commit: Operation, offset: int) -> None:
-        """Stop tracking a commit. If it succeeded, its offset is the least that later fetches must answer."""
+        """Record the end of an offset commit. If it succeeded, later fetches are compared with its offset."""
         self.open_commits.pop(commit.invoked.index, None)
         if commit.type == "ok":
             self.last_commit = _StoredOffset(offset, commit)  # a later commit counts, even of a smaller offset
-            # A broker may lower a commit to the end of the queue. From now on, that explains only smaller answers.
+            # A broker may clamp a commit to the end of the queue, which excuses fetched offsets below `lowering_limit`.
+            # This commit overwrites the earlier ones, so they excuse nothing above it any more.
             self.lowering_limit = min(self.lowering_limit, offset)
 
     def _length_at(self, position: int) -> int:
-        """Return the greatest length that the queue can have had at a position in the history. Unacknowledged
-        messages that it lost later do not count."""
+        """Return the queue's greatest possible length at a moment of the run (a `position` in the order of events).
+
+        Unacknowledged messages that the queue lost later do not count.
+        """
         assert self.queue_lengths is not None
         send_positions, lengths = self.queue_lengths
         last_send = bisect_left(send_positions, position) - 1
@@ -356,11 +367,15 @@ class _GroupQueue:
         self._lower_expected_offset(max(offset, 0), fetch)
 
     def _report_vanished(self, fetch: Operation, offset: int, last_commit: _StoredOffset) -> None:
-        """Report a fetch that found no offset, or 0, after a commit. It is only a note if a fault explains it."""
-        is_unexplained = not self._may_have_lost_offsets(fetch) or self._forgot_without_fault(
+        """Report a fetch that found no offset (negative), or 0, although the group had committed one.
+
+        It is a violation if the system had to keep its offsets (they are durable, or there was no fault yet), or if the
+        same broker answered commit and fetch with no fault in between. Otherwise it is a note.
+        """
+        is_violation = not self._may_have_lost_offsets(fetch) or self._forgot_without_fault(
             last_commit.operation, fetch
         )
-        severity = Severity.VIOLATION if is_unexplained else Severity.NOTE
+        severity = Severity.VIOLATION if is_violation else Severity.NOTE
         self._report("vanished", severity, fetch, f"answered {'none' if offset < 0 else offset}", last_commit)
 
     def _report_rollback(self, fetch: Operation, offset: int, last_commit: _StoredOffset) -> None:
@@ -374,10 +389,14 @@ class _GroupQueue:
         self._report("rollback", severity, fetch, f"answered {offset}, {lost} less", last_commit)
 
     def _report_uncommitted(self, fetch: Operation, offset: int) -> None:
-        """Report an answer that is the offset of no commit. Zero and below mean that the group has no offset."""
+        """Report a fetched offset that nobody committed. Zero and below mean that the group has no offset.
+
+        It is only a note if the broker may have clamped (lowered) a commit that lay beyond the end of the queue.
+        """
         if offset <= 0 or offset in self.committed_offsets:
             return
-        if self.highest_committed < 0 and not self.commits_recorded:  # the client library may commit by itself
+        # No commit to this queue so far, and the history may lack some, as with auto-commit.
+        if self.highest_committed < 0 and not self.commits_recorded:
             self.findings.doubt(f"{self.group} found offsets of which no commit is recorded")
         elif self._may_be_lowered_commit(fetch, offset):
             text = f"answered {offset}; the commit of {self.largest_commit_beyond_end} lay beyond the end of the queue"
@@ -386,7 +405,11 @@ class _GroupQueue:
             self._report("from-nowhere", Severity.VIOLATION, fetch, self._uncommitted_text(offset))
 
     def _may_be_lowered_commit(self, fetch: Operation, offset: int) -> bool:
-        """Tell whether a fetched offset may be a commit that the broker lowered to the end of a truncated queue."""
+        """Tell whether a fetched offset may be a commit that the broker clamped to the end of a truncated queue.
+
+        After a commit of 10 to a queue that has only 7 messages left, a fetch may return 7. `lowering_limit` is then
+        10; it is 0 if no commit lay beyond the end.
+        """
         is_below_commit = offset <= self.highest_committed and offset < self.lowering_limit
         return is_below_commit and offset <= self._length_at(fetch.end)
 
@@ -399,8 +422,8 @@ class _GroupQueue:
         return f"answered {offset}, which nobody ever committed"
 
     def _report_beyond_end(self, fetch: Operation, offset: int) -> None:
-        """Report an answer beyond the end of the queue, unless that end may rightly have moved back."""
-        if self.queue_lengths is None or offset <= 0:
+        """Report a fetched offset beyond the end of the queue, unless a fault was allowed to truncate the queue."""
+        if self.queue_lengths is None or offset <= 0:  # the length is unknown, or the group has no offset
             return
         may_be_truncated = self.facts.logs.may_be_truncated_by_queue[self.facts.history.queue_numbers[self.queue]]
         length = self._length_at(fetch.end)
@@ -432,7 +455,10 @@ class _GroupQueue:
             self.last_commit = _StoredOffset(offset, fetch)
 
     def _may_have_lost_offsets(self, fetch: Operation) -> bool:
-        """Tell whether a fault explains the loss of a table of offsets that the system does not promise to keep."""
+        """Tell whether committed offsets may be gone: they are not durable, and a fault began before the `fetch`.
+
+        The run's setting `offsets.durable` decides what is durable. If it is None, the system's default does.
+        """
         meta = self.facts.history.meta
         if meta.offsets.durable or (meta.offsets.durable is None and meta.abilities.keeps_consumer_offsets):
             return False
@@ -440,8 +466,10 @@ class _GroupQueue:
         return any(fault.inject_begin <= fetched_ns for fault in _faults_of_queue(self.facts, self.queue))
 
     def _forgot_without_fault(self, stored: Operation, fetch: Operation) -> bool:
-        """Tell whether one broker answered both the operation that `stored` an offset and the `fetch`, with no exit of
-        a node, change of master or fault in between that would explain the loss of the offset."""
+        """Tell whether nothing excuses the loss of an offset between the operation that `stored` it and a `fetch`.
+
+        That is so if the same broker answered both, with no node exit, change of master or fault in between.
+        """
         history = self.facts.history
         address = fetch.field("node")
         if not address or address != stored.field("node") or fetch.returned is None:

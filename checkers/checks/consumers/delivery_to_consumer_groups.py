@@ -42,23 +42,26 @@ TITLE: Final = "consumers get every promised message"
 
 
 def check_delivery(facts: Facts) -> Record:
-    """Check that each consumer group handled every acknowledged message that it subscribes to, and no other one."""
+    """Check that each consumer group handled every acknowledged message that it subscribes to, and no other one.
+
+    Unhandled messages are only notes up to the test plan's limit `never_handled`. Redeliveries are counted too.
+    """
     findings = Findings(NAME, TITLE)
-    unhandled = _judge_groups(facts, findings)
-    groups = list(unhandled)
-    unhandled_count = sum(map(len, unhandled.values()))
+    unhandled_by_group = _judge_groups(facts, findings)
+    groups = list(unhandled_by_group)
+    unhandled_count = sum(map(len, unhandled_by_group.values()))
     allowed_count = facts.history.meta.bounds.never_handled or 0
     severity = Severity.VIOLATION if unhandled_count > allowed_count else Severity.NOTE
-    causes: list[dict[str, Any]] = []
-    for group, messages in unhandled.items():
+    table_of_causes: list[dict[str, Any]] = []
+    for group, messages in unhandled_by_group.items():
         report_unhandled(facts, findings, group, messages, severity)
-        causes += cause_rows(group, messages)
+        table_of_causes += cause_rows(group, messages)
     report_misrouted(facts, findings)
     findings.counts["groups"] = len(groups)
     if groups:
         findings.counts[NEVER_HANDLED] = unhandled_count
-        findings.details[NEVER_HANDLED] = causes
-    elif facts.history.meta.bounds.redelivered is None:
+        findings.details[NEVER_HANDLED] = table_of_causes
+    elif facts.history.meta.bounds.redelivered is None:  # with such a limit, `_judge_redeliveries` decides
         findings.judged_nothing = "the run had no consumer group"
     _judge_redeliveries(facts, groups, findings)
     return findings.record()
@@ -124,7 +127,7 @@ def _handling_kind(history: History, group: str) -> int:
 
 
 def _handled_values(history: History, group: str, final_state: dict[str, Any] | None) -> Mask:
-    """Mark the values that a group handled, or that its retry or dead-letter topic held at the end of the run."""
+    """Return a mask by message number: the group handled the message, or its retry or dead-letter topic has it."""
     handlings = occurrences(history, group, _handling_kind(history, group))
     is_handled = handlings.mask(history)
     for value in _retried_or_dead(final_state):
@@ -147,7 +150,7 @@ def _subscribed_topics(history: History, group: str, final_state: dict[str, Any]
 def _subscribed_queues(facts: Facts, topics: set[str]) -> Mask:
     """Mark the queues of these topics, except those that hold duplicates, such as retry queues.
 
-    All topics count if none is given, or if the run records subscriptions, which are then applied to each send.
+    The topics are ignored if there are none, or if the run records subscriptions: the caller then filters each send.
     """
     is_original: Mask = ~facts.logs.holds_duplicates_by_queue
     records_subscriptions = facts.history.meta.traits.routes is not None
@@ -158,14 +161,17 @@ def _subscribed_queues(facts: Facts, topics: set[str]) -> Mask:
 
 
 def _judge_group(facts: Facts, group: str, final: dict[str, Any] | None, findings: Findings) -> list[Unhandled]:
-    """Return the messages that a consumer group is proven never to have handled, and add its counts and all that is
-    undecided to the findings. `final` is the group's state at the end of the run."""
-    is_for_group = _sends_for_group(facts, group, final)
+    """Return the messages that a consumer group had to handle and certainly never did.
+
+    Counts, and reasons why the check cannot decide, go to `findings`. `final` is the group's state after the run.
+    """
+    is_for_group = _sends_for_group(facts, group, final)  # a mask of the sends
     has_caught_up = _judge_catching_up(facts, findings, group, final, is_for_group)
-    _doubt_unmatched_subscriptions(facts, findings, group, is_for_group)
+    _doubt_unmatched_subscriptions(facts, findings, group, is_for_group)  # if no message at all was for it
+    # Some messages need not be handled, such as those that the broker lost.
     is_required = is_for_group & ~_exempt_sends(facts, _waited_until_ns(facts, group))
     unhandled_sends = _count_and_find_unhandled(facts, findings, group, final, is_required)
-    _report_foreign_retries(facts, findings, group, final)
+    _report_foreign_retries(facts, findings, group, final)  # retried messages that nobody sent
     return _judge_unhandled(facts, findings, group, unhandled_sends, has_caught_up=has_caught_up)
 
 
@@ -183,7 +189,11 @@ def _waited_until_ns(facts: Facts, group: str) -> int:
 def _count_and_find_unhandled(
     facts: Facts, findings: Findings, group: str, final_state: dict[str, Any] | None, is_required: Mask
 ) -> Int:
-    """Record a group's counts of messages, and return the rows of the required sends that it did not handle."""
+    """Return the indices of the sends that a consumer group had to handle (`is_required`) and did not.
+
+    The group's counts go to `findings`, as do the messages whose handling has an unknown outcome. `final_state` lists
+    the group's retries and dead letters at the end of the run, which count as handled.
+    """
     handled = _handled_values(facts.history, group, final_state)
     perhaps_handled = unknown_outcomes(facts, group, _handling_kind(facts.history, group))
     for name, count in _group_counts(facts, group, final_state, is_required, handled).items():
@@ -194,19 +204,26 @@ def _count_and_find_unhandled(
 def _judge_unhandled(
     facts: Facts, findings: Findings, group: str, send_rows: Int, *, has_caught_up: bool
 ) -> list[Unhandled]:
-    """Of a group's unhandled messages, report those that may still come as undecided, and return the others."""
+    """Return those of a group's unhandled messages that will never come, and report the others as undecided.
+
+    If the group has no lag left (`has_caught_up`), and the redelivery timeout of such a message was still running when
+    the lab stopped waiting, also report that the run was too short.
+    """
     waited_until = _waited_until_ns(facts, group)
-    proven, undecided = _proven_and_undecided(facts, group, send_rows, waited_until, has_caught_up=has_caught_up)
+    never_coming, undecided = _proven_and_undecided(facts, group, send_rows, waited_until, has_caught_up=has_caught_up)
     report_unhandled(facts, findings, group, undecided, Severity.UNDECIDED)
     if has_caught_up and not all(is_overdue(facts, message, waited_until) for message in undecided):
         findings.doubt(f"group {group}: the run ended before the time for a redelivery (redelivery_s) had passed")
-    return proven
+    return never_coming
 
 
 def _judge_catching_up(
     facts: Facts, findings: Findings, group: str, final_state: dict[str, Any] | None, is_for_group: Mask
 ) -> bool:
-    """Return whether a group provably read the queues of the marked sends to the end. If not, record a doubt."""
+    """Tell whether a consumer group read all queues with messages for it (`is_for_group`, by send) to the end.
+
+    If that is not certain, the check becomes undecided. The answer is also stored as the check's coverage of the group.
+    """
     queue_by_send = delivering_queues(facts.history, facts.send_queue, group)
     reason = _why_not_caught_up(facts, group, final_state, queues=queue_by_send[is_for_group])
     if reason:
@@ -237,8 +254,11 @@ def _certainly_unhandled(
 
 
 def _exempt_sends(facts: Facts, waited_until: int) -> Mask:
-    """Mark the sends that a group need not handle: end markers (sentinels) that came after the lab had stopped waiting
-    for it, lost messages, and those that an operator's command excuses."""
+    """Mark the sends that a consumer group need not handle.
+
+    These are end-of-queue markers (sentinels) that came after the lab stopped waiting for the group, messages that the
+    broker lost, and messages that an operator's command excuses.
+    """
     is_excused_by_command = facts.retention.by_commands.unowed[facts.history.sends.value]
     is_exempt: Mask = _late_sentinels(facts, waited_until) | _gone_from_log(facts) | is_excused_by_command
     return is_exempt
@@ -261,18 +281,18 @@ def _report_foreign_retries(facts: Facts, findings: Findings, group: str, final:
 
 
 def _sends_matching_subscription(facts: Facts, group: str) -> Mask:
-    """Mark the sends that match a group's subscription.
+    """Mark the sends that a consumer group must get according to its topics and its filter.
 
-    If a deployment changed the filter, the first filter still applies to the messages that the group had read past well
-    before the run's first step.
+    A deployment may change the filter. A message must then match every filter since its send. But if the group had
+    skipped it well before the first fault or deployment, the initial filter alone decides.
     """
-    matches = subscribed_sends(facts.history, group)
-    first_filters = facts.history.meta.traits.routes
-    if first_filters is None or first_filters.bound or not deployments(facts.windows):
-        return matches  # no filter can have changed
+    matches = subscribed_sends(facts.history, group)  # by every filter since the send
+    initial_routes = facts.history.meta.traits.routes
+    if initial_routes is None or initial_routes.bound or not deployments(facts.windows):
+        return matches  # no filters, the bindings of an exchange (`bound`), or no change of filters
     for send in _passed_before_first_step(facts, group, is_candidate=~matches).tolist():
         topic, value = _topic_and_value(facts, send)
-        matches[send] = first_filters.is_for(group, topic, value)
+        matches[send] = initial_routes.is_for(group, topic, value)
     return matches
 
 
@@ -284,8 +304,10 @@ def _topic_and_value(facts: Facts, send_row: int) -> tuple[str, str]:
 
 
 def _passed_before_first_step(facts: Facts, group: str, is_candidate: Mask) -> Int:
-    """Return the rows of the acknowledged sends, among the candidates, that a group never received although it had
-    read past them well before the run's first fault or deployment."""
+    """Return the indices of the candidate sends that a group skipped well before the first fault or deployment.
+
+    A message is skipped if it was acknowledged, the group read beyond it, and the group never received it.
+    """
     send_rows: Int = np.flatnonzero(is_candidate & _is_never_received(facts, group))
     read_past_ns = passed_by_consumers(facts.history, facts.send_queue, send_rows, group)
     # For so long, a message that the group has read past may still come as a redelivery.
@@ -318,8 +340,10 @@ def _is_before_queue_begin(facts: Facts) -> Mask:
 
 
 def _catch_up_waits(facts: Facts, group: str) -> list[Step]:
-    """Return the steps at the end of the run in which the lab waited until this consumer group had caught up. The
-    scope of such a step is the whole run, the group, or a queue."""
+    """Return the records of the lab's waits, at the end of the run (`drain`), for a consumer group to catch up.
+
+    A wait counts if it was for (`scope`) the whole run, this group, or any queue.
+    """
     whole_run = ("*", "")
     waits = (step for step in facts.drain.steps.values() if step.rule == DrainRule.CONSUMED)
     return [step for step in waits if step.scope in (*whole_run, group) or step.scope in facts.history.queues]
@@ -348,7 +372,7 @@ def _why_lag_may_remain(final_state: dict[str, Any], queues: set[str]) -> str:
 
 
 def _why_wait_is_incomplete(facts: Facts, group: str) -> str:
-    """Return a reason if the lab did not wait until a group had caught up, as drain rule D9 demands; else ""."""
+    """Return a reason if the lab's final wait for a group to catch up (rule D9) is missing or failed; else ""."""
     waits = _catch_up_waits(facts, group)
     if waits and all(wait.ok for wait in waits):
         return ""
@@ -372,6 +396,7 @@ def _gone_from_log(facts: Facts) -> Mask:
     gone = np.zeros(len(sends), dtype=bool)
     gone[lost.never_read_sends] = True
     gone[lost.read_then_lost_sends] = True
+    # `undecided` has the indices of the sends that may be lost.
     was_read = facts.logs.was_read_by_value[sends.value[lost.undecided]]
     gone[lost.undecided] = ~was_read
     return gone
@@ -391,10 +416,10 @@ def _never_sent(facts: Facts, names: list[Any]) -> list[Any]:
 def _proven_and_undecided(
     facts: Facts, group: str, unhandled_sends: Int, waited_until: int, *, has_caught_up: bool
 ) -> tuple[list[Unhandled], list[Unhandled]]:
-    """Divide the sends that a group did not handle into those that it will never get, and those that may still come.
+    """Split a group's unhandled messages into (will never come, may still come).
 
-    A send that was answered after the end marker (sentinel) of its queue had been sent is undecided: it may have been
-    stored when the group had already caught up.
+    A message will never come if the group has no lag left and a redelivery is overdue. It must also have been
+    acknowledged before the queue's end marker (sentinel) was sent, or it may lie behind that marker.
     """
     after_sentinel = _answered_after_sentinel(facts)
     proven: list[Unhandled] = []
@@ -417,7 +442,7 @@ def _answered_after_sentinel(facts: Facts) -> Mask:
 def _group_counts(
     facts: Facts, group: str, final_state: dict[str, Any] | None, required: Mask, handled: Mask
 ) -> dict[str, int]:
-    """Return the counts of a group for the record. `required` marks sends, and `handled` marks values."""
+    """Return a consumer group's statistics. `required` is a mask by send, and `handled` one by message number."""
     required_and_handled = required & handled[facts.history.sends.value]
     repetitions = occurrences(facts.history, group, HANDLE).repetitions()
     return {

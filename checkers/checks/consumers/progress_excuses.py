@@ -45,7 +45,10 @@ class ProgressExcuses:
         self._has_lost_messages = _has_lost_messages(facts, queue)
 
     def judge(self, redelivery: Redelivery) -> tuple[Severity, str]:
-        """Return the severity of a redelivery, and a clause that says why it is no violation."""
+        """Return the severity of a redelivery after an acknowledgement, and a clause with its excuse ("" if none).
+
+        A certain cause, such as a deleted topic, makes it a note. A merely possible cause leaves it undecided.
+        """
         if reason := next(self._proven_causes(redelivery), ""):
             return Severity.NOTE, f", but {reason}"
         if reason := next(self._possible_causes(redelivery), ""):
@@ -67,19 +70,22 @@ class ProgressExcuses:
             yield "the log itself has lost messages, after which a group may start again"
 
     def _storage_losses(self, redelivery: Redelivery) -> Iterator[str]:
-        """Yield a text for each proven fault, between an acknowledgement and the redelivery, that destroyed the last
-        promised copy of the acknowledgement, or dropped data that the system does not promise to sync."""
-        claims = self._meta.claims
+        """Yield a text for each fault that was allowed to erase a consumer's acknowledgement before the redelivery.
+
+        Either as many nodes have lost their data as the system guarantees copies, or the fault dropped unsynced data
+        and the system guarantees no fsync.
+        """
+        guarantees = self._meta.claims
         nodes_without_copy: set[str] = set()
         for fault in self._faults:
-            is_proven = fault.is_injection_proven
-            if not (is_proven and _strikes_between(fault, redelivery)):
+            took_effect = fault.is_injection_proven
+            if not (took_effect and _strikes_between(fault, redelivery)):
                 continue
             if fault.has(*_DESTROYS_COPY):
                 nodes_without_copy.update(fault.targets)
-                if len(nodes_without_copy) >= claims.copies:
+                if len(nodes_without_copy) >= guarantees.copies:
                     yield f"no copy of that need be left after {_fault_text(fault)}"
-            elif fault.has(Effect.LOSES_UNSYNCED) and not claims.synced:
+            elif fault.has(Effect.LOSES_UNSYNCED) and not guarantees.synced:
                 yield f"it need not have synced that before {_fault_text(fault)}"
 
     def _possible_causes(self, redelivery: Redelivery) -> Iterator[str]:
@@ -105,12 +111,14 @@ class ProgressExcuses:
         return end_of(fault) + grace_ns
 
     def _deposed_leader(self, redelivery: Redelivery) -> str:
-        """Return a leader that was replaced before the acknowledgement, yet claimed to lead until the redelivery; ""
-        if there is none. `first` and `last` are the times of a leader's first and last claim."""
+        """Return a stale leader: one that was replaced before the acknowledgement, and still led at the redelivery.
+
+        Returns "" if there is none. `first` and `last` are the first and the last time at which a node acted as leader.
+        """
         leaders_before_ack = [
             leader for leader in self._leaders_oldest_first if leader.first <= redelivery.ack_confirmed_ns
         ]
-        for replaced in leaders_before_ack[:-1]:
+        for replaced in leaders_before_ack[:-1]:  # the last one is the current leader
             if replaced.last >= redelivery.received_ns:
                 return replaced.node
         return ""
@@ -124,7 +132,7 @@ def _has_lost_messages(facts: Facts, queue: str) -> bool:
 
 
 def _may_isolate_node(fault: Window) -> bool:
-    """Tell whether a fault can keep a running node from hearing its peers."""
+    """Tell whether a fault can keep a running node from hearing its peers: by packet loss, a pause or a slowdown."""
     return fault.loses_packets or fault.has(Effect.FREEZES_PROCESS, *DEGRADES)
 
 
@@ -143,7 +151,7 @@ def _may_erase_ack(fault: Window, redelivery: Redelivery) -> bool:
         return redelivery.ack_sent_ns <= fault.inject_end + MAX_EFFECT_DELAY_NS
     if fault.has(Effect.FAILS_DISK):  # writes may be lost for as long as it lasts
         return redelivery.ack_sent_ns <= end_of(fault)
-    drops_data_at_once = fault.has(Effect.LOSES_UNSYNCED, *TAKES_STORE)
+    drops_data_at_once = fault.has(Effect.LOSES_UNSYNCED, *TAKES_STORE)  # such as a power cut or a wiped disk
     return drops_data_at_once and _strikes_between(fault, redelivery)
 
 

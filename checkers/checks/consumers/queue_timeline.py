@@ -14,8 +14,10 @@ from checkers.history.columns import OK, Int, Mask
 
 
 def reported_begins(facts: Facts, queue: str) -> tuple[list[int], list[tuple[int, int]]]:
-    """Return the sorted times at which serving nodes reported the start offset of a queue, and for each time the
-    highest (start offset, event) until then."""
+    """Return how a queue's start offset grew, according to the status reports of serving nodes.
+
+    The result is two parallel lists: the sorted times, and (highest start offset so far, index of its report's event).
+    """
     reports = []
     for status in facts.observed.statuses:
         if status.serving and queue in status.queues:
@@ -43,7 +45,10 @@ def queue_lengths(facts: Facts, queue: str) -> tuple[Sequence[int], Sequence[int
 
 
 def _complete_log_rows(facts: Facts, queue: str) -> Int | None:
-    """Return a queue's rows in `facts.logs`, without a rightly truncated tail; None if it was not read to its end."""
+    """Return the rows of a queue's messages in `facts.logs`, except those that a failover was allowed to discard.
+
+    Returns None if the queue is unknown, or if the final read (`drain`) may have missed messages.
+    """
     number = facts.history.queue_numbers.get(queue, -1)
     if number < 0 or not facts.drain.is_conclusive_by_queue[number]:
         return None
@@ -68,11 +73,11 @@ def _running_lengths(sent_at: Int, offsets: Int) -> tuple[Sequence[int], Sequenc
 def was_undisturbed_master(facts: Facts, queue: str, address: str, begin_ns: int, end_ns: int) -> bool:
     """Tell whether the broker at `address` was the only master of a queue between two times, without any fault.
 
-    Only an answered send shows who is master. So the span is extended back to the broker's last one, or to the start
-    of the run. Faults matter because they can lead clients to a slave, whose offsets its master overwrites.
+    Only an answered send shows who is master, so the span begins at the broker's last one before `begin_ns`. Any fault
+    counts, since it can lead clients to a slave.
     """
     own_sends_ns, other_sends_ns = _times_of_answered_sends(facts, queue, address)
-    since_ns = int(own_sends_ns[own_sends_ns < begin_ns].max(initial=-1))
+    since_ns = int(own_sends_ns[own_sends_ns < begin_ns].max(initial=-1))  # -1: since the start of the run
     had_other_master = ((other_sends_ns > since_ns) & (other_sends_ns < end_ns)).any()
     return not had_other_master and not any(_overlaps(fault, since_ns, end_ns) for fault in facts.windows)
 

@@ -39,7 +39,8 @@ class _Consumption:
     """What the consumers of a run did, by the value of each message."""
 
     def __init__(self, facts: Facts) -> None:
-        self.deliveries: dict[str | None, list[Delivery]] = defaultdict(list)
+        """Collect from the history when each message was delivered and acknowledged."""
+        self.deliveries: dict[str | None, list[Delivery]] = defaultdict(list)  # by message; None: an unreadable body
         self.first_ack_ns: dict[str, int] = {}  # when the first ack began that may have taken effect
         self.acknowledged_ns: dict[str, int] = {}  # when the first successful ack returned
         self.failures: Counter[str] = Counter()  # of acks, by their error
@@ -75,7 +76,10 @@ def _completed(receives: list[Operation]) -> Iterator[tuple[Operation, int]]:
 
 
 def _final_quiet_ns(facts: Facts, receives: list[Operation]) -> int:
-    """Return for how long, after the load and the faults, the run ended with only successful, empty receives."""
+    """Return for how long consumers got only empty answers at the end of the run.
+
+    This time begins after the load, the faults, and the last receive that failed or returned a message.
+    """
     last_activity_ns = _end_of_load_and_faults_ns(facts)
     empty_spans = []
     for receive, returned_ns in _completed(receives):
@@ -146,7 +150,8 @@ def _undisturbed_predicate(facts: Facts) -> Callable[[int, int], bool]:
 def _fault_spans(facts: Facts) -> Iterator[tuple[int, int]]:
     """Yield (begin, end) of each fault. A permanent one is never healed, so only its injection counts.
 
-    Kills of clients are left out, since they change no promise of a broker. Pauses of clients may reorder answers.
+    Kills of clients are left out, since a broker's guarantees hold in spite of them. Pauses of clients count, since
+    they may reorder answers.
     """
     for fault in facts.windows:
         is_client_kill = fault.only_kills and fault not in facts.cluster_windows
@@ -231,28 +236,33 @@ def _stored_sends(facts: Facts) -> Iterator[tuple[int, str]]:
 def _report_overlaps(
     facts: Facts, consumption: _Consumption, is_undisturbed: Callable[[int, int], bool], findings: Findings
 ) -> None:
-    """Report messages that came again within their visibility timeout (only a note around a fault or an election), and
-    note those that came again after their acknowledgement."""
+    """Report messages that were redelivered within their visibility timeout, or after their acknowledgement.
+
+    The first is a violation, unless a fault or an election was near. The second is only a note.
+    """
     visibility_timeout_ns = facts.history.meta.invisible_ns
     for value, deliveries in _redelivered_and_stored_once(facts, consumption):
         for earlier, later in pairwise(deliveries):
-            ops = (*earlier.ops, *later.ops)
+            events = (*earlier.ops, *later.ops)
+            # A delivery happens at some time during its receive call, and calls may overlap. Assume the widest gap.
             begin_ns = min(earlier.begin_ns, later.begin_ns)
-            apart_ns = later.end_ns - begin_ns
-            if apart_ns < visibility_timeout_ns - TIMER_PRECISION_NS:
+            max_gap_ns = later.end_ns - begin_ns
+            if max_gap_ns < visibility_timeout_ns - TIMER_PRECISION_NS:
                 severity = Severity.VIOLATION if is_undisturbed(begin_ns, later.end_ns) else Severity.NOTE
-                text = f"came twice within {apart_ns / 1e9:.1f} s, less than its invisible time"
-                _report(findings, "overlap", severity, value, text, ops)
+                text = f"came twice within {max_gap_ns / 1e9:.1f} s, less than its invisible time"
+                _report(findings, "overlap", severity, value, text, events)
             elif value in consumption.acknowledged_ns and consumption.acknowledged_ns[value] < later.begin_ns:
-                _report(findings, "acknowledged-again", Severity.NOTE, value, "came after its acknowledgement", ops)
+                _report(findings, "acknowledged-again", Severity.NOTE, value, "came after its acknowledgement", events)
 
 
 def _redelivered_and_stored_once(facts: Facts, consumption: _Consumption) -> Iterator[tuple[str, list[Delivery]]]:
-    """Yield each value that was delivered several times although readers saw it at only one offset, with its
-    deliveries. A message with several copies may rightly come again at any time, even if a promotion took one away."""
+    """Yield (message, its deliveries) for each message that was delivered several times from a single offset.
+
+    A message that readers saw at several offsets is left out, since each copy may be delivered at any time.
+    """
     history = facts.history
     logs = facts.logs
-    values_read = logs.value[logs.observed & (logs.value >= 0)]
+    values_read = logs.value[logs.observed & (logs.value >= 0)]  # one message number for each offset; -1 is unreadable
     copies_by_value = np.bincount(values_read, minlength=len(history.values))
     for value, deliveries in consumption.deliveries.items():
         if value is None or len(deliveries) < 2 or value not in history.value_numbers:
@@ -275,7 +285,10 @@ def _report_overtaking(
 
 
 def _has_overtaken(consumption: _Consumption, value: str, previous: str, arrival_rank: dict[str | None, int]) -> bool:
-    """Tell whether a message came before the `previous` one was acknowledged, except behind it in the same batch."""
+    """Tell whether the message `value` was delivered before a consumer began to acknowledge the `previous` one.
+
+    It does not count if both came in one batch, in the right order.
+    """
     batch = consumption.deliveries[value][0]
     batches_with_previous = consumption.deliveries.get(previous, ())
     if batch in batches_with_previous and arrival_rank[previous] < arrival_rank[value]:
@@ -285,8 +298,10 @@ def _has_overtaken(consumption: _Consumption, value: str, previous: str, arrival
 
 
 def _with_predecessors(facts: Facts) -> Iterator[tuple[str, str, int]]:
-    """Yield (value, previous value of the same sending thread, when that was sent) for the acknowledged messages that
-    the final read found. Each thread is one ordered group."""
+    """Yield (message, predecessor, time of the predecessor's send) for the acknowledged messages that are still stored.
+
+    The predecessor is the previous such message of the same producer thread.
+    """
     history = facts.history
     sends = history.sends
     last_of_thread: dict[str, tuple[str, int]] = {}

@@ -27,10 +27,10 @@ BY_FAULT: Final = "redeliveries"
 
 
 def count_redeliveries(facts: Facts, groups: Sequence[str], findings: Findings) -> None:
-    """Count the redeliveries to these groups, and compare their number with its bound."""
+    """Count the redeliveries to these consumer groups, and report a violation above the test plan's limit (`bound`)."""
     history = facts.history
     table: list[dict[str, Any]] = []
-    examples = []
+    examples = []  # (message number, event) of each group's first redelivery
     for group in groups:
         repeated = deliveries_to(history, group).repetitions()
         table += _rows_by_fault(facts, group, repeated.value, history.events.time[repeated.event])
@@ -57,8 +57,11 @@ def _exceeded_anomaly(
 
 
 def _rows_by_fault(facts: Facts, group: str, values: Int, times: Int) -> list[dict[str, Any]]:
-    """Return table rows that count a group's redeliveries (their `values` and `times`) by the last fault before each.
-    The fault is None if there was none yet, or if a handler had refused the message."""
+    """Return table rows that count a group's redeliveries by the last fault before each.
+
+    `values` (message numbers) and `times` have one element for each redelivery. No fault is blamed (None) before the
+    first one, or if a handler had refused the message and so asked for it again.
+    """
     faults = disruptions(facts.windows)
     id_by_number = {number: fault.id for number, fault in enumerate(faults, start=1)}  # 0 stands for no fault
     fault_numbers = np.searchsorted([fault.inject_begin for fault in faults], times, side="right")

@@ -45,19 +45,20 @@ class Unhandled:
 
 
 def unknown_outcomes(facts: Facts, group: str, kind: int) -> Mask:
-    """Mark the values that a group may have handled, because their read or handling (`kind`) has an unknown outcome.
+    """Return a mask by message number: the group's poll or handler call (`kind`) has an unknown outcome (`INFO`).
 
-    A handling that a kill interrupted does not count: it cannot have been acknowledged, so the message must come again.
+    A call that a kill of the client interrupted does not count: it acknowledged nothing, so the message must come
+    again.
     """
     history = facts.history
-    unknown = occurrences(history, group, kind, INFO)
-    ended = history.events.time[unknown.event]
-    is_cut_off = np.zeros(len(ended), dtype=bool)
+    calls = occurrences(history, group, kind, INFO)
+    end_ns_by_call = history.events.time[calls.event]
+    is_cut_off = np.zeros(len(end_ns_by_call), dtype=bool)
     for kill in client_kills(facts):
-        is_cut_off |= (kill.inject_begin <= ended) & (ended <= kill.heal_end)
-    perhaps = np.zeros(len(history.values), dtype=bool)
-    perhaps[unknown.value[~is_cut_off]] = True
-    return perhaps
+        is_cut_off |= (kill.inject_begin <= end_ns_by_call) & (end_ns_by_call <= kill.heal_end)
+    is_perhaps_handled = np.zeros(len(history.values), dtype=bool)
+    is_perhaps_handled[calls.value[~is_cut_off]] = True
+    return is_perhaps_handled
 
 
 def with_causes(facts: Facts, group: str, rows: Int) -> list[Unhandled]:
@@ -79,7 +80,7 @@ def _with_cause(facts: Facts, kills: Sequence[Window], send_row: int, receipt: i
     """Return why a group did not handle one message. `receipt` and `refusal` are the last events in which a consumer
     got it and in which a handler refused it, or -1 if that never happened."""
     value = facts.history.sends.value[send_row]
-    if facts.retention.too_late[value]:
+    if facts.retention.too_late[value]:  # retention removed it before the group got that far
         return Unhandled(send_row, receipt, EXPIRED)
     if facts.retention.perhaps_too_late[value]:
         return Unhandled(send_row, receipt, EXPIRED_OR_SKIPPED)
@@ -92,8 +93,10 @@ def _with_cause(facts: Facts, kills: Sequence[Window], send_row: int, receipt: i
 
 
 def _kill_after_receipt(facts: Facts, kills: Sequence[Window], receipt: int) -> Window | None:
-    """Return the kill of the consumer that got a message in the event `receipt`: the first one after the receipt, or
-    else an earlier one that was not healed yet."""
+    """Return the fault that killed the consumer which got a message in the event `receipt`, or None.
+
+    That is the first kill after the receipt, or else an earlier kill whose restart had not finished by then.
+    """
     received_ns = facts.history.time_of(receipt)
     consumer_kills = _kills_of_process(facts.history, kills, process=int(facts.history.events.process[receipt]))
     later = [kill for kill in consumer_kills if received_ns <= kill.inject_end]
@@ -107,7 +110,10 @@ def _kills_of_process(history: History, kills: Sequence[Window], process: int) -
 
 
 def is_overdue(facts: Facts, message: Unhandled, until_ns: int) -> bool:
-    """Tell whether an unhandled message cannot come after `until_ns`: it has left its queue, or its time is up."""
+    """Tell whether it is pointless to wait beyond `until_ns` for a message that a group has not handled.
+
+    That is so if retention or a consumer has removed it from its queue, or if the redelivery timeout has passed.
+    """
     value = facts.history.sends.value[message.row]
     if facts.retention.removed[value] and not _may_be_at_consumer(facts, message):
         return True
@@ -118,7 +124,7 @@ def is_overdue(facts: Facts, message: Unhandled, until_ns: int) -> bool:
 
 
 def _has_redelivery_time_passed(facts: Facts, message: Unhandled, until_ns: int) -> bool:
-    """Tell whether the system had to redeliver a message by `until_ns`. True if it claims no time for that."""
+    """Tell whether a message's redelivery timeout had passed by `until_ns`. True if the system states no timeout."""
     delay_s = facts.history.meta.claims.redelivery_s
     return not delay_s or until_ns - _redelivery_wait_begin_ns(facts, message) >= delay_s * 1e9
 
@@ -164,18 +170,22 @@ def report_unhandled(
 
 
 def _unhandled_anomaly(facts: Facts, kind: str, severity: Severity, group: str, message: Unhandled) -> Anomaly:
-    """Return the finding for one message that a group did not handle, with the kill or the limit that caused it."""
+    """Return the finding for one message that a consumer group did not handle.
+
+    Its text has three parts: the send; the cause, if that is a killed consumer or retention; and the conclusion.
+    """
     history = facts.history
     sends = history.sends
     row = message.row
-    ops = sends.events_of(row)
+    events = sends.events_of(row)
     text = f"{send_text(history, row)}; "
-    fault = None
+    fault_id = None
     if message.kill is not None:
-        fault = message.kill.id
-        ops += (message.last_seen, *message.kill.ops)
-        text += f"a consumer had received it before {message.kill.kind} ({fault}); "
+        fault_id = message.kill.id
+        events += (message.last_seen, *message.kill.ops)
+        text += f"a consumer had received it before {message.kill.kind} ({fault_id}); "
     elif message.cause == EXPIRED:
+        # `settings` names the retention setting for each of an array of messages.
         retention_setting = facts.retention.settings(history, sends.value[[row]])[0]
         text += f"{retention_setting} removed it; "
     if severity is Severity.UNDECIDED:
@@ -185,7 +195,9 @@ def _unhandled_anomaly(facts: Facts, kind: str, severity: Severity, group: str, 
     value = value_text(history, int(sends.value[row]))
     offset = int(sends.offset[row])
     offsets = (offset,) if offset >= 0 else ()
-    return Anomaly(kind, severity, text, scope=group, values=(value,), offsets=offsets, ops=ops, core=ops, fault=fault)
+    return Anomaly(
+        kind, severity, text, scope=group, values=(value,), offsets=offsets, ops=events, core=events, fault=fault_id
+    )
 
 
 def cause_rows(group: str, messages: list[Unhandled]) -> list[dict[str, Any]]:

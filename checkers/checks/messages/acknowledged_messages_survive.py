@@ -85,7 +85,10 @@ def _send_anomaly(facts: Facts, kind: str, severity: Severity, row: int, outcome
 
 
 def _report_losses(facts: Facts, findings: Findings) -> None:
-    """Report the sends that got an answer and whose messages are missing from the final read."""
+    """Report the sends that got an answer, and whose messages are missing from the final read (the drain).
+
+    A `weak` send got less than a full acknowledgement, such as a flush timeout, so its loss is only a note.
+    """
     lost = facts.lost
     is_damaged = facts.is_damaged(lost.never_read_sends)
     _report_sends(
@@ -154,9 +157,9 @@ def status_table(facts: Facts) -> list[dict[str, object]]:
 
 
 def _kept_lost_and_undecided(facts: Facts) -> tuple[Mask, Mask, Mask]:
-    """Return three masks of the sends: the message is still stored, is proven lost, or is missing without proof.
+    """Return three masks by send: the message is still stored, is certainly lost, or is possibly lost.
 
-    One that was never stored, or that an operator's command removed, does not count as kept.
+    A message that was never stored, or that an operator's command removed, does not count as still stored.
     """
     sends = facts.history.sends
     is_lost = mask_of(proven_lost_sends(facts), len(sends))
@@ -171,12 +174,12 @@ def _sends_by_status(facts: Facts) -> Iterator[tuple[int, str, Mask]]:
     """Group the sends by outcome, and the successful ones also by the broker's status. Yields the outcome, a name
     such as "SEND_OK" or "failed", and a mask of the sends."""
     sends = facts.history.sends
-    statuses = np.where(sends.type == OK, sends.status.astype(np.int64), -1)
+    status_by_send = np.where(sends.type == OK, sends.status.astype(np.int64), -1)  # -1: no status
     for outcome, outcome_name in _OUTCOME_NAMES.items():
         has_outcome = sends.type == outcome
-        for status in np.unique(statuses[has_outcome]).tolist():
+        for status in np.unique(status_by_send[has_outcome]).tolist():
             name = facts.history.statuses[status] if status >= 0 else outcome_name
-            yield outcome, name, has_outcome & (statuses == status)
+            yield outcome, name, has_outcome & (status_by_send == status)
 
 
 def _promise_text(outcome: int, is_promised: bool) -> str:
@@ -271,10 +274,10 @@ def _report_unreadable(facts: Facts, findings: Findings) -> None:
 
 
 def _copy_counts(facts: Facts, rows: Int) -> Int:
-    """Return how often each value occurs in these rows of the logs.
+    """Return for each message number how many copies these rows of the logs have.
 
-    An exchange rightly copies a message to each bound queue, so of those queues only the one with the most copies
-    counts.
+    An AMQP exchange copies a message to each bound queue on purpose, so of those queues only the one with the most
+    copies counts.
     """
     values = facts.logs.value[rows]
     queues = facts.logs.queue[rows].astype(np.int64)
@@ -289,7 +292,7 @@ def _copy_counts(facts: Facts, rows: Int) -> Int:
 
 
 def _judge_copies(facts: Facts, findings: Findings) -> None:
-    """Count at how many offsets readers found each value, record the totals, and report the duplicates."""
+    """Count at how many offsets readers found each message (`value`), record the totals, and report the duplicates."""
     is_readable = facts.logs.value >= 0
     read_rows = np.flatnonzero(facts.logs.observed & is_readable)
     # A value that was read has at least one copy, even if it came from a retry topic, which the logs leave out.
@@ -308,7 +311,10 @@ def _report_duplicates(facts: Facts, findings: Findings, copies_by_value: Int, r
 
 
 def _forbidden_and_allowed_duplicates(facts: Facts, copies_by_value: Int) -> tuple[list[int], list[int]]:
-    """Split the sent values with several copies. Allowed is one copy per attempt, or any number if the run says so."""
+    """Return the numbers of the messages that are stored more than once, as (forbidden, allowed).
+
+    Each attempt of a send may leave one copy. A run with `allows_copies` may have any number.
+    """
     was_sent_by_value = facts.logs.attempted
     values = np.flatnonzero(was_sent_by_value & (copies_by_value > 1))
     attempts = facts.history.sends.attempts[facts.logs.send_by_value[values]]
@@ -317,7 +323,10 @@ def _forbidden_and_allowed_duplicates(facts: Facts, copies_by_value: Int) -> tup
 
 
 def _count_deliveries(facts: Facts, findings: Findings, copies: Int) -> None:
-    """Record the counts of deliveries, and assert that they add up. `copies` has the number for each value."""
+    """Record how many messages were delivered: in all, and without duplicates and messages that nobody sent.
+
+    `copies` has the number of delivered copies by message number.
+    """
     was_sent = facts.logs.attempted
     is_expected = was_sent & (copies > 0)
     ok = _count(is_expected)
@@ -349,17 +358,20 @@ def _duplicate_anomaly(facts: Facts, kind: str, severity: Severity, value: int, 
 
 
 def _report_unstable_drains(facts: Facts, findings: Findings) -> None:
-    """Report the queues for which two reads after the load differ. It is a violation if the cluster was ready."""
+    """Report the queues whose content changed between two final reads (`drain`), although nobody was sending.
+
+    It is a violation if the cluster was known to be ready by then, and otherwise undecided.
+    """
     drain = facts.drain
     history = facts.history
-    for unstable in drain.unstable:
-        ready = facts.step(DrainRule.READY, unstable.queue) is True
-        name = facts.queue_name(unstable.queue)
-        severity = Severity.VIOLATION if ready else Severity.UNDECIDED
-        place = f"{history.meta.words.position} {unstable.offset}"
+    for difference in drain.unstable:
+        was_cluster_ready = facts.step(DrainRule.READY, difference.queue) is True
+        name = facts.queue_name(difference.queue)
+        severity = Severity.VIOLATION if was_cluster_ready else Severity.UNDECIDED
+        place = f"{history.meta.words.position} {difference.offset}"
         text = f"the reads of {name} after the load had stopped differ from {place} on"
-        values = tuple(value_text(history, value) for value in unstable.values)
-        ops = unstable.ops
+        values = tuple(value_text(history, value) for value in difference.values)
+        ops = difference.ops
         findings.found(
             Anomaly(
                 "unstable-drain",
@@ -367,7 +379,7 @@ def _report_unstable_drains(facts: Facts, findings: Findings) -> None:
                 text,
                 scope=name,
                 values=values,
-                offsets=(unstable.offset,),
+                offsets=(difference.offset,),
                 ops=ops,
                 core=ops,
             )
@@ -382,18 +394,20 @@ def _report_incomplete_restart(facts: Facts, findings: Findings) -> None:
 
 
 def _report_undecidable(facts: Facts, findings: Findings) -> None:
-    """Report the queues that the final read (the drain) covered too poorly to prove that a missing message is lost.
+    """Make the check undecided for each queue whose content at the end of the run is not known.
 
-    This includes queues without an acknowledged message, since they may hold a message whose send failed.
+    Either no client touched the queue, or the final read (`drain`) may have missed messages. The share of the other
+    queues is stored as the check's coverage.
     """
     drain = facts.drain
-    used, untouched = _used_and_untouched_queues(facts)
-    undecided_queues = [queue for queue in used if not drain.is_conclusive_by_queue[queue]]
+    # `untouched` has names, since such queues have no number.
+    used_numbers, untouched = _used_and_untouched_queues(facts)
+    inconclusive = [queue for queue in used_numbers if not drain.is_conclusive_by_queue[queue]]
     if untouched:
         findings.doubt(f"nobody wrote to {names_text(untouched)} or read from there, so what stands there is not known")
-    if total := len(used) + len(untouched):
-        findings.coverage["queues"] = 1 - (len(undecided_queues) + len(untouched)) / total
-    for queue in undecided_queues:
+    if queue_count := len(used_numbers) + len(untouched):
+        findings.coverage["queues"] = 1 - (len(inconclusive) + len(untouched)) / queue_count
+    for queue in inconclusive:
         reasons = "; ".join(map(str, drain.doubts.get(queue, ())))
         text = f"{facts.queue_name(queue)}: what is missing proves nothing, because {reasons}"
         findings.found(Anomaly("undecidable", Severity.UNDECIDED, text, scope=facts.queue_name(queue)))

@@ -69,7 +69,7 @@ def _report_losses(facts: Facts, judge: _SurvivalJudge, findings: Findings) -> N
 
 
 def _describe_promises(facts: Facts, findings: Findings) -> None:
-    """Add to the report where the cluster promises less, and that the check acknowledged-survive fails on any loss."""
+    """Add two remarks to the report: where the cluster's guarantees are weaker, and which check fails on any loss."""
     if weaker := weaker_promises(facts):
         findings.details["weaker promises"] = msgspec.to_builtins(weaker)
     ack_name = facts.history.meta.words.acknowledgement or "acknowledged message"
@@ -94,14 +94,15 @@ def _report_missing(
 
 
 def _add_doubts(facts: Facts, judge: _SurvivalJudge, findings: Findings) -> None:
-    """Make the check undecided if an acknowledged message has no known broker group, or its queue was not drained."""
+    """Make the check undecided if an acknowledged message has no known broker group, or if the final read of its queue
+    (the drain) may have missed messages."""
     meta = facts.history.meta
     if not meta.groups:
         findings.doubt("the run names no broker group, so nothing says what an acknowledgement promised")
     without_group = np.count_nonzero(facts.is_acknowledged_by_send & (judge.group_of_send < 0))
     if without_group:
         findings.doubt(f"{without_group} {meta.words.acknowledgements} belong to no broker group that the run names")
-    if not len(facts.lost.undecided):  # otherwise the messages that those queues lack are judged one by one
+    if not len(facts.lost.undecided):  # possibly lost messages are judged one by one elsewhere
         doubt_undrained_queues(facts, findings)
 
 
@@ -143,7 +144,7 @@ def _group_of_sends(facts: Facts, groups: list[str]) -> Int:
 
 
 def _last_acknowledgements(facts: Facts) -> dict[str, list[tuple[int, str]]]:
-    """Return for each group a pair (time, node) for each node: when the last send that it acknowledged began."""
+    """Return by broker group a list of (start time of the last send that a node acknowledged, that node)."""
     acks = acknowledgements(facts)
     group_names, node_names = acks.groups, acks.nodes
     is_full_ack_of_known_node = acks.strong & (acks.node >= 0)
@@ -160,10 +161,10 @@ def _last_time_of_each_node(times: Int, node_numbers: Int, node_names: Sequence[
 
 
 def _allowed_loss_reasons(facts: Facts) -> dict[int, str]:
-    """Return the lost sends whose explanation says that the settings allow the loss: the reason by row."""
+    """Return {index of a send: reason} for the lost messages that the cluster's settings did not protect."""
     reasons: dict[int, str] = {}
     for loss, explanation in explained_losses(facts):
-        if explanation.unpromised:
+        if explanation.unpromised:  # a text that says why the loss was allowed, or ""
             reasons |= dict.fromkeys(loss.rows.tolist(), explanation.unpromised)
     return reasons
 
@@ -216,7 +217,10 @@ class _SurvivalJudge:
         return sorted(promised), sorted(unpromised)
 
     def level(self, row: int) -> Level:
-        """Return how durably a successful send was stored: as its answer says, or else as its group guarantees."""
+        """Return how durably a successful send was stored: replicated, local or weak, and whether flushed to disk.
+
+        The broker's answer decides. If it does not say, the settings of the broker group do.
+        """
         if not self.facts.is_acknowledged_by_send[row]:  # it got a weaker status, such as a flush timeout
             return Level(WEAK, flushed=False)
         kind = self._recorded_kind(row) or self._guaranteed_kind(row)
@@ -239,10 +243,10 @@ class _SurvivalJudge:
         return REPLICATED if group.copies >= 2 else LOCAL
 
     def must_survive(self, row: int) -> tuple[bool, str]:
-        """Tell whether a send was promised to survive what happened, and return the reason as text."""
+        """Return (whether the message of send `row` was guaranteed to survive this run's faults, the reason)."""
         level = self.level(row)
         group = int(self.group_of_send[row])
-        if level.kind == WEAK:
+        if level.kind == WEAK:  # less than a full acknowledgement, such as a flush timeout
             return False, "that status promises nothing"
         if group < 0:
             return True, "its group is not known, so it counts as promised"
@@ -254,8 +258,11 @@ class _SurvivalJudge:
         return self._cached_decision(row, level, group, acked_ns)
 
     def _cached_decision(self, row: int, level: Level, group: int, acked_ns: int) -> tuple[bool, str]:
-        """Tell whether a send had to survive, and why. Sends share one decision if they have the same level, group and
-        node, and no fault or change of leader lies between them."""
+        """Return (whether the message of send `row` had to survive, the reason), from a cache if possible.
+
+        Faults and changes of leader divide the run into periods. Sends of the same periods share a decision if they
+        have the same durability (`level`), broker group and node.
+        """
         node = int(self.facts.history.sends.node[row])
         acked_period = bisect_left(self._cache_period_ends, acked_ns)
         stored_period = bisect_left(self._cache_period_ends, self._stored_from_ns(row))
@@ -273,15 +280,18 @@ class _SurvivalJudge:
         return self._must_survive_with_one_copy(level, row, group, meta, acked_ns)
 
     def _stored_from_ns(self, row: int) -> int:
-        """Return from when on a message may have been stored. A fault may strike while the answer is on its way."""
+        """Return the earliest time at which the broker may have acknowledged a send.
+
+        The answer takes up to `IN_FLIGHT_NS` to reach the client, and a fault may strike meanwhile.
+        """
         history = self.facts.history
         sent = history.time_of(int(history.sends.invoked[row]))
         acked_ns = history.time_of(int(history.sends.returned[row]))
         return max(sent, acked_ns - IN_FLIGHT_NS)
 
     def _destroyed_copies(self, group: GroupMeta, stored_ns: int, flushed: bool) -> dict[str, Window]:
-        """Return the nodes whose copy may have been destroyed after it was stored, each with the fault."""
-        destructive_effects: list[Effect] = [*TAKES_STORE, Effect.CORRUPTS_STORE]
+        """Return {node: fault} for the nodes of a group that may have lost a message stored at `stored_ns`."""
+        destructive_effects: list[Effect] = [*TAKES_STORE, Effect.CORRUPTS_STORE]  # data deleted or damaged
         if not flushed:
             destructive_effects.append(Effect.LOSES_UNSYNCED)
             if not self.facts.history.meta.claims.written:  # the copy may be only in the memory of the process
@@ -289,7 +299,7 @@ class _SurvivalJudge:
         destroyed: dict[str, Window] = {}
         for fault in self.facts.windows:
             if fault.has(*destructive_effects) and fault.inject_end >= stored_ns:
-                targets = fault.targets or tuple(group.nodes)
+                targets = fault.targets or tuple(group.nodes)  # no targets: all nodes
                 destroyed.update({node: fault for node in targets if node in group.nodes or node in group.electors})
         return destroyed
 
@@ -306,7 +316,10 @@ class _SurvivalJudge:
         return self._must_survive_with_all_disks(group, meta, acked_ns)
 
     def _must_survive_with_all_disks(self, group: str, meta: GroupMeta, acked_ns: int) -> tuple[bool, str]:
-        """Tell whether a message with intact copies had to survive, and why. Only a promotion by hand excuses it."""
+        """Return (whether a replicated message had to survive, the reason), given that no node lost data.
+
+        It had to, unless an operator promoted a replica to leader and not every replica needed to have a copy.
+        """
         election_rule = self.facts.history.meta.elects(group)
         promoted = self._promoted_by_hand(meta, acked_ns)
         if promoted and election_rule == "by-hand" and meta.copies < len(meta.nodes):
@@ -320,7 +333,10 @@ class _SurvivalJudge:
         return self._in_sync_excuse(send_row, group, meta, acked_ns) or self._few_copies_excuse(group, meta, acked_ns)
 
     def _in_sync_excuse(self, send_row: int, group: str, meta: GroupMeta, acked_ns: int) -> str:
-        """Return an excuse if a send waited for only a part of the in-sync replicas, and another node took over."""
+        """Return why a failover was allowed to lose a message, or "".
+
+        It was if sends wait for only some of the in-sync replicas (`partial`), and another node took over afterwards.
+        """
         successor = self._later_acknowledger(group, self._answering_node(send_row), acked_ns)
         if meta.partial and successor:
             return f"{successor} took over, which was in sync and need not have held it"
@@ -336,11 +352,11 @@ class _SurvivalJudge:
     def _may_elect_node_without_copy(self, group: str, meta: GroupMeta) -> bool:
         """Tell whether a group's rule of election lets a node win that lacks an acknowledged message."""
         election_rule = self.facts.history.meta.elects(group)
-        voters_without_copy = len(meta.electors) - meta.copies
+        voters_without_copy = len(meta.electors) - meta.copies  # `copies` nodes store it before the acknowledgement
         if election_rule == "majority":
             quorum = meta.votes
             return voters_without_copy >= quorum
-        return election_rule == "any" and voters_without_copy > 0
+        return election_rule == "any" and voters_without_copy > 0  # "any": every replica may become leader
 
     def _must_survive_disk_loss(self, row: int, group: str, meta: GroupMeta, destroyed: list[str]) -> tuple[bool, str]:
         """Tell whether a replicated message had to survive although the `destroyed` nodes lost their data, and why."""
@@ -382,8 +398,11 @@ class _SurvivalJudge:
     def _must_survive_on_node(
         self, node: str, group: str, meta: GroupMeta, acked_ns: int, nodes_with_lost_data: Mapping[str, Window]
     ) -> tuple[bool, str]:
-        """Tell whether a message that only `node` had to store had to survive, and why."""
-        emptied_nodes = self.facts.drain.excluded
+        """Return (whether a message had to survive, the reason), given that only `node` was required to store it.
+
+        It had to, unless that node lost its data or another node became leader.
+        """
+        emptied_nodes = self.facts.drain.excluded  # the final read left them out, since their data was gone
         if node in nodes_with_lost_data or node in emptied_nodes:
             return False, f"the only promised copy was on {node}, whose disk was lost"
         successor = self._promoted_by_hand(meta, acked_ns, besides=node) or self._later_acknowledger(
@@ -396,7 +415,7 @@ class _SurvivalJudge:
     def _must_survive_on_unknown_node(
         self, group: str, meta: GroupMeta, acked_ns: int, nodes_with_lost_data: Mapping[str, Window]
     ) -> tuple[bool, str]:
-        """Tell whether a message on a single, unknown node had to survive, and why.
+        """Return (whether a message had to survive, the reason), given that a single, unknown node stored it.
 
         Any new leader excuses its loss, and so does any node that lost data. The reason names one such node.
         """
@@ -427,31 +446,39 @@ class _SurvivalJudge:
         return ""
 
     def _promoted_by_hand(self, meta: GroupMeta, acked_ns: int, besides: str = "") -> str:
-        """Return a node other than `besides` that was promoted by hand after an acknowledgement; empty if there is
-        none."""
-        for window in self.facts.windows:
-            if window.has(Effect.PROMOTES) and window.inject_end >= acked_ns:
-                for node in window.targets:
+        """Return a node of the group, other than `besides`, that an operator made leader after `acked_ns`; else ""."""
+        for fault in self.facts.windows:
+            if fault.has(Effect.PROMOTES) and fault.inject_end >= acked_ns:
+                for node in fault.targets:
                     if node in meta.nodes and node != besides:
                         return node
         return ""
 
     def _all_down(self, meta: GroupMeta, acked_ns: int) -> bool:
-        """Tell whether all replicas may have been down at one instant after an acknowledgement."""
+        """Tell whether all replicas may have been down at one instant after an acknowledgement.
+
+        The set of down nodes grows only when an outage starts, so it is enough to look at those instants
+        (`inject_end`).
+        """
         unhealed = [fault for fault in self.facts.windows if fault.heal_end >= acked_ns]
+        # Faults that kill, pause, wipe or remove a node.
         outages = [fault for fault in unhealed if fault.has(*SILENCES, *TAKES_STORE)]
-        for outage in outages:
+        for starting in outages:
             down: set[str] = set()
             for fault in outages:
-                if fault.covers(outage.inject_end):
-                    down.update(fault.targets or meta.nodes)
+                if fault.covers(starting.inject_end):
+                    down.update(fault.targets or meta.nodes)  # no targets: all nodes
             if down.issuperset(meta.nodes):
                 return True
         return False
 
 
 def _must_survive_majority_election(group: GroupMeta, destroyed: list[str]) -> tuple[bool, str]:
-    """Tell whether every quorum still has a copy of a message after the `destroyed` nodes lost theirs, and why."""
+    """Return (whether a message had to survive, the reason) after the `destroyed` nodes lost their data.
+
+    It had to if every quorum (`votes` of the `electors`) still includes a node with a copy. With 4 copies and a quorum
+    of 3 of 5, one copy may be destroyed; `spare_disks` computes that number.
+    """
     names = ", ".join(destroyed)
     quorum = f"{group.votes} of {len(group.electors)}"
     if len(destroyed) > spare_disks(group):
@@ -461,29 +488,32 @@ def _must_survive_majority_election(group: GroupMeta, destroyed: list[str]) -> t
 
 
 def _durability_table(facts: Facts, judge: _SurvivalJudge, lost_rows: Int, undecided_rows: Int) -> list[dict[str, Any]]:
-    """Return a table row for each group and level of acknowledgement, with its promise and its counts of messages.
-    `lost_rows` has the lost sends, and `undecided_rows` the undecided ones."""
+    """Return the report's table of how many acknowledged messages survived, by broker group and durability (`level`).
+
+    `lost_rows` and `undecided_rows` are the indices of the certainly and of the possibly lost sends.
+    """
     meta = facts.history.meta
     is_lost = mask_of(lost_rows, len(facts.history.sends))
     is_undecided = mask_of(undecided_rows, len(facts.history.sends))
     has_survived = ~is_lost & ~is_undecided
-    sends_by_level = _sends_by_group_and_level(facts, judge)
+    send_masks = _sends_by_group_and_level(facts, judge)
     table: list[dict[str, Any]] = []
-    for group, level in sorted(sends_by_level, key=_table_order):
-        name = judge.group_names[group]
-        has_level = sends_by_level[group, level]
-        lost = np.flatnonzero(has_level & is_lost)
-        promise = level_promise_text(level, meta.groups[name], meta.elects(name), meta.claims)
+    for group_index, level in sorted(send_masks, key=_table_order):
+        group_name = judge.group_names[group_index]
+        has_level = send_masks[group_index, level]
+        lost_sends = np.flatnonzero(has_level & is_lost)
+        # A text that says which faults such a message must survive.
+        promise = level_promise_text(level, meta.groups[group_name], meta.elects(group_name), meta.claims)
         table.append(
             {
-                "group": name,
+                "group": group_name,
                 "level": level.text,
                 "promise": promise,
                 "acknowledged": int(has_level.sum()),
                 "survived": int((has_level & has_survived).sum()),
-                "lost": len(lost),
+                "lost": len(lost_sends),
                 "undecided": int((has_level & is_undecided).sum()),
-                "lost by fault": _losses_by_fault_kind(facts, lost),
+                "lost by fault": _losses_by_fault_kind(facts, lost_sends),
             }
         )
     return table
@@ -496,7 +526,7 @@ def _table_order(group_and_level: tuple[int, Level]) -> tuple[int, int]:
 
 
 def _sends_by_group_and_level(facts: Facts, judge: _SurvivalJudge) -> dict[tuple[int, Level], Mask]:
-    """Return a mask of the successful sends for each pair of a group's number and a level of acknowledgement."""
+    """Group the successful sends by (number of the broker group, durability `Level`). Each key gets a mask of sends."""
     masks: dict[tuple[int, Level], Mask] = {}
     for example_row, is_alike in _alike_sends(facts, judge.group_of_send):  # faster than a level for each send
         group = int(judge.group_of_send[example_row])
@@ -515,7 +545,10 @@ def _alike_sends(facts: Facts, group_of_send: Int) -> Iterator[tuple[int, Mask]]
 
 
 def _group_and_answer_keys(facts: Facts, group_of_send: Int) -> Int:
-    """Return a number for each send, which is equal for sends with the same broker group and the same answer."""
+    """Return a number for each send, which is equal for sends with the same broker group and the same answer.
+
+    The group and the three fields of the answer are packed as the digits of a mixed-radix number.
+    """
     sends = facts.history.sends
     keys = group_of_send
     for column in (sends.flushed, facts.is_acknowledged_by_send, sends.ack):

@@ -123,15 +123,17 @@ def _arrivals_under_load(facts: Facts, first_deliveries: Mapping[str, Delivery])
 
 
 def _report_too_late(facts: Facts, findings: Findings, worst_first: list[_Arrival], bound_s: float) -> None:
-    """Report the messages that were more than `bound_s` late. A finding is undecided if the timer's precision or a
-    pause of the machine can explain the excess."""
+    """Report the delayed messages that came more than `bound_s` after their due time.
+
+    A finding is undecided if the timer's precision or a pause of the test machine can explain the excess.
+    """
     pauses = machine_pauses(facts)
     for arrival in worst_first:
         least_s, most_s = arrival.lateness_s
         if most_s <= bound_s:
             break
         if least_s > bound_s:
-            excuse = pause_excuse(pauses, arrival.due_ns, arrival.received_ns, least_s - bound_s)
+            excuse = pause_excuse(pauses, arrival.due_ns, arrival.received_ns, least_s - bound_s)  # "" if there is none
         else:
             excuse = "too close to tell"
         text = f"came {outage_text((least_s, most_s))} after its time, allowed are {bound_s:g} s"

@@ -56,20 +56,25 @@ def _first_deliveries(history: History) -> dict[str, Delivery]:
 
 
 def _first_entry_of_each_value(history: History) -> Int:
-    """Return for each message the row of `history.entries` (all messages that reads returned) in which it first came,
-    in order of time. The lab's final read does not count."""
+    """Return the first delivery of every message, as rows of `history.entries` sorted by time.
+
+    That table has one row for each message (`value`) that a read returned. The lab's final read does not count.
+    """
     entries = history.entries
     is_readable = entries.value >= 0
     is_of_final_read = (history.reads.kind == DRAIN)[entries.read]
     rows = np.flatnonzero(is_readable & ~is_of_final_read)
-    received_at = history.reads.returned[entries.read[rows]]
-    rows_by_time: Int = rows[np.argsort(received_at, kind="stable")]
-    _, first_of_each_value = np.unique(entries.value[rows_by_time], return_index=True)
-    return rows_by_time[np.sort(first_of_each_value)]
+    answer_events = history.reads.returned[entries.read[rows]]  # events are numbered in order of time
+    rows_by_time: Int = rows[np.argsort(answer_events, kind="stable")]
+    _, first_occurrences = np.unique(entries.value[rows_by_time], return_index=True)
+    return rows_by_time[np.sort(first_occurrences)]  # `unique` sorted by message; restore the order of time
 
 
 def _report_stuck(facts: Facts, findings: Findings) -> None:
-    """Report messages that a broker still held back long after they were due or committed."""
+    """Report messages that a broker still held back long after they were due or committed.
+
+    It is only undecided if the cluster was not healthy at the end, or if a fault shifted a clock.
+    """
     severity = Severity.VIOLATION if _could_release_on_time(facts) else Severity.UNDECIDED
     for stuck in stuck_messages(facts):
         anomalies = (_stuck_anomaly(facts.history, severity, stuck, row) for row in stuck.rows.tolist())
@@ -94,17 +99,18 @@ def _could_release_on_time(facts: Facts) -> bool:
 
 
 def _report_repeated(facts: Facts, findings: Findings) -> None:
-    """Note the messages that the final read has found at more positions than their send had attempts."""
+    """Note the delayed or transactional messages that the broker put into their topic (released) more often than the
+    producer sent them. Also count all released messages."""
     history = facts.history
-    copies = _copies_in_final_read(history)
-    repeated = np.flatnonzero(copies > np.maximum(1, history.sends.attempts))
+    copies_by_send = _copies_in_final_read(history)
+    repeated = np.flatnonzero(copies_by_send > np.maximum(1, history.sends.attempts))
     for row in repeated[:KEPT_PER_TYPE].tolist():
         value = history.values[int(history.sends.value[row])]
         ops = (int(history.sends.invoked[row]),)
-        text = f"{value} was released {copies[row]} times"
+        text = f"{value} was released {copies_by_send[row]} times"
         findings.found(Anomaly("repeated", Severity.NOTE, text, values=(value,), ops=ops, core=ops))
     findings.count_beyond_kept("repeated", Severity.NOTE, total=len(repeated))
-    findings.counts["released"] = int(np.count_nonzero((copies > 0) & history.sends.is_from_workload))
+    findings.counts["released"] = int(np.count_nonzero((copies_by_send > 0) & history.sends.is_from_workload))
 
 
 def _copies_in_final_read(history: History) -> Int:

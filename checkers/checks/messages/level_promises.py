@@ -29,19 +29,26 @@ class Level:
 
 
 def level_promise_text(level: Level, meta: GroupMeta, elects: str, claims: Claims = _DEFAULT_CLAIMS) -> str:
-    """Return a text that says which faults a message survives if a group has acknowledged it at this level."""
-    if level.kind == WEAK:
+    """Return the report's text on which faults a message survives, given how durably it was stored (`level`).
+
+    `elects` is the broker group's rule for electing a leader, and `claims` are the system's guarantees.
+    """
+    if level.kind == WEAK:  # less than a full acknowledgement
         return "nothing"
     faults = _survived_faults_text(level, meta, claims)
     if not faults:
         return "nothing: a kill may lose it, and a pause or a partition may leave two leaders"
-    if level.kind == LOCAL:
+    if level.kind == LOCAL:  # only one copy is guaranteed
         return _local_promise_text(level, meta, claims, faults)
     return _replicated_promise_text(level, meta, election_rule=elects, claims=claims, faults=faults)
 
 
 def _survived_faults_text(level: Level, group: GroupMeta, claims: Claims) -> str:
-    """List the kinds of faults that a message of this level survives; "" if there are none."""
+    """List the kinds of faults that an acknowledged message survives; "" if there are none.
+
+    `level` says whether it was synced to disk. The system's guarantees (`claims`) say whether it was at least written
+    to a file, and whether a split brain is possible.
+    """
     may_have_two_leaders = claims.may_split and len(group.nodes) > 1
     is_only_in_memory = not (level.flushed or claims.written)
     if is_only_in_memory:
@@ -53,12 +60,15 @@ def _survived_faults_text(level: Level, group: GroupMeta, claims: Claims) -> str
 
 
 def _local_promise_text(level: Level, meta: GroupMeta, claims: Claims, faults: str) -> str:
-    """Return the conditions under which a message with only one promised copy survives `faults`."""
+    """Return the report's answer to "what is guaranteed?" for a message that only one node had to store.
+
+    `faults` is a text such as "kills, pauses, partitions", and `claims` are the system's guarantees.
+    """
     if meta.unclean:
         return "nothing: unclean elections are allowed"
     caveat = "" if level.flushed else _unsynced_copy_caveat(claims)
-    elects_only_in_sync_replicas = claims.successor_has_all
-    if elects_only_in_sync_replicas:
+    successor_has_all_messages = claims.successor_has_all
+    if successor_has_all_messages:  # only in-sync replicas are elected, but the leader may be the only one
         return f"on every replica in sync, which may be one: survives {faults}, if these keep their disks{caveat}"
     return f"survives {faults}, if its node returns with its disk and nobody else takes over{caveat}"
 
@@ -86,9 +96,12 @@ def _replicated_promise_text(level: Level, group: GroupMeta, election_rule: str,
 
 
 def _takeover_condition(group: GroupMeta, election_rule: str) -> str:
-    """Return a clause that says which node must take over for a message to survive; "" if any will do."""
+    """Return the condition that ends a text such as "on 2 nodes: survives kills", if a new leader may lack the message.
+
+    Otherwise return "". Under the rule "any" every replica may become leader; under "by-hand" an operator picks one.
+    """
     some_node_may_lack_it = group.copies < len(group.nodes)
-    in_sync_node_may_lack_it = group.partial
+    in_sync_node_may_lack_it = group.partial  # a send waits for only a part of the in-sync replicas
     text = ""
     if in_sync_node_may_lack_it or (election_rule == "any" and some_node_may_lack_it):
         text += ", if a replica that holds it takes over"

@@ -48,19 +48,19 @@ class Loss:
     is_proven: bool = True
 
     def to_json(self) -> dict[str, Any]:
-        """Return the loss as a row of the report. The two `rpo_` entries are intervals: [at least, at most]."""
+        """Return one fault's losses as a row of the report. The `rpo_` entries are intervals: [at least, at most]."""
         lost_count_during_fault = self.acked_during
         return {
             "fault": self.fault,
-            "lost SEND_OK": self.promised,
-            "lost weaker": self.weak,
+            "lost SEND_OK": self.promised,  # fully acknowledged messages
+            "lost weaker": self.weak,  # those with a weaker answer, such as a flush timeout
             "rpo_count": list(self.lost_count_range),
-            "rpo_time": _rounded(self.age),
-            "acked_during_lost": lost_count_during_fault,
-            "acked_during": _rounded(self.acked_during_span),
-            "longest_run": self.longest_run,
-            "shared_with": list(self.shared_with),
-            "proven": self.is_proven,
+            "rpo_time": _rounded(self.age),  # of the oldest lost message when the fault struck
+            "acked_during_lost": lost_count_during_fault,  # how many were acknowledged after it struck
+            "acked_during": _rounded(self.acked_during_span),  # the times of the first and the last of those
+            "longest_run": self.longest_run,  # of consecutive lost messages
+            "shared_with": list(self.shared_with),  # other faults with a part in the loss
+            "proven": self.is_proven,  # False if the fault is merely the nearest in time
         }
 
     @property
@@ -94,7 +94,7 @@ class _MissingSends:
 
 
 def losses(facts: Facts) -> list[Loss]:
-    """Measure what each fault cost. Losses that no fault explains come last."""
+    """Return a summary of the lost messages for each fault. Losses that no fault explains come last."""
     missing = _missing_by_fault(facts)
     faults_by_id = {fault.id: fault for fault in facts.windows}
     unattributed_ids = missing.keys() - faults_by_id.keys()
@@ -103,7 +103,10 @@ def losses(facts: Facts) -> list[Loss]:
 
 
 def _missing_by_fault(facts: Facts) -> defaultdict[str, _MissingSends]:
-    """Group the sends of missing messages by the id of each fault that is blamed for them."""
+    """Group the sends of missing messages by the id of each fault that is blamed for them.
+
+    Each fault gets three lists: lost after a full acknowledgement, lost after a weaker answer, and possibly lost.
+    """
     lost = facts.lost
     missing: defaultdict[str, _MissingSends] = defaultdict(_MissingSends)
     for row, fault, blame in _blamed_faults(facts, np.concatenate([lost.never_read_sends, lost.read_then_lost_sends])):
@@ -161,8 +164,7 @@ def _first_and_last_s(times_ns: Int) -> tuple[float, float] | None:
 
 
 def _longest_run(facts: Facts, lost: Int) -> int:
-    """Return the length of the longest series of `lost` sends among the acknowledged sends of one queue, in the order
-    of their offsets."""
+    """Return the most consecutive acknowledged messages that one queue lost. `lost` has indices of sends."""
     if not len(lost):
         return 0
     rows = _acknowledged_in_log_order(facts)
@@ -208,7 +210,7 @@ def _record_tables(facts: Facts, findings: Findings, loss_per_fault: list[Loss])
 
 
 def _judge_loss(facts: Facts, findings: Findings, loss: Loss) -> None:
-    """Record the number and the age of one fault's lost messages as intervals, and compare them with their bounds."""
+    """Record how many messages one fault lost and how old they were (RPO), and check the test plan's limits on that."""
     bounds = facts.history.meta.bounds
     least_lost, most_lost = loss.lost_count_range
     least_age_s, most_age_s = loss.age
@@ -221,18 +223,19 @@ def _judge_loss(facts: Facts, findings: Findings, loss: Loss) -> None:
 
 
 def _doubt_incomplete_drain(facts: Facts, findings: Findings) -> None:
-    """Make the check undecided if the drain did not read enough to tell how many messages are lost."""
-    _doubt_weak_losses(facts, findings)
+    """Make the check undecided (`doubt`) if the final read (the drain) was too incomplete to count the losses."""
+    _doubt_weak_losses(facts, findings)  # for messages with less than a full acknowledgement
     missing_count = len(facts.lost.undecided)
     if missing_count:
         text = f"{missing_count} acknowledged messages are missing where the drain proves nothing"
         findings.doubt(text, ReasonKind.NOT_READ_BACK)
     else:
-        doubt_undrained_queues(facts, findings)
+        doubt_undrained_queues(facts, findings)  # with no message to report, report incompletely read queues, if any
 
 
 def _doubt_weak_losses(facts: Facts, findings: Findings) -> None:
-    """Record a doubt if messages with less than a full acknowledgement may be lost, and the plan limits such losses."""
+    """Make the check undecided if the test plan limits the loss of messages with less than a full acknowledgement
+    (`weak`), and the final read (the drain) cannot tell whether some are lost."""
     has_limit = facts.history.meta.bounds.lost_weak is not None
     missing_count = len(facts.lost.weak_undecided)
     if has_limit and missing_count:
@@ -280,8 +283,10 @@ def _change_row(change: Cause, lost: int, lost_weak: int) -> dict[str, Any]:
 def _check_bound(
     facts: Facts, findings: Findings, loss: Loss, bound_name: str, lower: float, upper: float, bound: float | None
 ) -> None:
-    """Compare a measured value with its bound in the plan: proven above it is a violation, possibly above it is
-    undecided."""
+    """Report a measure of a fault's loss that exceeds the test plan's limit (`bound`; None for no limit).
+
+    The measure lies between `lower` and `upper`. If only `upper` exceeds the limit, the finding is undecided.
+    """
     if bound is None or upper <= bound:
         return
     proven = lower > bound

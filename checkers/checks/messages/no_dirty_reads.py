@@ -49,7 +49,11 @@ def _is_before_final_read(facts: Facts) -> Mask:
 
 
 def _judge_entries(facts: Facts, findings: Findings, is_read_by_client: Mask) -> None:
-    """Compare the marked entries (messages that reads returned) with the final log, where that is fully known."""
+    """Report messages that clients read and the final log lacks, and record how many could be checked.
+
+    All arrays have one element for each message that a read returned (entry). A queue is checked only if its final read
+    (`drain`) was complete.
+    """
     has_log_row = is_read_by_client & (facts.logs.row_by_entry >= 0)
     queue_by_entry = facts.history.reads.queue[facts.history.entries.read]
     is_judged = has_log_row & facts.drain.is_conclusive_by_queue[queue_by_entry]
@@ -68,7 +72,10 @@ def _record_coverage(findings: Findings, judged: int, total: int) -> None:
 
 
 def _missing_rows(facts: Facts, read_log_rows: Int) -> Int:
-    """Return those of the log rows that the final read lacks, each once, unless retention may have removed them."""
+    """Return the log rows (queue, offset, message) that were read during the run and are absent from the final read.
+
+    Messages that a retention limit may have removed are left out.
+    """
     logs = facts.logs
     was_read = mask_of(read_log_rows, len(logs.queue))
     is_readable = logs.value >= 0
@@ -78,7 +85,11 @@ def _missing_rows(facts: Facts, read_log_rows: Int) -> Int:
 
 
 def _report_missing_rows(facts: Facts, findings: Findings, is_judged: Mask) -> None:
-    """Report messages that a client read and the final log lacks. `is_judged` selects from `history.entries`."""
+    """Report messages that a client read and the final log lacks, each with its first read and its replacement, if any.
+
+    A message is replaced if the final log has another one at its offset. `is_judged` selects among the deliveries
+    (entries); `row_by_entry` maps each to its log row, which is a distinct (queue, offset, message).
+    """
     missing = _missing_rows(facts, read_log_rows=facts.logs.row_by_entry[is_judged])
     final_log = _FinalLog(facts)
     for kind, severity, rows in _by_kind_and_severity(facts, missing, is_replaced=final_log.has_offsets_of(missing)):
@@ -99,6 +110,7 @@ class _FinalLog:
     """Looks up what the final read found at a queue and offset."""
 
     def __init__(self, facts: Facts) -> None:
+        """Select the log rows that the final read found, and pack the queue and the offset of each into one key."""
         self._facts = facts
         self._rows: Int = np.flatnonzero(facts.logs.in_final_read_by_row)
         self._keys = _offset_keys(facts, self._rows)
@@ -114,8 +126,11 @@ class _FinalLog:
 
 
 def _by_kind_and_severity(facts: Facts, missing: Int, is_replaced: Mask) -> Iterator[tuple[str, Severity, Int]]:
-    """Group the log rows that were read and are gone: "dirty-read" if another message has their offset now, and else
-    "vanished-read". It is only a note for an unacknowledged message that a fault was allowed to discard."""
+    """Classify the messages that were read and are `missing` now. Yield (type of finding, severity, their log rows).
+
+    `is_replaced` marks those whose offset has another message now. All are violations, except unacknowledged messages
+    that a fault was allowed to discard.
+    """
     is_acknowledged = facts.logs.is_acknowledged_by_row[missing]
     may_be_discarded = facts.logs.revocable[missing]
     kinds = {"dirty-read": is_replaced, "vanished-read": ~is_replaced}

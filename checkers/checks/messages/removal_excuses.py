@@ -29,8 +29,10 @@ def removal_excuses(facts: Facts) -> Iterator[Excuse]:
 
 
 def _excuses_by_cause(facts: Facts, is_removed: Mask) -> Iterator[Excuse]:
-    """Yield an excuse for each operator's command and each retention limit that removed some of the marked values. If
-    both apply to a value, the command counts."""
+    """Yield a record (`Excuse`) for each operator's command and each retention limit that removed messages.
+
+    `is_removed` is a mask by message number (value). If a command and a limit both apply, the command counts.
+    """
     command_of_value = facts.retention.by_commands.command  # -1: none
     limit_of_value = facts.retention.limit
     for number, command in enumerate(removing_commands(facts.windows)):
@@ -42,16 +44,17 @@ def _excuses_by_cause(facts: Facts, is_removed: Mask) -> Iterator[Excuse]:
 
 
 def _excuse_for(facts: Facts, removed: Mask, source: str, command: Window | None) -> Iterator[Excuse]:
-    """Yield one excuse for the absence of the acknowledged messages among the `removed` values, if there are any.
+    """Yield one record that attributes missing acknowledged messages to a deliberate removal; none if there are none.
 
-    `command` is the command that may have removed them, or None for a retention limit. The excuse's `rivals` are the
-    other steps of the run that may have removed some of them.
+    `removed` is a mask by message number. `source` names the cause: an operator's `command` or, if that is None, a
+    retention setting.
     """
     history = facts.history
     send_rows = np.flatnonzero(facts.is_acknowledged_by_send & removed[history.sends.value])
     if not len(send_rows):
         return
     values = history.sends.value[send_rows]
+    # If the queue had shrunk before the command ran, no event proves that the command removed them.
     evidence = () if _is_removal_contradicted(facts, values) else _removal_events(facts, removed, command)
     yield Excuse(
         kind=ExcuseKind.MAY_REMOVE if command else ExcuseKind.RETENTION,
@@ -62,14 +65,15 @@ def _excuse_for(facts: Facts, removed: Mask, source: str, command: Window | None
         messages=len(send_rows),
         values=tuple(history.values[value] for value in values[:LISTED]),
         span_s=_sending_span_s(history, send_rows),
-        rivals=_other_possible_causes(facts, values),
+        rivals=_other_possible_causes(facts, values),  # such as faults that may have lost them
     )
 
 
 def _is_removal_contradicted(facts: Facts, values: Int) -> bool:
-    """Tell whether the server's count of messages contradicts the removal of some values.
+    """Tell whether a queue had already shrunk before the command that supposedly deleted these messages (`values`).
 
-    A removal is contested either by that count or by another possible cause. So without such a cause, it is the count.
+    That fact is not stored. But a deletion is marked as `contested` for only two reasons: the queue shrank too early,
+    or a fault or another command may have lost the message. So it is enough to rule out the second.
     """
     return bool(facts.retention.contested[values].any()) and not _other_possible_causes(facts, values)
 
@@ -81,8 +85,8 @@ def _sending_span_s(history: History, send_rows: Int) -> tuple[float, float]:
 
 
 def _other_possible_causes(facts: Facts, values: Int) -> tuple[str, ...]:
-    """Return the ids of the run's steps, such as faults, that may have lost some of these values."""
-    endangered_by_step = facts.retention.rivals
+    """Return the ids of the faults and commands (steps) that may have lost some of these messages (`values`)."""
+    endangered_by_step = facts.retention.rivals  # the numbers of the messages that each step may have lost
     return tuple(step for step, endangered in endangered_by_step.items() if np.isin(endangered, values).any())
 
 
@@ -110,7 +114,7 @@ def _recreated_queue_excuses(facts: Facts) -> Iterator[Excuse]:
 
 
 def _emptied_node_excuses(facts: Facts) -> Iterator[Excuse]:
-    """Yield an excuse for each node that the final read left out because a proven fault had destroyed its data."""
+    """Yield a record for each node that the final read (`drain`) left out because a fault had wiped or removed it."""
     for fault in facts.windows:
         if not (fault.has(*TAKES_STORE) and fault.is_injection_proven):
             continue

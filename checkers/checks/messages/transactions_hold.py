@@ -52,7 +52,8 @@ def _report_wrong_outcomes(facts: Facts, findings: Findings, rolled_back: dict[s
 
 
 def _count_outcomes(facts: Facts, findings: Findings, rolled_back_count: int) -> None:
-    """Count the committed and the rolled-back messages, and record a doubt if committed ones may be lost."""
+    """Count the committed and the rolled-back messages. The check is undecided if committed ones are missing from an
+    incomplete final read (the drain)."""
     is_committed = facts.is_acknowledged_by_send & facts.history.sends.is_from_workload  # the commit acknowledges it
     findings.counts["committed"] = int(np.count_nonzero(is_committed))
     findings.counts["rolled back"] = rolled_back_count
@@ -90,7 +91,7 @@ def _check_back_text(facts: Facts, answers: list[str] | None) -> str:
 
 
 def _events_by_value(facts: Facts, rows: Int) -> dict[str, tuple[int, ...]]:
-    """Return the invocation and the completion of each of these sends by its value, except for sentinels."""
+    """Return {message: (invocation, completion)} for these sends, except end-of-queue markers (sentinels)."""
     sends = facts.history.sends
     events: dict[str, tuple[int, ...]] = {}
     for row in rows[sends.sentinel[rows] == 0].tolist():
@@ -164,10 +165,13 @@ def _judge_whole_transactions(facts: Facts, findings: Findings) -> None:
 
 
 def _report_if_partial(facts: Facts, findings: Findings, transaction: Transaction) -> None:
-    """Report a transaction of which only some messages were found. It is torn if another is proven to be missing."""
+    """Report a torn transaction: one of its messages (`parts`) is in the topic, and another is certainly missing.
+
+    If the final read (the drain) cannot tell whether the other messages are missing, the check is undecided.
+    """
     found = [part for part in transaction.parts if part.is_there]
     if transaction.is_torn:
-        if transaction.outcome != "failed":
+        if transaction.outcome != "failed":  # a visible message of a failed one is reported as "rolled-back-visible"
             findings.found(_torn_anomaly(facts, transaction, found[0]))
     elif 0 < len(found) < len(transaction.parts):
         findings.doubt("some transactions are there in part, and the drain does not prove that the rest is missing")
@@ -189,17 +193,21 @@ def _torn_anomaly(facts: Facts, transaction: Transaction, found: Part) -> Anomal
 
 
 def _judge_pipeline(facts: Facts, findings: Findings, transactions: Sequence[Transaction]) -> None:
-    """Check that each stage of a read-process-write pipeline stored exactly one output for each committed input."""
+    """Check that each stage of a read-process-write pipeline stored exactly one output for each committed input.
+
+    An input is identified by its offset. The inputs that have a stored output are also counted.
+    """
     progress = {event.value["name"]: set(event.value["inputs"]) for event in facts.history.lab("pipeline-progress")}
     findings.counts["inputs processed"] = 0
-    for stage, by_input in _outputs_by_stage_and_input(transactions).items():
+    for stage, outputs_by_offset in _outputs_by_stage_and_input(transactions).items():
         committed_inputs = progress.get(stage)
         if committed_inputs is None:
             findings.doubt(f"the committed progress of {stage} could not be read, so it may have skipped inputs")
-        for position in sorted({*by_input, *(committed_inputs or ())}):
-            outputs = by_input.get(position, [])
+        # Every input for which an output was sent, or that was committed.
+        for offset in sorted({*outputs_by_offset, *(committed_inputs or ())}):
+            outputs = outputs_by_offset.get(offset, [])
             findings.counts["inputs processed"] += any(output.is_there for output in outputs)
-            for anomaly in _input_anomalies(facts, stage, position, outputs, committed_inputs):
+            for anomaly in _input_anomalies(facts, stage, offset, outputs, committed_inputs):
                 findings.found(anomaly)
 
 
@@ -239,7 +247,11 @@ def _processed_twice_anomaly(facts: Facts, stage: str, position: int, stored: Se
 def _commit_mismatches(
     facts: Facts, stage: str, position: int, outputs: Sequence[Part], *, is_committed: bool
 ) -> Iterator[Anomaly]:
-    """Yield a finding if an uncommitted input has an output, or if all outputs of a committed one are proven absent."""
+    """Yield a finding if a read-process-write `stage` stored an output without committing its input, or the reverse.
+
+    `position` is the input's offset, and `outputs` are the messages sent for it. An output whose fate is unknown has
+    neither `is_there` nor `is_missing`, and causes no finding.
+    """
     stored = [output for output in outputs if output.is_there]
     if stored and not is_committed:
         text = f"{stored[-1].value} is in the topic, and {stage} has not committed its input {position}"
@@ -250,8 +262,10 @@ def _commit_mismatches(
 
 
 def _severity_of_uncommitted_input(facts: Facts, outputs: Sequence[Part]) -> Severity:
-    """Return the severity of outputs that were stored although their input was not marked as processed. It is a note
-    only if the system does not claim atomicity and none of their transactions is known to have committed."""
+    """Return how severe it is that a pipeline stored these outputs without committing the offset of their input.
+
+    It is a violation if the system guarantees atomic transactions, or if the commit of an output succeeded (`OK`).
+    """
     is_atomic = facts.history.meta.claims.transactions == "atomic"
     sends = facts.history.sends
     return Severity.VIOLATION if any(is_atomic or sends.type[part.row] == OK for part in outputs) else Severity.NOTE

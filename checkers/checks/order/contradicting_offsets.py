@@ -45,8 +45,11 @@ def find_clashes(facts: Facts) -> Clashes:
 
 
 def _is_offset_rightly_reused(facts: Facts) -> Mask:
-    """Mark the log rows whose offset may hold several values: the queue may have been truncated, at most one value
-    was acknowledged there, and no other was wrongly discarded."""
+    """Mark the log rows (queue, offset, message) whose offset the broker was allowed to give to several messages.
+
+    That needs a queue that a fault may have truncated, at most one acknowledged message at the offset, and no message
+    there that vanished without an excuse.
+    """
     logs = facts.logs
     may_be_truncated = logs.may_be_truncated_by_queue[logs.queue]
     acknowledged_count = _count_at_same_offset(facts, logs.is_acknowledged_by_row)
@@ -56,7 +59,7 @@ def _is_offset_rightly_reused(facts: Facts) -> Mask:
 
 
 def _is_wrongly_discarded(facts: Facts) -> Mask:
-    """Mark the unacknowledged log rows whose value is gone in the end, although no fault was allowed to revoke it."""
+    """Mark the log rows of unacknowledged messages that are gone, though no fault allowed that (`revocable`)."""
     logs = facts.logs
     is_gone = ~logs.in_final_read_by_value[logs.value]
     return is_gone & ~logs.is_acknowledged_by_row & ~logs.revocable
@@ -100,24 +103,27 @@ def _copies_by_value(facts: Facts) -> Int:
 
 
 def _repeated_rows(facts: Facts) -> Int:
-    """Return the rows of the logs whose value also stands at a smaller offset of the same queue."""
+    """Return the log rows of duplicates: the same message (`value`) is also at a lower offset of the same queue."""
     logs = facts.logs
-    rows = np.flatnonzero(logs.value >= 0)
-    by_value: Int = rows[np.lexsort((logs.offset[rows], logs.queue[rows], logs.value[rows]))]
-    repeats_previous = equals_next(logs.value[by_value]) & equals_next(logs.queue[by_value])
-    return by_value[1:][repeats_previous]
+    rows = np.flatnonzero(logs.value >= 0)  # -1 is an unreadable message
+    # By message, then queue, then offset.
+    sorted_rows: Int = rows[np.lexsort((logs.offset[rows], logs.queue[rows], logs.value[rows]))]
+    repeats_previous = equals_next(logs.value[sorted_rows]) & equals_next(logs.queue[sorted_rows])
+    return sorted_rows[1:][repeats_previous]
 
 
 def _has_wrong_acknowledged_offset(facts: Facts) -> Mask:
-    """Mark the rows of the logs whose acknowledgement named a wrong offset: the message was sent once, nobody read it
-    there, and the final read found it at exactly one other offset of the queue."""
+    """Mark the log rows (queue, offset, message) that stem from an acknowledgement with a wrong offset.
+
+    For example, a message was sent once and acknowledged at offset 5, but readers found it only at offset 6.
+    """
     logs = facts.logs
     if facts.history.meta.allows_copies:  # then both offsets may be right
         return np.zeros(len(logs.value), dtype=bool)
-    was_never_read = (logs.value >= 0) & ~logs.observed
-    suspects = np.flatnonzero(was_never_read & _is_value_finally_in_queue(facts))
-    is_wrong = _has_two_offsets_from_one_attempt(facts, logs.value[suspects])
-    return mask_of(suspects[is_wrong], len(logs.value))
+    is_only_from_ack = (logs.value >= 0) & ~logs.observed  # a row comes from a read (`observed`) or from an ack
+    suspect_rows = np.flatnonzero(is_only_from_ack & _is_value_finally_in_queue(facts))
+    is_wrong = _has_two_offsets_from_one_attempt(facts, logs.value[suspect_rows])
+    return mask_of(suspect_rows[is_wrong], len(logs.value))
 
 
 def _has_two_offsets_from_one_attempt(facts: Facts, values: Int) -> Mask:
@@ -144,8 +150,7 @@ def _final_queue_by_value(facts: Facts) -> Int:
 
 
 def events_of_row(facts: Facts, row: int) -> tuple[int, ...]:
-    """Return the events that show a row of the log table: the answer to its send, and the first read that returned
-    it."""
+    """Return the events that put a message at an offset (a log `row`): its send's answer and its first read, if any."""
     history = facts.history
     logs = facts.logs
     first_send = np.flatnonzero(logs.row_by_send == row)[:1]  # each has one element, or none
@@ -174,7 +179,10 @@ def report_clashes(facts: Facts, findings: Findings) -> None:
 
 
 def _without_wrong_acknowledgements(facts: Facts, rows: Int) -> Int:
-    """Each of these log rows clashes with the row before it. Drop it if either was acknowledged at a wrong offset."""
+    """Drop the conflicts of two messages at one offset that arise only because an acknowledgement named a wrong offset.
+
+    Each of the log `rows` stands for a conflict between it and the row before it.
+    """
     if not len(rows):
         return rows
     is_wrong = _has_wrong_acknowledged_offset(facts)
@@ -183,7 +191,7 @@ def _without_wrong_acknowledgements(facts: Facts, rows: Int) -> Int:
 
 
 def _clash_anomaly(facts: Facts, severity: Severity, row: int) -> Anomaly:
-    """Return the finding for a row of the logs that has the same offset as the readable row before it."""
+    """Return the finding for two messages at one offset: those of a log `row` and of the readable row before it."""
     other_row = _previous_readable_row(facts, row)
     values = facts.logs.value[[other_row, row]].tolist()
     queue = facts.queue_name(int(facts.logs.queue[row]))
@@ -217,15 +225,18 @@ def _clash_text(facts: Facts, queue: str, offset: int, values: list[int]) -> str
 
 
 def _reused_offset_excuse(facts: Facts) -> str:
-    """Return a clause that says that only acknowledged messages must keep their offsets after a failover."""
+    """Return the end of a finding's sentence, which says why two messages were allowed to have the same offset.
+
+    After a failover or the loss of a disk, only an acknowledged message ("a promise") must keep its offset.
+    """
     meta = facts.history.meta
-    # RocketMQ, whose acknowledgements name their node, calls a change of leader a promotion.
+    # `acknowledgements_name_node` identifies RocketMQ, whose word for a failover is "promotion".
     change = "a promotion" if meta.abilities.acknowledgements_name_node else f"a change of the {meta.words.leader}"
     return f"; after {change} or the loss of a store only a promise must keep its place"
 
 
 def report_copies(facts: Facts, findings: Findings) -> None:
-    """Report values at several offsets of one queue, and those at another one than their acknowledgement named."""
+    """Report messages that are stored twice in one queue, or at another offset than their acknowledgement named."""
     copies = find_copies(facts)
     is_misplaced = _is_misplaced(facts, facts.logs.value[copies.violations])
     for rows, kind, severity in (
@@ -342,19 +353,22 @@ def report_lost_writes(facts: Facts, findings: Findings) -> None:
 
 
 def _sends_passed_unread(facts: Facts, read_in_order: Mask) -> Mask:
-    """Mark the successful sends that nobody read, although readers went past their offsets.
+    """Mark the successful sends that readers skipped: nobody got the message, although they read beyond its offset.
 
-    `read_in_order` marks the rows of `history.entries` that show how far readers came.
+    Messages that retention may have deleted are exempt. `read_in_order` marks the deliveries of sequential readers.
     """
     sends = facts.history.sends
     is_in_log: Mask = (sends.type == OK) & (facts.logs.row_by_send >= 0)
     was_read = facts.logs.was_read_by_value[sends.value]
-    may_have_expired = ~facts.retention.beyond_limits(sends.value)
+    may_have_expired = ~facts.retention.beyond_limits(sends.value)  # `beyond_limits`: no retention limit explains it
     return is_in_log & ~was_read & ~may_have_expired & _is_in_range_read(facts, read_in_order)
 
 
 def _entries_read_in_order(facts: Facts) -> Mask:
-    """Mark the entries (messages that reads returned) that show how far a reader has come in its queue."""
+    """Mark the deliveries (`entries`) that show how far a reader has come in its queue.
+
+    The read must be sequential, and the message must not have lost its offset in a failover.
+    """
     is_of_ordered_read = _is_ordered_read(facts)[facts.history.entries.read]
     return is_of_ordered_read & keeps_offset(facts, facts.logs.row_by_entry)
 
@@ -370,17 +384,24 @@ def _is_ordered_read(facts: Facts) -> Mask:
 
 
 def _is_in_range_read(facts: Facts, is_selected_entry: Mask) -> Mask:
-    """Mark the sends at a retained offset between the lowest that readers got or requested and the highest they got."""
+    """Mark the sends whose offset lies in the part of their queue that readers have gone through.
+
+    A reader that asked for offset 3 and got 5 to 9 has gone through 3 to 9. Offsets that retention deleted are left
+    out. `is_selected_entry` marks the deliveries that count. All local arrays are indexed by queue.
+    """
     sends = facts.history.sends
     lowest_read, highest_read = _offset_range_by_queue(facts.history, is_selected_entry)
-    lowest_covered = np.minimum(lowest_read, _lowest_requested_offsets(facts))
+    lowest_read_or_requested = np.minimum(lowest_read, _lowest_requested_offsets(facts))
     first_retained = facts.begins()
-    lowest: Int = np.maximum(lowest_covered, first_retained)
-    return (lowest[sends.queue] <= sends.offset) & (sends.offset <= highest_read[sends.queue])
+    range_start: Int = np.maximum(lowest_read_or_requested, first_retained)
+    return (range_start[sends.queue] <= sends.offset) & (sends.offset <= highest_read[sends.queue])
 
 
 def _offset_range_by_queue(history: History, is_selected_entry: Mask) -> tuple[Int, Int]:
-    """Return each queue's lowest and highest offset among the selected entries (messages that reads returned)."""
+    """Return each queue's lowest and highest offset among the selected entries (messages that reads returned).
+
+    A queue without any gets an empty range: the largest integer and -1.
+    """
     queues = history.reads.queue[history.entries.read[is_selected_entry]]
     offsets = history.entries.offset[is_selected_entry]
     lowest = np.full(len(history.queues), np.iinfo(np.int64).max, dtype=np.int64)
@@ -404,18 +425,22 @@ def _lowest_requested_offsets(facts: Facts) -> Int:
 
 
 def _lost_write_anomaly(facts: Facts, kind: str, severity: Severity, send: int, read_in_order: Mask) -> Anomaly:
-    """Return the finding for a send that nobody read, with the first read that went past its offset as evidence."""
+    """Return the finding for an acknowledged message that readers skipped.
+
+    `read_in_order` marks the deliveries (`history.entries`) of sequential readers.
+    """
     history = facts.history
     sends = history.sends
     queue = int(sends.queue[send])
     offset = int(sends.offset[send])
+    # The evidence (`ops`) is the send, and the first read of a higher offset in the same queue, if any.
     reads_beyond = history.entries.read[read_in_order & (history.entries.offset > offset)]
     reads_beyond = reads_beyond[history.reads.queue[reads_beyond] == queue]
     ops = (*sends.events_of(send), *history.reads.returned[reads_beyond[:1]].tolist())
     value = value_text(history, int(sends.value[send]))
-    name = facts.queue_name(queue)
+    queue_name = facts.queue_name(queue)
     text = (
-        f"{value} was acknowledged at {history.meta.words.position} {offset} of {name}; "
+        f"{value} was acknowledged at {history.meta.words.position} {offset} of {queue_name}; "
         "readers went beyond it and nobody ever saw it"
     )
-    return Anomaly(kind, severity, text, scope=name, values=(value,), offsets=(offset,), ops=ops, core=ops)
+    return Anomaly(kind, severity, text, scope=queue_name, values=(value,), offsets=(offset,), ops=ops, core=ops)

@@ -78,7 +78,10 @@ class _JudgedStream:
 
 
 def check_first_in_first_out(facts: Facts) -> Record:
-    """Check that each consumer got the messages of each queue in an order that a FIFO queue allows."""
+    """Check that each consumer got the messages of each queue in an order that a FIFO queue allows.
+
+    A stream is what one consumer read from one queue. Streams that are allowed to have gaps are only listed.
+    """
     findings = Findings(NAME, TITLE)
     judged, not_judged = streams(facts)
     table: list[dict[str, Any]] = []
@@ -108,6 +111,7 @@ def _report_decision(facts: Facts, findings: Findings, result: _JudgedStream) ->
     if decision.validity is Validity.INVALID:
         for witness in decision.witnesses:
             findings.found(_anomaly(facts, result, witness))
+    # Only some violations come with a counter-example (witness). The others are just counted.
     for anomaly, count in decision.counts.items():
         reported = sum(witness.anomaly == anomaly for witness in decision.witnesses)
         findings.more(CLASSES.get(anomaly, "order"), Severity.VIOLATION, count - reported)
@@ -136,15 +140,17 @@ def has_streams(facts: Facts) -> bool:
 
 
 def streams(facts: Facts) -> tuple[list[Stream], list[str]]:
-    """Return the streams (what one consumer read from one queue) whose order can be judged, and for each of the others
-    a text with its name and the reason."""
+    """Return (the streams whose order can be checked, a text for each other stream that says why not).
+
+    A stream is what one consumer read from one queue. An empty one is not checked.
+    """
     judged: list[Stream] = []
     not_judged: list[str] = []
-    two_masters = _groups_with_two_masters(facts)
+    two_masters_reasons = _groups_with_two_masters(facts)
     for queue, consumer, reads in _readers(facts):
         queue_name = facts.queue_name(queue)
         broker_group = split_queue(queue_name).group
-        reason = two_masters.get(broker_group) or _why_gaps_are_allowed(facts, reads)
+        reason = two_masters_reasons.get(broker_group) or _why_gaps_are_allowed(facts, reads)
         if reason:
             not_judged.append(f"{queue_name} as {consumer} read it: {reason}")
         elif (stream := _stream_of(facts, queue, consumer, reads)) is not None:
@@ -165,18 +171,14 @@ def _why_gaps_are_allowed(facts: Facts, read_rows: Int) -> str:
 
 
 def _groups_with_two_masters(facts: Facts) -> dict[str, str]:
-    """Return the groups that may have had two masters because of the lab itself, each with the reason.
+    """Return {broker group: reason} for the groups in which the test itself may have caused two masters.
 
-    A replica may be promoted by hand only when the old master is gone. If the fault that should have ended the old
-    master is not proven, it may serve on beside the new one. That makes two queues of one name, which is no defect of
-    the cluster.
+    That happens if it promoted a replica after a kill that it could not verify: the old master may still be serving.
     """
     reasons: dict[str, str] = {}
     for group, meta in facts.history.meta.groups.items():
         promotion_times = [
-            window.inject_begin
-            for window in facts.windows
-            if window.has(Effect.PROMOTES) and window.touches(meta.nodes)
+            step.inject_begin for step in facts.windows if step.has(Effect.PROMOTES) and step.touches(meta.nodes)
         ]
         for fault in facts.windows:
             precedes_promotion = any(fault.inject_begin < time for time in promotion_times)
@@ -233,7 +235,10 @@ def _change_indices(first: Int, second: Int) -> Int:
 
 
 def _entries_of_reads(facts: Facts, reads: Int) -> tuple[Int, Int]:
-    """Return the rows of `Entries` that some reads returned, and for each the position of its read in `reads`."""
+    """Expand reads into the messages that they returned, which are the rows `start:stop` of `history.entries`.
+
+    Returns two arrays with one element for each message: its row, and the index of its read in `reads`.
+    """
     start = facts.history.reads.start[reads]
     stop = facts.history.reads.stop[reads]
     sizes = stop - start
@@ -244,14 +249,15 @@ def _entries_of_reads(facts: Facts, reads: Int) -> tuple[Int, Int]:
 
 
 def _seeks_past_unread(facts: Facts, reads: Int) -> bool:
-    """Tell whether a reader began, or went on after a seek, beyond messages that it had never read.
+    """Tell whether a consumer skipped messages by a seek, or by starting in the middle of the queue.
 
-    Only a reader that goes on from one answer to the next must get every message in between.
+    For example, it read messages 0 to 4, made a seek, and got message 8 next.
     """
-    lowest_ranks, highest_ranks = _rank_ranges(facts, reads)  # a rank is a message's index in its queue
+    lowest_ranks, highest_ranks = _rank_ranges(facts, reads)  # by read; a rank is a message's index in its queue
     has_messages = highest_ranks >= 0
     if not has_messages.any():
         return False
+    # From here on, arrays have one element for each non-empty read.
     skips_unread = lowest_ranks[has_messages] > _first_unread(highest_ranks[has_messages])
     return bool((skips_unread & _follows_seek(facts, reads, has_messages)).any())
 
@@ -324,7 +330,11 @@ def _stream_of(facts: Facts, queue: int, consumer: str, reads: Int) -> Stream | 
 
 
 def _first_reads(history: History, values: Int, read_rows: Int) -> tuple[Int, Int, Int]:
-    """Given the value and the read of each delivery, return (distinct values, read begun first, read ended first)."""
+    """Return three parallel arrays: each distinct message, its read that began first, and its read that ended first.
+
+    `values` (message numbers) and `read_rows` have one element for each delivery, so a redelivered message occurs
+    several times. A read that did not succeed counts as never ending.
+    """
     begun_index, ended_index = first_deliveries(
         values, history.reads.begin[read_rows], _certain_ends(history, read_rows)
     )
@@ -337,7 +347,10 @@ def _certain_ends(history: History, read_rows: Int) -> Int:
 
 
 def _delivered_values(facts: Facts, reads: Int) -> tuple[Int, Int]:
-    """Return the values that these reads returned, and the read of each. Unreadable and discarded ones are left out."""
+    """Return two parallel arrays: the numbers of the messages that these reads returned, and the read of each.
+
+    Unreadable messages (-1) are left out, and so are those that a failover discarded.
+    """
     entries, read_index = _entries_of_reads(facts, reads)
     values = facts.history.entries.value[entries].astype(np.int64)
     read_rows = reads[read_index]
@@ -369,9 +382,9 @@ def _judge_stream(facts: Facts, stream: Stream) -> _JudgedStream:
 
 
 def _sends_to_queue(facts: Facts, stream: Stream) -> Int:
-    """Return the rows of the sends that may have put a message into the queue that a consumer read.
+    """Return the indices of the sends that may have put a message into the queue that a consumer read (`stream`).
 
-    One that retention may have removed before the consumer's last read counts only if the consumer got it.
+    If a message may have expired, or if its queue is uncertain, its send counts only if the consumer got it.
     """
     is_to_queue = (facts.history.sends.type != FAIL) & (facts.send_queue == stream.queue)
     recorded = np.flatnonzero(is_to_queue & ~_may_have_expired_unread(facts, stream))
@@ -389,7 +402,10 @@ def _may_have_expired_unread(facts: Facts, stream: Stream) -> Mask:
 
 
 def _delivered_sends_of_uncertain_queue(facts: Facts, stream: Stream) -> Int:
-    """Return the sends that a consumer got from its queue, and that may have gone there without being recorded so."""
+    """Return the indices of the sends that only a delivery (in `stream`) ties to the consumer's queue.
+
+    The send itself names no queue, or it was retried and names another queue.
+    """
     is_recorded_here = facts.send_queue == stream.queue
     rows = np.flatnonzero(_may_be_in_any_queue(facts) & ~is_recorded_here)
     if not len(rows):
@@ -441,7 +457,7 @@ class _StreamOperations:
         else:
             delivery = row - len(self.result.send_rows)  # the rows of deliveries follow those of all sends
             pair = (int(stream.asked[delivery]), int(stream.answered[delivery]))
-        return tuple(dict.fromkeys(index for index in pair if index >= 0))
+        return tuple(dict.fromkeys(index for index in pair if index >= 0))  # -1: it never ended
 
     def value_number(self, row: int) -> int:
         """Return the number of the value that a row sent or delivered."""
@@ -452,10 +468,11 @@ class _StreamOperations:
         return int(self.result.stream.value[delivery])
 
     def value(self, row: int) -> str:
+        """Return the message of a send or a delivery, as text."""
         return value_text(self.facts.history, self.value_number(row))
 
     def why_unexpected(self, row: int) -> str:
-        """Return a text that says why a value cannot have been in the queue."""
+        """Return a clause that says why the message of the delivery `row` should not have been in this queue."""
         facts = self.facts
         number = self.value_number(row)
         send = int(facts.logs.send_by_value[number])

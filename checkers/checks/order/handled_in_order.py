@@ -39,7 +39,7 @@ def _judge_group(facts: Facts, group: str, findings: Findings) -> None:
     compared = 0
     for older, newer in _consecutive_values_of_keys(facts, among=first_handling):
         compared += 1
-        if first_handling[newer] < first_handling[older]:
+        if first_handling[newer] < first_handling[older]:  # these tuples sort by the order of handling
             findings.found(_overtaking_anomaly(facts.history, group, first_handling[newer], first_handling[older]))
     findings.counts[f"{group} compared"] = compared
     if not compared:
@@ -47,7 +47,10 @@ def _judge_group(facts: Facts, group: str, findings: Findings) -> None:
 
 
 def _first_handling_by_value(history: History, group: str) -> dict[int, _Handling]:
-    """Return a group's first handling of each value as (rank among all its handlings, value, event)."""
+    """Return by message number (value) when a consumer group first handled the message.
+
+    Each item is (index among all of the group's handlings, message number, index of the event).
+    """
     handlings = occurrences(history, group, HANDLE)
     values, ranks = np.unique(handlings.value, return_index=True)
     firsts = zip(ranks.tolist(), values.tolist(), handlings.event[ranks].tolist(), strict=True)
@@ -65,8 +68,10 @@ def _overtaking_anomaly(history: History, group: str, newer: _Handling, older: _
 
 
 def _consecutive_values_of_keys(facts: Facts, among: Container[int]) -> Iterator[tuple[int, int]]:
-    """Yield (older, newer) for each two acknowledged messages, `among` the given value numbers, that were sent one
-    after the other with the same ordering key."""
+    """Yield the message numbers (older, newer) of each two consecutive acknowledged sends with the same ordering key.
+
+    Messages that are not in `among` are skipped.
+    """
     sends = facts.history.sends
     acknowledged = sends.value[facts.is_acknowledged_by_send & sends.is_from_workload]
     last_of_key: dict[str, int] = {}

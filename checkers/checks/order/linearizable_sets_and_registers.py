@@ -35,9 +35,10 @@ BUDGET: Final = Budget(wall_ms=None, memory_mb=500, nodes=1_000_000)
 
 
 def check_set(facts: Facts) -> Record:
-    """Check that the last read of a set on each replica has all added elements, and that no read has others.
+    """Check that no read of a set has elements that nobody added, and that each node's last read lacks none.
 
-    Each read is judged alone, under a key of its own, together with the `add` operations that concern it.
+    Each read and its `add` operations form a small history, which the linearizability checker tests against its model
+    "set". Without a successful read the check is undecided.
     """
     findings = Findings(SET_KEEPS_ELEMENTS.name, SET_KEEPS_ELEMENTS.title)
     reads = sorted(_operations(facts, SET_READ), key=lambda read: read.invoked)
@@ -57,16 +58,19 @@ def _adds_by_element(facts: Facts) -> dict[Any, list[Operation]]:
 def _histories_of_reads(
     reads: list[Operation], adds: dict[Any, list[Operation]], findings: Findings
 ) -> list[Operation]:
-    """Return each read with the adds of its elements. A node's last read also gets the adds that it wrongly lacks, so
-    that the checker reports them."""
+    """Return the input for the set checker: each read with the adds of its elements, under a separate key per read.
+
+    A node's last read must be complete. So it also gets the earlier acknowledged adds that it lacks, which the checker
+    then finds to be lost. If it lacks later ones, `findings` becomes undecided.
+    """
     last_read_by_node = {read.node: read for read in reads if read.outcome == "ok"}
     operations: list[Operation] = []
     for read in reads:
-        elements = {canonical(element) for element in read.result}
+        elements_to_check = {canonical(element) for element in read.result}
         if last_read_by_node.get(read.node) is read:
-            absent = {element: adds[element] for element in adds if element not in elements}
-            elements |= _judge_absent_elements(read, absent, findings)
-        operations += _history_of_one_read(read, elements, adds)
+            absent = {element: adds[element] for element in adds if element not in elements_to_check}
+            elements_to_check |= _judge_absent_elements(read, absent, findings)
+        operations += _history_of_one_read(read, elements_to_check, adds)
     return operations
 
 
@@ -83,8 +87,11 @@ def _history_of_one_read(
 
 
 def _judge_absent_elements(last_read: Operation, absent: dict[Any, list[Operation]], findings: Findings) -> set[Any]:
-    """Of the elements that the last read lacks (`absent`, with their adds), return those that were acknowledged before
-    it began. Any that were acknowledged later make the check undecided."""
+    """Return the lost elements of a set: they were acknowledged before the last read began, and the read lacks them.
+
+    `absent` has the adds of each element that the read lacks. One that was acknowledged later makes the check
+    undecided.
+    """
     acknowledged_at = {element: _first_acknowledged(adds) for element, adds in absent.items()}
     if unread := sum(last_read.invoked < time < NEVER for time in acknowledged_at.values()):
         findings.doubt(f"{unread} elements were acknowledged after the last read had begun, and are not in it")
@@ -163,7 +170,10 @@ def _error_code(recorded: RecordedOperation) -> Any:
 
 
 def _judge(findings: Findings, operations: Sequence[Operation], model: str) -> Record:
-    """Judge operations by a model and return the record of the check."""
+    """Run the linearizability checker with a model such as "set", add its results to `findings`, and return them.
+
+    A malformed history, or a search that gave up, makes the check undecided (`doubt`).
+    """
     try:
         decision = api.check(operations, model, budget=BUDGET)
     except HistoryError as error:
@@ -176,6 +186,7 @@ def _judge(findings: Findings, operations: Sequence[Operation], model: str) -> R
         findings.doubt(reason)
     for witness in decision.witnesses:
         findings.found(_violation(decision, witness))
+    # Only some violations come with a counter-example (witness). The others are just counted.
     for anomaly, count in decision.counts.items():
         listed = sum(witness.anomaly == anomaly for witness in decision.witnesses)
         findings.more(anomaly.replace(" ", "-"), Severity.VIOLATION, count - listed)

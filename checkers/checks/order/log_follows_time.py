@@ -52,9 +52,10 @@ class Ranged:
 
 
 def inversions(ops: Ranged) -> tuple[Int, Int]:
-    """Find the appends that are lower in the log than an operation that had ended before they began.
+    """Find the appends that got too low an offset, such as offset 5 for a send that began after offset 7 was read.
 
-    Returns their rows in `ops`, and for each the row of the highest such operation. Takes O(n log n) time.
+    Returns two parallel arrays of rows in `ops`: these appends, and for each the earlier operation with the highest
+    offset. Takes O(n log n) time.
     """
     all_later: list[Int] = [np.zeros(0, np.int64)]
     all_earlier: list[Int] = [np.zeros(0, np.int64)]
@@ -66,9 +67,12 @@ def inversions(ops: Ranged) -> tuple[Int, Int]:
 
 
 def _completed_and_appends_per_queue(ops: Ranged) -> Iterator[tuple[Int, Int]]:
-    """Yield the rows of (completed operations sorted by their ends, appends) for each queue that has both."""
-    completed_by_queue = _rows_by_queue(ops, np.flatnonzero(ops.end < NEVER))
-    is_append = ops.hi < _UNBOUNDED  # a read may lag, so it sets no upper bound on the log's length
+    """Yield two arrays of rows for each queue: its completed operations in the order of their ends, and its appends.
+
+    `ops` is a table of appends and reads. A queue is skipped if either array would be empty.
+    """
+    completed_by_queue = _rows_by_queue(ops, np.flatnonzero(ops.end < NEVER))  # NEVER: no known end
+    is_append = ops.hi < _UNBOUNDED  # only appends have an upper bound (`hi`) on the log's length
     for queue, appends in _rows_by_queue(ops, np.flatnonzero(is_append)).items():
         completed = completed_by_queue.get(queue)
         if completed is not None:
@@ -89,15 +93,16 @@ def _slice_of(sorted_queues: Int, queue: int) -> slice:
 
 
 def _inversions_in_queue(ops: Ranged, completed: Int, appends: Int) -> tuple[Int, Int]:
-    """Return the appends whose place the log had passed before they began, and for each an operation that proves it.
+    """Return the appends that got too low an offset, and for each an earlier operation that shows it, as rows of `ops`.
 
-    `lo` and `hi` bound how far the log had grown at an operation. `completed` is sorted by the operations' ends.
+    Once a read of offset 7 has ended, a new append cannot get offset 5. `lo` and `hi` are the least and the greatest
+    size of the log at an operation. `completed` is sorted by end.
     """
-    proven_size = np.maximum.accumulate(ops.lo[completed])
-    size_at_begin = _last_value_before(ops.begin[appends], times=ops.end[completed], values=proven_size)
+    known_size = np.maximum.accumulate(ops.lo[completed])  # after each completed operation
+    size_at_begin = _last_value_before(ops.begin[appends], times=ops.end[completed], values=known_size)  # by append
     is_inverted = size_at_begin > ops.hi[appends]
-    first_proof = np.searchsorted(proven_size, size_at_begin[is_inverted])
-    return appends[is_inverted], completed[first_proof]
+    first_to_see_size = np.searchsorted(known_size, size_at_begin[is_inverted])  # indices into `completed`
+    return appends[is_inverted], completed[first_to_see_size]
 
 
 def _last_value_before(instants: Int, *, times: Int, values: Int) -> Int:
@@ -107,17 +112,20 @@ def _last_value_before(instants: Int, *, times: Int, values: Int) -> Int:
 
 
 def _state_while_appending(offsets: Int) -> Int:
-    """Number the state of a log during the append at each offset. Even numbers are the states between two appends."""
+    """Return the size of a log during the append at each offset, in half messages: 6 before offset 3, 7 during it."""
     return 2 * offsets + 1
 
 
 def _state_after_appending(offsets: Int) -> Int:
-    """Number the state of a log after the append at each offset, and before the next one."""
+    """Return the size of a log after the append at each offset, in half messages: 7 during offset 3, 8 after it."""
     return _state_while_appending(offsets) + 1
 
 
 def _kept_rows_with_sends(facts: Facts) -> tuple[Int, Int]:
-    """Return the readable log rows that no failover has discarded and whose send is known, and the row of each send."""
+    """Return two parallel arrays: the rows of the stored messages in `facts.logs`, and the rows of their sends.
+
+    Messages are left out if a failover discarded them, if they are unreadable, or if their send is unknown.
+    """
     logs = facts.logs
     log_rows = np.flatnonzero(logs.keeps_offset_by_row & (logs.value >= 0))
     send_rows = logs.send_by_value[logs.value[log_rows]]
@@ -126,33 +134,37 @@ def _kept_rows_with_sends(facts: Facts) -> tuple[Int, Int]:
 
 
 def _appends(facts: Facts) -> Ranged:
-    """Return an append operation for each stored message whose send is known, unless a failover rightly discarded it.
+    """Return a table with an append for each stored message: when its send ran, and how long the log was at its write.
 
-    A copy at an offset that the client was not told may have been written at any later time, so its append never ends.
+    A copy without an acknowledgement may have been written at any later time, so its append never ends.
     """
     sends = facts.history.sends
-    log_rows, send_rows = _kept_rows_with_sends(facts)
+    log_rows, send_rows = _kept_rows_with_sends(facts)  # parallel: each stored message and its send
     is_acknowledged = _is_acknowledged_copy(facts, log_rows, send_rows)
     offsets = facts.logs.offset[log_rows]
-    log_state = _state_while_appending(offsets)  # known exactly, so it is both the lower and the upper bound
+    log_size = _state_while_appending(offsets)  # exact, so it is both the lower (`lo`) and the upper bound (`hi`)
     return Ranged(
         queue=facts.logs.queue[log_rows].astype(np.int64),
         begin=sends.begin[send_rows],
         end=np.where(is_acknowledged, sends.end[send_rows], NEVER),
-        lo=log_state,
-        hi=log_state,
+        lo=log_size,
+        hi=log_size,
         event=sends.invoked[send_rows].astype(np.int64),
         offset=offsets,
     )
 
 
 def _is_acknowledged_copy(facts: Facts, log_rows: Int, send_rows: Int) -> Mask:
-    """Mark the pairs of a log row and its send in which the send succeeded and its answer was about this very copy."""
+    """Mark the stored messages whose send was acknowledged at that queue and offset. The two arrays are parallel.
+
+    Retries can store a message several times, but the acknowledgement is for only one of the copies.
+    """
     logs = facts.logs
     sends = facts.history.sends
     answered_offset = sends.offset[send_rows]
     is_this_copy = (sends.queue[send_rows] == logs.queue[log_rows]) & (answered_offset == logs.offset[log_rows])
-    if not facts.history.meta.claims.resends:  # then a single attempt has one copy, even if its answer has no offset
+    # Unless the client library resends by itself, one attempt makes one copy, so the answer needs no offset.
+    if not facts.history.meta.claims.resends:
         is_this_copy |= (answered_offset < 0) & (sends.attempts[send_rows] == 1)
     is_acknowledged: Mask = (sends.type[send_rows] == OK) & is_this_copy
     return is_acknowledged
@@ -168,25 +180,34 @@ def _highest_kept_offsets(facts: Facts) -> Int:
 
 
 def _certainly_kept_entries(facts: Facts) -> Int:
-    """Return the entries (messages that reads returned) that a failover neither discarded nor replaced by a copy."""
-    log_rows = facts.logs.row_by_entry
+    """Return the deliveries (rows of `history.entries`) whose message no failover can have truncated from the log.
+
+    It is not enough that the message still has its offset: a retry may have stored it there again after a truncation.
+    """
+    log_rows = facts.logs.row_by_entry  # the (queue, offset, message) of each delivery, as a row of the logs
     kept: Int = np.flatnonzero(keeps_offset(facts, log_rows))
-    may_be_replaced = _may_be_discarded_copies(facts, log_rows[kept], read_rows=facts.history.entries.read[kept])
-    return kept[~may_be_replaced]
+    may_be_discarded = _may_be_discarded_copies(facts, log_rows[kept], read_rows=facts.history.entries.read[kept])
+    return kept[~may_be_discarded]
 
 
 def _may_be_discarded_copies(facts: Facts, rows: Int, read_rows: Int) -> Mask:
-    """Mark the log rows that may have been truncated after their read, and stored at the same offset by a retry."""
+    """Mark the messages that may have been read, truncated by a failover, and stored at the same offset by a retry.
+
+    The arrays are parallel: the read `read_rows[i]` returned the message in the log row `rows[i]`.
+    """
     logs = facts.logs
     if facts.history.meta.claims.abilities.reads_committed or logs.keeps_offset_by_row.all():
-        return np.zeros(len(rows), dtype=bool)
-    truncated_at = _lowest_discarded_offsets(facts)[logs.queue[rows]]
-    is_in_truncated_tail: Mask = logs.offset[rows] > truncated_at
+        return np.zeros(len(rows), dtype=bool)  # readers see only committed messages, or nothing was truncated
+    first_discarded_offset = _lowest_discarded_offsets(facts)[logs.queue[rows]]
+    is_in_truncated_tail: Mask = logs.offset[rows] > first_discarded_offset
     return is_in_truncated_tail & _may_be_resent_after(facts, logs.value[rows], read_rows)
 
 
 def _may_be_resent_after(facts: Facts, values: Int, read_rows: Int) -> Mask:
-    """Mark the pairs of a value and a read in which the value's send was retried, and ended after the read."""
+    """Mark the messages that a producer may have sent again after a read: the send was retried, and ended later.
+
+    The arrays are parallel: the read `read_rows[i]` returned the message with the number `values[i]`.
+    """
     sends = facts.history.sends
     if not len(sends):
         return np.zeros(len(values), dtype=bool)
@@ -212,7 +233,7 @@ def _reads(facts: Facts) -> Ranged:
     A read of offset n proves at least n + 1 messages. It sets no upper limit, since reads may lag behind.
     """
     reads = facts.history.reads
-    highest = _highest_kept_offsets(facts)
+    highest = _highest_kept_offsets(facts)  # an offset for each read; -1: none
     rows = np.flatnonzero((highest >= 0) & (reads.kind != HANDLE))  # the call of a handler does not read the log
     return Ranged(
         queue=reads.queue[rows].astype(np.int64),
@@ -226,13 +247,14 @@ def _reads(facts: Facts) -> Ranged:
 
 
 def _join(parts: list[Ranged], is_queue_skipped: Mask) -> Ranged:
-    """Concatenate tables of operations, and leave out the operations on the skipped queues."""
+    """Concatenate tables of operations column by column, and drop the rows of the queues in `is_queue_skipped`."""
     columns = {
         name: np.concatenate([getattr(part, name) for part in parts])
         for name in ("queue", "begin", "end", "lo", "hi", "event", "offset")
     }
-    kept = ~is_queue_skipped[columns["queue"]] if len(is_queue_skipped) else np.zeros(len(columns["queue"]), dtype=bool)
-    return Ranged(**{name: column[kept] for name, column in columns.items()})
+    # The mask is indexed by queue number. It is empty only in a run without queues, which has nothing to keep.
+    keep = ~is_queue_skipped[columns["queue"]] if len(is_queue_skipped) else np.zeros(len(columns["queue"]), dtype=bool)
+    return Ranged(**{name: column[keep] for name, column in columns.items()})
 
 
 def _contradictory_queues(facts: Facts) -> Int:
@@ -329,7 +351,7 @@ def _inversion_anomaly(facts: Facts, ops: Ranged, later: int, earlier: int) -> A
     first = int(ops.event[earlier])
     second = int(ops.event[later])
     completion_of = history.events.partner
-    proof = tuple(int(event) for event in (first, completion_of[first], second, completion_of[second]) if event >= 0)
+    events = tuple(int(event) for event in (first, completion_of[first], second, completion_of[second]) if event >= 0)
     text = (
         f"in {facts.queue_name(queue)}, {_operation_text(facts, ops, earlier)} was over before "
         f"{_operation_text(facts, ops, later)} began, and yet stands above it in the log"
@@ -340,8 +362,8 @@ def _inversion_anomaly(facts: Facts, ops: Ranged, later: int, earlier: int) -> A
         text,
         scope=facts.queue_name(queue),
         offsets=(int(ops.offset[earlier]), int(ops.offset[later])),
-        ops=proof,
-        core=proof,
+        ops=events,
+        core=events,
     )
 
 

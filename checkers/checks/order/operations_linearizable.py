@@ -113,11 +113,14 @@ def _budget(calls: Sequence[Call], model: Any) -> api.Budget:
 
 
 def _check_linearizability(calls: Sequence[Call], model: Any, findings: Findings) -> CheckedHistory | None:
-    """Run the linearizability checker on the calls and return its result. What it leaves undecided is added to the
-    findings. Returns None if the model does not fit the calls, or if a user's own model raises an exception."""
+    """Run the linearizability checker on the calls, and return its result. Reasons for no verdict go to `findings`.
+
+    `model` is the name of a built-in model, or a user's own object. Returns None if it does not fit the calls, or if
+    the user's model raises an exception.
+    """
     budget = _budget(calls, model)
     try:
-        with garbage_collection_paused():
+        with garbage_collection_paused():  # for speed: this makes many objects, and no cycles
             converted = model_operations(calls, model if isinstance(model, str) else None)
         history = api.History(converted.operations)
         decision = api.check(history, model, budget=budget)
@@ -125,7 +128,7 @@ def _check_linearizability(calls: Sequence[Call], model: Any, findings: Findings
         findings.found(Anomaly(MODEL_MISMATCH, Severity.UNDECIDED, str(error).splitlines()[0]))
         return None
     except Exception as error:
-        if isinstance(model, str):
+        if isinstance(model, str):  # a crash of a built-in model is a bug of the lab
             raise
         findings.found(Anomaly(MODEL_MISMATCH, Severity.UNDECIDED, f"the model raised {crash_text(error)}"))
         return None
@@ -211,15 +214,16 @@ def _doubt_unread_keys(facts: Facts, calls: Sequence[Call], traits: ModelTraits,
 
 
 def _unread_keys(facts: Facts, calls: Sequence[Call], traits: ModelTraits) -> set[Any]:
-    """Return the keys that were written, and not read after all writes and faults.
+    """Return the written keys that were never read back.
 
-    `traits.reads` names the model's read operations. If it has none, any answer that reveals the state counts.
+    If the workload names its read operations (`traits.reads`), a key needs a read after all writes and faults. If not,
+    every successful call counts as a write, and any answer that reveals the state (as of a compare-and-set) will do.
     """
-    writes = [call for call in calls if call.kind == OK and call.f not in traits.reads]
+    writes = [call for call in calls if call.kind == OK and call.f not in traits.reads]  # `f` is the operation's name
     written_keys = {call.key for call in writes}
     if traits.reads:
         return written_keys - _keys_read_since(calls, traits, _last_change_ns(facts, writes))
-    if traits.is_own:  # of a user's own model it is not known which answers reveal the state
+    if traits.is_own:  # a user-defined model: it is not known which answers reveal the state
         return set()
     return written_keys - _keys_with_observed_state(calls, traits.name)
 
@@ -254,7 +258,10 @@ def _reveals_state(call: Call, operation: str) -> bool:
 
 
 def _doubt_drain(facts: Facts, findings: Findings) -> None:
-    """Make the check undecided if the cluster was not healed, running and ready for the final reads."""
+    """Make the check undecided unless the cluster was healed, running and ready before the final reads (`drain`).
+
+    The lab records each test of these conditions as a step. Only the first failed or untested condition is reported.
+    """
     for rule in (DrainRule.HEALED, DrainRule.ALL_RUNNING, DrainRule.READY):
         steps = [step for step in facts.drain.steps.values() if step.rule == rule]
         failures = [step.detail or f"{rule} failed" for step in steps if not step.ok]

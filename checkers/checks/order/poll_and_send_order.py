@@ -42,13 +42,15 @@ def _has_messages(reads: Reads) -> Mask:
 
 
 def _follows_removal(facts: Facts, entries: Int) -> Mask:
-    """Mark the entries (messages that reads returned) whose predecessor in the queue may have been removed by then, by
-    a retention limit or an operator's command."""
+    """Mark the delivered messages (`entries`) whose predecessor in the log may have been deleted before the delivery.
+
+    A retention limit or an operator's command then explains a gap before the message.
+    """
     if not _may_remove_messages(facts) or not len(facts.logs.value):
-        return np.zeros(len(entries), dtype=bool)
-    previous_values = _values_of_previous_rows(facts, facts.logs.row_by_entry[entries])
-    earliest_removal_ns = facts.retention.perhaps_gone[previous_values]
-    has_predecessor: Mask = previous_values >= 0
+        return np.zeros(len(entries), dtype=bool)  # nothing deletes messages, or the logs are empty
+    predecessors = _values_of_previous_rows(facts, facts.logs.row_by_entry[entries])  # message numbers; -1: none
+    earliest_removal_ns = facts.retention.perhaps_gone[predecessors]  # times; meaningless for -1, masked below
+    has_predecessor: Mask = predecessors >= 0
     return has_predecessor & (earliest_removal_ns <= read_times_ns(facts.history, entries))
 
 
@@ -64,20 +66,24 @@ def _values_of_previous_rows(facts: Facts, log_rows: Int) -> Int:
 
 
 def _follows_consumed(facts: Facts, entries: Int) -> Mask:
-    """For entries (messages that reads returned) that follow a gap in their batch, mark those where consumers have
-    received all messages of the gap. Nothing is marked unless consuming removes a message in this system."""
+    """Mark the gaps in batches that consumers explain: they received, and so removed, every message of the gap.
+
+    `history.entries` has a row for each delivered message, and `entries` are the rows just after the gaps. Nothing is
+    marked in a system that keeps consumed messages.
+    """
     history = facts.history
     if not history.meta.claims.consuming_removes:
         return np.zeros(len(entries), dtype=bool)
-    is_read_by_group = history.reads.group[history.entries.read] >= 0
-    is_consumed_by_row = np.isin(facts.logs.value, history.entries.value[is_read_by_group])
-    return _are_all_marked_between(facts, is_consumed_by_row, earlier=entries - 1, later=entries)
+    is_read_by_group = history.reads.group[history.entries.read] >= 0  # by delivered message; -1: no group
+    is_consumed_by_log_row = np.isin(facts.logs.value, history.entries.value[is_read_by_group])
+    return _are_all_marked_between(facts, is_consumed_by_log_row, earlier=entries - 1, later=entries)
 
 
 def _are_all_marked_between(facts: Facts, is_marked_by_row: Mask, *, earlier: Int, later: Int) -> Mask:
-    """Tell for each pair of entries (messages that reads returned) whether all log rows between them are marked.
+    """Tell for each pair of delivered messages (`earlier[i]`, `later[i]`) whether all log rows between them are marked.
 
-    Rows that a failover has discarded do not count. The logs are sorted by queue and offset.
+    The log is sorted by queue and offset, so a running count of unmarked rows must not grow across the gap. Rows that a
+    failover discarded do not count.
     """
     unmarked_so_far = np.cumsum(facts.logs.keeps_offset_by_row & ~is_marked_by_row)
     row_before_gap = facts.logs.row_by_entry[earlier]
@@ -87,16 +93,19 @@ def _are_all_marked_between(facts: Facts, is_marked_by_row: Mask, *, earlier: In
 
 
 def _has_only_filtered_between(facts: Facts, earlier: Int, later: Int) -> Mask:
-    """Mark the pairs of entries between which the queue has only messages that the reading group's filter rejects."""
+    """Mark the gaps that a consumer group's filter explains, since it rejects every message in the gap.
+
+    Gap i lies between the delivered messages `earlier[i]` and `later[i]`, which are rows of `history.entries`.
+    """
     history = facts.history
-    marked = np.zeros(len(later), dtype=bool)
+    is_explained = np.zeros(len(later), dtype=bool)
     if not history.meta.traits.routes:  # no group has a filter
-        return marked
-    group_by_pair = history.reads.group[history.entries.read[later]]
+        return is_explained
+    group_by_gap = history.reads.group[history.entries.read[later]]
     for number, name in enumerate(history.groups):
         all_rejected = _are_all_marked_between(facts, _is_rejected_by_filter(facts, name), earlier=earlier, later=later)
-        marked |= all_rejected & (group_by_pair == number)
-    return marked
+        is_explained |= all_rejected & (group_by_gap == number)
+    return is_explained
 
 
 def _is_rejected_by_filter(facts: Facts, group: str) -> Mask:
@@ -151,17 +160,26 @@ def report_inside_polls(facts: Facts, findings: Findings) -> None:
 
 
 def _wrong_steps_in_batches(facts: Facts, offset_step: Int) -> tuple[Mask, Mask, Mask]:
-    """Return which steps from one message of a batch to the next skip messages, go back, and leave offsets unused."""
-    messages_apart, is_judged = _steps_in_batches(facts)
-    skips = _without_excused_skips(facts, is_judged & (messages_apart > 1))
-    goes_back = is_judged & (messages_apart < 1)
+    """Compare each message of a polled batch with the next one, and return the masks (skips, goes back, has a hole).
+
+    Offsets 4 and 7 have an `offset_step` of 3. That is a skip if the queue has a message at 5 or 6. If it has none, the
+    two are 1 message apart, with a hole between them.
+    """
+    messages_apart, must_be_adjacent = _steps_in_batches(facts)
+    # Skipping deleted messages is allowed.
+    skips = _without_excused_skips(facts, must_be_adjacent & (messages_apart > 1))
+    goes_back = must_be_adjacent & (messages_apart < 1)
     must_use_every_offset = facts.history.meta.abilities.dense_positions
-    has_hole = is_judged & (messages_apart == 1) & (offset_step > 1) & must_use_every_offset
+    has_hole = must_be_adjacent & (messages_apart == 1) & (offset_step > 1) & must_use_every_offset
     return skips, goes_back, has_hole
 
 
 def _steps_in_batches(facts: Facts) -> tuple[Int, Mask]:
-    """Return for each message read how many messages further the next one is in the queue, and where that must be 1."""
+    """Compare each delivered message (entry) with the next one, and return two arrays over these pairs.
+
+    The first has their distance in the queue, in messages (1 for neighbours). The second marks the pairs that must be
+    neighbours, because they came in one batch that may have no gaps.
+    """
     index_in_queue = ranks_of(facts, facts.logs.row_by_entry)
     is_known = index_in_queue >= 0
     are_both_known = is_known[:-1] & is_known[1:]
@@ -169,7 +187,10 @@ def _steps_in_batches(facts: Facts) -> tuple[Int, Mask]:
 
 
 def _without_excused_skips(facts: Facts, is_before_gap: Mask) -> Mask:
-    """Of the entries that a gap follows in their batch, unmark those whose gap retention or consumers explain."""
+    """Return the mask `is_before_gap` without the legal gaps, whose messages were deleted or consumed.
+
+    Element i is True if a batch skips messages between the delivered messages i and i + 1.
+    """
     before_gap = np.flatnonzero(is_before_gap)
     after_gap = before_gap + 1
     is_excused = _follows_removal(facts, after_gap) | _follows_consumed(facts, after_gap)
@@ -177,7 +198,10 @@ def _without_excused_skips(facts: Facts, is_before_gap: Mask) -> Mask:
 
 
 def _must_precede_next(facts: Facts) -> Mask:
-    """Tell for each entry (a message that a read returned) but the last whether the next is in its gapless batch."""
+    """Mark the pairs of delivered messages (entries i and i + 1) that must be neighbours in their queue.
+
+    They must if one read returned both, and that read is not allowed to skip messages.
+    """
     read_by_entry = facts.history.entries.read
     is_in_same_batch = equals_next(read_by_entry)
     return is_in_same_batch & _must_be_gapless(facts)[read_by_entry[:-1]]
@@ -194,7 +218,7 @@ def _must_be_gapless(facts: Facts) -> Mask:
 
 
 def _batch_anomaly(facts: Facts, kind: str, description: str, entry: int) -> Anomaly:
-    """Return the violation for an entry and the next one of the same batch."""
+    """Return the violation for two consecutive messages of a polled batch, which are `entry` and the next entry."""
     entries = facts.history.entries
     following = entry + 1
     read = int(entries.read[entry])
@@ -230,29 +254,34 @@ def _report_jumps(facts: Facts, findings: Findings, kind: str, previous: Int, cu
 
 
 def _steps_between_polls(facts: Facts, previous: Int, current: Int) -> tuple[Int, Mask, Mask]:
-    """Compare the last message of each `previous` poll with the first of the `current` one. Return how many messages
-    apart they are in the queue (1 is right), which pairs skip messages without a reason, and which go back."""
+    """Compare the last message of each `previous` poll with the first message of the `current` poll.
+
+    Returns three arrays over these pairs: the distance in messages (1 is correct), whether messages were skipped that
+    were neither deleted nor filtered out, and whether the consumer went back.
+    """
     reads = facts.history.reads
-    last_entry = reads.stop[previous] - 1
+    last_entry = reads.stop[previous] - 1  # a poll returned the messages (entries) `start:stop`
     first_entry = reads.start[current]
-    rank = ranks_of(facts, facts.logs.row_by_entry)
-    have_ranks = (rank[last_entry] >= 0) & (rank[first_entry] >= 0)
-    rank_step = rank[first_entry] - rank[last_entry]
+    index_in_queue = ranks_of(facts, facts.logs.row_by_entry)  # by entry; -1 if unknown
+    are_both_known = (index_in_queue[last_entry] >= 0) & (index_in_queue[first_entry] >= 0)
+    distance = index_in_queue[first_entry] - index_in_queue[last_entry]
     may_skip = _follows_removal(facts, first_entry) | _has_only_filtered_between(facts, last_entry, first_entry)
-    skips = have_ranks & (rank_step > 1) & ~may_skip
-    goes_back = have_ranks & (rank_step < 1)
-    return rank_step, skips, goes_back
+    skips = are_both_known & (distance > 1) & ~may_skip
+    goes_back = are_both_known & (distance < 1)
+    return distance, skips, goes_back
 
 
 def _consecutive_polls(facts: Facts, polls: Int) -> tuple[Int, Int]:
-    """Pair each non-empty poll with the last successful, non-empty poll of the same process and queue before it.
+    """Return the pairs of non-empty polls in which the later must continue the earlier, as (earlier rows, later rows).
 
-    Returns the earlier and the later rows of `Reads`. No pair spans a reset of the position: a seek, an offset that
-    the broker moved, or a lost assignment.
+    Both have the same process and queue, the earlier one succeeded, and no seek or reassignment lies between them.
     """
     reads = facts.history.reads
+    # Sort by process, then queue, then time.
     polls = polls[np.lexsort((reads.returned[polls], reads.queue[polls], reads.process[polls]))]
     has_messages = _has_messages(reads)[polls]
+    # For each poll, two indices into the sorted `polls`: the last success before it (-1: none), and the last reset up
+    # to it. The first poll of each process and queue counts as a reset, so no pair crosses that border.
     previous_success = _previous_marked_index(has_messages & (reads.type[polls] == OK))
     last_reset = _last_marked_index(_resets_position(reads, polls))
     is_paired = has_messages & (previous_success >= last_reset)
@@ -278,16 +307,16 @@ def _last_marked_index(marked: Mask) -> Int:
 
 
 def _jump_anomaly(facts: Facts, kind: str, severity: Severity, previous: int, current: int) -> Anomaly:
-    """Return the finding for the poll `current`, which did not go on where the poll `previous` had ended."""
+    """Return the finding for a consumer that skipped messages or went back between two consecutive polls."""
     history = facts.history
     reads = history.reads
-    last_entry = int(reads.stop[previous]) - 1
+    last_entry = int(reads.stop[previous]) - 1  # a poll returned the rows `start:stop` of `history.entries`
     first_entry = int(reads.start[current])
     offsets = (int(history.entries.offset[last_entry]), int(history.entries.offset[first_entry]))
     queue = int(reads.queue[current])
     name = facts.queue_name(queue)
-    skipped = _values_between(facts, queue, *offsets)
-    values = tuple(value_text(history, value) for value in skipped[:8].tolist())
+    skipped = _values_between(facts, queue, *offsets)  # empty if it went back
+    values = tuple(value_text(history, value) for value in skipped[:8].tolist())  # a few examples
     if kind == "poll-skip":
         description = f"skipping what stands between ({len(skipped)}: {', '.join(values)})"
     else:
@@ -301,7 +330,7 @@ def _jump_anomaly(facts: Facts, kind: str, severity: Severity, previous: int, cu
 
 
 def _values_between(facts: Facts, queue: int, after: int, before: int) -> Int:
-    """Return the values that a queue holds strictly between two offsets."""
+    """Return the numbers of a queue's messages strictly between two offsets, except those that a failover discarded."""
     logs = facts.logs
     rows = slice(*logs.span(queue))
     is_between = (logs.offset[rows] > after) & (logs.offset[rows] < before)
@@ -319,14 +348,18 @@ def report_requested_offsets(facts: Facts, findings: Findings) -> None:
 
 
 def _compare_with_requested_offsets(facts: Facts, read_rows: Int) -> tuple[Int, Mask, Mask]:
-    """Return for each read: the first log row that it skipped or -1, whether that is wrong, whether it began early."""
+    """Compare the offset that each read requested with the first offset that it received.
+
+    Returns three arrays by read: the log row of the first skipped message (-1: none), whether it skipped messages
+    without an excuse such as retention, and whether it received a lower offset than it requested.
+    """
     reads = facts.history.reads
     requested = reads.requested_offset[read_rows]
-    first_entries = reads.start[read_rows]
+    first_entries = reads.start[read_rows]  # each read's first message, as a row of `history.entries`
     received = facts.history.entries.offset[first_entries]
     skipped_log_rows = _first_row_between(facts, reads.queue[read_rows], begins=requested, ends=received)
-    skips = (skipped_log_rows >= 0) & ~_may_follow_gap(facts, first_entries)
-    return skipped_log_rows, skips, received < requested
+    skips_wrongly = (skipped_log_rows >= 0) & ~_may_follow_gap(facts, first_entries)
+    return skipped_log_rows, skips_wrongly, received < requested
 
 
 def _report_wrong_starts(facts: Facts, findings: Findings, kind: str, read_rows: Int, skipped_log_rows: Int) -> None:
@@ -338,16 +371,17 @@ def _report_wrong_starts(facts: Facts, findings: Findings, kind: str, read_rows:
 
 
 def _may_follow_gap(facts: Facts, first_entries: Int) -> Mask:
-    """Given the first message of several reads, mark those before which the read may rightly have skipped others.
+    """Mark the reads that were allowed to skip messages before their first one (`first_entries`).
 
-    Retention may have removed them. Or, where offsets may have gaps, the message came from a deposed leader and was
-    discarded, and the next leader filled the gap before it.
+    Retention may have deleted the skipped messages. Or they did not exist yet: an old leader left offset 5 unused and
+    served 6, and its successor discarded 6 and wrote 5.
     """
     follows_removal = _follows_removal(facts, first_entries)
     uses_every_offset = facts.history.meta.abilities.dense_positions
     if uses_every_offset:
         return follows_removal
-    was_discarded = ranks_of(facts, facts.logs.row_by_entry[first_entries]) < 0  # it has no place in the log
+    # A discarded message has no index (rank) in its queue.
+    was_discarded = ranks_of(facts, facts.logs.row_by_entry[first_entries]) < 0
     return follows_removal | was_discarded
 
 
@@ -361,8 +395,12 @@ def _reads_from_offset(facts: Facts) -> Int:
 
 
 def _first_row_between(facts: Facts, queues: Int, begins: Int, ends: Int) -> Int:
-    """Return for each (queue, begin, end) the first kept log row with `begin <= offset < end`, or -1 if none has."""
+    """Return for each range of offsets the log row of its first message, or -1 if the range is empty.
+
+    Range i is `begins[i] <= offset < ends[i]` in `queues[i]`. Messages that a failover discarded do not count.
+    """
     kept_rows = np.flatnonzero(facts.logs.keeps_offset_by_row)
+    # A binary search for both ends: the messages of range i are `kept_rows[first[i]:stop[i]]`.
     first, stop = _search_offsets(facts, kept_rows, queues, np.stack([begins, ends]))
     has_rows = first < stop
     rows = np.full(len(queues), -1, dtype=np.int64)
@@ -400,18 +438,21 @@ def _wrong_start_anomaly(facts: Facts, kind: str, severity: Severity, read: int,
 
 
 def report_send_order(facts: Facts, findings: Findings) -> None:
-    """Report messages that one process sent to one queue, and that are stored in another order."""
+    """Report messages that one process sent to one queue, and that are stored in another order.
+
+    Runs with delayed or transactional messages are skipped if those get their offsets only when due or committed.
+    """
     if not len(facts.history.sends) or _gets_offsets_later(facts):
         return
-    queue_by_send, rank_by_send = _stored_places(facts)
+    queue_by_send, rank_by_send = _stored_places(facts)  # a rank is the message's index in its queue; -1: unknown
     earlier_sends, later_sends = _consecutive_sends(facts, queue_by_send, is_stored=rank_by_send >= 0)
-    for kind, severity, is_wrong in _misordered_pairs(facts, earlier_sends, later_sends, rank_by_send):
-        pairs = zip(earlier_sends[is_wrong].tolist(), later_sends[is_wrong].tolist(), strict=True)
+    for kind, severity, is_wrong_by_pair in _misordered_pairs(facts, earlier_sends, later_sends, rank_by_send):
+        pairs = zip(earlier_sends[is_wrong_by_pair].tolist(), later_sends[is_wrong_by_pair].tolist(), strict=True)
         anomalies = (
             _send_order_anomaly(facts, kind, severity, queue=int(queue_by_send[first]), first=first, second=second)
             for first, second in pairs
         )
-        report_capped(findings, anomalies, total=int(is_wrong.sum()))
+        report_capped(findings, anomalies, total=int(is_wrong_by_pair.sum()))
 
 
 def _gets_offsets_later(facts: Facts) -> bool:
@@ -422,9 +463,10 @@ def _gets_offsets_later(facts: Facts) -> bool:
 
 
 def _misordered_pairs(facts: Facts, earlier: Int, later: Int, rank: Int) -> Iterator[tuple[str, Severity, Mask]]:
-    """Yield each type of finding with a mask of the pairs of consecutive sends (`earlier`, `later`) that have it.
+    """Yield (type of finding, severity, mask of pairs) for consecutive sends that are stored in reverse order or apart.
 
-    `rank` has for each send its message's index in the queue. The prefix "int-" means inside one batch.
+    Pair i is the sends `earlier[i]` and `later[i]`. `rank` has for each send its message's index in the queue. The
+    prefix "int-" means inside one batch. Between batches, a retry excuses a reversal.
     """
     sends = facts.history.sends
     rank_step = rank[later] - rank[earlier]
@@ -478,7 +520,7 @@ def _send_order_anomaly(facts: Facts, kind: str, severity: Severity, queue: int,
 def measure_lag(facts: Facts, findings: Findings) -> None:
     """Record the largest lag of a reader, overall and by queue.
 
-    The lag of a read is how long the oldest message that the reader still lacked had been known to exist.
+    A reader's lag is the age of the oldest message that it has not read yet. Only `LAG_QUEUES` queues are listed.
     """
     if not len(facts.logs.queue):
         return

@@ -56,8 +56,10 @@ def check_read_as_written(facts: Facts) -> Record:
 
 
 def _report_unseen(facts: Facts, findings: Findings) -> None:
-    """Count the acknowledged messages that nobody ever read, and report those as undecided whose loss the final read
-    cannot prove. The check acknowledged-survive reports the proven losses."""
+    """Count the acknowledged messages that nobody ever read, and report the possibly lost ones as undecided.
+
+    Those that are certainly lost (`never_read_sends`) are only counted, since another check reports them.
+    """
     possibly_lost = facts.lost.undecided
     was_read = facts.logs.was_read_by_value[facts.history.sends.value[possibly_lost]]
     unread = possibly_lost[~was_read].tolist()
@@ -137,19 +139,21 @@ def _send_rows_of_entries(facts: Facts) -> Int:
 
 
 def _count_handlings(facts: Facts, findings: Findings) -> None:
-    """Count for each group how often its messages were handled. More than once is a note, since no group promises
-    otherwise."""
+    """Store for each consumer group a histogram of how often it handled each message, and add a note on repetitions.
+
+    Repetitions are no violation, since delivery is at least once.
+    """
     history = facts.history
     reads = history.reads
-    entries = history.entries
-    handled = (reads.kind == HANDLE) & (reads.type == OK)
-    for group in np.unique(reads.group[handled]).tolist():
-        of_group = (handled & (reads.group == group))[entries.read] & (entries.value >= 0)
-        count_by_value = np.bincount(entries.value[of_group])
-        name = history.groups[group] if group >= 0 else "?"
+    entries = history.entries  # one row for each message that a read returned; the value -1 is unreadable
+    is_handler_success = (reads.kind == HANDLE) & (reads.type == OK)  # by read
+    for group in np.unique(reads.group[is_handler_success]).tolist():
+        is_handled_entry = (is_handler_success & (reads.group == group))[entries.read] & (entries.value >= 0)
+        count_by_value = np.bincount(entries.value[is_handled_entry])
+        name = history.groups[group] if group >= 0 else "?"  # -1: no group was recorded
         findings.details.setdefault("handled times", {})[name] = _histogram(count_by_value)
         if (count_by_value > 1).any():
-            findings.found(_repeated_handling_note(facts, name, of_group, count_by_value))
+            findings.found(_repeated_handling_note(facts, name, is_handled_entry, count_by_value))
 
 
 def _histogram(counts: Int) -> dict[str, int]:
@@ -159,13 +163,15 @@ def _histogram(counts: Int) -> dict[str, int]:
 
 
 def _repeated_handling_note(facts: Facts, group: str, of_group: Mask, count_by_value: Int) -> Anomaly:
-    """Return the note that a group handled messages more than once. Its evidence is up to four handlings of the most
-    frequent one. `of_group` marks the entries that the group handled."""
+    """Return the note that a consumer group handled messages more than once, with the most frequent one as its example.
+
+    `of_group` marks the group's deliveries in `history.entries`. `count_by_value` is indexed by message number.
+    """
     history = facts.history
     most_frequent = int(np.argmax(count_by_value))
     handlings = np.unique(history.entries.read[of_group & (history.entries.value == most_frequent)])
     ops: tuple[int, ...] = ()
-    for row in handlings[:4]:
+    for row in handlings[:4]:  # a few are enough as evidence
         ops += (int(history.reads.invoked[row]), int(history.reads.returned[row]))
     repeated = np.count_nonzero(count_by_value > 1)
     example = value_text(history, most_frequent)

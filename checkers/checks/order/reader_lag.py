@@ -33,7 +33,7 @@ def largest_lags(facts: Facts) -> Iterator[tuple[int, int, int]]:
         offsets = facts.logs.offset[log_rows]
         if len(offsets):
             oldest_unread_ns = _oldest_unread_ns(last_offsets, offsets=offsets, seen_ns=first_seen_by_row[log_rows])
-            lags = read_ns - np.minimum(oldest_unread_ns, read_ns)
+            lags = read_ns - np.minimum(oldest_unread_ns, read_ns)  # by read; 0 if nothing was unread yet
             yield queue, int(lags.max()), int(read_ns[lags.argmax()])
 
 
@@ -58,9 +58,10 @@ def _successful_reads_by_queue(reads: Reads) -> Iterator[tuple[int, Int]]:
 
 
 def _oldest_unread_ns(last_read_offsets: Int, *, offsets: Int, seen_ns: Int) -> Int:
-    """Return for each last-read offset when a message beyond it was first seen; NEVER if none was, or for -1.
+    """Return for each of a reader's positions (`last_read_offsets`) when its oldest unread message first appeared.
 
-    `offsets` (sorted) and `seen_ns` describe the messages of one queue.
+    `offsets` (sorted) and `seen_ns` describe the messages of one queue. The result is NEVER if nothing is unread, or if
+    the position is unknown (-1).
     """
     first_unread = np.searchsorted(offsets, last_read_offsets, side="right")
     earliest_from_here = suffix_minima(seen_ns)
@@ -68,7 +69,10 @@ def _oldest_unread_ns(last_read_offsets: Int, *, offsets: Int, seen_ns: Int) -> 
 
 
 def _first_seen_ns(facts: Facts) -> Int:
-    """Return for each log row when an answer first showed it; NEVER if a failover has rightly discarded it."""
+    """Return for each stored message (log row) when an acknowledgement or a read first showed it to a client.
+
+    The time is NEVER for a message that a failover discarded.
+    """
     first_seen = np.full(len(facts.logs.queue), NEVER, dtype=np.int64)
     for log_rows, times_ns in (_rows_named_by_sends(facts), _rows_returned_by_reads(facts)):
         np.minimum.at(first_seen, log_rows, times_ns)

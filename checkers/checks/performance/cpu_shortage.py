@@ -28,7 +28,10 @@ class CpuTimes:
     operation took."""
 
     def __init__(self, all_samples: Sequence[NodeSamples], done: Int, clients: Collection[str]) -> None:
-        """`done` has the end times of the run's operations, and `clients` the names of the client hosts."""
+        """Group the CPU samples of all processes by node.
+
+        `done` has the end times of the run's operations, and `clients` the names of the client hosts.
+        """
         self._clients = {samples.index for samples in all_samples if samples.node in clients}
         self._samples_by_node: dict[str, list[NodeSamples]] = {}
         for samples in all_samples:
@@ -36,9 +39,10 @@ class CpuTimes:
         self._operation_ends = done
 
     def explains_growth(self, times: ResponseTimes, asked: Int, grown_ms: float) -> bool:
-        """Tell whether waiting for a CPU, and not more work, explains that a node's answers got `grown_ms` slower.
+        """Tell whether a shortage of CPUs explains why a node's response `times` grew by `grown_ms`.
 
-        `asked` has the start times of the requests over which its response `times` grew.
+        It does if the added waits for a CPU cover the growth, and the node does not compute more than before. `asked`
+        has the start times of the requests.
         """
         added_wait_ms = self._added_cpu_wait_ms(times, request_times=asked)
         waits_per_answer = TURNS
@@ -53,8 +57,11 @@ class CpuTimes:
         return node_ms + clients_ms
 
     def _has_more_work(self, node: str, request_times: Int, grown_ms: float) -> bool:
-        """Tell whether a node's answers became slower by `grown_ms` because it computes more: the second half of the
-        requests cost clearly more CPU time each, and that accounts for a fair share of the added delay."""
+        """Tell whether a node's response time grew by `grown_ms` because the node computes more.
+
+        The later half of the requests must cost `DEARER` times as much CPU time each as the earlier half, and the added
+        CPU time must account for a minimum share of the added delay.
+        """
         first_half, second_half = _halves(request_times)
         clearly_higher_cost = DEARER * self.cost(node, *first_half)
         costs_more_cpu = self.cost(node, *second_half) >= clearly_higher_cost
@@ -68,7 +75,7 @@ class CpuTimes:
         return added_cpu_s_per_ns * (end_ns - begin_ns) * 1e3
 
     def _samples_of_requesters(self, times: ResponseTimes) -> list[NodeSamples]:
-        """Return the samples of the processes that made these requests."""
+        """Return the CPU samples of the client processes whose requests are measured in `times`."""
         hosts = set(times.host.tolist())
         if LAB in hosts:  # the lab's own process is not sampled; it waits as those of the clients do
             hosts |= self._clients
@@ -85,10 +92,10 @@ class CpuTimes:
         )
 
     def costs(self, samples: NodeSamples, done: Int) -> tuple[Int, Float]:
-        """Divide the operations (`done` has their end times) into blocks of equal count, and return each block's end
-        and a node's CPU milliseconds per operation in it.
+        """Return a time series of a node's CPU cost: (times, CPU milliseconds per operation).
 
-        If the clients' CPU time has grown too, the machine became slower, and the result is corrected by that factor.
+        The operations, which ended at the times `done`, are divided into `BLOCKS` blocks of equal count. The cost is
+        corrected for a slowdown of the whole machine, which shows in the clients' CPU time.
         """
         edges = _block_edges(done)
         ms_per_block = _cpu_ms_between(edges, [samples]) / self._machine_slowdown(edges)
@@ -96,7 +103,10 @@ class CpuTimes:
         return edges[1:], ms_per_operation
 
     def _machine_slowdown(self, block_edges: Int) -> Float:
-        """Return for each block the clients' CPU time relative to the first quarter of the blocks, and at least 1."""
+        """Return by which factor (at least 1) the machine has slowed down in each block of equally many operations.
+
+        The measure is the clients' CPU time in the block, relative to its median in the first quarter of the blocks.
+        """
         clients_ms = _cpu_ms_between(block_edges, self._samples_of(self._clients))
         first_quarter_ms = float(np.median(clients_ms[: BLOCKS // 4]))
         slowdown: Float = np.maximum(clients_ms / first_quarter_ms, 1.0) if first_quarter_ms > 0 else np.ones(BLOCKS)
@@ -112,8 +122,12 @@ class CpuTimes:
 
 
 def _least_added_cpu_ms(grown_ms: float, request_count: int) -> float:
-    """Return the added CPU time that would make up the share `COMPUTED` of the delay of the later half of requests."""
-    mean_delay_ms = grown_ms / 2  # with linear growth, the means of the two halves differ by half of it
+    """Return how much more CPU time a node must have used for computation to count as the cause of its slowdown.
+
+    Its response time grew by `grown_ms` over the requests. The result is a fixed fraction (`COMPUTED`) of the total
+    time that the later half of the requests took longer than the earlier half.
+    """
+    mean_delay_ms = grown_ms / 2  # a linear rise from 0 to 8 ms gives halves with means of 2 and 6 ms
     later_requests = request_count / 2
     return COMPUTED * mean_delay_ms * later_requests
 

@@ -42,9 +42,10 @@ class _Waits(NamedTuple):
 
 
 def _wait_begin_events(history: History, polls: Int, ready_events: Int) -> Int:
-    """Return the events at which readers began to wait. Each poll got a message that was ready at its ready event.
+    """Return for each message the index of the event at which its consumer began to wait for it.
 
-    Most readers always wait. One with assigned queues polls when it likes, so it waits only from its next poll on.
+    Message i became available at `ready_events[i]`, and `polls[i]` returned it. The wait normally begins at once. But a
+    consumer with assigned queues polls when it likes, so it waits only from its first poll after that event.
     """
     is_assigned = history.reads.mode[polls] == MODE_ASSIGN
     polled_later = is_assigned & (history.reads.invoked[polls] > ready_events)
@@ -54,13 +55,14 @@ def _wait_begin_events(history: History, polls: Int, ready_events: Int) -> Int:
 
 
 def _next_poll_events(history: History, polls: Int, from_events: Int) -> Int:
-    """For each poll and event, return the next event at which the same process polled the same assigned queue.
+    """Return for each i when the process of `polls[i]` first polled the same queue at or after `from_events[i]`.
 
-    The result has no meaning where there is none.
+    Times are indices of events. Where there is no such poll, the result is meaningless.
     """
-    sorted_keys = _sorted_keys_of_assigned_polls(history)  # a key packs (process, queue, event)
-    next_index = np.searchsorted(sorted_keys, _sort_keys(history, polls, from_events))
-    next_keys: Int = sorted_keys.take(next_index, mode="clip")
+    # A key is `process_and_queue * event_count + event`, so one binary search serves all processes and queues.
+    all_poll_keys = _sorted_keys_of_assigned_polls(history)
+    next_index = np.searchsorted(all_poll_keys, _sort_keys(history, polls, from_events))
+    next_keys: Int = all_poll_keys.take(next_index, mode="clip")  # the index may lie past the end
     event_count = len(history)
     return next_keys % event_count  # unpacks the event
 
@@ -81,8 +83,10 @@ def _sort_keys(history: History, polls: Int, events: Int) -> Int:
 
 
 def deliveries(facts: Facts, calm: Mask) -> list[Delivered]:
-    """Return for each node how long its messages took to reach a reader that already had the previous message. `calm`
-    marks the events outside of faults, and only sends that began at those count."""
+    """Return for each node how long its messages took to reach a consumer that was waiting for them.
+
+    `calm` is a mask by event that is True outside of faults. Only sends that began then count.
+    """
     waits_by_group = [_waits_of_group(facts, calm, is_poll) for is_poll in _polls_of_each_group(facts.history)]
     if not waits_by_group:
         return []
@@ -115,40 +119,46 @@ def _deliveries_of_node(history: History, waits: _Waits, node: int) -> Delivered
 
 
 def _waits_of_group(facts: Facts, is_undisturbed: Mask, is_poll_of_group: Mask) -> _Waits:
-    """Return a group's waits for messages under load, where the same reader had got the previous message too."""
+    """Return how long a consumer group waited for each message, during the load and for sends outside of faults.
+
+    A message counts only if the same consumer got its predecessor, and so was ready for it. `is_undisturbed` is a mask
+    by event, and `is_poll_of_group` one by read.
+    """
     process_by_read = facts.history.reads.process
+    # For each message: its send, the poll that returned it, and the poll that returned its predecessor.
     send_rows, polls, previous_polls = _sends_with_polls(facts.history, is_poll_of_group)
     waits = _waits_for_sends(facts.history, send_rows, polls, previous_polls)
     is_same_reader = process_by_read[polls] == process_by_read[previous_polls]
     has_waited_under_load = (waits.since < waits.received_at) & (waits.received_at <= facts.span.load_end)
-    is_measured = is_same_reader & has_waited_under_load & is_undisturbed[waits.sent]
+    is_measured = is_same_reader & has_waited_under_load & is_undisturbed[waits.sent]  # `sent` is an event
     return _Waits(*(column[is_measured] for column in waits))
 
 
 def _waits_for_sends(history: History, send_rows: Int, polls: Int, previous_polls: Int) -> _Waits:
-    """Return a reader's wait for each send. `polls` returned its message, and `previous_polls` the message before.
+    """Return a table of when a consumer began to wait for each message, and when it got it.
 
-    A message is ready for the reader once it is acknowledged and the one before has been received.
+    The arrays are parallel: a message's send, the poll that returned it, and the poll that returned its predecessor.
     """
     time_by_event = history.events.time
+    # A message is ready once it is acknowledged and its predecessor is received. The later event has the higher index.
     ready_events = np.maximum(history.sends.returned[send_rows], history.reads.returned[previous_polls])
     return _Waits(
         node=history.sends.node[send_rows],
-        since=time_by_event[_wait_begin_events(history, polls, ready_events)],
+        since=time_by_event[_wait_begin_events(history, polls, ready_events)],  # later if it was not polling yet
         received_at=time_by_event[history.reads.returned[polls]],
         host=client_hosts(history, history.reads.process[polls]),
-        sent=history.sends.invoked[send_rows],
+        sent=history.sends.invoked[send_rows],  # an event index, not a time
     )
 
 
 def _sends_with_polls(history: History, is_poll_of_group: Mask) -> tuple[Int, Int, Int]:
-    """Return the rows of successful sends, the group's first poll of each one's message, and its first poll of the
-    message at the offset before. Sends are left out if one of these polls or their node is unknown."""
+    """Return three parallel arrays: a successful send, the group's first poll of its message, and that of the message
+    at the offset before. A send is left out if one of these polls or its node is unknown (-1)."""
     sends = history.sends
-    previous, rows = _sends_at_adjacent_offsets(history)
-    first_poll = _first_polls(history, is_poll_of_group)
-    polls = first_poll[sends.value[rows]]
-    previous_polls = first_poll[sends.value[previous]]
+    previous_sends, rows = _sends_at_adjacent_offsets(history)
+    first_poll_by_value = _first_polls(history, is_poll_of_group)
+    polls = first_poll_by_value[sends.value[rows]]
+    previous_polls = first_poll_by_value[sends.value[previous_sends]]
     is_known = (polls >= 0) & (previous_polls >= 0) & (sends.node[rows] >= 0)
     return rows[is_known], polls[is_known], previous_polls[is_known]
 
@@ -185,8 +195,7 @@ def _received_in_order(history: History, is_selected_read: Mask) -> tuple[Int, I
 
 
 def held_back_messages(delivered: Iterable[Delivered], all_times: Iterable[ResponseTimes]) -> list[UnansweredRequest]:
-    """Return the messages that their reader got long after they had been acknowledged, while the node that stored
-    them answered others."""
+    """Return the messages for which a consumer waited long although their node was answering sends, oldest first."""
     sends_by_node = {times.node: times for times in all_times if times.kind == SENT}
     held_back: list[UnansweredRequest] = []
     for messages in delivered:
@@ -196,7 +205,11 @@ def held_back_messages(delivered: Iterable[Delivered], all_times: Iterable[Respo
 
 
 def _held_back_by_node(messages: Delivered, sends: ResponseTimes) -> Iterator[UnansweredRequest]:
-    """Yield each long wait of a reader for one of a node's `messages`, if the node answered `sends` meanwhile."""
+    """Yield the messages that a node held back: a consumer waited at least `HELD_NS`, while the node answered `sends`.
+
+    The wait is reported like a slow request: `asked_at` is when the consumer began to wait, and `answered_at` is when
+    it got the message.
+    """
     waited_ns = messages.answered_at - messages.asked_at
     for row in np.flatnonzero(waited_ns >= HELD_NS).tolist():
         begin_ns, end_ns = int(messages.asked_at[row]), int(messages.answered_at[row])
