@@ -50,7 +50,7 @@ class BackgroundProcess:
         return ask(self.folder, request)
 
     def has_differences(self) -> bool:
-        """Return whether our nodes have logged a call that Apache's would treat differently."""
+        """Return whether the lab's own brokers have logged a client call that Apache RocketMQ treats differently."""
         return bool(self._differences.read())
 
     def new_differences(self) -> list[str]:
@@ -63,7 +63,7 @@ class BackgroundProcess:
     def stop(self) -> None:
         """Stop the cluster with its programs, and wait until the process has ended."""
         self.is_stopped = True
-        self._differences.read()  # while the logs exist
+        self._differences.read()  # collect the logged deviations from Apache RocketMQ while the logs exist
         with contextlib.suppress(LabError):  # it may have been stopped already, for example by `lab down`
             ask(self.folder, StopCluster())
         wait_for_end(self.location.pid)

@@ -46,6 +46,7 @@ class FaultRefusals:
     """``typed`` is the command `lab up` that has started the cluster; it is empty if a Python program has."""
 
     def __init__(self, cluster: TestCluster, typed: str) -> None:
+        """`typed` is the `lab up` command line, for error messages; "" if a Python program has started the cluster."""
         self._cluster = cluster
         self._up_command = typed
 
@@ -84,10 +85,14 @@ class FaultRefusals:
             raise PlanError(f"{spec.text}: {error}") from None
 
     def _refuse_like_a_plan(self, spec: FaultSpec, earlier: Sequence[FaultStep], *, has_load: bool) -> None:
-        """Raise PlanError with the first mistake that the fault would have as the last step of a plan."""
-        has_file_trigger = spec.effects.has(Need.WATCHED_FILES)  # such a trigger is always checked
+        """Validate a fault as if a plan file listed it after the `earlier` ones. Raises PlanError at the first mistake.
+
+        Destroying a node's store is exempt if no load runs: a plan would have to replace that node, but only in order
+        to read the load's messages back.
+        """
+        has_file_trigger = spec.effects.has(Need.WATCHED_FILES)  # it waits for a file operation; never exempt
         if not has_load and spec.effects.has(Effect.LOSES_STORE) and not has_file_trigger:
-            return  # a plan must replace a destroyed node, but only to read its load's messages back
+            return
         if mistakes := self._mistakes_as_step(spec, earlier):
             raise PlanError(mistakes[0].words)
 
@@ -119,7 +124,10 @@ class FaultRefusals:
         return None
 
     def _missing_spare(self, spec: FaultSpec, world: World) -> Lack | None:
-        """Return what the cluster lacks if a fault adds a broker group, a node or a consumer; None if nothing."""
+        """Return what the cluster lacks for a fault that adds a broker group, a node or a consumer; None if nothing.
+
+        Each of these must have been set aside as a spare when the cluster started.
+        """
         target_groups = spec.names
         if spec.effects.has(Effect.ADDS_GROUP) and self._groups_without_topic().isdisjoint(target_groups):
             return _lack_of_preparation(spec, f"{target_groups[0]} has had the topic since the start")
@@ -134,7 +142,7 @@ class FaultRefusals:
         return {*groups_of_faults(self._cluster.plan, Effect.ADDS_GROUP), *self._cluster.roles.unused_groups}
 
     def _has_unused_spare(self, group_names: Sequence[str]) -> bool:
-        """Return whether one of these groups, or of all, has a spare node that was never started."""
+        """Return whether one of these groups has a spare node that was never started. No names means all groups."""
         for group in self._cluster.topology.groups:
             states = map(self._cluster.supervisor.state, group.spares)
             if (not group_names or group.name in group_names) and NodeState.ABSENT in states:

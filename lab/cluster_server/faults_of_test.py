@@ -27,9 +27,10 @@ class FaultsOfTest:
         self._all_healed_at_ns = 0  # when all faults were last healed
 
     def inject(self, spec: str, programs: Sequence[Program]) -> Fault:
-        """Inject a fault into the user's `programs`, or without any into the cluster, and return it.
+        """Inject the fault `spec`, such as "kill:leader", and return the handle that heals it.
 
-        A fault of client hosts hits the programs on them, unless only the lab's own load is running.
+        It hits the given `programs` of the user, or else the cluster. A spec such as "kill:client-1" hits the user's
+        programs on that host, unless only the lab's own load is running.
         """
         self._experiment.refuse_after_verdict()
         if programs:
@@ -37,8 +38,8 @@ class FaultsOfTest:
         client_fault = None if self._only_load_runs() else split_client_fault(spec)
         if client_fault is None:
             return self._hit_cluster(spec)
-        action, hosts = client_fault
-        hosted = self._programs_on(hosts, action)
+        action, hosts = client_fault  # such as "kill" and ["client-1"]
+        hosted = self._programs_on(hosts, action)  # raises PlanError if a host has none
         return self._hit_programs(action, hosted) if hosted else self._hit_cluster(action)
 
     def _only_load_runs(self) -> bool:
@@ -119,19 +120,20 @@ class FaultsOfTest:
             id=injection.id,
             spec=injection.spec,
             done=description_with_relative_paths,
-            lasts=injection.lasts,
+            lasts=injection.lasts,  # whether it is permanent
             at_ns=injection.t_ns,
             asked_ns=asked_ns,
             healed_ns=self._healing_time_ns(injection),
             programs=tuple(program.name for program in programs),
             hit=Hit.CLIENTS if programs else Hit[injection.hit],
-            misses_replicas=injection.misses_replicas,
+            misses_replicas=injection.misses_replicas,  # it hit only brokers without a replica of the topic
         )
 
     def _healing_time_ns(self, injection: Injection) -> int | None:
-        """Return when a fault ended that is already over: at the last healing of all faults, or without one now.
+        """Return the end time to record for a newly reported fault; None if it is permanent or still active.
 
-        Return None for a fault that is permanent or still active.
+        A fault with a trigger may be healed before the test asks for its result. Its end is then estimated as the time
+        at which the test last healed all faults, or as now if it never has.
         """
         is_permanent = injection.lasts
         if is_permanent or injection.is_open:

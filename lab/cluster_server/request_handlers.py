@@ -78,20 +78,23 @@ class RequestHandlers:
     background process, and ``typed`` is as for `FaultRefusals`."""
 
     def __init__(self, cluster: TestCluster, pool: WorkerPool, stop: Callable[[], None], typed: str) -> None:
-        """Set up the handlers. `stop` ends the process; `typed` is the `lab up` command line, for error messages."""
+        """Set up the objects that serve control requests, and the tables from request type to handler.
+
+        `stop` ends the process. `typed` is the `lab up` command line, for error messages.
+        """
         self._cluster = cluster
         self._stop = stop
         self._topics = KnownTopics(cluster, cluster.plan.cluster.topics)
-        self.run = run = DrivenRun(cluster, pool, self._topics, FaultRefusals(cluster, typed))
-        self._programs = HostedPrograms(cluster)
-        self._commands = DrivenCommands(cluster, lambda: run.faults, self._programs)
+        self.run = run = DrivenRun(cluster, pool, self._topics, FaultRefusals(cluster, typed))  # load and faults
+        self._programs = HostedPrograms(cluster)  # the user's applications
+        self._commands = DrivenCommands(cluster, lambda: run.faults, self._programs)  # admin commands
         self._masters = Masters(cluster)
-        self._reset = ClusterReset(cluster, self._masters)
-        self._fault_schedule: PlayedFaults | None = None
-        self._change_lock = asyncio.Lock()
+        self._reset = ClusterReset(cluster, self._masters)  # between two tests
+        self._fault_schedule: PlayedFaults | None = None  # set once a plan's faults are started
+        self._change_lock = asyncio.Lock()  # lets exclusive requests run one at a time
         self._fault_requests: Final = self._handlers_of_faults()
         self._exclusive_requests: Final[Handlers] = {**self._fault_requests, **self._handlers_of_changes()}
-        self.known: Final[Handlers] = {**self._exclusive_requests, **self._concurrent_handlers()}
+        self.known: Final[Handlers] = {**self._exclusive_requests, **self._concurrent_handlers()}  # all
 
     def _handlers_of_faults(self) -> Handlers:
         """Return the handler for each type of request that injects a fault."""
@@ -147,8 +150,11 @@ class RequestHandlers:
         }
 
     async def answer(self, request: Request[Any]) -> object:
-        """Carry out a request with its handler, and return the answer. Faults are refused after the drain. Requests
-        that change the cluster run one at a time, except long ones, which would block the rest."""
+        """Carry out a request with its handler, and return the answer.
+
+        Faults are refused once the final read (drain) has begun. Requests that change the cluster run one at a time,
+        except long ones, which would block the rest.
+        """
         handler = self.known[type(request)]
         if type(request) in self._fault_requests:
             self.run.refuse_after_drain()
@@ -198,6 +204,7 @@ class RequestHandlers:
         return await self._commands.spawn(request, request.step)
 
     async def _stop_cluster(self, request: StopCluster) -> Stopping:
+        """Begin the shutdown, and answer with this process's id, so that the caller can wait for its exit."""
         self._stop()
         return Stopping(f"stopped; its folder stays: {self._cluster.folder.path}", os.getpid())
 
@@ -220,6 +227,7 @@ class RequestHandlers:
 
     async def _read(self, request: ReadTopic) -> TopicRead:
         """Return the messages of a topic, on request without those that the lab's own load has sent."""
+        # The faults that are not healed yet. A mere pause of the load cannot disturb a read.
         open_faults = [spec for spec in self._scheduler.open_specs if not effects_of(spec).has(Effect.STOPS_LOAD)]
         read = await self._topics.read(request.topic, open_faults, whole=request.whole)
         if request.without_load:
@@ -261,7 +269,7 @@ class RequestHandlers:
 
     @property
     def _scheduler(self) -> FaultScheduler:
-        """The scheduler that has the open faults: that of a plan once one is played, or else that of single faults."""
+        """The scheduler with the active faults: that of a plan's schedule if started, else that of manual faults."""
         return self.run.faults.scheduler if self._fault_schedule is None else self._fault_schedule.scheduler
 
     async def _play(self, request: PlayFaults) -> None:

@@ -78,6 +78,7 @@ class Spawner:
         return environment
 
     def _environment(self, launch: Launch) -> dict[str, str]:
+        """Return a program's environment: this process's, overridden by the cluster's variables and then the user's."""
         environment = {"PYTHONUNBUFFERED": "1", **os.environ, **launch.cluster_env, **launch.env}
         if not any(environment.get(name) for name in ("LC_ALL", "LC_CTYPE", "LANG")):
             environment["LC_CTYPE"] = "C.UTF-8"  # otherwise Java prints "?" for each Chinese character

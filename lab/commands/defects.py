@@ -11,6 +11,7 @@ from lab.errors import ExitCode
 
 
 def _fetch_all(system: str | None, version: str | None, only: tuple[str, ...], is_listed: bool, **_: Any) -> None:
+    """Download the servers that `lab defects` will run. With --list (`is_listed`), it runs none."""
     from lab.commands.defect_runs.build_check import fetch_servers, selection_of
 
     if not is_listed:

@@ -87,13 +87,18 @@ class _DrillSuite:
         return runs
 
     def report(self, runs: TableRuns, out: Path, *, as_markdown: bool) -> tuple[ExitCode, str]:
-        """Write the results into `out`, and return the exit code and the text for stdout."""
+        """Write the drills' result table into `out` as HTML and Markdown. Return (exit code, text for stdout).
+
+        The tested system is one column of that table, and each drill is a cell with the measurements (`figures`) of its
+        worst run. The text is the Markdown if `as_markdown`, and else a summary with the file's path.
+        """
         outcomes = self._worst_outcome_by_drill(runs)
         self._column.figures.update({name: figures_of(outcome) for name, outcome in outcomes.items() if outcome.ran})
         table = build_table(
             self._cells, runs.of, self._command, simulated=self._options.simulated, render=_outcome_text
         )
-        markdown, page = _write_results(table, self._column, out)
+        markdown, page = _write_results(table, self._column, out)  # `page`: the HTML file's path
+        # `refused`: this machine could not start some run.
         code = table_exit_code(table, refused=not all(outcome.ran for outcome in outcomes.values()))
         return code, markdown if as_markdown else f"{render_result(table, page)}\ntable: {page.with_suffix('.md')}"
 
@@ -168,6 +173,7 @@ def _cell(drill: Drill, plan: Plan, system: str, execution: Execution) -> Cell:
 
 
 def _outcome_text(outcome: Outcome) -> str:
+    """Return a drill's measurements as text, or why it did not run."""
     return render_figures(figures_of(outcome)) if outcome.ran else render_outcome(outcome)
 
 

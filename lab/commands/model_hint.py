@@ -49,4 +49,4 @@ def _operation_names(path: Path) -> list[str]:
         history = read_operations(path, None, Options(unknown_fields=True))
     except (FormatError, OSError):
         return []
-    return list(dict.fromkeys(str(operation.f) for operation in history.operations))
+    return list(dict.fromkeys(str(operation.f) for operation in history.operations))  # `f`: the name, as in Jepsen

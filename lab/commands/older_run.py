@@ -19,14 +19,18 @@ def print_newer_work(shown: Path, runs: Path) -> None:
 
 
 def _newer_work(shown: Path, runs: Path) -> Iterator[str]:
-    """Yield a clause for each cluster that is still up, and for the latest search if it is newer than the file
-    `shown`."""
-    shown_changed_s = _changed_s(shown) or _changed_s(shown.parent)
+    """Yield hints that the result file `shown` is not the user's newest work in the folder `runs`.
+
+    There is one hint for each cluster that is still up, and one if a search has written results since.
+    """
+    shown_changed_s = _changed_s(shown) or _changed_s(shown.parent)  # the folder's mtime if the file is missing
     for cluster in running_clusters(runs):
+        # The META journal exists once a load has started. Without a load there is nothing to judge.
         next_step = "`lab down` judges it" if cluster.journal(META).exists() else "`lab status` shows it"
         yield f"the cluster {cluster.path.name} is still up, and {next_step}"
     newest_results = max((runs / SEARCH).glob("*/results.jsonl"), key=_changed_s, default=None)
     if newest_results is not None and _changed_s(newest_results) > shown_changed_s:
+        # The search's HTML page, of several the last by name; its folder if it has none.
         search_page = max(newest_results.parent.glob(f"*/{INDEX}"), default=newest_results.parent)
         yield f"a search has run since: {shlex.quote(str(search_page))}"
 

@@ -43,7 +43,7 @@ class Inject(Request[Injection], tag="hurt"):
 
     @property
     def takes_long(self) -> bool:
-        """Whether the fault waits for a moment, or for nodes that it restarts."""
+        """Whether the injection waits: for a trigger (`when=`), for restarted nodes, or for a change of consumers."""
         from nemesis.effects import Effect  # imported late, so that the other commands start quickly
         from nemesis.vocabulary import effects_of
 

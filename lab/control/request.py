@@ -23,8 +23,10 @@ class Request(msgspec.Struct, Generic[AnswerT], tag_field=TAG_FIELD):
 
     @property
     def takes_long(self) -> bool:
-        """Whether it waits for the cluster, as a roll does. It then ends by time limits of its own, and other requests
-        are carried out meanwhile."""
+        """Whether the request waits for the cluster, as a rolling restart does.
+
+        Such a request has its own time limits, and other requests are served meanwhile.
+        """
         return False
 
 

@@ -58,6 +58,7 @@ def _open_new_logs(tails: dict[Path, LogTails], run: RunDir, node_folder: Path) 
 
 
 def _node_folder(run: RunDir, node: str) -> Path:
+    """Return a node's folder in a run. Raises PlanError, with the valid names, if there is none. Links are refused."""
     names = sorted(path.name for path in run.nodes.glob("*") if path.is_dir() and not path.is_symlink())
     if not names or run.nodes.is_symlink():
         raise PlanError(f"{run.path} has no logs of nodes")
@@ -68,8 +69,10 @@ def _node_folder(run: RunDir, node: str) -> Path:
 
 
 def _logs_to_show(folder: Path) -> list[Path]:
-    """Return the logs in a node's folder. Our own nodes write each event twice, so their JSON file is left out, unless
-    a simulation has written nothing else."""
+    """Return the log files in a node's folder.
+
+    The lab's own brokers log each event both to stderr and as JSON, so the JSON file is shown only if stderr is empty.
+    """
     files = [*log_files(folder), *regular_files(folder, "log/*"), *regular_files(folder, "logs/*")]
     has_text = any(path.stat().st_size for path in regular_files(folder, "stderr"))
     if has_text:

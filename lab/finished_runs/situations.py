@@ -20,18 +20,20 @@ from lab.recording.rundir import RunDir
 
 
 def occurred_situations(folder: RunDir) -> tuple[str, ...]:
-    """Return the ids of the situations that a finished run shows in at least one group, whether or not its plan or its
-    claims call for them."""
-    groups = timelines(load_history(folder.history, folder=folder.path), stored_plan(folder).load)
-    return tuple(situation.id for situation in SITUATIONS if any(map(situation.has_occurred, groups)))
+    """Return the ids of the fault scenarios (situations), such as "leader-paused", that a run's history shows.
+
+    A scenario counts if it occurred in any replica group, whether it was planned or came about by chance.
+    """
+    group_timelines = timelines(load_history(folder.history, folder=folder.path), stored_plan(folder).load)
+    return tuple(situation.id for situation in SITUATIONS if any(map(situation.has_occurred, group_timelines)))
 
 
 def timelines(history: History, load: Load) -> list[Timeline]:
-    """Return for each replica group of a run its proven faults, changes of leader, sends and deliveries."""
+    """Return a timeline for each replica group: the faults that took effect, leader changes, sends and deliveries."""
     all_faults = windows(history, phases(history))
     faults = [_proven_fault(fault) for fault in all_faults if fault.is_injection_proven]
-    statuses = observe(history)
-    is_acknowledged = promises(history)
+    statuses = observe(history)  # the nodes' answers to role polls
+    is_acknowledged = promises(history)  # one boolean for each send
     return [
         _timeline(history, load, name, faults, _takeovers(statuses.of_group(name)), is_acknowledged)
         for name in history.meta.groups
@@ -46,7 +48,10 @@ def _timeline(
     takeovers: list[Takeover],
     is_acknowledged: Mask,
 ) -> Timeline:
-    """Return the timeline of one replica group. The masks have one element for each send."""
+    """Collect one replica group's faults, leader changes (`takeovers`), sends and deliveries.
+
+    Each `is_…` array has one boolean for each send of the history.
+    """
     group = history.meta.groups[group_name]
     queues = _queue_numbers(history, group_name)
     is_of_group = np.isin(history.sends.queue, [-1, *queues])  # -1: the send's queue is not known
@@ -57,7 +62,7 @@ def _timeline(
         takeovers=takeovers,
         acknowledged=_sends(history, is_of_group & is_acknowledged),
         unanswered=_sends(history, is_of_group & is_unanswered),
-        held=_held_messages(history, queues) if load.handling_s else (),
+        held=_held_messages(history, queues) if load.handling_s else (),  # delivered, and not yet handled
         rejected=_redelivery_waits(history, is_of_group & is_acknowledged) if load.reconsume_share else (),
         clients=frozenset(history.meta.clients),
         message_bytes=load.message_bytes if load.sends_messages else 0,
@@ -72,9 +77,10 @@ def _queue_numbers(history: History, group_name: str) -> list[int]:
 
 
 def _periodic_copy_ns(claims: Claims) -> int:
-    """Return how long a replication lag must last to include one of the followers' periodic copies of metadata.
+    """Return the interval at which followers copy the leader's metadata. A tested replication lag must last that long.
 
-    It is 0 with automatic failover, where a follower that lags for so long might not be elected.
+    Return 0 (no minimum) without such copies, and with automatic failover, where a follower that lags for so long might
+    not be elected.
     """
     if claims.periodic_copy and not claims.fails_over:
         return int(claims.periodic_copy.period_s * NS_PER_S)
@@ -89,8 +95,10 @@ def _waiting_ns(load: Load) -> int:
 
 
 def _proven_fault(fault: Window) -> ProvenFault:
-    """Convert a fault of the history into one of a timeline. If replication or fsyncs were stopped just before it, it
-    begins with that stop."""
+    """Convert a fault of the history into the simpler form that a timeline uses.
+
+    Some faults first stop replication or fsyncs for a while (`risk_window`). They count as begun from that stop.
+    """
     prior_stop = fault.risk_window
     evidence = fault.evidence.get("inject")
     trigger = evidence.get("moment") if isinstance(evidence, Mapping) else None
@@ -101,17 +109,19 @@ def _proven_fault(fault: Window) -> ProvenFault:
         effects=fault.effects,
         targets=frozenset(fault.targets),
         begin=prior_stop.begin if prior_stop else fault.inject_begin,  # an election may happen during the stop
-        active=fault.inject_end,
+        active=fault.inject_end,  # from here on it was certainly in effect
         end=fault.heal_begin,
-        cut=fault.cut or frozenset(),
+        cut=fault.cut or frozenset(),  # the (sender, receiver) pairs whose packets were dropped
         held_fsyncs=held_fsyncs,
         awaited_election=isinstance(trigger, Mapping) and trigger.get("word") == "elected",
     )
 
 
 def _takeovers(statuses: Iterable[Status]) -> list[Takeover]:
-    """Return when nodes began to lead: each status in which a node is the leader, and has another role, term or process
-    than in its previous answer. Unanswered polls are ignored."""
+    """Return the node and time of each leader change, from the nodes' answers to status polls.
+
+    A node that leads again in a new term or after a restart (a new `incarnation`) counts too.
+    """
     takeovers = []
     previous_by_node: dict[str, tuple[str, int | None, str | None]] = {}
     for status in statuses:
@@ -128,7 +138,7 @@ def _sends(history: History, is_wanted: Mask) -> list[Span]:
     """Return the start and end time of each completed send that the mask selects, apart from end markers."""
     sends = history.sends
     is_end_marker = sends.is_end_marker
-    is_completed = sends.returned >= 0
+    is_completed = sends.returned >= 0  # by send: the index of its completion event, negative without one
     is_selected = is_wanted & is_completed & ~is_end_marker
     time_by_event = history.events.time
     begins = time_by_event[sends.invoked[is_selected]].tolist()
@@ -144,16 +154,19 @@ def _values_of_read(history: History, row: int) -> list[int]:
 
 
 def _held_messages(history: History, queues: list[int]) -> list[Span]:
-    """Return for each message and consumer group the time from its first delivery until it was first handled."""
-    reads = history.reads
+    """Return the periods in which consumers held messages of these queues: from first delivery to first handling.
+
+    There is one period for each message and consumer group. It ends at `NEVER` if the message was not handled.
+    """
+    reads = history.reads  # arrays with one row for each delivery or handling
     has_group = reads.group >= 0
     is_selected = has_group & (reads.type == OK) & np.isin(reads.queue, queues)
     delivered_at: dict[tuple[int, int], int] = {}  # both by consumer group and message
     handled_at: dict[tuple[int, int], int] = {}
     for row in np.flatnonzero(is_selected).tolist():
         first_times = handled_at if reads.kind[row] == HANDLE else delivered_at
-        for value in _values_of_read(history, row):
-            message = (int(reads.group[row]), value)
+        for message_id in _values_of_read(history, row):
+            message = (int(reads.group[row]), message_id)
             first_times.setdefault(message, history.time_of(int(reads.returned[row])))
     return [Span(time, handled_at.get(message, int(NEVER))) for message, time in delivered_at.items()]
 
@@ -186,7 +199,7 @@ def _consumer_rows_by_time(history: History) -> list[int]:
     """Return the rows of `history.reads` that a consumer group has completed, in the order of their completion."""
     reads = history.reads
     has_group = reads.group >= 0
-    is_completed = reads.returned >= 0
+    is_completed = reads.returned >= 0  # by row: the index of its completion event, negative without one
     rows = np.flatnonzero(has_group & is_completed)
     ordered: list[int] = rows[np.argsort(reads.returned[rows])].tolist()
     return ordered

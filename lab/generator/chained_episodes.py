@@ -15,28 +15,31 @@ Steps = Sequence[FaultStep]
 
 
 def numbered(steps: Steps, first_number: int) -> list[FaultStep]:
-    """Return the steps with the ids f1, f2 and so on from this number, also where they refer to each other."""
-    ids = {step.id: f"f{number}" for number, step in enumerate(steps, first_number)}
+    """Rename the fault steps to f1, f2 and so on, from `first_number`, and update their references to each other."""
+    new_id_by_old = {step.id: f"f{number}" for number, step in enumerate(steps, first_number)}
     return [
         replace(
             step,
-            id=ids[step.id],
-            after=ids.get(step.after, ""),
-            during=ids.get(step.during, ""),
-            until=ids.get(step.until, step.until),
-            outlasts=tuple(ids[name] for name in step.outlasts),
+            id=new_id_by_old[step.id],
+            after=new_id_by_old.get(step.after, ""),
+            during=new_id_by_old.get(step.during, ""),
+            until=new_id_by_old.get(step.until, step.until),  # may name an event, such as an election
+            outlasts=tuple(new_id_by_old[name] for name in step.outlasts),
         )
         for step in steps
     ]
 
 
 def with_episodes(plan: Plan, episodes: Sequence[Steps]) -> Plan:
-    """Return the plan with these episodes as its faults. Each begins when the cluster has recovered from the last."""
+    """Return the plan with these episodes (series of fault steps) chained one after the other.
+
+    Each episode's first step waits until the previous episode has ended and the cluster has recovered.
+    """
     steps: list[FaultStep] = []
-    previous = ""
+    previous_end_id = ""
     for episode in episodes:
-        steps += [replace(episode[0], after=previous, await_recovery=True), *episode[1:]]
-        previous = _last_to_end(episode).id
+        steps += [replace(episode[0], after=previous_end_id, await_recovery=True), *episode[1:]]
+        previous_end_id = _last_to_end(episode).id
     return _with_fitting_time_limit(replace(plan, fault=tuple(steps)))
 
 
@@ -48,8 +51,10 @@ def _with_fitting_time_limit(plan: Plan) -> Plan:
 
 
 def episodes_of(plan: Plan) -> list[list[FaultStep]]:
-    """Split a plan's faults into episodes, each of which begins at a step with `episode_leader`. Return none unless the
-    first step begins one."""
+    """Split a plan's fault steps into series (episodes). A step with `episode_leader` set begins a new series.
+
+    Return [] if the first step has none, since the plan is then not made of episodes.
+    """
     episodes: list[list[FaultStep]] = []
     for step in plan.fault:
         if step.episode_leader:
@@ -61,7 +66,7 @@ def episodes_of(plan: Plan) -> list[list[FaultStep]]:
 
 
 def _last_to_end(episode: Steps) -> FaultStep:
-    """Return the step that ends an episode. A step cannot be that if another starts `after` it or `outlasts` it."""
+    """Return the fault step that ends last in a series: no other step starts `after` it or `outlasts` it."""
     ids_ending_earlier: set[str] = set()
     for step in episode:
         ids_ending_earlier |= {step.after, *step.outlasts}

@@ -109,25 +109,30 @@ def _why_group_cannot_change(deployment: Deployment, load: Load) -> str:
 
 
 def _why_filters_conflict(deployment: Deployment, others: list[Deployment], plan: Plan) -> str:
-    """Return why the consumers' filters would overlap or miss messages after all these deployments; else empty."""
+    """Return why a consumer group cannot switch to the message labels (tags) of this `deployment`; "" if it can.
+
+    The `others` change filters too, so only the labels that a group keeps through all deployments are certain.
+    """
     default_group = routes_of(plan.load).groups[0]
     group = deployment.group or default_group
-    initial = _initial_filters(plan.load)
+    initial = _initial_filters(plan.load)  # {consumer group: labels that it subscribes to}
     always_kept = _lasting_labels(initial, (deployment, *others), default_group)
-    if plan.load.sharing == DISJOINT:  # a work queue
+    if plan.load.sharing == DISJOINT:  # a work queue: no two groups may have the same label
         return _why_overlapping(group, deployment.labels, always_kept)
-    return _why_labels_must_stay(group, initial, always_kept, plan)
+    return _why_labels_must_stay(group, initial, always_kept, plan)  # elsewhere, only giving up a label can be wrong
 
 
 def _why_labels_must_stay(group: str, initial: Mapping[str, set[str]], kept: Mapping[str, set[str]], plan: Plan) -> str:
-    """Return why consumers must not narrow their filters from the `initial` to the `kept` message labels; else empty.
+    """Return why consumers must not narrow their subscriptions from `initial` to `kept`; "" if they may.
 
-    Both are by consumer group. A group with a queue of its own needs one label that always fills that queue.
+    Both map each consumer group to message labels (tags). There are two rules:
+    1. If the topic discards messages without a subscriber, some group must keep each label.
+    2. If `group` has its own queue, it must keep at least one of its labels, so that the queue always gets messages.
     """
     dropped = _all_labels(initial) - _all_labels(kept)
     if dropped and _discards_unwanted_messages(plan):
         return f"no group would keep the label {min(dropped)}, and this topic discards messages that no group wants"
-    has_own_queue = plan.load.sharing == BOUND
+    has_own_queue = plan.load.sharing == BOUND  # bound to an exchange, as in RabbitMQ
     if has_own_queue and not kept[group]:
         return f"{group} must keep {' or '.join(sorted(initial[group]))}, by which the lab measures its queue"
     return ""
@@ -172,7 +177,7 @@ def _deployments(texts: Iterable[str]) -> list[Deployment]:
         if effects_of(text).has(Effect.CHANGES_CONSUMERS):
             with contextlib.suppress(CatalogueError):  # the check of that step reports it
                 fault = parse(text).fault()
-                step = fault.inner if isinstance(fault, AtMoment) else fault
+                step = fault.inner if isinstance(fault, AtMoment) else fault  # unwraps a `when=` trigger
                 assert isinstance(step, Deploy)
                 found.append(step.deployment)
     return found

@@ -15,7 +15,10 @@ from lab.plans.topology import topology_of
 
 
 def episode_mistakes(plan: Plan) -> Iterator[Mistake]:
-    """Yield the mistakes in a plan's dependent fault steps and in `nemesis.situations` that hold for any system."""
+    """Yield the mistakes in how a plan's fault steps depend on each other, and in its named scenarios (situations).
+
+    Whether the plan's system can run those scenarios is not checked here.
+    """
     yield from _step_mistakes(plan)
     names = plan.nemesis.situations
     if names and not plan.nemesis.adaptive:
@@ -29,7 +32,10 @@ def episode_mistakes(plan: Plan) -> Iterator[Mistake]:
 
 
 def refused_situations(plan: Plan, envelope: Envelope) -> Iterator[Mistake]:
-    """Yield a mistake for each situation that the system's claims or the load do not allow."""
+    """Yield a mistake for each fault scenario (situation) of the plan that cannot be tested.
+
+    Either it exceeds the faults that the system tolerates (`envelope`), or the load lacks a feature for it.
+    """
     for number, name in enumerate(plan.nemesis.situations):
         if reason := BY_ID[name].refusal(envelope) or _why_load_unfit(BY_ID[name], plan, envelope):
             yield Mistake(f"the situation {name} cannot be tested: {reason}", ("nemesis", "situations", number))
@@ -93,12 +99,15 @@ def _deadlock(plan: Plan, ids: list[str]) -> Iterator[Mistake]:
 
 
 def _is_repeated(step: FaultStep) -> bool:
+    """Return whether a fault repeats periodically, by the step's key `every` or by an option in the fault's text."""
     return step.every is not None or EVERY in spec_of(step)
 
 
 def _waiting_circle(plan: Plan, ids: list[str]) -> list[str]:
-    """Return the ids of faults that would deadlock: a cycle in the graph of which beginning or end of a fault waits
-    for which others. Empty if there is no cycle."""
+    """Return the ids of faults that would wait for each other forever; [] if there is no such cycle.
+
+    The graph has two events for each fault, (id, "begin") and (id, "end"), each with the events that must precede it.
+    """
     graph = TopologicalSorter[tuple[str, str]]()
     for name, step in zip(ids, plan.fault, strict=True):
         before_begin = [(step.after, "end"), (step.during, "begin")]

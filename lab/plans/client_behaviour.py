@@ -15,13 +15,16 @@ def consumers_have_fixed_queues(plan: Plan) -> bool:
 
 
 def consumers_need_handling(plan: Plan) -> bool:
-    """Return whether the load has consumers only if `load.handling` is set."""
+    """Return whether consumers start only if the plan sets their time per message (`load.handling`).
+
+    That holds for the systems with an adapter (a system file), which are all but RocketMQ.
+    """
     return plan.cluster.has_system_file
 
 
 def sends_half_messages(plan: Plan) -> bool:
-    """Return whether the messages of the load's transactions wait in the broker until they are committed."""
-    return plan.load.traits.in_transactions and not plan.cluster.has_system_file
+    """Return whether the load uses RocketMQ's transactions, whose half messages wait in the broker until the commit."""
+    return plan.load.traits.in_transactions and not plan.cluster.has_system_file  # only RocketMQ has no system file
 
 
 def subscriptions_of_members(plan: Plan) -> list[tuple[Subscription, ...]]:

@@ -30,23 +30,27 @@ def _is_top_level_key(name: str, system: str) -> bool:
 
 
 def _is_key_of_table(path: tuple[str, ...], system: str) -> bool:
-    """Return whether a path (table, key, and perhaps subkey) means a plan's key, and not a broker's setting."""
+    """Return whether a dotted name of --set, split into `path`, is a key in one of the plan's TOML tables.
+
+    ``load.rate`` is one, and so is ``judge.bounds.rto_s``, since ``judge.bounds`` takes a dict. ``load.rate.x`` is not.
+    """
     table, _, *subkey = path
     if table == "fault":  # a list, whose entries have no names
         return False
-    key = _key_at(path)
-    if key is None:
+    declaration = _key_at(path)
+    if declaration is None:
         return _takes_undeclared_keys(table, system)
-    has_subkeys = isinstance(key.example, dict)
-    return has_subkeys or not subkey
+    takes_dict = isinstance(declaration.example, dict)  # its example value shows the key's type
+    return takes_dict or not subkey
 
 
 def _takes_undeclared_keys(table: str, system: str) -> bool:
-    """Return whether an unknown ``table.key`` goes into the plan, whose checks then suggest the right spelling.
+    """Return whether --set puts an unknown ``table.key`` into the plan, instead of passing it to the broker.
 
-    That holds only for RocketMQ. Settings of other systems may have dots, such as NATS' ``cluster.pool_size``.
+    On RocketMQ it does for any table of a plan, so that a typo such as ``load.rtae`` is reported. On other systems the
+    name may be a real broker setting, such as NATS' ``cluster.pool_size``.
     """
-    is_rocketmq = not ClusterTable(system=system).has_system_file
+    is_rocketmq = not ClusterTable(system=system).has_system_file  # all other systems have such an adapter file
     table_names = {key.table for key in plan_keys() if key.table}
     return is_rocketmq and table in (*table_names, *_PROPERTY_TABLES)
 
@@ -64,8 +68,10 @@ def set_plan_key(tables: dict[str, Any], place: tuple[str, ...], value: object) 
 
 
 def typed_value(place: tuple[str, ...], text: str) -> object:
-    """Return the value that a text means for the key at this place. It is TOML, except that strings need no quotes.
-    Other text is returned as it is, so that the plan's checks say what the key takes."""
+    """Parse the `text` of --set as a TOML value for the plan key at the path `place`. Strings need no quotes.
+
+    For an unknown key or invalid TOML, return the text itself, so that the plan's validation can report it.
+    """
     key = _key_at(place)
     if key is None:
         return text
@@ -73,7 +79,7 @@ def typed_value(place: tuple[str, ...], text: str) -> object:
         value = tomllib.loads(f"value = {text}")["value"]
     except (ValueError, RecursionError):
         return text
-    takes_text = isinstance(key.example, str) and not key.is_duration
+    takes_text = isinstance(key.example, str) and not key.is_duration  # the example shows the key's type
     return text if takes_text and not isinstance(value, str) else value
 
 

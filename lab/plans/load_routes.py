@@ -41,8 +41,11 @@ def _without_labels(routes: Routes) -> Routes:
 
 
 def _supported_routes(load: Load, *, has_filters: bool) -> Routes:
-    """Return the workload's topics and subscriptions, reduced to the way in which consumer groups can share a topic
-    on this system (`load.sharing`)."""
+    """Return the workload's topics and subscriptions, reduced to how consumer groups can share a topic on this system.
+
+    `has_filters` says whether consumers select messages by label (tag). `BOUND` and `DISJOINT` need that to divide a
+    topic's messages among the groups.
+    """
     routes = load.declared.routes if load.consumes else replace(load.declared.routes, subscriptions=())
     if load.sharing == OVERLAPPING:  # several groups may get the same message
         return routes
@@ -50,7 +53,7 @@ def _supported_routes(load: Load, *, has_filters: bool) -> Routes:
         return _with_bound_queues(routes)
     if load.sharing == DISJOINT and has_filters:  # groups may share a topic, but no message
         return _without_overlaps(routes)
-    return _with_one_group_per_topic(_without_overlaps(routes))
+    return _with_one_group_per_topic(_without_overlaps(routes))  # no sharing: each group gets its own topic
 
 
 def _joined(*names: str) -> str:
@@ -59,11 +62,14 @@ def _joined(*names: str) -> str:
 
 
 def _with_bound_queues(routes: Routes) -> Routes:
-    """Turn the first topic into an AMQP exchange. Each consumer group gets its own topic: a queue bound to it."""
+    """Replace the first topic by an AMQP exchange with one queue for each consumer group that subscribes to it.
+
+    `Routes` lists each queue as a topic, and names in `bound` those that are bound to the exchange.
+    """
     exchange = routes.topics[0].name
-    group_count = sum(subscription.topic == exchange for subscription in routes.subscriptions)
-    per_group = _with_one_group_per_topic(routes)  # keeps the order, so the exchange's queues come first
-    return replace(per_group, bound=tuple(per_group.topic_names[:group_count]))
+    queue_count = sum(subscription.topic == exchange for subscription in routes.subscriptions)
+    split_routes = _with_one_group_per_topic(routes)  # splits topics in order, so these queues come first
+    return replace(split_routes, bound=tuple(split_routes.topic_names[:queue_count]))
 
 
 def _without_overlaps(routes: Routes) -> Routes:
@@ -98,8 +104,10 @@ def _with_one_group_per_topic(routes: Routes) -> Routes:
 
 
 def _parts_of(topic: LoadTopic, readers: Sequence[Subscription]) -> list[LoadTopic]:
-    """Split a topic into one for each subscription, and divide its share of the sends by their numbers of labels. The
-    first part keeps the name."""
+    """Split a topic into one topic for each subscription (`readers`). The first keeps the original name.
+
+    The topic's share of the sends (`weight`) is divided in proportion to how many labels (tags) each one subscribes to.
+    """
     parts: list[LoadTopic] = []
     label_count = sum(len(reader.labels) for reader in readers)
     for reader in readers:

@@ -21,7 +21,10 @@ def refuse_without_messages(plan: Plan, subject: str) -> None:
 
 
 def need_mistakes(plan: Plan, unmet_needs: Mapping[ClientNeed, str]) -> Iterator[Mistake]:
-    """Yield a mistake for the first need of the plan's workload that is among `Product.unmet_needs`."""
+    """Yield a mistake for the first client feature that the plan's workload needs and its client lacks.
+
+    `unmet_needs` maps each lacking feature to the reason.
+    """
     for need in plan.load.declared.needs:
         if need in unmet_needs:
             text = f"workload {plan.load.workload} {need.value}, and {unmet_needs[need]}"

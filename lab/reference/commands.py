@@ -59,6 +59,7 @@ def sections() -> Iterator[Section]:
 
 
 def _overview_table() -> str:
+    """Return a Markdown table with a link and a summary for each command of `lab`."""
     rows = []
     for summaries in SECTIONS.values():
         rows += [(f"[`lab {name}`](#lab-{name})", summary) for name, summary in summaries.items()]

@@ -94,6 +94,7 @@ def _attribute_row(attribute: griffe.Attribute, *, has_default: bool) -> tuple[s
 
 
 def _call_text(name: str, function: griffe.Function) -> str:
+    """Return the Markdown for a function's signature and docstring."""
     return f"{_signature_block(name, function)}\n\n{_description(function)}".rstrip()
 
 

@@ -81,8 +81,11 @@ class AdaptiveFaults:
         self._first_leader = ""
 
     async def run(self) -> None:
-        """Inject and heal faults until the time limit has come or the load is stopped."""
-        self._first_leader = self._state.leader(self._cluster.topology.groups[0]) or ""
+        """Inject and heal faults until the time limit has come or the load is stopped.
+
+        Depending on the plan, they are scripted scenarios (situations), crashes at file operations, or random faults.
+        """
+        self._first_leader = self._state.leader(self._cluster.topology.groups[0]) or ""  # for a replay
         if self._cluster.plan.nemesis.situations:
             episodes = self._run_situations()
         elif has_only_crashes(self._cluster.plan):
@@ -92,7 +95,7 @@ class AdaptiveFaults:
         try:
             await self._scheduler.while_loaded(episodes, self._clock)
         finally:
-            self._runner.collect_log_patterns()
+            self._runner.collect_log_patterns()  # also closes the log readers
 
     def schedule(self, plan: Plan) -> Plan:
         """Return a plan that replays this run: its predefined episodes if it had any, or else its random faults."""
@@ -160,7 +163,10 @@ class AdaptiveFaults:
         await self._run_closing_operations()
 
     async def _run_random_episodes(self) -> None:
-        """Draw and run episodes until time runs out or the cluster does not recover."""
+        """Run one random set of related faults (episode) after another, until time runs out or recovery fails.
+
+        Each episode returns the `condition` that the next one must wait for, or None to stop.
+        """
         condition: _StartCondition | None = _StartCondition(send_goal=self._warm_up_sends)
         while condition is not None:
             episode = self._episodes.next(self._clock.now() / 1e9, self._runner.log_patterns)
@@ -169,40 +175,48 @@ class AdaptiveFaults:
             condition = await self._run_when_ready(episode, self._condition_for(episode, condition))
 
     def _condition_for(self, episode: Episode, earlier: _StartCondition) -> _StartCondition:
-        """Return what an episode waits for: what the `earlier` one demands, and what it needs itself."""
+        """Return what to wait for before the next set of faults (`episode`).
+
+        `earlier` is the condition that the previous faults have left; the episode's own needs can tighten it.
+        `send_goal` is a total of acknowledged sends, which shows that the cluster works again.
+        """
         send_goal = max(earlier.send_goal, self._sends_needed_by(episode.steps[0]))
-        has_served = earlier.may_skip_sends or self._acknowledged() >= send_goal
+        is_goal_waived_or_met = earlier.may_skip_sends or self._acknowledged() >= send_goal
         return _StartCondition(
             send_goal,
-            may_skip_sends=has_served and not episode.needs_service,
-            awaits_replicas=earlier.awaits_replicas or episode.needs_level,
+            may_skip_sends=is_goal_waived_or_met and not episode.needs_service,  # it can hit a cluster in an outage
+            awaits_replicas=earlier.awaits_replicas or episode.needs_level,  # "level": all replicas have caught up
         )
 
     def _sends_needed_by(self, step: Step) -> int:
         """Return how many messages must be stored before a fault. Only a corruption of files needs any."""
         corrupts_files = effects_of(step.word.kind).has(Effect.CORRUPTS_STORE)
-        return DAMAGE_BYTES // self._cluster.plan.load.message_bytes if corrupts_files else 0
+        return DAMAGE_BYTES // self._cluster.plan.load.message_bytes if corrupts_files else 0  # enough data to corrupt
 
     async def _run_when_ready(self, episode: Episode, condition: _StartCondition) -> _StartCondition | None:
-        """Wait for the condition, and run the episode. Return the next one's condition; None if the wait has failed."""
-        send_goal = 0 if condition.may_skip_sends else condition.send_goal
+        """Wait until the cluster meets the `condition`, and run a set of related faults (`episode`).
+
+        Return the condition for the next episode; None if the cluster has not recovered or time has run out.
+        """
+        send_goal = 0 if condition.may_skip_sends else condition.send_goal  # acknowledged sends to wait for, in total
         if not await self._await_start(episode, send_goal, condition.awaits_replicas):
             return None
-        with_operator_actions = self._operations.accompanied(episode)
+        with_operator_actions = self._operations.accompanied(episode)  # may add a topic change or a load pause
         progress = await self._runner.run_episode(with_operator_actions)
-        if condition.awaits_replicas:
+        if condition.awaits_replicas:  # the plan that reproduces this run must wait for them here, too
             self._runner.make_replay_await_recovery(progress)
         return self._condition_after(episode, has_skipped_sends=condition.may_skip_sends)
 
     def _condition_after(self, episode: Episode, *, has_skipped_sends: bool) -> _StartCondition:
-        """Return what the successor of this episode must wait for.
+        """Return what to wait for between this set of faults (`episode`) and the next.
 
-        The wait for sends is not skipped twice in a row. A fault that needs caught-up replicas and is tolerated only
-        alone needs them again afterwards.
+        The wait for new acknowledged sends may be skipped, but not twice in a row. If the episode's main (first) fault
+        must not overlap with others, as with a lost disk, the replicas must catch up before the next one.
         """
         return _StartCondition(
             self._next_send_goal(),
             may_skip_sends=not has_skipped_sends,
+            # `needs_level`: the episode itself had to start with caught-up replicas.
             awaits_replicas=episode.needs_level and self._runner.is_tolerated_only_alone(episode.steps[0]),
         )
 
@@ -285,6 +299,9 @@ class AdaptiveFaults:
         return not awaits_replicas or self._state.are_replicas_caught_up()
 
     def _latest_start_ns(self) -> int:
-        """Return the plan's time limit. The first fault gets twice as long, since a run without any tests nothing."""
+        """Return until when new faults may start: the plan's time limit.
+
+        It is doubled until the first fault is injected, since a run without any tests nothing.
+        """
         limit_ns = self._cluster.plan.time_limit.ns
         return limit_ns if self._runner.injected else 2 * limit_ns

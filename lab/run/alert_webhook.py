@@ -30,9 +30,10 @@ GO_ZERO_TIME: Final = "0001-01-01T"
 
 
 def alerts_in(body: bytes) -> Iterator[tuple[str, bool, str, str]]:
-    """Yield name, whether it begins, text and identity of each alert in a JSON body; nothing for any other text.
+    """Yield (title, is firing, text, identity) for each alert in a webhook's JSON body; nothing if it is not JSON.
 
-    Alerts with the same name are told apart by all their labels, because one exporter may report those of two brokers.
+    The body is one alert, a list of them, or {"alerts": [...]}. The identity includes all labels, since two brokers may
+    have alerts with the same title.
     """
     try:
         value = msgspec.json.decode(body)
@@ -57,16 +58,19 @@ def message_in(body: bytes) -> str:
 
 
 def _alert(alert: dict[str, Any]) -> tuple[str, bool, str, str] | None:
-    """Return the title of a posted alert, whether it fires, its text and its identity; None if it is no alert."""
+    """Parse an alert of Alertmanager, Grafana or a similar tool; return None if the object is no alert.
+
+    The result is (title, is firing, text, identity). The identity tells apart alerts with the same title.
+    """
     labels = _object_at(alert, "labels")
-    fields = alert | _object_at(alert, "annotations") | labels
+    fields = alert | _object_at(alert, "annotations") | labels  # flattened, since each tool nests them differently
     name, state = _name_and_state(alert, fields)
     looks_like_alert = isinstance(state, str) or "startsAt" in alert or "alertname" in fields
     if not name or not looks_like_alert:
         return None
     if isinstance(state, str):
         firing = state.lower() not in NOT_FIRING
-    else:
+    else:  # Alertmanager's API format has no state, only an end time
         firing = not _has_ended(alert.get("endsAt"))
     subject = _first_text(fields, ("subject", "instance"))
     title = f"{name} {subject}" if subject else name
@@ -101,8 +105,10 @@ def _first_text(fields: dict[str, Any], keys: tuple[str, ...]) -> str:
 
 
 def _has_ended(ends_at: object) -> bool:
-    """Return whether an alert in the format of Alertmanager's API has ended. For an active alert, Prometheus sets the
-    end to the time until which it is valid without another message, which is in the future."""
+    """Return whether the `endsAt` time of an Alertmanager alert has passed. An unreadable time counts as passed.
+
+    A firing alert has no end, or one in the future.
+    """
     if not ends_at or str(ends_at).startswith(GO_ZERO_TIME):
         return False
     try:

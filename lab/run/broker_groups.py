@@ -106,7 +106,10 @@ class GroupOperator:
         return f"it stays at {traffic.stored} messages{consumed}"
 
     async def _poll_traffic(self, group: str, quiet_s: float, timeout_s: float) -> _Traffic:
-        """Poll a group's message counts until it is no longer needed or the time is over; return the last counts."""
+        """Poll a broker group's message counts until it can be shut down or the time is over; return the last counts.
+
+        It can be shut down once it has stored nothing new for `quiet_s`, and all its messages are consumed.
+        """
         clock = self._cluster.clock
         deadline = clock.monotonic() + timeout_s
         traffic = _Traffic(quiet_s, unchanged_since=clock.monotonic())

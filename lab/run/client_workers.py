@@ -104,13 +104,12 @@ class ClientWorkers:
             ) from None
 
     def _operation_max_s(self) -> float:
-        """Return after how long an operation proves that its worker is stuck. The gRPC client gives each request the
-        whole timeout in whole seconds: a route, three attempts and the end of a transaction."""
+        """Return how many seconds to wait for one client operation before its worker counts as stuck."""
         load = self._plan.load
-        if load.client == GRPC:
-            request_count = 5
-            return GRACE_S + request_count * (load.operation_timeout.s + 1)
-        return GRACE_S + 2 * load.operation_timeout.s
+        if load.client == GRPC:  # this client applies the timeout to each request of an operation
+            request_count = 5  # a route lookup, three attempts, and the end of a transaction
+            return GRACE_S + request_count * (load.operation_timeout.s + 1)  # + 1: it rounds to whole seconds
+        return GRACE_S + 2 * load.operation_timeout.s  # the timeout with a wide margin
 
     def _timeout(self, deadline_ns: int) -> float:
         """Return how many seconds to wait for a worker: until the deadline, plus the time for one last operation."""

@@ -44,7 +44,10 @@ class DiskWatch:
         await self._begin_checkpoints()
 
     async def after_healing(self) -> None:
-        """Repeat the checkpoint of `begin`, since a node retries only those that it has scheduled itself."""
+        """Trigger the nodes' checkpoint again once their disks work, if one was triggered during the fault.
+
+        A node retries only the failed checkpoints that it has scheduled itself.
+        """
         if self._checkpoint_description:
             await self._begin_checkpoints()
 
@@ -74,13 +77,15 @@ class DiskWatch:
         return True
 
     async def _seems_harmless(self, clock: LoadClock, first_use_deadline_ns: int) -> bool:
-        """Return whether the nodes have not used their full disk in time, or keep serving despite refused writes.
+        """Return whether to stop waiting for a full disk to disturb the nodes.
 
-        The latter is kept as evidence. It takes enough new messages that each file would need another disk block.
+        That is so if they have not touched the disk by the deadline, or keep serving although writes fail with ENOSPC
+        (`no_space`). The second finding is also saved for the fault's record.
         """
-        use = await self._use_since_begin()
-        self._serves_on_full_disk = use.no_space > 0 and self._fewest_new_messages() >= MESSAGES_PER_BLOCK
-        is_disk_unused = use == _NO_REQUESTS and clock.now() >= first_use_deadline_ns
+        disk_requests = await self._use_since_begin()
+        # Each active queue must have acknowledged more messages than fit into an already allocated disk block.
+        self._serves_on_full_disk = disk_requests.no_space > 0 and self._fewest_new_messages() >= MESSAGES_PER_BLOCK
+        is_disk_unused = disk_requests == _NO_REQUESTS and clock.now() >= first_use_deadline_ns
         return self._serves_on_full_disk or is_disk_unused
 
     async def evidence(self) -> dict[str, object]:

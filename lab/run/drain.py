@@ -63,7 +63,7 @@ class Outcome:
 
 
 def drain_bounds(planned: Bounds, system: Declaration) -> Bounds:
-    """Return the time limits of the drain: those of the plan, but longer for nodes that start or elect slowly."""
+    """Return the time limits for a run's final recovery and read (drain), extended if the system recovers slowly."""
     recover_within = max(planned.recover_within, Duration.seconds(math.ceil(system.recover_s)))
     return msgspec.structs.replace(planned, recover_within=recover_within)
 
@@ -117,34 +117,33 @@ class DrainPhase:
         read_keys: Callable[[int, int], Awaitable[tuple[bool, str]]] | None = None,
         is_brief: bool = False,
     ) -> None:
-        """Keep the parts of a run that the drain uses. `bounds` has time limits, and `limits` names retention settings.
+        """Prepare the last phase of a run, which heals all faults and reads all messages back.
 
-        `read_keys(round, deadline_ns)` is the final read of a key-value workload. `record_vanished(deadline_s)` records
-        what crashed nodes still lack. `is_brief` is for a run that is already known to be invalid.
+        `read_keys(round, deadline_ns)` replaces that read for a key-value workload, and returns (ok, description).
         """
-        self._is_brief = is_brief
+        self._is_brief = is_brief  # the run is already known to be invalid, so some waits are skipped
         self._topology = topology
-        self._bounds = bounds
+        self._bounds = bounds  # time limits
         self._cluster = cluster
         self._clients = clients
         self._record = record
-        self._consumes = consumes
+        self._consumes = consumes  # whether the load has consumers
         self._consuming_removes = consumes and consuming_removes
         self._retention_settings = limits
         self._clock = clock
-        self._waits = waits or Waits(clock)
+        self._waits = waits or Waits(clock)  # shows the user what is being waited for
         self._readiness = ReadinessPoller(
             topology=topology,
             bounds=bounds,
             cluster=cluster,
             record=record,
-            held_back=held_back,
+            held_back=held_back,  # tracks delayed and uncommitted messages
             clock=clock,
             waits=self._waits,
             poll_s=poll_s,
         )
-        self._recovery = recovery
-        self._record_vanished = record_vanished
+        self._recovery = recovery  # each group's time left to recover; with None, a hung cluster is not restarted
+        self._record_vanished = record_vanished  # records the topics and consumer groups that crashed nodes lack
         self._read_keys = read_keys
         self._is_healed_and_running = False  # all faults are healed, and all nodes run
         self._marker_counter = 0
@@ -210,7 +209,10 @@ class DrainPhase:
         self._record_retention(await self._cluster.views())
 
     def _remaining_s(self) -> dict[str, float]:
-        """Return for each group how long it may still take to serve."""
+        """Return by replica group how many more seconds it gets to recover.
+
+        Time waited under load counts, if tracked.
+        """
         if (recovery := self._recovery) is None:
             return self._limit_for_each_group(self._bounds.recover_within.s)
         return {group.name: max(recovery.remaining_s(group.name), LEAST_WAIT_S) for group in self._topology.groups}
@@ -219,18 +221,19 @@ class DrainPhase:
         return {group.name: seconds for group in self._topology.groups}
 
     async def _restart_if_hung(self, outcome: Outcome, recovery: Recovery) -> None:
-        """If a group has not recovered in its time, restart all nodes and read everything again.
+        """If a replica group has not recovered in time (it hangs), restart all nodes and read all messages again.
 
         There is no restart if a node cannot start or the topic is gone, since it would not help.
         """
         hangs = self._hangs(outcome, recovery)
         if not hangs or self._cluster.failed():
             return
-        views = await self._cluster.views()
-        if self._lacks_topic(views):
+        node_statuses = await self._cluster.views()
+        if self._lacks_topic(node_statuses):
             return
-        self._record_retention(views)  # the read so far proves a loss only if retention has removed nothing
-        await self._run_step(DrainRule.ALL_RUNNING, self._cluster.restart_after(hangs))
+        self._record_retention(node_statuses)  # the first read proves a loss only if retention has removed nothing
+        await self._run_step(DrainRule.ALL_RUNNING, self._cluster.restart_after(hangs))  # restarts now, and records why
+        # Before this read, each group gets `joining_s` to become ready again.
         await self._read_back(outcome, limits_s=self._limit_for_each_group(recovery.joining_s))
 
     def _hangs(self, outcome: Outcome, recovery: Recovery) -> list[Hang]:
@@ -244,7 +247,10 @@ class DrainPhase:
         return hangs
 
     def _hang_sign(self, group: Group, outcome: Outcome) -> HangSign | None:
-        """Return what shows that a group hangs. None if it works, is still catching up, or cannot get a leader."""
+        """Return the symptom of a hung replica group: it is not ready, or has not acknowledged a last test message.
+
+        Return None if it works, is still catching up, or cannot get a leader without an operator.
+        """
         if not self._cluster.members(group) or group.name in self._readiness.without_leader:
             return None
         if outcome.ready[group.name]:
@@ -267,14 +273,17 @@ class DrainPhase:
         return have_left
 
     async def _read_back(self, outcome: Outcome, limits_s: Mapping[str, float]) -> None:
-        """Wait until the groups are ready, each for its time in `limits_s`; then read all messages or keys back."""
+        """Wait until the groups are ready, each for its time in `limits_s`; then read all messages or keys back.
+
+        The results are stored in `outcome`.
+        """
         self._read_back_count += 1
         outcome.ready = await self._await_recovery(limits_s)
         is_any_ready = any(outcome.ready.values())
         time_limit = await self._read_time_limit(is_any_ready=is_any_ready)
         if self._read_keys is None:
             await self._read_messages(outcome, time_limit, marker_limit_s=max(limits_s.values()))
-        else:
+        else:  # a key-value workload; with no group ready, it gets only a short try
             await self._read_all_keys(time_limit if is_any_ready else min(time_limit, LAST_TRY))
 
     async def _await_recovery(self, limits_s: Mapping[str, float]) -> dict[str, bool]:
@@ -318,8 +327,10 @@ class DrainPhase:
             await self._dump_replicas(group, views[group.name], self._awaited_markers(group, outcome))
 
     def _lacks_topic(self, views: Mapping[str, Views]) -> bool:
-        """Return whether every member of every group answers that it does not have the topic. A broker for publish and
-        subscribe still acknowledges an end marker then, which no read will ever return."""
+        """Return whether every member of every group answers that it does not have the topic.
+
+        `views` has the nodes' statuses by group. A send would not tell, since a pub/sub broker still acknowledges it.
+        """
         answers: list[View | None] = []
         for group in self._topology.groups:
             answers += [views[group.name].get(node) for node in self._cluster.members(group)]
@@ -328,18 +339,21 @@ class DrainPhase:
     # --- D5 to D7
 
     async def _place_end_markers(self, outcome: Outcome, deadline_ns: int) -> None:
-        """Send an end marker (sentinel) to each queue, and record which ones were acknowledged."""
+        """Send a last message (end marker, sentinel) to each queue, so that the final read knows where to stop.
+
+        Acknowledged markers replace those in `outcome`. Each queue without one is recorded as a failed step.
+        """
         leaderless = [queue for queue in self._topology.queues if queue.group in self._readiness.without_leader]
         placed, missing = await self._mark_ready_queues(outcome.ready, deadline_ns)
-        late_placed, late_missing = await self._mark_unready_queues(outcome.ready, deadline_ns)
+        unready_placed, unready_missing = await self._mark_unready_queues(outcome.ready, deadline_ns)
         outcome.sentinels = {}
-        self._note_placed(outcome, (*placed, *late_placed))
+        self._note_placed(outcome, (*placed, *unready_placed))
         detail = "no end marker was acknowledged in time"
-        for queue in (*missing, *late_missing, *leaderless):
+        for queue in (*missing, *unready_missing, *leaderless):
             self._record_step(DrainRule.END_MARKER, ok=False, detail=detail, scope=str(queue))
 
     async def _mark_ready_queues(self, ready: Mapping[str, bool], deadline_ns: int) -> _PlacedAndMissing:
-        """Send an end marker (sentinel) to each queue whose group is ready."""
+        """Send an end marker (sentinel) to each queue of a ready group; return (placed markers, failed queues)."""
         queues = [queue for queue in self._topology.queues if ready.get(queue.group)]
         self._waits.note("a last message is not acknowledged", deadline_ns)
         if not queues:
@@ -358,7 +372,7 @@ class DrainPhase:
 
     def _note_placed(self, outcome: Outcome, placed: Sequence[Sentinel]) -> None:
         """Add acknowledged end markers to the `outcome`, and record each in the history."""
-        self._marker_counter += 1_000_000  # so that later end markers get other values
+        self._marker_counter += 1_000_000  # so that later end markers get other message ids
         for sentinel in placed:
             outcome.sentinels[sentinel.queue] = sentinel
             place = "" if sentinel.offset is None else f" at offset {sentinel.offset}"
@@ -381,9 +395,9 @@ class DrainPhase:
         self._record_reads(complete=set(outcome.sentinels) - unread_first - unread_second)
 
     async def _read_with_retry(self, outcome: Outcome, round_number: int, deadline_ns: int) -> tuple[set[Queue], int]:
-        """Read each queue up to its end marker (sentinel). A broker may lose that too, so ready groups get a retry.
+        """Read each queue up to its end marker (sentinel). Return (queues not read that far, deadline for later reads).
 
-        Return the queues that stay unread, and the deadline, which a retry renews.
+        A broker may lose the marker itself, so unread queues of ready groups get a new marker and a new deadline.
         """
         unread = await self._read_to_markers(round_number, tuple(outcome.sentinels.values()), deadline_ns)
         to_retry = [queue for queue in outcome.sentinels if queue in unread and outcome.ready.get(queue.group)]
@@ -419,7 +433,7 @@ class DrainPhase:
         while True:
             views = await self._cluster.views()
             if not catch_up.lagging_groups(views):
-                return catch_up.without_unindexed_records(views)  # those are newer than the awaited ones
+                return catch_up.without_unindexed_records(views)  # cuts off only records written during this wait
             if self._clock.monotonic_ns() >= deadline_ns:
                 return views
             self._waits.note("a replica does not answer, or lacks the last messages", deadline_ns)
@@ -431,7 +445,7 @@ class DrainPhase:
         return [group for group in self._topology.groups if group.name in with_marker and outcome.ready.get(group.name)]
 
     def _awaited_markers(self, group: Group, outcome: Outcome) -> list[str]:
-        """Return the values of the end markers (sentinels) for which a dump of the group's replicas waits."""
+        """Return the message ids of the end markers (sentinels) that a dump of the group's replicas must wait for."""
         if self._is_brief and not outcome.ready.get(group.name):  # the run is invalid anyway, so save the time
             return []
         return [sentinel.value for queue, sentinel in outcome.sentinels.items() if queue.group == group.name]
@@ -469,7 +483,10 @@ class DrainPhase:
         return self._clock.monotonic_ns() + (0 if skips_wait else self._bounds.consume_within.ns)
 
     async def _await_redeliveries(self, goal_offsets: Mapping[Queue, int], deadline_ns: int, *, is_late: bool) -> None:
-        """Wait until rejected messages were delivered again, and record the result. Late consumers fail in any case."""
+        """Wait until rejected messages were delivered again, and record the result.
+
+        The step fails regardless if the consumers have already missed an earlier deadline (`is_late`).
+        """
         settled, description = await self._cluster.settle(goal_offsets, deadline_ns)
         self._record_step(DrainRule.CONSUMED, settled and not is_late, _LATE_CONSUMERS if is_late else description)
 
@@ -512,7 +529,7 @@ class DrainPhase:
         return "nothing was trimmed"
 
     async def _run_step(self, rule: str, action: Awaitable[tuple[bool, str]]) -> bool:
-        """Await one step of the drain, record its result under this rule, and return whether it has succeeded."""
+        """Await an `action` that returns (ok, description), record that under the step name `rule`, and return ok."""
         ok, detail = await action
         self._record_step(rule, ok, detail)
         return ok
@@ -523,8 +540,9 @@ class DrainPhase:
 
 
 def render_step(rule: str, scope: str, ok: bool, detail: str) -> str:
-    """Return one step as a line of the progress output."""
+    """Return a progress line for one step (`rule`) of a run's last phase. `scope` is a queue, a group or everything."""
     scope_text = "" if scope == EVERYTHING else f", {scope}"
+    # Only a key-value workload is read back as a whole, and not queue by queue.
     title = "final reads" if (rule, scope) == (DrainRule.READ_BACK, EVERYTHING) else STEPS[rule]
     return f"{title}{scope_text}: {'' if ok else 'FAILED: '}{detail}"
 

@@ -36,7 +36,10 @@ class ReplicaCatchUp:
         return _lowest_indexed_end(replicas) < self._goal(group, replicas)
 
     def _goal(self, group: Group, replicas: Sequence[View]) -> int:
-        """Return the highest log end that a group's replicas had at the first call. It is kept, since logs may grow."""
+        """Return the log position that all replicas of a group must reach: their highest end at the first call.
+
+        It stays fixed, since logs that keep growing would be a moving target.
+        """
         highest_end = max(map(_final_end, replicas), default=0)
         return self._goal_by_group.setdefault(group.name, highest_end)
 
@@ -48,7 +51,7 @@ def _lowest_indexed_end(replicas: Sequence[View]) -> int:
 
 
 def _up_to_index(view: View) -> View:
-    """Return the view without the newest records of the replica, which it has not indexed yet."""
+    """Return a replica's status (`view`) with its log end cut back to the last indexed record, if it reports one."""
     return view if view.indexed_end is None else replace(view, end=min(view.end or 0, view.indexed_end))
 
 

@@ -87,7 +87,7 @@ def _announce_drain(load: LoadPhase) -> None:
 
 
 def _recorded_claims(load: LoadPhase) -> Claims:
-    """Return what the running system promises, and write the differences that it lists into the history."""
+    """Return the running system's guarantees (claims), and record how it differs from the user's deployment."""
     nodes_by_group = {group.name: group.nodes for group in load.cluster.topology.groups}
     claims = load.cluster.system.claims(nodes_by_group)
     load.recording.record.differences(claims.differences)
@@ -95,13 +95,17 @@ def _recorded_claims(load: LoadPhase) -> Claims:
 
 
 def _report_early_end(load: LoadPhase, violation: str, bounds: Bounds) -> None:
-    """Record and show the violation because of which the drain has shorter time limits."""
+    """Record and print that a `violation` has already failed the run, so that its last phase is shortened."""
     load.recording.record.note(EARLY_END, violation)
     load.show.line(f"{violation}, so the cluster gets only {bounds.recover_within} to recover")
 
 
 def _drain_phase(load: LoadPhase, bounds: Bounds, retention_settings: Sequence[str], *, is_brief: bool) -> DrainPhase:
-    """Set up the drain for a run's cluster and workers. A brief drain does not restart a cluster that hangs."""
+    """Build the last phase of a run (drain), which heals all faults and reads all messages back.
+
+    `bounds` are its time limits. `is_brief` is for a run that has already failed: it neither restarts a hung cluster
+    nor looks for vanished topics.
+    """
     assert load.scheduler is not None, "the load has begun"
     cluster = load.cluster
     abilities = cluster.system.abilities
@@ -110,18 +114,18 @@ def _drain_phase(load: LoadPhase, bounds: Bounds, retention_settings: Sequence[s
     return DrainPhase(
         cluster.topology,
         bounds,
-        DrainTarget(cluster, load.scheduler, record, load.waits),
+        DrainTarget(cluster, load.scheduler, record, load.waits),  # heals, restarts and queries the nodes
         workers,
-        ShownSteps(record, load.show),
+        ShownSteps(record, load.show),  # records and prints each step
         consumes=cluster.plan.load.consumes,
         consuming_removes=abilities.consuming_removes,
-        held_back=_unpublished_messages(load),
+        held_back=_unpublished_messages(load),  # delayed or uncommitted ones
         limits=retention_settings,
         clock=cluster.clock,
         waits=load.waits,
         recovery=None if is_brief else load.limits,  # how long each group may still take to recover
         record_vanished=None if is_brief else load.holdings.record_vanished,
-        read_keys=_key_reader(cluster, workers),
+        read_keys=_key_reader(cluster, workers),  # None unless it is a key-value workload
         is_brief=is_brief,
         poll_s=cluster.plan.poll_pause_s(READY_POLL_S),
     )

@@ -67,12 +67,12 @@ class ReadinessPoller:
 
     async def _poll_readiness(self, wait: ReadinessWait) -> _Poll:
         """Ask all nodes and name servers once, update `wait` with their answers, and return these."""
-        views, routed = await asyncio.gather(self.cluster.views(), self.cluster.routed_leaders())
-        reasons = self._reasons_not_ready(views, routed)
-        unpublished = await self._unpublished_messages(reasons, views)
+        statuses, routed_leaders = await asyncio.gather(self.cluster.views(), self.cluster.routed_leaders())
+        reasons = self._reasons_not_ready(statuses, routed_leaders)
+        unpublished = await self._unpublished_messages(reasons, statuses)  # delayed or uncommitted ones
         all_reasons = {name: reasons[name] + unpublished.get(name, ()) for name in reasons}
-        self._update_wait(wait, all_reasons, views)
-        return _Poll(views, routed, groups_with_unpublished=set(unpublished))
+        self._update_wait(wait, all_reasons, statuses)
+        return _Poll(statuses, routed_leaders, groups_with_unpublished=set(unpublished))
 
     def _reasons_not_ready(self, views: Mapping[str, Views], routed: RoutedLeaders) -> _ReasonsByGroup:
         """Return why each group is not ready, from the answers of brokers (`views`) and name servers (`routed`)."""
@@ -80,11 +80,15 @@ class ReadinessPoller:
         return {group.name: self.cluster.reasons_not_ready(group, views[group.name], routed) for group in groups}
 
     def _update_wait(self, wait: ReadinessWait, reasons: _ReasonsByGroup, views: Mapping[str, Views]) -> None:
-        """Note which groups cannot get a leader, and give `wait` the `reasons` why the others are not ready."""
+        """Pass the results of one poll to `wait`, and update the set of groups that cannot get a leader.
+
+        By group, `reasons` says why it is not ready, and `views` has its nodes' statuses.
+        """
         self.without_leader = {group.name for group in self.topology.groups if self.cluster.cannot_get_leader(group)}
-        # A group without a leader is only awaited until its replicas have stopped growing.
+        # A leaderless group will never be ready, so its reasons must not keep the wait going.
         awaited_reasons = {name: () if name in self.without_leader else reasons[name] for name in reasons}
         lags = self._replication_lags(views)
+        # The amounts (of data per replica) let the wait go on while replicas still copy, even in a leaderless group.
         wait.note_poll(self.clock.monotonic(), awaited_reasons, self._unsettled_amounts(views), lags)
 
     def _replication_lags(self, views: Mapping[str, Views]) -> dict[str, int | None]:
@@ -107,8 +111,11 @@ class ReadinessPoller:
         return by_group
 
     def _gives_up(self, wait: ReadinessWait, poll: _Poll) -> bool:
-        """Return whether to stop waiting for the groups that are not ready: they only wait for nodes that cannot start,
-        or the time is over and no leader may still publish delayed or uncommitted messages."""
+        """Return whether to stop waiting for the groups that are not ready.
+
+        The wait ends at once if they only lack nodes that cannot start. Otherwise it ends at its timeout, but not while
+        a leader may still publish delayed or uncommitted messages (`held_back`).
+        """
         if self._waits_in_vain(wait.unready_groups(), poll):
             return True
         if self.held_back is not None and self.held_back.may_release(wait.extended_deadline(), wait.now):

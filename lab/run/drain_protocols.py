@@ -33,7 +33,7 @@ class DrainedCluster(Protocol):
         ...
 
     def members(self, group: Group) -> tuple[str, ...]:
-        """Return the nodes of the group's surviving configuration."""
+        """Return the nodes of a replica group, without those that the plan has destroyed or removed."""
         ...
 
     async def views(self) -> Mapping[str, Views]:
@@ -121,11 +121,11 @@ class Recovery(Protocol):
         ...
 
     def remaining_s(self, group: str) -> float:
-        """Return how much of the group's time is left."""
+        """Return how many more seconds a replica group gets to recover."""
         ...
 
     def has_outlasted_timers(self, group: str) -> bool:
-        """Return whether no timer of the system can explain any more that the group does not serve."""
+        """Return whether the group has been unavailable for longer than the system's own timeouts can explain."""
         ...
 
 
@@ -133,5 +133,8 @@ class Recorder(Protocol):
     """Records the steps of the drain."""
 
     def step(self, rule: str, scope: str, ok: bool, detail: str, excluded: Sequence[str]) -> None:
-        """Record one ``drain-step`` event."""
+        """Record whether a step (`rule`) of a run's last phase has succeeded for a queue, a group or all (`scope`).
+
+        `excluded` are the nodes that the plan has destroyed or removed.
+        """
         ...

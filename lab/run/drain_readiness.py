@@ -19,6 +19,10 @@ class ReadinessWait:
     """One wait, as of its newest poll. ``limits_s`` says how long each group may take to become Ready."""
 
     def __init__(self, bounds: Bounds, limits_s: Mapping[str, float], began: float) -> None:
+        """Begin a wait for replica groups to become ready.
+
+        `limits_s` has each group's timeout, counted from `began`.
+        """
         self.now = began
         self.reasons: Mapping[str, Sequence[str]] = {}  # by group: why it is not Ready
         self.amounts: Mapping[str, list[int]] = {}  # by group that may still be copying: what each replica holds
@@ -65,13 +69,13 @@ class ReadinessWait:
         return long_ready - self._copying_groups()
 
     def _copying_groups(self) -> set[str]:
-        """Return the groups whose replicas hold unequal amounts of data, if an amount has changed within `COPYING_S`.
+        """Return the groups whose replicas seem to be still copying data from each other.
 
-        After the deadline there are none, so that the wait ends.
+        Copying counts as over once no replica's amount of data has changed for `COPYING_S`, or at the deadline.
         """
-        unequal_groups = set(self.amounts)
+        unsettled_groups = set(self.amounts)  # polls report amounts only for groups with unequal replicas or no leader
         copying_until = min(self._amounts_changed_at + COPYING_S, self._deadline())
-        return unequal_groups if self.now < copying_until else set()
+        return unsettled_groups if self.now < copying_until else set()
 
     def has_succeeded(self) -> bool:
         """Return whether all groups have been ready for long enough, and no replica is still copying."""

@@ -56,18 +56,21 @@ class DrainTarget:
         return True, _healing_summary(len(healed))
 
     async def revive(self) -> tuple[bool, str]:
-        """Resume, restart or replace the nodes that do not run. Return whether all nodes answer now, with a
-        description. Destroyed and removed nodes stay out of the cluster."""
+        """Bring all nodes back after the faults: resume, restart or replace them, and demote superseded leaders.
+
+        Return (whether all nodes answer, a report of errors and actions). Excluded nodes are only mentioned in it.
+        """
         cluster = self._cluster
-        done, failed, started = await self._resume_and_start_nodes()
-        done += await cluster.operator.replace_destroyed()
-        failed += cluster.operator.unreplaced.values()
-        done += await cluster.operator.demote_strays()
-        failed += await self._report_silent_nodes(started, has_other_failures=bool(failed))
+        action_texts, error_texts, started_nodes = await self._resume_and_start_nodes()
+        action_texts += await cluster.operator.replace_destroyed()
+        error_texts += cluster.operator.unreplaced.values()
+        action_texts += await cluster.operator.demote_strays()
+        # Other failures might explain why a node is silent, so it is then not reported as broken for good.
+        error_texts += await self._report_silent_nodes(started_nodes, has_other_failures=bool(error_texts))
         for node in self.excluded():
             fate = "removed" if node in cluster.roles.left else "destroyed"
-            done.append(f"{node} was {fate}, so it is not restarted")
-        return not failed, "; ".join([*failed, *done]) or "everything runs"
+            action_texts.append(f"{node} was {fate}, so it is not restarted")
+        return not error_texts, "; ".join([*error_texts, *action_texts]) or "everything runs"
 
     async def _resume_and_start_nodes(self) -> tuple[list[str], list[str], list[str]]:
         """Resume the paused nodes, and start the dead ones unless they were removed from their group. Return what was
@@ -93,9 +96,9 @@ class DrainTarget:
         return done, errors, started
 
     async def _report_silent_nodes(self, started: Sequence[str], *, has_other_failures: bool) -> list[str]:
-        """Report each node that runs or was just ``started``, but does not answer. Return the messages.
+        """Return an error message for each node that runs or was just ``started``, but does not answer.
 
-        A failure is final if the node keeps crashing although no other node is missing.
+        A crash loop is reported as final only if all other nodes are up, since a missing peer might be its cause.
         """
         silent = await self._silent_nodes(started)
         are_others_missing = len(silent) != 1 or has_other_failures or bool(self.excluded())
@@ -120,11 +123,11 @@ class DrainTarget:
         return tuple(filter(self._cluster.restarts.has_failed, self._cluster.topology.nodes))
 
     def members(self, group: Group) -> tuple[str, ...]:
-        """Return the nodes of the group's surviving configuration."""
+        """Return the nodes of a replica group, without those that the plan has destroyed or removed."""
         return self._cluster.roles.members(group)
 
     async def views(self) -> Mapping[str, Views]:
-        """Return for each group the view of every broker that answers."""
+        """Ask all brokers for their role and log position. Return the answers by replica group and node."""
         return await self._cluster.roles.ask_all()
 
     async def routed_leaders(self) -> RoutedLeaders:
@@ -176,7 +179,7 @@ class DrainTarget:
         return await self._cluster.supervisor.terminate(node, grace_s, OPERATOR_RESTART)
 
     def _exited_nodes(self) -> list[str]:
-        """Return the nodes that have ended since the drain began, and that another start may bring back."""
+        """Return the dead nodes that another start may bring back: not those that were removed or failed for good."""
         cluster = self._cluster
         given_up = {*cluster.roles.left, *self.failed()}
         dead = [node for node in cluster.topology.nodes if cluster.supervisor.state(node) is NodeState.DEAD]
@@ -249,7 +252,10 @@ class DrainTarget:
         self._record.note("dump", event)
 
     def _dump_file_name(self, group: Group, node: str, turn: int) -> str:
-        """Return NODE.GROUP.TURN.jsonl.zst. The node's first group and the first turn are left out of the name."""
+        """Return the file name for dump number `turn` of a replica: NODE.GROUP.TURN.jsonl.zst.
+
+        GROUP is left out for the node's first group, and TURN for the first dump.
+        """
         stem = node
         if group is not self._cluster.topology.group_of(node):
             stem += f".{group.name}"
@@ -306,6 +312,7 @@ class DrainTarget:
         return True
 
     def _runs_or_will_run(self, node: str) -> bool:
+        """Return whether a node runs, or is dead and will be restarted automatically."""
         state = self._cluster.supervisor.state(node)
         return state is NodeState.RUNNING or (state is NodeState.DEAD and self._cluster.restarts.is_supervised(node))
 

@@ -99,8 +99,11 @@ class EpisodeRunner:
         self.log_patterns: dict[str, list[str]] = {}  # by kind of fault: what nodes log while they recover from it
 
     async def run_episode(self, episode: Episode, group: Group | None = None) -> Sequence[StepProgress]:
-        """Run all steps of an episode concurrently against one group, by default a random one."""
-        self.collect_log_patterns()
+        """Run a set of related faults (`episode`) against one replica group, by default a random one.
+
+        All steps start as concurrent tasks and wait for each other as needed. Return the progress of each.
+        """
+        self.collect_log_patterns()  # from the recovery after the previous episode
         group = group or self._rng.choice(self._cluster.topology.aimed_groups)
         progress_of_all = [StepProgress() for _ in episode.steps]
         pairs = zip(episode.steps, progress_of_all, strict=True)
@@ -121,8 +124,10 @@ class EpisodeRunner:
                 self._state.forget_answers(injected.fault.nodes)  # their roles may have changed
 
     def make_replay_await_recovery(self, episode: Sequence[StepProgress]) -> None:
-        """Make a replay wait for the cluster's recovery before each fault of this episode that directly follows a fault
-        of an earlier episode."""
+        """Make the plan that replays this run wait for the cluster's recovery before this set of faults (`episode`).
+
+        The wait is attached to the episode's opening faults, whose predecessor belongs to an earlier episode.
+        """
         own_ids = {progress.fault_id for progress in episode}
         for fault in self.injected:
             predecessor_id = fault.after or fault.during
@@ -155,16 +160,18 @@ class EpisodeRunner:
             progress.course.end(self._clock.now())  # wakes the steps that wait for this one
 
     async def _run_independent_step(self, due: _DueStep, episode: Sequence[StepProgress]) -> None:
-        """Run a step that follows no other one of its episode.
+        """Run a fault step that has no predecessor in its set of faults (`episode`).
 
-        A step may only serve to set off another fault (`provokes`). It is left out if that begins by itself in time.
+        A helper step exists only to cause the event that another fault waits for; `provokes` is that fault's index. The
+        helper is skipped if that fault begins without help within the helper's delay.
         """
-        trigger = self._last_trigger  # read before the wait, during which other steps may change it
+        # A replay times this step from the previous fault. Read it now, since other steps may change it meanwhile.
+        previous_event = self._last_trigger
         if due.step.provokes is not None:
-            other_fault = episode[due.step.provokes].course
-            if await _begins_within(other_fault, due.step.delay_s):
+            provoked_progress = episode[due.step.provokes].course
+            if await _begins_within(provoked_progress, due.step.delay_s):
                 return
-        await self._choose_targets_and_run(due, trigger)
+        await self._choose_targets_and_run(due, previous_event)
 
     async def _run_dependent_step(self, due: _DueStep, predecessor: StepProgress) -> None:
         """Wait for a step's predecessor, and run the step unless that was never injected or the load has stopped."""
@@ -192,7 +199,10 @@ class EpisodeRunner:
     async def _choose_targets_and_run(
         self, due: _DueStep, trigger: _Trigger, earlier_targets: Sequence[str] = ()
     ) -> None:
-        """Choose a step's target nodes by their present roles, and run its fault. Do nothing if no node fits."""
+        """Choose a step's target nodes by their present roles, and run its fault. Do nothing if no node fits.
+
+        A replay times the fault from the event `trigger`. `earlier_targets` are the nodes that the preceding step hit.
+        """
         roles = self._state.of(due.group)
         fault = self._target_chooser.aimed(due.step, roles, earlier_targets)
         if fault is not None:
@@ -220,7 +230,10 @@ class EpisodeRunner:
     async def _heal_or_leave(
         self, due: _DueStep, injected: InjectedFault, record: Record, failing_over: Sequence[Group]
     ) -> None:
-        """Heal a fault after its duration and the elections in the groups `failing_over`. One without an end stays."""
+        """Heal an injected fault once its duration is over and the groups `failing_over` have had their elections.
+
+        A fault that is permanent or has no duration is left active.
+        """
         begun_ns = self._note_begin(injected, due.progress, record)
         if due.step.lasting_s is None or record.permanent:
             self._leave_unhealed(injected, begun_ns, due.group, is_permanent=record.permanent)
@@ -231,9 +244,13 @@ class EpisodeRunner:
         await self._heal_when_due(due, injected, begun_ns, planned_end_ns)
 
     def _reserve_hit_nodes(self, due: _DueStep, injected: InjectedFault) -> None:
-        """Reserve the nodes that a fault has really hit, which may be known only after its injection."""
-        has_drawn_targets = due.step.aim is not Aim.AS_WRITTEN
-        if _reserves_targets(due.step, injected.fault) and has_drawn_targets:
+        """Keep other faults away from the nodes that this fault has really hit (`progress.nodes`).
+
+        They may be known only after the injection. Nothing is reserved for a fault that only slows its nodes, or whose
+        target is taken as written in the plan.
+        """
+        lab_chose_targets = due.step.aim is not Aim.AS_WRITTEN
+        if _reserves_targets(due.step, injected.fault) and lab_chose_targets:
             self._state.hold(injected.id, due.progress.nodes)
 
     async def _await_elections(
@@ -260,9 +277,12 @@ class EpisodeRunner:
         return injected
 
     async def _inject(self, entry: InjectedFault, progress: StepProgress, leaders: frozenset[str]) -> Record:
-        """Inject the fault of a replay's `entry` now. Keep and return the record, which names the present `leaders`."""
-        planned = FaultPlan(entry.id, entry.fault.spec, at_ns=0, heal_ns=None)
-        # A rolling restart returns only at its end, so it reports its beginning through this callback.
+        """Inject the fault that `entry` describes. Return the record of the injection, and store it in `entry` too.
+
+        The present `leaders` are added to the record as evidence.
+        """
+        planned = FaultPlan(entry.id, entry.fault.spec, at_ns=0, heal_ns=None)  # `inject_now` ignores both times
+        # A rolling restart returns only at its end. This callback wakes the steps that wait for its start (`progress`).
         note_begin = partial(self._note_begin, entry, progress)
         record = await self._scheduler.inject_now(planned, {"leaders": sorted(leaders)}, note_begin)
         entry.record = record
@@ -284,20 +304,27 @@ class EpisodeRunner:
         self._state.forget_answers(group.nodes)  # they may name another leader by now
 
     def _trigger_of_unhealed(self, injected: InjectedFault, begun_ns: int) -> _Trigger:
-        """Return the event from which a replay counts the next fault's delay: the end of a rolling restart, which is
-        over by now, or the beginning of any other fault."""
+        """Return the event from which a replay times the next fault, after a fault that gets no healing now.
+
+        A rolling restart ends by itself and is over by now, so the next fault counts from its end (`after`). Any other
+        fault stays in effect, so the next one counts from its beginning (`during`).
+        """
         is_rolling_restart = effects_of(injected.fault.spec).has(Effect.RESTARTS_PROCESS)
         if is_rolling_restart:
             return _Trigger(self._clock.now(), after=injected.id)
         return _Trigger(begun_ns, during=injected.id)
 
     def _note_awaited_election(self, step: Step, injected: InjectedFault, planned_end_ns: int) -> None:
-        """Make a replay wait for a new leader before it heals this fault, if the election has taken longer than the
-        fault was to last, or if the old leader has lost data."""
+        """After a fault has caused a failover, decide whether a replay must await the election before healing it.
+
+        It must if the election outlasted the fault's planned duration. It also must if the old leader may have lost
+        data, since that node could otherwise return early and vote for a replica that lacks messages.
+        """
         is_overdue = self._clock.now() > planned_end_ns
         is_crash = effects_of(injected.fault.spec).has(Effect.ENDS_PROCESS)
-        has_lost_data = is_crash and self.is_tolerated_only_alone(step)  # crashes that keep all data may overlap
-        if is_overdue or has_lost_data:
+        # A leader's crash is barred from overlapping with other faults only if it can destroy the node's data.
+        may_have_lost_data = is_crash and self.is_tolerated_only_alone(step)
+        if is_overdue or may_have_lost_data:
             injected.election_limit_s = self._failover_limit_s(step)  # a replay waits at most so long
 
     async def _await_end(self, step: Step, outlasted: Sequence[Course], group: Group, planned_end_ns: int) -> bool:
@@ -325,7 +352,11 @@ class EpisodeRunner:
         self._waits.end()
 
     def _is_failover_decided(self, due: _DueStep, groups_losing_leader: Sequence[Group]) -> bool:
-        """Return whether each group has a leader again, or overlapping faults have left no majority to elect one."""
+        """Return whether to stop waiting for a failover: each group has a leader again, or no election is possible.
+
+        Overlapping faults can leave the step's target group (`due.group`) without a majority until one is healed. A
+        fault that must occur alone, such as a lost disk, always waits for the new leader.
+        """
         faults_may_overlap = not self.is_tolerated_only_alone(due.step)
         cannot_elect = self._lacks_majority(due.group) and faults_may_overlap
         return all(self._state.leader(group) for group in groups_losing_leader) or cannot_elect
@@ -337,8 +368,11 @@ class EpisodeRunner:
         return 2 * len(healthy_replicas) <= len(present.replicas)
 
     def _failover_limit_s(self, step: Step) -> float:
-        """Return how long to wait for a new leader: one election, or a whole recovery for a fault that the system
-        tolerates only alone."""
+        """Return how long a fault waits for a new leader before it is healed.
+
+        Usually that is the time of one election. A fault that must not overlap with others, such as a lost disk, gets
+        the time of a whole recovery.
+        """
         return self.recover_s if self.is_tolerated_only_alone(step) else self._tolerated.election_s
 
     def _follow_logs(self, kind: str, nodes: Sequence[str]) -> None:
@@ -360,10 +394,10 @@ class EpisodeRunner:
 
 
 async def _begins_within(course: Course, seconds: float) -> bool:
-    """Wait until a fault has struck or is given up, for so long at most; return whether that has happened."""
+    """Wait up to `seconds` for a fault to begin, and return whether it has. `course` tracks the fault's progress."""
     with contextlib.suppress(TimeoutError):
         async with asyncio.timeout(seconds):
-            await course.begun.reached.wait()
+            await course.begun.reached.wait()  # an asyncio.Event; it is also set if the fault is given up
     return course.begun.reached.is_set()
 
 

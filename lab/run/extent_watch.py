@@ -48,11 +48,10 @@ def reading_pause_s(limits: Iterable[Limit], queue_rate: float) -> float:
 
 
 def _recorded_fields(extent: Extent) -> dict[str, object]:
-    """Return the fields of the history for what a queue holds: its range of positions, its message count and, for a
-    short queue, the value that identifies each message."""
+    """Return a queue's contents (`extent`) as fields of a history event: offsets, count and, if few, message ids."""
     fields: dict[str, object] = {"first": extent.first, "end": extent.end, "count": extent.count}
     if extent.bodies is not None and len(extent.bodies) <= LISTED_VALUES:
-        fields["values"] = [value for value in map(value_in, extent.bodies) if value is not None]
+        fields["values"] = [message_id for message_id in map(value_in, extent.bodies) if message_id is not None]
     return fields
 
 
@@ -196,7 +195,10 @@ class ExtentWatch:
         return {queue: NO_TOPIC for queue in queues if queue.topic in deleted}
 
     def _observe_commands(self) -> None:
-        """Note since when each admin command's process sleeps. A known sleep keeps its time; a new one begins now."""
+        """Update since when each running admin command has been asleep, and so cannot have removed messages.
+
+        A command that has run since the last call has a new key in `sleeps`, so its time starts again.
+        """
         sleeps = self._present_sleeps()
         now_ns = self._now_ns()
         self._asleep_since = {sleep: self._asleep_since.get(sleep, now_ns) for sleep in sleeps}

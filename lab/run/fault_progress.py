@@ -47,7 +47,10 @@ class FaultRecorder:
         return record
 
     def roll(self, record: Record) -> None:
-        """Record the outcome of a rolling restart as an event of the lab. Only its single restarts count as faults."""
+        """Write the overall result of a rolling restart to the history.
+
+        Each node's restart has its own fault record.
+        """
         head = {"id": record.id, "kind": record.kind, "asked": record.asked}
         outcome = {"verified": record.verified.value, "skipped": record.skipped}
         self._journal.write(LAB, "info", ROLL, {**head, **outcome, **record.evidence})

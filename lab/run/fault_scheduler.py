@@ -96,28 +96,23 @@ class FaultScheduler:
         service: Service | None = None,
         may_begin: Callable[[FaultPlan], Awaitable[bool]] | None = None,
     ) -> None:
-        """Prepare to inject the planned ``faults`` into the cluster (``world``). All hooks are optional.
-
-        ``may_begin`` can veto a due fault, ``service`` waits for the cluster's state, ``make`` builds a fault from its
-        plan, and ``say`` prints a line. ``after_healing`` is called when a fault is over, and ``after_permanent`` after
-        one that is never healed.
-        """
-        self._may_begin = may_begin
+        """Prepare to inject the planned ``faults`` into the cluster (``world``). All keyword hooks are optional."""
+        self._may_begin = may_begin  # can veto a fault that is due
         self._faults = faults
-        self._service = service
+        self._service = service  # waits for states of the cluster, such as a recovery
         self._world = world
         self._recorder = recorder
-        self._make = make or make_fault
-        self._after_permanent = after_permanent
-        self._after_healing = after_healing
+        self._make = make or make_fault  # builds a fault from its plan
+        self._after_permanent = after_permanent  # called after a fault that is never healed, such as a promotion
+        self._after_healing = after_healing  # called when any fault is over
         self._print_line: Callable[[str], None] = lambda line: None if say is None else say(visible_line(line))
-        self._open: list[FaultRun] = []
+        self._open: list[FaultRun] = []  # injected, and not healed yet
         self._open_roll_steps: list[FaultRun] = []  # nodes that a rolling restart has stopped and will start again
-        self._is_stopped: Callable[[], bool] = lambda: False
+        self._is_stopped: Callable[[], bool] = lambda: False  # whether the load has stopped; set by `while_loaded`
         self._progress_by_id = {fault.id: Course() for fault in faults}
-        self._episode_leader = _EpisodeLeader()
-        self._has_given_up = False  # the cluster has not recovered for a step of an episode
-        self.has_begun = False  # whether the injection of any fault has begun; an idle step is none
+        self._episode_leader = _EpisodeLeader()  # the planned and the real leader for a scripted fault series
+        self._has_given_up = False  # the cluster has not recovered, so the remaining faults are left out
+        self.has_begun = False  # whether any injection has begun, apart from pauses of the load
         self.healed_ns = 0  # when the last fault was over, in the time of the history
 
     @property
@@ -135,6 +130,7 @@ class FaultScheduler:
         return any(not catalogue.effects_of(fault_run.fault.kind).has(Effect.STOPS_LOAD) for fault_run in self._open)
 
     def _note_healing(self, record: Record) -> None:
+        """Remember when the latest fault has ended, and call the `after_healing` hook."""
         self.healed_ns = self._world.now_ns()
         self._after_healing(record)
 
@@ -212,17 +208,17 @@ class FaultScheduler:
     async def _roll(
         self, fault_run: FaultRun, roll: Roll, notes: Mapping[str, object] | None, on_step: Callable[[Record], object]
     ) -> Record:
-        """Carry out a rolling restart, and return its record.
+        """Carry out a rolling restart (`roll`, the fault of `fault_run`), and return the record of the whole.
 
-        Each restart is recorded as a fault of its own, the first one with the ``notes``. ``on_step`` is called whenever
-        a node was stopped.
+        Each node's restart is recorded as a fault of its own. ``on_step`` is called whenever a node was stopped.
         """
-        roll.surroundings = Surroundings(
+        roll.surroundings = Surroundings(  # the callbacks that the roll uses during `inject()` below
+            # The iterator is empty after one use, so only the first restart gets the `notes` as evidence.
             run_and_record=partial(self._run_roll_step, unused_notes=iter([notes]), on_stop=on_step),
             has_other_faults=self._has_open_faults,
             is_stopped=lambda: self._is_stopped(),  # looked up late, since `while_loaded` replaces it
         )
-        record = await fault_run.inject()
+        record = await fault_run.inject()  # returns when the roll has ended
         self._recorder.roll(record)
         if record.verified is not Verified.TRUE:
             self._print_line(f"{fault_run.id} {roll.kind}:{roll.asked} stops: {record.evidence.get('reason')}")
@@ -276,7 +272,10 @@ class FaultScheduler:
         return healed
 
     def done_ns(self, record: Record, load_clock: LoadClock) -> int:
-        """Return when an injection or a healing took effect, on the load's clock; its proof ends later."""
+        """Return when an injection or a healing took effect, converted from the history's clock to the load's.
+
+        That is earlier than now, since verifying the effect takes time. A skipped fault gets the present time.
+        """
         now_ns = load_clock.now()
         if record.skipped:
             return now_ns
@@ -322,10 +321,10 @@ class FaultScheduler:
         return await load_clock.wait_until_unless_stopped(predecessor.over.at_ns + fault.delay_ns)
 
     async def _await_blocking_faults(self, fault: FaultPlan, load_clock: LoadClock) -> bool:
-        """Postpone a fault until the late faults that block it are over; return False if the load has stopped.
+        """Postpone a fault until the overdue faults that block it are over; return False if the load has stopped.
 
-        Proofs, restarts and changes of members may take longer than planned. The next fault would then meet a node that
-        is not running, or a group of another size.
+        Restarts and membership changes may take longer than planned. The next fault would then meet a node that is not
+        running, or a group of another size.
         """
         if fault.during or not self._blocking_faults(fault):  # a fault with `during` is meant to meet others
             return not load_clock.stopped.is_set()
@@ -362,7 +361,11 @@ class FaultScheduler:
         return _needs_healing_of(fault, other, is_earlier_injected=progress.begun.reached.is_set())
 
     async def _await_cluster(self, fault: FaultPlan, load_clock: LoadClock) -> Mapping[str, object]:
-        """Wait until the cluster has recovered or serves, if the fault asks for that; return each wait's result."""
+        """Do the waits that a fault asks for before its injection, and return their results by name; {} without any.
+
+        It can wait for a full recovery, and for sends to succeed (service). In a scripted series of faults (episode), a
+        failed recovery cancels this fault and all later ones.
+        """
         if self._service is None or self._has_given_up:
             return {}
         results: dict[str, object] = {}
@@ -372,15 +375,15 @@ class FaultScheduler:
                 self._give_up_from(fault)
                 return results
         if fault.await_service_ns is not None:
-            is_only_fault = not self._has_open_faults()
+            is_first_active = not self._has_open_faults()  # then the wait includes the consumers
             results["service"] = await self._service.before_fault(
-                load_clock, fault.await_service_ns, is_first=is_only_fault
+                load_clock, fault.await_service_ns, is_first=is_first_active
             )
-        self._note_episode_leader(fault, self._service)
+        self._note_episode_leader(fault, self._service)  # an episode's targets depend on who leads now
         return results
 
     def _is_in_episode(self, fault: FaultPlan) -> bool:
-        """Return whether a fault begins or continues an episode: a series of faults written for a certain leader."""
+        """Return whether a fault begins or continues a scripted series (episode), whose first fault names a leader."""
         return bool(fault.episode_leader or self._episode_leader.planned)
 
     def _give_up_from(self, fault: FaultPlan) -> None:
@@ -395,12 +398,15 @@ class FaultScheduler:
             self._episode_leader = _EpisodeLeader(planned=fault.episode_leader, actual=actual_leader)
 
     async def _inject_and_heal(self, fault: FaultPlan, load_clock: LoadClock) -> None:
-        """Wait until the cluster is ready for a fault, inject it, and heal it when its end is due."""
-        wait_results = await self._await_cluster(fault, load_clock)
+        """Wait until the cluster is ready for a fault, inject it, and heal it when its end is due.
+
+        The fault is left out if the load stops during that wait, or a failed recovery has cancelled all further faults.
+        """
+        wait_results = await self._await_cluster(fault, load_clock)  # {} if it did not wait; may set `_has_given_up`
         was_stopped_while_waiting = bool(wait_results) and load_clock.stopped.is_set()
         if self._has_given_up or was_stopped_while_waiting:
             return
-        # If another node leads than the plan assumes, the two swap their names in the fault.
+        # Retarget the fault if the plan assumed another leader: "kill:a" becomes "kill:b" if b leads instead of a.
         (fault,) = with_leader((fault,), self._episode_leader.planned, self._episode_leader.actual)
         injection = await self._inject_planned(fault, wait_results, load_clock)
         self._note_injection(fault, injection, load_clock)
@@ -409,18 +415,24 @@ class FaultScheduler:
             await self._heal_when_due(fault, injection, load_clock)
 
     async def _inject_planned(self, fault: FaultPlan, notes: Mapping[str, object], load_clock: LoadClock) -> _Injection:
-        """Inject a fault. If a condition ends it (`until`), first note the leaders, so that a failover can be seen."""
+        """Inject a fault. Return its record, the time at which it took effect, and the leaders from before it.
+
+        The leaders are needed only to detect a failover, for a fault that lasts `until` some event.
+        """
         leaders_before = self._service.leaders() if self._service is not None and fault.until else frozenset()
-        begun = self._progress_by_id[fault.id].begun
-        # A rolling restart counts as begun from its first step on.
-        record = await self.inject_now(fault, notes, on_step=lambda step: begun.reach(self.done_ns(step, load_clock)))
+        start = self._progress_by_id[fault.id].begun
+        # A rolling restart returns only at its end. So wake the faults that await its start once it has stopped a node.
+        record = await self.inject_now(fault, notes, on_step=lambda step: start.reach(self.done_ns(step, load_clock)))
         return _Injection(record, at_ns=self.done_ns(record, load_clock), leaders_before=leaders_before)
 
     def _note_injection(self, fault: FaultPlan, injection: _Injection, load_clock: LoadClock) -> None:
-        """Mark a fault as begun, for the faults that wait for it. Mark a failed restart as abandoned, too."""
+        """Publish a fault's start time, which wakes the faults that are timed from it.
+
+        If a rolling restart has failed, also mark it as abandoned, which cancels the faults planned after it.
+        """
         progress = self._progress_by_id[fault.id]
-        # In a series of faults (episode), delays count from now. After a slow proof, all would else be due at once.
-        is_in_episode = bool(self._episode_leader.planned)
+        # Verifying an injection takes time. A scripted series (episode) counts from now, so its short gaps survive.
+        is_in_episode = bool(self._episode_leader.planned)  # "" until an episode has begun
         progress.begun.reach(load_clock.now() if is_in_episode else injection.at_ns)
         has_failed = not injection.record.skipped and injection.record.verified is not Verified.TRUE
         progress.is_abandoned = fault.effects.has(Effect.RESTARTS_PROCESS) and has_failed
@@ -440,9 +452,9 @@ class FaultScheduler:
     async def _await_outlasted_faults(
         self, fault: FaultPlan, injection: _Injection, load_clock: LoadClock
     ) -> int | None:
-        """Wait for the healing of the faults that this one must outlast. Return its own deadline, if it has one.
+        """Wait for the healing of the faults that this one must outlast. Return when to heal it; None if not planned.
 
-        Its whole planned duration counts from that healing, or else from its injection, however late that was.
+        Its planned duration counts from the end of that wait, or from its real injection if it outlasts no fault.
         """
         for other_id in fault.outlasts:
             await self._progress_by_id[other_id].await_healing()
@@ -490,8 +502,11 @@ async def _await_reaction(
 
 
 def _needs_member_change_of(fault: FaultPlan, earlier: FaultPlan) -> bool:
-    """Return whether ``fault`` removes a member or a group, and so must wait for ``earlier``, a permanent change of
-    members that may stay half done. Faults planned less than `OVERLAP_NS` apart are meant to overlap."""
+    """Return whether ``fault`` removes a member or a group, and must wait for an ``earlier`` membership change.
+
+    The removal could otherwise leave that change half done. Faults planned less than `OVERLAP_NS` apart do not wait,
+    since they are meant to overlap.
+    """
     removes = fault.effects.has(Effect.REMOVES_MEMBER, Effect.REMOVES_GROUP)
     is_lasting_change = not earlier.has_end and earlier.effects.has(*CHANGES_MEMBERS)
     return removes and is_lasting_change and earlier.at_ns + OVERLAP_NS <= fault.at_ns
@@ -514,7 +529,7 @@ def _is_planned_to_end_by(fault: FaultPlan, time_ns: int) -> bool:
 
 
 def make_fault(fault: FaultPlan) -> Fault:
-    """Return the nemesis' fault for a fault of the plan."""
+    """Parse a planned fault, such as ``kill:leader``, into the object that injects and heals it."""
     return catalogue.parse(fault.spec, masked_tables, fault.command).fault()
 
 

@@ -14,10 +14,9 @@ from lab.systems import product_of
 
 
 def render_foreign_programs(plan: Plan, *, watched: bool = True) -> list[str]:
-    """Return one sentence for each program of its own that a plan runs, and for each port that it opens.
+    """Return a notice for the user about each external program that a plan runs, and each port that it opens.
 
-    Without ``watched`` (for a cluster that is only started), monitoring and client are left out, since they will not
-    run.
+    ``watched`` is False if only the cluster is started. Monitoring and clients do not run then, and are left out.
     """
     return [visible_line(sentence) for sentence in _sentences(plan, is_full_run=watched)]
 

@@ -11,13 +11,10 @@ class SendGuarantees:
     """Calls ``on_change`` before a guarantee gets weaker, so that no answer is recorded as stronger than it is."""
 
     def __init__(self, system: System) -> None:
-        """Begin with the system's full guarantees. A group gets a maximum of copies only when it loses members.
-
-        Set ``on_change`` to be told the new guarantees, by broker address.
-        """
+        """Track what an acknowledgement guarantees, such as the number of copies. It starts as the system promises."""
         self._system = system
-        self._max_copies_by_group: dict[str, int] = {}
-        self.on_change: Callable[[Mapping[str, Guarantee]], None] | None = None
+        self._max_copies_by_group: dict[str, int] = {}  # only for groups that have lost members
+        self.on_change: Callable[[Mapping[str, Guarantee]], None] | None = None  # gets them by broker address
 
     def by_address(self) -> dict[str, Guarantee]:
         """Return what each broker guarantees before it acknowledges, by its address."""
@@ -29,6 +26,6 @@ class SendGuarantees:
         self.changed()
 
     def changed(self) -> None:
-        """Report the present guarantees to the clients that classify answers."""
+        """Pass each broker's present guarantee to the `on_change` callback, if one is set."""
         if self.on_change is not None:
             self.on_change(self.by_address())

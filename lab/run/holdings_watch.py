@@ -68,8 +68,10 @@ class HoldingsWatch:
         return vanished
 
     def _lost_holdings(self, node: str, topic: str, before: Holdings, now: Holdings) -> Iterator[Vanished]:
-        """Yield the topic, or else the consumer group, if a node had it `before` and has lost it since. A recreated
-        topic counts."""
+        """Compare two answers of a node, and yield what it has lost: the topic, or else the topic's consumer groups.
+
+        A topic that was created again in between counts as lost.
+        """
         has_lost_topic = not now.has_topic or now.topic_creations > before.topic_creations
         if before.has_topic and has_lost_topic:
             yield Vanished(node=node, missing=Missing.TOPIC, name=topic, is_recreated=now.has_topic)

@@ -57,7 +57,7 @@ class Interruption:
             self._task.cancel()
 
     def _interrupt(self) -> None:
-        """Handle Ctrl-C or SIGTERM: stop the load, and leave a few seconds for the drain.
+        """Handle Ctrl-C or SIGTERM: stop the load, and allow a few seconds for healing and the final read (drain).
 
         A second signal, or one before the load, ends the run at once.
         """

@@ -42,9 +42,10 @@ def _changed(folder: RunDir) -> str | None:
 def judge_file(
     path: Path, only: Sequence[str] | None = None, folder: Path | None = None, model: object = None
 ) -> Verdict:
-    """Judge a stored history. With ``folder``, which somebody may have passed on, the file must be inside that folder.
+    """Run the checkers, or ``only`` the named ones, on a stored history, and return the verdict.
 
-    Raises HistoryError, KeyError for an unknown checker, OSError.
+    With a run's ``folder``, the file must lie inside it, since the folder may come from someone else. Raises
+    HistoryError, OSError, and KeyError for an unknown checker.
     """
     history = load_history(path, folder=folder)
     return judge(history, folder or path.parent, only=only, model=model, recognize=recognizer_for(history.meta))
@@ -55,7 +56,7 @@ def summary_of(verdict: Verdict, folder: RunDir | None) -> Summary:
     it."""
     if folder is None:
         return verdict.summary
-    is_repeatable = folder.plan.exists() and not folder.unplanned.exists()
+    is_repeatable = folder.plan.exists() and not folder.unplanned.exists()  # that file lists what no plan can repeat
     return replace(
         verdict.summary,
         folder=str(folder.path),

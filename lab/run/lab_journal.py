@@ -51,15 +51,20 @@ class LabJournal:
     """The lab's own journal. Implements ``lab.run.drain_protocols.Recorder``."""
 
     def __init__(self, journal: Journal, *, awaits_meta: bool = False) -> None:
+        """Write the lab's own events to `journal`.
+
+        A history must begin with the "meta" event, which describes the run. With `awaits_meta`, other events are
+        buffered until `meta()` has written it.
+        """
         self.journal = journal
+        # The buffered (event name, value) pairs; None if events are written at once.
         self._before_meta: list[tuple[str, object]] | None = [] if awaits_meta else None
 
     def meta(self, value: Mapping[str, Any]) -> None:
-        """Write the first event: what this run is and what its groups guarantee. That is known only when the cluster
-        has started, so events are held back until then."""
-        held_back = self._before_meta or []
-        self._before_meta = None
-        for event_name, event_value in (("meta", with_start(value, self.journal)), *held_back):
+        """Write the history's first event, which describes the run, and then the events buffered until now."""
+        buffered = self._before_meta or []
+        self._before_meta = None  # ends the buffering
+        for event_name, event_value in (("meta", with_start(value, self.journal)), *buffered):
             self._write(event_name, event_value)
 
     def phase(self, name: str) -> None:
@@ -73,7 +78,10 @@ class LabJournal:
             self._write("differences", list(sentences))
 
     def step(self, rule: str, scope: str, ok: bool, detail: str, excluded: Sequence[str]) -> None:
-        """Write whether one rule of the drain was kept, in one scope (a group, a queue, or everything)."""
+        """Record whether a step (`rule`) of a run's last phase has succeeded for a queue, a group or all (`scope`).
+
+        `excluded` are the nodes that the plan has destroyed or removed.
+        """
         value = {"rule": rule, "scope": scope, "ok": ok, "detail": detail, "excluded": list(excluded)}
         self._write("drain-step", value)
 
@@ -92,10 +100,9 @@ class LabJournal:
         starved_ns: int | None = None,
         used_ns: int | None = None,
     ) -> None:
-        """Write the status of one node in one group, or that it did not answer.
+        """Record a node's answer (``view``) to a status poll at ``asked_ns``; None means that it did not answer.
 
-        ``asked_ns`` is when it was asked, by the history's clock. ``starved_ns`` is for how long this incarnation was
-        ready to run without a CPU, and ``used_ns`` for how long it had one.
+        ``incarnation`` counts the node's starts. Its process has waited ``starved_ns`` for a CPU, and used ``used_ns``.
         """
         value: dict[str, Any] = {"node": node, "group": group, "incarnation": incarnation, "t_asked": asked_ns}
         value["answered"] = view is not None
@@ -121,8 +128,10 @@ class LabJournal:
     def route(
         self, ns: str, incarnation: int, asker: str, asked_ns: int, topic: str, groups: Mapping[str, Listing] | None
     ) -> None:
-        """Write the route that a name server returned to ``asker`` ("lab" for the side channel), or that it did not
-        answer."""
+        """Record what the name server ``ns`` answered about a topic's broker ``groups``; None means no answer.
+
+        ``asker`` is the host that asked, or "lab" for the lab's own connection, which no fault cuts.
+        """
         value: dict[str, Any] = {"ns": ns, "incarnation": incarnation, "from": asker, "t_asked": asked_ns}
         value |= {"answered": groups is not None, "topic": topic}
         if groups is not None:
@@ -133,7 +142,7 @@ class LabJournal:
         self._write("route", value)
 
     def note(self, f: str, value: object) -> None:
-        """Write any other event of the lab."""
+        """Write an event with the name `f` to the history."""
         self._write(f, value)
 
     def patterns(

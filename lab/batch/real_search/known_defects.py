@@ -20,7 +20,10 @@ LEAST_SHARE: Final = 0.6
 
 
 def acceptance_remarks(accepted: Collection[str], plan: Plan) -> list[str]:
-    """Return a sentence for each id of --accept that can have no effect. Raises PlanError for an unknown one."""
+    """Return a warning for each defect in --accept that the lab cannot recognize in a run.
+
+    Raises PlanError if an id names no known defect of the plan's system.
+    """
     defects = {defect.id: defect for defect in known_losses_of(product_of(plan).server_system(plan))}
     for name in accepted:
         if name not in defects:
@@ -31,24 +34,33 @@ def acceptance_remarks(accepted: Collection[str], plan: Plan) -> list[str]:
 
 
 def dropped_faults(runs: Sequence[SearchRun]) -> dict[str, str]:
-    """Return the kinds of faults and the operations that keep showing a known defect, each with the defect's id."""
-    dropped: dict[str, str] = {}
+    """Return {fault kind: defect id} for the faults that keep triggering a known defect (`known_losses`).
+
+    The search drops these triggers from its further runs. Once a trigger is found, runs with it are ignored, so that
+    their other faults are not blamed too.
+    """
+    triggers: dict[str, str] = {}
     runs_so_far: list[SearchRun] = []
     for run in filter(_counts_as_evidence, runs):
-        if _faults_of(run).isdisjoint(dropped):  # otherwise a dropped fault already explains the run
+        if _faults_of(run).isdisjoint(triggers):
             runs_so_far.append(run)
-            dropped |= _new_triggers(defects=run.outcome.known_losses, runs=runs_so_far, known_triggers=dropped)
-    return dropped
+            triggers |= _new_triggers(defects=run.outcome.known_losses, runs=runs_so_far, known_triggers=triggers)
+    return triggers
 
 
 def _counts_as_evidence(run: SearchRun) -> bool:
-    """Return False for a repetition, and for crashes at file operations, each kind of which is tried only once."""
+    """Return whether a run helps to tell which fault triggers a defect.
+
+    Repetitions of a run do not. Neither do crashes at file operations, since each kind of those is tried only once.
+    """
     return not (run.is_repetition or run.outcome.file_operations)
 
 
 def _new_triggers(defects: Sequence[str], runs: Sequence[SearchRun], known_triggers: Collection[str]) -> dict[str, str]:
-    """Return the faults that likely trigger these defects, each with its defect. Only runs without any other trigger
-    count."""
+    """Return {fault kind: defect id} with the likely trigger of each defect, where the runs point to one.
+
+    A run that contains an already found trigger is ignored, since that trigger explains it.
+    """
     triggers: dict[str, str] = {}
     for defect in defects:
         unexplained_runs = [run for run in runs if _faults_of(run).isdisjoint({*known_triggers, *triggers})]
@@ -74,12 +86,16 @@ def _faults_of(run: SearchRun) -> set[str]:
 
 
 def _likely_trigger(defect: str, runs: Sequence[SearchRun]) -> str:
-    """Return the kind of fault that most likely triggers a known defect (loss); empty if the runs point to none."""
+    """Return the kind of fault that most likely triggers a known defect; "" if the runs point to none.
+
+    A suspect is a fault that occurs in every run with the defect. The rarest suspect is the likeliest, since it has the
+    fewest runs without the defect.
+    """
     defect_runs = [run for run in runs if defect in run.outcome.known_losses]
     if len(defect_runs) < LEAST_RUNS:
         return ""
     run_count_by_suspect = _suspects(defect_runs, runs)
-    return _rarest(run_count_by_suspect, operator_actions=defect_runs[0].operations)  # each run has all suspects
+    return _rarest(run_count_by_suspect, operator_actions=defect_runs[0].operations)  # operator actions win ties
 
 
 def _suspects(defect_runs: Sequence[SearchRun], all_runs: Sequence[SearchRun]) -> dict[str, int]:

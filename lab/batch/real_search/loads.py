@@ -160,10 +160,10 @@ class LoadMaker:
         return loads, left_out
 
     def _search_load(self, draft: _Draft) -> SearchLoad:
-        """Return a checked plan as a load of the search, with the faults that it tolerates and whether its retries are
-        safe."""
+        """Convert a draft into a finished load, with what a search must know to choose faults for it."""
         plan = draft.plan
         tolerated_faults = self._envelope_of(plan)
+        # How the system shows that its stores have grown old, for runs that fill them before the faults.
         signs_of_aged_store = product_of(plan).aging_signs(plan) if plan.load.sends_messages else {}
         return SearchLoad(
             base=replace(plan, versions={}),  # each run records its own software versions
@@ -174,16 +174,20 @@ class LoadMaker:
         )
 
     def _with_workload(self, plain: _Draft, name: str) -> _Draft:
-        """Return the load with another workload. Raises PlanError with the reason why the search does not draw it."""
+        """Return the user's load (`plain`), switched to the workload `name` and given consumers if possible.
+
+        Raises PlanError if the search must skip this workload: the client cannot run it, the system does not promise
+        what it checks, it cannot pre-fill the stores as requested (aging), or it lacks the consumers that it needs.
+        """
         _refuse_unavailable_workload(plain, name)
-        draft = self._with_defaults(plain, table="load", keys={"workload": name})
-        if reason := _why_not_promised(draft) or _why_no_aging(plain.plan, draft):
+        switched = self._with_defaults(plain, table="load", keys={"workload": name})
+        if reason := _why_not_promised(switched) or _why_no_aging(plain.plan, switched):
             raise PlanError(reason)
-        consuming, why_no_consumers = self._with_consumers(draft)
-        needs_consumers = consuming.plan.load.declared.has_routes
+        with_consumers, why_no_consumers = self._with_consumers(switched)
+        needs_consumers = with_consumers.plan.load.declared.has_routes  # it tests several topics or subscriptions
         if needs_consumers and why_no_consumers:
             raise PlanError(why_no_consumers)
-        return consuming
+        return with_consumers
 
     def _with_consumers(self, plain: _Draft) -> tuple[_Draft, str]:
         """Return a load with consumers and "", or else the unchanged load and the reason why it can have none."""
@@ -197,14 +201,15 @@ class LoadMaker:
         return self._with_reliable_consumers(consuming, original=plain)
 
     def _with_reliable_consumers(self, consuming: _Draft, original: _Draft) -> tuple[_Draft, str]:
-        """Add the settings under which consumers miss no message, and return that load and "".
+        """Add the settings under which consumers miss no message.
 
-        If they cannot be added, return the user's `original` load and the reason.
+        Return (the new load, ""), or (the user's `original` load, the reason) if the settings cannot be added.
         """
         draft = self._with_settings(consuming, _lacking_consumer_settings(consuming))
         if still_lacking := _lacking_consumer_settings(draft):
             return original, f"they may miss messages without {_assignments_text(still_lacking)}"
-        if "handling" in original.tables.get("load", {}):  # shorter timers might end within the user's handling time
+        # A shorter redelivery timeout might expire within a handling time that the user has chosen.
+        if "handling" in original.tables.get("load", {}):
             return draft, ""
         return self._tuned_for_redelivery(draft), ""
 
@@ -226,8 +231,10 @@ class LoadMaker:
         return None
 
     def _with_slow_consumers(self, draft: _Draft) -> _Draft:
-        """Return the load with slower consumers. If consuming deletes messages, they are slow enough to leave a
-        backlog, since a fault could otherwise lose none."""
+        """Return the load with consumers that stay behind the producers.
+
+        If consuming deletes messages, they must leave a growing backlog: a fault can lose nothing from an empty queue.
+        """
         if not draft.claims.consuming_removes:
             return self._with_defaults(draft, table="load", keys=HOLDING)  # a small, fixed lag
         load_table = {**draft.tables["load"], **_backlog_keys(draft)}
@@ -273,24 +280,24 @@ def _assignments_text(settings: Mapping[str, str]) -> str:
 
 
 def _has_safe_retries(draft: _Draft) -> bool:
-    """Return whether the system has settings that drop the duplicates of retries, and the load has them all."""
+    """Return whether the load has all the settings with which the system deduplicates retried sends."""
     needed = draft.claims.to_retry_safely.settings if draft.plan.load.sends_messages else {}
-    return bool(needed) and not draft.checked.settings.lacking(needed)
+    return bool(needed) and not draft.checked.settings.lacking(needed)  # no such settings: no deduplication
 
 
 def _tolerates_consumer_faults(draft: _Draft) -> bool:
-    """Return whether the load's consumers handle messages, and must get every one even if they crash."""
+    """Return whether a search may crash this load's consumers and still expect every message to be handled."""
     load = draft.plan.load
-    handles_messages = load.consumes and load.handling is not None
+    handles_messages = load.consumes and load.handling is not None  # `handling`: the time spent on each message
     return handles_messages and not _lacking_consumer_settings(draft) and not load.traits.in_transactions
 
 
 def _backlog_keys(draft: _Draft) -> Mapping[str, Any]:
     """Return the keys of [load] that make the consumers slower than the producers."""
     plan = draft.plan
-    claims = product_of(plan).stated_claims(plan, draft.checked.settings)
+    system_guarantees = product_of(plan).stated_claims(plan, draft.checked.settings)
     rate = draft.tables["load"].get("rate", RATE)  # the user's, or else the default of a search
-    return backlog_load(claims, plan.load.consumers, rate, plan.load.message_bytes)
+    return backlog_load(system_guarantees, plan.load.consumers, rate, plan.load.message_bytes)
 
 
 def _refuse_unavailable_workload(draft: _Draft, name: str) -> None:
@@ -317,7 +324,10 @@ def _why_consumers_unwanted(draft: _Draft) -> str:
 
 
 def _lacking_consumer_settings(draft: _Draft) -> dict[str, str]:
-    """Return the settings that a load still lacks for the system to promise that consumers handle every message."""
+    """Return the settings that a load still lacks for at-least-once consumption; {} if it has them all.
+
+    They make consumers acknowledge only after handling a message, and make the system keep a group's progress.
+    """
     claims = draft.claims
     return {**claims.to_acknowledge_late, **claims.to_keep_progress}
 
@@ -330,7 +340,7 @@ def _why_not_promised(draft: _Draft) -> str:
 
 
 def _disclaimer_of_custom_workload(plan: Plan) -> str:
-    """Return why a workload from a Python file expects no guarantee under the plan's settings; else empty."""
+    """Return a custom workload's own warning that the plan's settings do not guarantee what it checks; "" if none."""
     product = product_of(plan)
     workload = product.workload(plan)
     adapter = product.system_file(plan)

@@ -63,7 +63,10 @@ class RunChooser:
 
     @property
     def scope(self) -> Scope:
-        """All situations and workloads, each with the reason why the search leaves it out, or "" if it is drawn."""
+        """What the search covers, for its report.
+
+        Each fault scenario (situation) and each workload maps to the reason why it is left out, or to "" if it is not.
+        """
         loads = self._loads
         drawn = {load.workload: "" for load in (loads.plain, *loads.others)}
         return Scope(
@@ -89,18 +92,21 @@ class RunChooser:
         return plan
 
     def _refusal(self, situation: Situation) -> str:
-        """Return why the search does not aim at a situation; empty if it does."""
+        """Return why the search leaves out a fault scenario (`situation`); "" if it tests it."""
         return self._why_no_load_fits(situation) or self._why_not_requested(situation)
 
     def _why_no_load_fits(self, situation: Situation) -> str:
-        """Return "" if some load can test a situation, and otherwise why the default load cannot."""
-        default = self._loads.with_retries
-        if any(_fits(situation, load) for load in (default, self._loads.with_rejections, *self._loads.others)):
+        """Return "" if some load can test a fault scenario (`situation`), and otherwise why the usual load cannot.
+
+        Either the scenario exceeds the faults that the system tolerates (`envelope`), or the load lacks a feature.
+        """
+        usual = self._loads.with_retries  # the first choice for scenarios: it has consumers and retries
+        if any(_fits(situation, load) for load in (usual, self._loads.with_rejections, *self._loads.others)):
             return ""
-        return situation.refusal(default.envelope) or _lack(situation, default)
+        return situation.refusal(usual.envelope) or _lack(situation, usual)
 
     def _why_not_requested(self, situation: Situation) -> str:
-        """Return how the user's options rule a situation out; empty if they do not."""
+        """Return how the user's options rule out a fault scenario (`situation`); "" if they do not."""
         if situation.id in self._requested.situations:
             return ""
         if self._requested.situations:
@@ -123,9 +129,14 @@ class RunChooser:
         return self._choose_random_faults(progress)
 
     def _possible_purpose(self, wanted: Purpose, *, has_situations: bool) -> Purpose:
-        """Return the wanted purpose if the search allows it; else rare situations, or at last random faults."""
+        """Return what the next run tests: the `wanted` purpose, unless it is unavailable or the user has ruled it out.
+
+        The substitute is a run of scripted fault scenarios (situations). `has_situations` says whether any can be run;
+        if none can, only random faults are left.
+        """
         if wanted is Purpose.OTHER_WORKLOAD and self._loads.others and not self._wants_only_crashes:
             return wanted
+        # A user who names scenarios wants those instead of random faults.
         if wanted is Purpose.RANDOM_FAULTS and not self._requested.situations:
             return wanted
         return Purpose.RARE_SITUATIONS if has_situations else Purpose.RANDOM_FAULTS
@@ -137,7 +148,10 @@ class RunChooser:
         return self._load_of_turn(turn), Choice(purpose=Purpose.RANDOM_FAULTS, turn=turn)
 
     def _rarest_situations(self, progress: _Progress) -> list[Situation]:
-        """Return the situations at which the search aims, the least tried first, and among those the rarest."""
+        """Return the fault scenarios (situations) to test, sorted by how often they were tried, then how often reached.
+
+        Scenarios are left out if they cannot be tested, or use a fault that keeps triggering a known defect.
+        """
         dropped = dropped_faults(progress.finished) if self._may_drop_faults else {}
         occurred = situation_counts(progress.finished)
         tries = _tries(progress.choices)
@@ -145,41 +159,47 @@ class RunChooser:
         return sorted(wanted, key=lambda situation: (tries[situation.id], occurred[situation.id]))
 
     def _uses(self, situation: Situation, faults: Collection[str]) -> bool:
-        """Return whether a situation needs one of these kinds of faults or operations."""
+        """Return whether a fault scenario (`situation`) uses one of these fault kinds or operator actions."""
         if not faults:
             return False
+        # Its steps depend on the faults that the system tolerates (`envelope`) under the usual load.
         fault_texts = situation.kinds(self._loads.with_retries.envelope)
-        kinds = {kind_of(text) for text in fault_texts}
+        kinds = {kind_of(text) for text in fault_texts}  # without options: "destroy,rejoin=yes" is "destroy"
         needed = kinds | self._operation_names(situation, kinds)
         return any(fault in needed for fault in faults)
 
     def _operation_names(self, situation: Situation, kinds: set[str]) -> set[str]:
-        """Return the operator actions among these kinds of steps of a situation.
+        """Return the names of the operator actions in a fault scenario (`situation`) with these `kinds` of steps.
 
-        They depend on how a former leader returns, which only the situation's plan tells.
+        A promotion has one name for each way in which the old leader rejoins (`cluster.returns`), such as with an empty
+        store. A sample plan of the scenario is built only to read that setting.
         """
         default_load = self._loads.with_retries
-        plan = situation_plan(default_load.base, default_load.envelope, self._first_seed, [situation])
-        return {operation.name for operation in operations_among(kinds, plan.cluster.returns)}
+        sample_plan = situation_plan(default_load.base, default_load.envelope, self._first_seed, [situation])
+        return {operation.name for operation in operations_among(kinds, sample_plan.cluster.returns)}
 
     def _choose_situations(
         self, wanted: Sequence[Situation], purpose: Purpose, seed: int, progress: _Progress
     ) -> tuple[SearchLoad, Choice]:
-        """Return a load that fits the first `wanted` fault situation, and the situations that share its run."""
+        """Choose the load and the fault scenarios (situations) of the next run.
+
+        The run gets the first `wanted` scenario, and further ones that work with the same load.
+        """
         fitting_load = self._load_for(wanted[0], progress)
         chosen = next_situations([situation for situation in wanted if _fits(situation, fitting_load)])
         load = self._simpler_load(chosen, purpose, seed) or fitting_load
         return load, Choice(purpose=purpose, situations=tuple(situation.id for situation in chosen))
 
     def _simpler_load(self, situations: Sequence[Situation], purpose: Purpose, seed: int) -> SearchLoad | None:
-        """Return a simpler load for these situations, to save CPU time or for variety; None to keep the usual one."""
-        is_early_run = purpose is Purpose.MISSING_SITUATIONS  # many of these start together
+        """Return a load with fewer features for these fault scenarios; None to keep the usual consumers and retries."""
+        # A search begins with its missing scenarios, many at once. Those with large messages must then save CPU time.
+        is_early_run = purpose is Purpose.MISSING_SITUATIONS
         has_large_messages = all(LoadNeed.LARGE_MESSAGES in situation.needs for situation in situations)
         if is_early_run and has_large_messages and _all_fit(situations, self._loads.plain):
-            return self._loads.plain
-        without_retries = self._loads.with_consumers
-        if seed % WITHOUT_RETRIES_EVERY == 0 and _all_fit(situations, without_retries):
-            return without_retries
+            return self._loads.plain  # no added consumers or retries
+        consumers_only = self._loads.with_consumers
+        if seed % WITHOUT_RETRIES_EVERY == 0 and _all_fit(situations, consumers_only):  # for variety
+            return consumers_only
         return None
 
     def _load_for(self, situation: Situation, progress: _Progress) -> SearchLoad:
@@ -193,32 +213,45 @@ class RunChooser:
         return _least_used([other for other in loads.others if _fits(situation, other)], progress)
 
     def _choose_workload(self, rarest: Sequence[Situation], progress: _Progress) -> tuple[SearchLoad, Choice]:
-        """Return the least used of the other workloads, and its faults: rare situations and random faults alternate."""
+        """Return the least used of the additional workloads, and the faults of its next run.
+
+        Its runs alternate between the `rarest` fault scenarios (situations) and random faults (no situations).
+        """
         load = _least_used(self._loads.others, progress)
         fitting = [situation for situation in rarest if _fits(situation, load)]
         chosen = next_situations(fitting) if fitting and _uses_of(load, progress) % 2 == 0 else ()
         return load, Choice(purpose=Purpose.OTHER_WORKLOAD, situations=tuple(situation.id for situation in chosen))
 
     def _load_of_turn(self, turn: int) -> SearchLoad:
-        """Return the load for a run with random faults. Their turns count up from the first seed; the loads rotate."""
+        """Return the load for a run with random faults. `turn` numbers these runs, starting at the first seed.
+
+        Ordinary runs rotate through the loads, and half of them have retries. Runs that are reserved for crashes at
+        file operations or for a promotion switch between two loads every `ROUND` turns.
+        """
         loads = self._loads
         index = turn - self._first_seed
         if self._is_for_crashes_or_operation(turn):
-            # The first `ROUND` runs have no consumers, so that crashes reach the files of messages sooner.
+            # The plain load comes first: without consumers, crashes reach the message files sooner.
             round_number = index // ROUND
             return loads.plain if round_number % 2 == 0 else loads.with_consumers
         rotation = (loads.with_retries, loads.with_consumers, loads.with_retries, loads.plain)
         return rotation[index % len(rotation)]
 
     def _is_for_crashes_or_operation(self, turn: int) -> bool:
-        """Return whether the run with this number is reserved for crashes at file operations or an operator action."""
-        possible = self._loads.plain.envelope.operations
-        drawn = drawn_operations(possible, turn, self._requested.faults)
-        return self._crash_seeds.includes(turn) or any(operation.has_own_runs for operation in drawn)
+        """Return whether run number `turn` is reserved for one special test instead of mixed random faults.
+
+        That test is either crashing nodes at file system calls, or an admin action that needs a whole run: a promotion.
+        """
+        tolerated_actions = self._loads.plain.envelope.operations
+        actions_of_run = drawn_operations(tolerated_actions, turn, self._requested.faults)
+        return self._crash_seeds.includes(turn) or any(action.has_own_runs for action in actions_of_run)
 
     def _plan(self, load: SearchLoad, choice: Choice, seed: int, runs: Sequence[SearchRun]) -> Plan:
-        """Return the plan of a run: the chosen situations, or else random faults, if possible also of consumers. Random
-        faults leave out those that kept showing a known defect in the earlier `runs`."""
+        """Return the plan of a run: the chosen fault scenarios (situations), or else random faults.
+
+        Random faults also hit consumers where possible. Faults that kept triggering a known defect in the earlier
+        `runs` are dropped.
+        """
         if choice.situations:
             return situation_plan(load.base, load.envelope, seed, [BY_ID[name] for name in choice.situations])
         dropped = dropped_faults(runs) if self._may_drop_faults else {}
@@ -231,19 +264,19 @@ class RunChooser:
     def _random_plan(
         self, load: SearchLoad, turn: int | None, seed: int, runs: Sequence[SearchRun], dropped: Collection[str]
     ) -> Plan:
-        """Return a plan with random faults other than the `dropped` ones.
+        """Return a plan with random faults that the system tolerates (`envelope`), except the `dropped` kinds.
 
-        A run of the user's own workload has a serial number (`turn`). It may instead crash nodes at file operations
-        that the earlier `runs` have not covered.
+        Runs of the user's own workload have a serial number (`turn`), which replaces the `seed`; others have None.
         """
         allowed_faults = without_faults(load.envelope, dropped)
         if turn is None:
             return search_plan(load.base, allowed_faults, seed, load.signs)
+        # Like `search_plan`, but some turns crash nodes at file operations that the earlier `runs` have not covered.
         return next_plan(load.base, allowed_faults, load.signs, self._crash_seeds, turn, runs)
 
 
 def _next_in_cycle(progress: _Progress) -> Purpose:
-    """Return the purpose whose turn it is in the repeating `CYCLE`."""
+    """Return what the next run should test, by rotating through `CYCLE`. Runs with other purposes do not advance it."""
     runs_in_cycle = sum(choice.purpose in CYCLE for choice in progress.choices)
     return CYCLE[runs_in_cycle % len(CYCLE)]
 
@@ -265,7 +298,7 @@ def _with_load_details(choice: Choice, load: SearchLoad, plan: Plan) -> Choice:
         workload=load.workload,
         has_consumers=plan.load.consumes,
         has_retries=load.has_retries,
-        drawn_bytes=plan.load.message_bytes if _is_size_drawn(load.base) else 0,
+        drawn_bytes=plan.load.message_bytes if _is_size_drawn(load.base) else 0,  # 0: the search did not choose it
     )
 
 
@@ -298,7 +331,7 @@ def _all_fit(situations: Sequence[Situation], load: SearchLoad) -> bool:
 
 
 def _lack(situation: Situation, load: SearchLoad) -> str:
-    """Return what a load lacks for a situation; empty if nothing."""
+    """Return which feature a load lacks to test a fault scenario (`situation`); "" if none."""
     traits = load.base.load.traits
     needs = situation.needs - situation.optional_needs
     if LoadNeed.CONSUMERS in needs and not load.tolerates_consumer_faults:
@@ -317,7 +350,7 @@ def _lack(situation: Situation, load: SearchLoad) -> str:
 
 
 def _tries(choices: Sequence[Choice]) -> Counter[str]:
-    """Return by the id of each situation how many runs have aimed at it."""
+    """Count the runs that have tried each fault scenario (situation), by its id."""
     tries: Counter[str] = Counter()
     for choice in choices:
         tries.update(choice.situations)
@@ -325,7 +358,7 @@ def _tries(choices: Sequence[Choice]) -> Counter[str]:
 
 
 def _urgent_situations(situations: Sequence[Situation], progress: _Progress) -> list[Situation]:
-    """Return the situations that need another try and that no run is trying now.
+    """Return the fault scenarios (situations) that need another try and that no run is trying now.
 
     Those in which consumers reject messages come last, since each takes a whole run.
     """
@@ -335,7 +368,10 @@ def _urgent_situations(situations: Sequence[Situation], progress: _Progress) -> 
 
 
 def _tried_too_rarely(situations: Sequence[Situation], progress: _Progress) -> Iterator[Situation]:
-    """Yield the situations that were never tried, or have not occurred and had fewer than `URGENT_TRIES` tries."""
+    """Yield the fault scenarios (situations) that need another try.
+
+    A try can miss the state that it aims at. So a scenario gets `URGENT_TRIES` until it has occurred, and else one.
+    """
     occurrences = situation_counts(progress.finished)
     tries = _tries(progress.choices)
     for situation in situations:
@@ -354,6 +390,6 @@ def _least_used(loads: Sequence[SearchLoad], progress: _Progress) -> SearchLoad:
 
 
 def _refused_bytes(runs: Sequence[SearchRun], workload: str) -> int:
-    """Return the smallest size of which the cluster has taken no message of a workload; 0 if there is none."""
+    """Return the smallest message size that the cluster has refused as too large in a workload; 0 if none."""
     refused = (run.choice for run in runs if run.needs_smaller_messages)
     return min((choice.drawn_bytes for choice in refused if choice.workload == workload), default=0)

@@ -23,20 +23,21 @@ ATTEMPTS: Final = 50
 
 @contextlib.contextmanager
 def empty_device() -> Iterator[str]:
-    """Yield the path of a new loop device. Raises OSError.
+    """Attach a small in-memory file to a free loop device, and yield the device's path. Raises OSError.
 
-    The kernel frees the device after its last use, even if the lab is killed. `losetup` cannot make such a device.
+    Finding and attaching are two calls, so this retries if another process takes the device in between. With
+    `AUTOCLEAR`, which `losetup` cannot set, the kernel frees the device after its last use, even if the lab is killed.
     """
     with memory_file() as backing, open("/dev/loop-control", "rb", 0) as control:
         backing.truncate(SIZE)
         for _ in range(ATTEMPTS):
-            path = f"/dev/loop{fcntl.ioctl(control, GET_FREE)}"
+            path = f"/dev/loop{fcntl.ioctl(control, GET_FREE)}"  # LOOP_CTL_GET_FREE returns a device number
             with contextlib.ExitStack() as opened:
                 try:
-                    device = opened.enter_context(open(path, "r+b", 0))
-                    fcntl.ioctl(device, CONFIGURE, CONFIGURATION.pack(backing.fileno(), AUTOCLEAR))
+                    device = opened.enter_context(open(path, "r+b", 0))  # unbuffered
+                    fcntl.ioctl(device, CONFIGURE, CONFIGURATION.pack(backing.fileno(), AUTOCLEAR))  # LOOP_CONFIGURE
                 except OSError as error:
-                    if error.errno in (errno.EBUSY, errno.ENXIO):  # another process has taken it meanwhile
+                    if error.errno in (errno.EBUSY, errno.ENXIO):  # lost the race
                         continue
                     raise
                 yield path

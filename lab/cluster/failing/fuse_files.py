@@ -132,26 +132,28 @@ class Files:
         fd = os.open(name, os.O_PATH | os.O_NOFOLLOW | os.O_CLOEXEC, dir_fd=self._nodes[folder].fd)
         status = os.fstat(fd)
         identity = _identity(status)
-        number = self._node_id_by_inode.get(identity)
-        if number is None:
-            self._last_node_id = number = self._last_node_id + 1
-            self._node_id_by_inode[identity] = number
-            self._nodes[number] = _Node(fd, identity)
+        node_id = self._node_id_by_inode.get(identity)
+        if node_id is None:
+            self._last_node_id = node_id = self._last_node_id + 1
+            self._node_id_by_inode[identity] = node_id
+            self._nodes[node_id] = _Node(fd, identity)
         else:
-            os.close(fd)
-        self._nodes[number].lookup_count += 1
+            os.close(fd)  # the known node already has a descriptor
+        self._nodes[node_id].lookup_count += 1
         cache_s = fuse_protocol.HOLDS_S  # for the name, and for the attributes
-        return fuse_protocol.ENTRY.pack(number, 0, cache_s, cache_s, 0, 0) + fuse_protocol.attributes(status)
+        # struct fuse_entry_out; the zeros are the generation and the nanoseconds of both cache times.
+        return fuse_protocol.ENTRY.pack(node_id, 0, cache_s, cache_s, 0, 0) + fuse_protocol.attributes(status)
 
     def _new_entry(self, folder: int, name: bytes) -> bytes:
         """Give a newly created file to the calling user, record its name as unsynced, and return its FUSE lookup
         reply."""
-        if self.caller != (0, 0):
+        if self.caller != (0, 0):  # (uid, gid) other than root's
             os.chown(name, *self.caller, dir_fd=self._nodes[folder].fd, follow_symlinks=False)
         self.unsynced.add_name(self._inode(folder), name)
         return self._entry(folder, name)
 
     def _inode(self, node: int) -> int:
+        """Return the inode number of the file with this FUSE node id."""
         return self._nodes[node].identity[1]
 
     def _remove(self, remove: Callable[..., None], folder_id: int, name: bytes) -> None:
@@ -160,6 +162,7 @@ class Files:
         self.unsynced.remove_name(self._inode(folder_id), name)
 
     def _mkdir(self, node: int, body: Body) -> bytes:
+        """Handle FUSE_MKDIR: create a folder in the folder `node`, and return its lookup reply."""
         mode, _ = fuse_protocol.MKDIR.unpack_from(body)
         name = _name(body[fuse_protocol.MKDIR.size :])
         os.mkdir(name, mode, dir_fd=self._nodes[node].fd)
@@ -173,6 +176,7 @@ class Files:
         return self._new_entry(node, name)
 
     def _symlink(self, node: int, body: Body) -> bytes:
+        """Handle FUSE_SYMLINK: create a symbolic link in the folder `node`, and return its lookup reply."""
         name, target, _ = bytes(body).split(b"\0", 2)
         os.symlink(target, name, dir_fd=self._nodes[node].fd)
         return self._new_entry(node, name)
@@ -180,23 +184,26 @@ class Files:
     def _link(self, node: int, body: Body) -> bytes:
         """Handle FUSE_LINK: make a hard link in the folder `node`, record it as unsynced, and return its lookup
         reply."""
-        (old,) = fuse_protocol.NUMBER.unpack_from(body)
+        (existing_node,) = fuse_protocol.NUMBER.unpack_from(body)
         name = _name(body[fuse_protocol.NUMBER.size :])
-        os.link(self._nodes[old].path, name, dst_dir_fd=self._nodes[node].fd, follow_symlinks=True)
+        os.link(self._nodes[existing_node].path, name, dst_dir_fd=self._nodes[node].fd, follow_symlinks=True)
         self.unsynced.add_name(self._inode(node), name)
         return self._entry(node, name)
 
     def _rename(self, node: int, body: Body, names_at: int, flags: int) -> bytes:
-        """Handle a FUSE rename out of the folder `node`, and record it as unsynced. `body` has the target folder, and
-        from the offset `names_at` the old and the new name. `flags` are those of renameat2()."""
-        (folder,) = fuse_protocol.NUMBER.unpack_from(body)
+        """Handle FUSE_RENAME: move a file out of the folder with the id `node`, and record that for a later power cut.
+
+        `body` has the target folder's id, and from the offset `names_at` the old and the new name.
+        """
+        (target_node,) = fuse_protocol.NUMBER.unpack_from(body)
         old, new, _ = bytes(body[names_at:]).split(b"\0", 2)
-        replaces = os.access(new, os.F_OK, dir_fd=self._nodes[folder].fd, follow_symlinks=False)
+        replaces = os.access(new, os.F_OK, dir_fd=self._nodes[target_node].fd, follow_symlinks=False)
         if not flags:
-            os.rename(old, new, src_dir_fd=self._nodes[node].fd, dst_dir_fd=self._nodes[folder].fd)
-        elif _libc.renameat2(self._nodes[node].fd, old, self._nodes[folder].fd, new, flags):
+            os.rename(old, new, src_dir_fd=self._nodes[node].fd, dst_dir_fd=self._nodes[target_node].fd)
+        # os.rename() takes no flags, so libc does this rename. It returns nonzero on failure.
+        elif _libc.renameat2(self._nodes[node].fd, old, self._nodes[target_node].fd, new, flags):
             raise OSError(ctypes.get_errno(), "renameat2")
-        self.unsynced.rename((self._inode(node), old), (self._inode(folder), new), replaces=replaces)
+        self.unsynced.rename((self._inode(node), old), (self._inode(target_node), new), replaces=replaces)
         return b""
 
     def _rename_with_flags(self, node: int, body: Body) -> bytes:
@@ -222,18 +229,17 @@ class Files:
         return bytes(records)
 
     def _listing(self, node: int) -> list[bytes]:
-        """Return a folder's entries, sorted by name, as `fuse_dirent` records that are padded to multiples of 8
-        bytes."""
+        """Return the entries of the folder with the FUSE id `node` as `fuse_dirent` records, sorted by name."""
         records = []
-        folder = self._opened(node, os.O_RDONLY | os.O_DIRECTORY)
+        folder_fd = self._opened(node, os.O_RDONLY | os.O_DIRECTORY)
         try:
-            for number, entry in enumerate(sorted(os.scandir(folder), key=lambda entry: entry.name), 1):
+            for next_offset, entry in enumerate(sorted(os.scandir(folder_fd), key=lambda entry: entry.name), 1):
                 name = os.fsencode(entry.name)
-                kind = entry.stat(follow_symlinks=False).st_mode >> 12  # the file type, as in d_type
-                record = fuse_protocol.DIRENT.pack(entry.inode(), number, len(name), kind) + name
-                records.append(record + b"\0" * (-len(record) % 8))
+                file_type = entry.stat(follow_symlinks=False).st_mode >> 12  # d_type is the top 4 bits of the mode
+                record = fuse_protocol.DIRENT.pack(entry.inode(), next_offset, len(name), file_type) + name
+                records.append(record + b"\0" * (-len(record) % 8))  # padded to a multiple of 8 bytes
         finally:
-            os.close(folder)
+            os.close(folder_fd)
         return records
 
     def _release_folder(self, node: int, body: Body) -> None:
@@ -286,6 +292,7 @@ class Files:
         return _value_or_size(body, b"".join(os.fsencode(name) + b"\0" for name in names))
 
     def _statfs(self, node: int) -> bytes:
+        """Handle FUSE_STATFS: reply with the sizes of the underlying file system."""
         status = os.statvfs(self._nodes[node].path)
         return fuse_protocol.STATFS_ANSWER.pack(
             status.f_blocks, status.f_bfree, status.f_bavail, status.f_files, status.f_ffree,
@@ -295,6 +302,7 @@ class Files:
     # --- contents; a handle is the descriptor itself
 
     def _opened(self, node: int, flags: int) -> int:
+        """Open the underlying file of a FUSE node id, and return the descriptor."""
         return os.open(self._nodes[node].path, flags | os.O_CLOEXEC)
 
     def _open(self, node: int, body: Body) -> bytes:
@@ -308,7 +316,10 @@ class Files:
         return fuse_protocol.OPENED.pack(handle, caching, 0)
 
     def identity(self, node: int) -> tuple[int, int]:
-        """Return what tells a file from all others, even after the kernel has forgotten its number."""
+        """Return (device, inode) for a FUSE node id.
+
+        Unlike the id, it stays valid after the kernel forgets the node.
+        """
         return self._nodes[node].identity
 
     def note_refused_write(self, node: int, body: Body) -> None:
@@ -335,6 +346,7 @@ class Files:
 
     @staticmethod
     def _read(node: int, body: Body) -> bytes:
+        """Handle FUSE_READ: return the requested bytes. The request's handle is the underlying file's descriptor."""
         del node
         handle, offset, size, *_ = fuse_protocol.READ.unpack_from(body)
         return os.pread(handle, size, offset)
@@ -361,6 +373,7 @@ class Files:
         return b""
 
     def _sync_folder(self, node: int) -> bytes:
+        """Handle FUSE_FSYNCDIR: sync the folder, and clear the record of its unsynced names."""
         folder = self._opened(node, os.O_RDONLY | os.O_DIRECTORY)
         try:
             os.fsync(folder)
@@ -370,6 +383,7 @@ class Files:
         return b""
 
     def _sync_all(self) -> None:
+        """Handle FUSE_SYNCFS: sync the underlying file system, and clear the record of all unsynced changes."""
         root = self._opened(fuse_protocol.ROOT, os.O_RDONLY | os.O_DIRECTORY)
         try:
             if _libc.syncfs(root):
@@ -380,6 +394,7 @@ class Files:
 
     @staticmethod
     def _fallocate(node: int, body: Body) -> bytes:
+        """Handle FUSE_FALLOCATE: reserve space in a file. Other modes, such as punching holes, are refused."""
         del node
         handle, offset, length, mode, _ = fuse_protocol.FALLOCATE.unpack_from(body)
         if mode:
@@ -389,6 +404,7 @@ class Files:
 
     @staticmethod
     def _seek(node: int, body: Body) -> bytes:
+        """Handle FUSE_LSEEK: seek in the underlying file, and reply with the resulting offset."""
         del node
         handle, offset, whence, _ = fuse_protocol.LSEEK.unpack_from(body)
         return fuse_protocol.NUMBER.pack(os.lseek(handle, offset, whence))
@@ -432,15 +448,18 @@ def extended_name(body: Body) -> bytes:
 
 
 def _value_or_size(request: Body, value: bytes) -> bytes:
-    """Return the value of an extended attribute, or its size if the request has no room for any."""
-    room, _ = fuse_protocol.XATTR.unpack_from(request)
-    if room and len(value) > room:
+    """Return the reply to getxattr or listxattr: the `value`, or only its length if the caller's buffer size is 0."""
+    buffer_size, _ = fuse_protocol.XATTR.unpack_from(request)
+    if buffer_size and len(value) > buffer_size:
         raise OSError(errno.ERANGE, "the value is longer than the caller expects")
-    return value if room else fuse_protocol.XATTR.pack(len(value), 0)
+    return value if buffer_size else fuse_protocol.XATTR.pack(len(value), 0)
 
 
 def _backing_flags(flags: int) -> int:
-    """Return the flags to open the file below with. The kernel handles appending and truncation itself, and may read
-    from a file that the node opened for writing only."""
+    """Convert the flags of a FUSE open into those for the underlying file.
+
+    O_APPEND and O_TRUNC are dropped, since the kernel handles them. Write-only becomes read-write, since the kernel may
+    also read from such a file.
+    """
     access = os.O_RDWR if flags & os.O_ACCMODE == os.O_WRONLY else flags & os.O_ACCMODE
     return access | (flags & (os.O_EXCL | os.O_SYNC | os.O_DSYNC))

@@ -60,7 +60,7 @@ class UnsyncedChanges:
 
     def truncate(self, file: int, at_ns: int, length: int) -> None:
         """Record that a file was shortened. This supersedes its earlier truncations to the same or a greater length."""
-        earlier = self.truncations.setdefault(file, [])
+        earlier = self.truncations.setdefault(file, [])  # (time, length), both ascending
         while earlier and earlier[-1][1] >= length:
             earlier.pop()
         earlier.append((at_ns, length))
@@ -71,7 +71,7 @@ class UnsyncedChanges:
         return next((length for at_ns, length in self.truncations.get(file, ()) if at_ns >= since_ns), None)
 
     def sync(self, inode: int) -> None:
-        """Record the fsync of a file or folder."""
+        """Forget the unsynced changes of a file or folder, because an fsync has made them durable."""
         self.names.pop(inode, None)
         self.truncations.pop(inode, None)
         self.written_across_end.discard(inode)

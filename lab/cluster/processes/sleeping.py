@@ -11,10 +11,10 @@ SleepState = frozenset[tuple[int, int]]
 
 
 def sleep_state(pid: int) -> SleepState | None:
-    """Return the state of a process and all that it has started. If two states are equal, none has run in between.
+    """Return (thread id, context switch count) for all threads of a sleeping process and its descendants.
 
-    The result is None if one of them is awake or cannot be inspected. It is also None if one has a socket, since a
-    server may then be working on its request.
+    Two equal results show that no thread has run in between. Return None if a thread is awake or cannot be inspected,
+    or if a process has a socket, since a server may then be working on its request.
     """
     switches_by_thread = {}
     try:
@@ -34,7 +34,7 @@ def sleep_state(pid: int) -> SleepState | None:
 
 
 def _processes_of(pid: int) -> set[psutil.Process]:
-    """Return a process, its descendants, and the rest of its session, which has those whose parent has ended."""
+    """Return a process and its descendants. Orphaned descendants are found by their session id."""
     first = psutil.Process(pid)
     processes = {first, *first.children(recursive=True)}
     session = os.getsid(pid)

@@ -57,10 +57,12 @@ class Entry:
 
 
 def entries_of(store: Path) -> list[Entry]:
-    """Return all entries of a store, in the order of their names and the numbers in these. A folder comes before its
-    content, and symbolic links are not followed."""
+    """List all files and folders in a node's data folder (`store`), depth first and without following symbolic links.
+
+    A folder comes before its content, and ``log2`` before ``log10``.
+    """
     entries = []
-    pending: list[tuple[Path, Identity | None]] = [(Path(), None)]
+    pending: list[tuple[Path, Identity | None]] = [(Path(), None)]  # a stack of (relative path, parent folder)
     while pending:
         entry = _entry(store, *pending.pop())
         entries.append(entry)
@@ -72,7 +74,7 @@ def entries_of(store: Path) -> list[Entry]:
 
 
 def by_identity(entries: Iterable[Entry]) -> dict[Identity, Entry]:
-    """Return the first entry of each file."""
+    """Index directory entries by their inode (`identity`). Of several hard links to a file, the first is kept."""
     first: dict[Identity, Entry] = {}
     for entry in entries:
         first.setdefault(entry.identity, entry)
@@ -90,17 +92,20 @@ def opened(path: Path, access: int = os.O_RDONLY) -> Iterator[int]:
 
 
 def _entry(store: Path, path: Path, parent: Identity | None) -> Entry:
-    """Return the entry for a path in the store. Its identity is the inode's number and generation, since a number alone
-    may be reused."""
+    """Describe one file, folder or link in a node's data folder (`store`).
+
+    It is identified by (inode number, generation), since a new file may reuse the number of a deleted one.
+    """
     status = os.lstat(store / path)
-    target = os.readlink(store / path) if stat.S_ISLNK(status.st_mode) else ""
-    is_readable = stat.S_ISDIR(status.st_mode) or stat.S_ISREG(status.st_mode)
-    with opened(store / path, os.O_RDONLY if is_readable else os.O_PATH) as descriptor:
+    link_target = os.readlink(store / path) if stat.S_ISLNK(status.st_mode) else ""
+    is_file_or_folder = stat.S_ISDIR(status.st_mode) or stat.S_ISREG(status.st_mode)
+    with opened(store / path, os.O_RDONLY if is_file_or_folder else os.O_PATH) as descriptor:
         try:
-            generation = fcntl.ioctl(descriptor, GET_GENERATION, bytes(8))
-        except OSError:  # ext4 and XFS tell it, but only of files and folders
-            generation = os.fsencode(f"{stat.S_IFMT(status.st_mode)} {target}")
-        return Entry(path, (status.st_ino, generation), parent, status, _born_ns(descriptor), target)
+            generation = fcntl.ioctl(descriptor, GET_GENERATION, bytes(8))  # returns the filled 8-byte buffer
+        except OSError:  # unsupported, as for symbolic links and special files
+            # A weaker substitute: it detects a reused number only if the file type or link target differs.
+            generation = os.fsencode(f"{stat.S_IFMT(status.st_mode)} {link_target}")
+        return Entry(path, (status.st_ino, generation), parent, status, _born_ns(descriptor), link_target)
 
 
 def _born_ns(descriptor: int) -> int:

@@ -23,20 +23,24 @@ class StoreNames:
     """The names in ``store`` after a cut, before which it had the entries ``written``. Methods raise OSError."""
 
     def __init__(self, store: Path, written: Sequence[Entry]) -> None:
-        """Compare a node's folder across a power cut: `written` is what it had before, and durable what it has now.
+        """List a node's data folder (`store`) just after a power cut. `written` is its listing from before the cut.
 
-        Files are indexed by their identity (their inode), which a rename does not change.
+        Both listings are also indexed by inode (`identity`), which a rename does not change.
         """
         self._store = store
         self._before_power_cut = written
         self._after_power_cut = entries_of(store)
-        self.written_files = by_identity(written)
-        self.durable_files = by_identity(self._after_power_cut)
+        self.written_files = by_identity(written)  # all that the node had created
+        self.durable_files = by_identity(self._after_power_cut)  # those that had reached the disk
         self.paths = {identity: entry.path for identity, entry in self.durable_files.items()}
         """One present path of each file and folder."""
 
     def redo_all(self) -> None:
-        """Repeat the deletions, renames, links and creations that the power cut has undone."""
+        """Restore the directory tree from before the power cut, by redoing the lost creations, renames and deletions.
+
+        All entries except the unchanged ones move to a temporary folder. From there, files get their former names back;
+        the rest is deleted with that folder. An entry's `link` is (folder, name, inode).
+        """
         temporary_folder = Path(tempfile.mkdtemp(dir=self._store))
         unchanged_links = {entry.link for entry in self._before_power_cut} & {
             entry.link for entry in self._after_power_cut
@@ -47,23 +51,27 @@ class StoreNames:
         self.paths = {identity: entry.path for identity, entry in self.written_files.items()}
 
     def _move_aside(self, staying: set[_Link], aside: Path) -> dict[Identity, Path]:
-        """Clear the store of all names but the `staying` ones. Return each file's path in the temporary folder `aside`.
+        """Move all directory entries except the `staying` ones into the temporary folder `aside`.
 
-        An entry's `link` is its name in a folder, and its `identity` the file with that name.
+        Return {inode: path in `aside`}, from which the caller restores the names that the power cut has lost. An
+        entry's `link` is (folder, name, inode), and its `identity` is the inode.
         """
-        files_with_lost_name = {entry.identity for entry in self._before_power_cut if entry.link not in staying}
-        path_by_file: dict[Identity, Path] = {}
+        inodes_to_restore = {entry.identity for entry in self._before_power_cut if entry.link not in staying}
+        path_by_inode: dict[Identity, Path] = {}
         for number, entry in enumerate(reversed(self._after_power_cut)):  # a folder's content comes before the folder
             path = self._store / entry.path
             if entry.link not in staying:
-                path_by_file[entry.identity] = path.rename(aside / str(number))
-            elif entry.identity in files_with_lost_name:  # it keeps this name, and will get a second one
-                path_by_file[entry.identity] = aside / str(number)
-                os.link(path, path_by_file[entry.identity], follow_symlinks=False)
-        return path_by_file
+                path_by_inode[entry.identity] = path.rename(aside / str(number))
+            elif entry.identity in inodes_to_restore:  # this name stays, but another hard link to it was lost
+                path_by_inode[entry.identity] = aside / str(number)
+                os.link(path, path_by_inode[entry.identity], follow_symlinks=False)
+        return path_by_inode
 
     def _restore_names(self, existing_names: set[_Link], surviving_files: dict[Identity, Path]) -> None:
-        """Create each missing name from before the power cut. A file that has not survived is created empty."""
+        """Create each missing name from before the power cut. A file that has not survived is created empty.
+
+        `surviving_files` has the present path of each inode (`identity`). An entry's `link` is (folder, name, inode).
+        """
         path_by_file = dict(surviving_files)
         missing = [entry for entry in self._before_power_cut if entry.link not in existing_names]
         for entry in missing:
@@ -102,32 +110,39 @@ class StoreNames:
         return [*self._undone_additions(), *self._undone_removals()]
 
     def _undone_additions(self) -> list[Change]:
-        """Return the creations, renames and hard links that the power cut has undone."""
+        """Return the creations, renames and hard links that the power cut has undone, each with when it was made."""
         undone = []
-        surviving_names = {entry.link for entry in self._after_power_cut}
+        surviving_names = {entry.link for entry in self._after_power_cut}  # (folder, name, inode)
         for entry in self._before_power_cut:
             is_file_lost = entry.identity not in self.paths
             if is_file_lost:
                 undone.append(creation(entry))
             elif entry.link not in surviving_names and not self._is_recreated_name(entry):
+                # A rename or link updates the file's ctime, so it was made no later than that.
                 undone.append(Change(f"the new name {entry.path}", earliest_ns=0, latest_ns=entry.status.st_ctime_ns))
         return undone
 
     def _is_recreated_name(self, entry: Entry) -> bool:
-        """Return whether the power cut lost an entry's file, and this is the name that `create` restores."""
-        main_entry = self.written_files[entry.identity]
-        return entry.identity not in self.durable_files and entry is main_entry
+        """Return whether the power cut lost an entry's file, and this entry is the first of the file's hard links.
+
+        A lost file is recreated under that first name only.
+        """
+        first_hard_link = self.written_files[entry.identity]  # by inode, from before the cut
+        return entry.identity not in self.durable_files and entry is first_hard_link
 
     def _undone_removals(self) -> list[Change]:
-        """Return a change for each deleted name that the power cut has brought back, unless its folder was deleted."""
-        names_before = {entry.link for entry in self._before_power_cut}
+        """Return the deletions that the power cut has undone: the names that exist after it, but not just before it.
+
+        A deletion's exact time is unknown. It updated its folder's mtime, so it lies between 0 and that mtime.
+        """
+        names_before = {entry.link for entry in self._before_power_cut}  # (folder, name, inode)
         reappeared = [entry for entry in self._after_power_cut if entry.link not in names_before]
         undone = []
         for entry in reappeared:
-            folder = self.written_files.get(entry.parent or entry.identity)  # the root counts as its own folder
-            if folder is not None:
+            folder_before = self.written_files.get(entry.parent or entry.identity)  # the root counts as its own folder
+            if folder_before is not None:  # None: the whole folder had been deleted, which is a change of its own
                 undone.append(
-                    Change(f"the removal of {entry.path}", earliest_ns=0, latest_ns=folder.status.st_mtime_ns)
+                    Change(f"the removal of {entry.path}", earliest_ns=0, latest_ns=folder_before.status.st_mtime_ns)
                 )
         return undone
 
@@ -145,17 +160,19 @@ class StoreNames:
         return removed
 
     def _entries_to_lose(self, state: CrashState, unsynced: UnsyncedChanges) -> list[Entry]:
-        """Return the unsynced names that survived the power cut, and that the crash `state` picks by their position."""
+        """Choose the directory entries that a simulated crash deletes in addition to the power cut's own losses.
+
+        POSIX allows the loss of any name whose folder was not synced, even if the journal has committed it. `state`
+        seeds the random choice. A folder is spared if a synced file was moved into it, since that file must survive.
+        """
         at_risk = self._unsynced_survivors(unsynced)
-        folders_with_synced_files = self._folders_with_moved_content(unsynced)
-        unprotected = {
-            position: entry for position, entry in enumerate(at_risk) if entry.identity not in folders_with_synced_files
-        }
-        return [entry for position, entry in unprotected.items() if loses_committed_name(state, position)]
+        spared_folders = self._folders_with_moved_content(unsynced)
+        candidates = {position: entry for position, entry in enumerate(at_risk) if entry.identity not in spared_folders}
+        return [entry for position, entry in candidates.items() if loses_committed_name(state, position)]
 
     def _unsynced_survivors(self, unsynced: UnsyncedChanges) -> list[Entry]:
         """Return the entries that exist before and after the power cut, although their names were never synced."""
-        links_before_cut = {entry.link for entry in self._before_power_cut}
+        links_before_cut = {entry.link for entry in self._before_power_cut}  # (folder, name, inode)
         survivors = []
         for entry in self._after_power_cut:
             if entry.parent is not None and entry.link in links_before_cut:
@@ -165,11 +182,13 @@ class StoreNames:
         return survivors
 
     def _folders_with_moved_content(self, unsynced: UnsyncedChanges) -> set[Identity]:
-        """Return the folders into which a synced file was moved, and their ancestors. A simulated crash must keep them,
-        since it would otherwise have to restore the file's old name."""
+        """Return the folders into which a synced file was moved (`unsynced.destinations`), and all their ancestors.
+
+        A simulated crash must keep them, or it would lose that file. A folder is identified by (inode, generation).
+        """
         kept: set[Identity] = set()
-        for entry in reversed(self._after_power_cut):  # children first, so that a kept folder keeps its parent
-            if entry.parent is not None:
+        for entry in reversed(self._after_power_cut):  # all files and folders, children before their parents
+            if entry.parent is not None:  # the root has none
                 parent_inode, _ = entry.parent
                 parent_got_synced_file = parent_inode in unsynced.destinations
                 if parent_got_synced_file or entry.identity in kept:

@@ -51,7 +51,7 @@ class BuildReport:
         return render_junit(cases)
 
     def _is_accepted(self, defect: KnownLoss) -> bool:
-        """Return whether the user accepts this entry, or another plan for the same defect."""
+        """Return whether --accept names this defect. Entries for the same bug are linked by `same_as`."""
         accepted_ids = {accepted.same_as or accepted.id for accepted in self.accepted}
         return (defect.same_as or defect.id) in accepted_ids
 

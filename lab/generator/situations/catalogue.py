@@ -15,37 +15,42 @@ def _why_no_safe_election(envelope: Envelope) -> str:
 
 
 def _why_no_votes(envelope: Envelope) -> str:
+    """Return "" if the system elects its next leader (`successor`) by majority vote, and else a reason to skip."""
     return "" if envelope.claims.successor == "majority" else "the replicas do not vote"
 
 
 def _why_no_follower_may_fail(envelope: Envelope) -> str:
+    """Return why sends cannot succeed while a follower is down; "" if they can."""
     claims = envelope.claims
     return "" if claims.needed_replicas < claims.replicas else "a send needs every replica"
 
 
 def _why_too_few_replicas(envelope: Envelope) -> str:
+    """Return why a scenario for three or more replicas must be skipped; "" if the system has enough."""
     return "" if envelope.claims.replicas > 2 else "it needs three replicas"
 
 
 def _why_restarted_cannot_lead(envelope: Envelope) -> str:
+    """Return why restarted followers cannot elect a leader while the old one is down; "" if they can."""
     if envelope.claims.start_needs_last_node:
         return "restarted nodes wait for the node that stopped last"
     return "a restarted replica waits for the former leader" if envelope.claims.restarted_need_leader else ""
 
 
 def _why_not_synced(envelope: Envelope) -> str:
+    """Return "" if the leader promises to fsync a message before acknowledging it, and else a reason to skip."""
     return "" if envelope.claims.leader_synced else "acknowledged messages are not synced"
 
 
 def _why_kill_is_redundant(envelope: Envelope) -> str:
     """Return why killing all nodes needs no test of its own; empty if it needs one."""
-    all_may_lose_power = envelope.reach.get("power") is Reach.ANY
+    all_may_lose_power = envelope.reach.get("power") is Reach.ANY  # `reach`: the nodes that a fault may safely hit
     return "the power cut of all nodes includes it" if all_may_lose_power else ""
 
 
 def _why_no_transfer(envelope: Envelope) -> str:
     """Return why a search cannot transfer the leadership; empty if it can."""
-    return envelope.left_out.get("transfer", "")
+    return envelope.left_out.get("transfer", "")  # the faults that the system does not tolerate, with reasons
 
 
 def _why_no_promotion(envelope: Envelope) -> str:
@@ -62,12 +67,14 @@ def _why_no_failover(envelope: Envelope) -> str:
 
 
 def _why_no_leader(envelope: Envelope) -> str:
+    """Return why a scenario about leader changes must be skipped; "" if the system has leaders."""
     return "the system has no leader" if envelope.claims.successor == "leaderless" else ""
 
 
 def _why_no_redelivery(envelope: Envelope) -> str:
     """Return why the settings do not promise redelivery after a consumer's crash; empty if they do."""
     claims = envelope.claims
+    # Each `to_…` has the settings that are still missing for that behavior.
     return "a consumer that dies may lose messages" if claims.to_acknowledge_late or claims.to_keep_progress else ""
 
 

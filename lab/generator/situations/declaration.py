@@ -90,7 +90,7 @@ class Situation:
 
     def kinds(self, envelope: Envelope) -> tuple[str, ...]:
         """Return the distinct kinds of faults, such as ``kill``, that this situation uses on a system (`envelope`)."""
-        steps = self.steps(_placeholder_group(envelope))
+        steps = self.steps(_placeholder_group(envelope))  # the node names do not matter here
         return tuple(dict.fromkeys(_without_targets(step.kind) for step in steps))
 
 
@@ -101,12 +101,14 @@ def _placeholder_group(envelope: Envelope) -> InitialGroup:
 
 
 def _without_targets(fault: str) -> str:
-    """Return a fault as an entry of ``nemesis.faults``: ``kill`` for ``kill:broker-a-0``. Faults of clients or ports
-    stay whole."""
+    """Strip the node names from a fault: ``kill:broker-a-0`` becomes ``kill``.
+
+    Faults of clients or ports stay whole.
+    """
     kind = kind_of(fault)
     if names_clients(fault) or effects_of(fault).has(Need.PORT_FILTER):
         return fault
-    return _ENTRY_BY_KIND.get(kind, kind)
+    return _ENTRY_BY_KIND.get(kind, kind)  # "destroy" keeps its option rejoin=yes
 
 
 def _why_not_tolerated(kind: str, envelope: Envelope) -> str:
@@ -127,10 +129,11 @@ def _why_operation_refused(kind: str, envelope: Envelope) -> str:
 
 
 def _why_too_few_targets(kind: str, tolerated_targets: Reach) -> str:
-    """Return the restriction on a fault's targets; empty if it may hit any nodes.
+    """Return why a scripted scenario cannot use this `kind` of fault; "" if it can.
 
-    For ``destroy`` one node is enough, since no situation destroys more or has another fault meanwhile.
+    A scenario picks its own targets, so the system must tolerate the fault on any nodes. Only ``destroy`` is always
+    used on a single node, with no other fault meanwhile.
     """
     if tolerated_targets is Reach.ANY or (kind == "destroy" and tolerated_targets is Reach.ONE):
         return ""
-    return f"the fault {kind} may hit {tolerated_targets.value}"
+    return f"the fault {kind} may hit {tolerated_targets.value}"  # such as "only one node, …"

@@ -18,18 +18,18 @@ _UNREACHABLE_EFFECTS: Final = (*SILENCES, Effect.CUTS_NETWORK)
 
 
 def leader_cut_off(timeline: Timeline) -> bool:
-    """Return whether a new leader acknowledged sends while the old one still ran behind a partition."""
-    failovers = _failovers(timeline, Effect.CUTS_NETWORK)
-    return any(leader not in timeline.down_at(fault.end) for fault, leader in failovers)
+    """Return whether a partition caused a failover while the old leader kept running."""
+    failovers = _failovers(timeline, Effect.CUTS_NETWORK)  # only those in which the new leader acknowledged sends
+    return any(old_leader not in timeline.down_at(partition.end) for partition, old_leader in failovers)
 
 
 def leader_paused(timeline: Timeline) -> bool:
-    """Return whether a new leader acknowledged sends while the old one was frozen."""
+    """Return whether a failover happened while the old leader's process was frozen."""
     return bool(_failovers(timeline, Effect.FREEZES_PROCESS))
 
 
 def leader_loses_disk(timeline: Timeline) -> bool:
-    """Return whether a new leader acknowledged sends while the old one was down and had lost its store."""
+    """Return whether a failover happened while the old leader was down and had lost its store."""
     return bool(_failovers(timeline, Effect.LOSES_STORE))
 
 
@@ -66,10 +66,10 @@ def _followers_return_alone(timeline: Timeline, absence: ProvenFault, leader: st
 def followers_lose_power(timeline: Timeline) -> bool:
     """Return whether all followers lost power during an fsync, the leader crashed before they were back, and one of
     them then took over."""
-    for crash, leader in _failovers(timeline, Effect.ENDS_PROCESS):
-        for power in _power_cuts_in_fsync(timeline):
-            hits_all_followers = timeline.taken_away(power) == timeline.replicas - {leader}
-            if hits_all_followers and power.is_active_at(crash.active):
+    for leader_crash, leader in _failovers(timeline, Effect.ENDS_PROCESS):
+        for power_cut in _power_cuts_in_fsync(timeline):
+            hits_all_followers = timeline.taken_away(power_cut) == timeline.replicas - {leader}
+            if hits_all_followers and power_cut.is_active_at(leader_crash.active):  # `active`: when it took effect
                 return True
     return False
 
@@ -113,11 +113,15 @@ def _follows_acknowledgement(timeline: Timeline, fault: ProvenFault) -> bool:
 
 
 def caught_up_replica_leads(timeline: Timeline) -> bool:
-    """Return whether a replica missed `COMPACTED_BYTES` of acknowledged messages, and became the leader later."""
-    for absence in timeline.faults_with(*_UNREACHABLE_EFFECTS):
-        missed = sum(absence.active <= send.end <= absence.end for send in timeline.acknowledged)
-        later_leaders = {takeover.node for takeover in timeline.takeovers if takeover.time > absence.end}
-        if missed * timeline.message_bytes >= COMPACTED_BYTES and later_leaders & timeline.taken_away(absence):
+    """Return whether a replica was unreachable while a lot was written, and became the leader later.
+
+    After `COMPACTED_BYTES` the log is usually compacted, so the replica has had to catch up from a snapshot. A fault is
+    in effect from the time `active` to `end`, and `taken_away` gives the replicas that it made unreachable.
+    """
+    for fault in timeline.faults_with(*_UNREACHABLE_EFFECTS):
+        missed_sends = sum(fault.active <= send.end <= fault.end for send in timeline.acknowledged)
+        later_leaders = {takeover.node for takeover in timeline.takeovers if takeover.time > fault.end}
+        if missed_sends * timeline.message_bytes >= COMPACTED_BYTES and later_leaders & timeline.taken_away(fault):
             return True
     return False
 
@@ -154,7 +158,7 @@ def retry_across_leaders(timeline: Timeline) -> bool:
     partitions = [fault for fault in timeline.faults_with(Effect.CUTS_NETWORK) if _drops_only_answers(timeline, fault)]
     leader_changes = timeline.faults_with(Effect.TRANSFERS_LEADERSHIP, Effect.ENDS_PROCESS)
     for partition, change in product(partitions, leader_changes):
-        unanswered = Span(begin=partition.active, end=change.begin)
+        unanswered = Span(begin=partition.active, end=change.begin)  # from the first drop to the leader change
         if change.begin < partition.end and _has_send_across_takeover(timeline, unanswered):
             return True
     return False
@@ -173,19 +177,25 @@ def promotion_during_lag(timeline: Timeline) -> bool:
 
 
 def pending_at_failover(timeline: Timeline) -> bool:
-    """Return whether delayed or transactional messages were pending at a replication lag that ended in a failover."""
-    shortest_lag_ns = timeline.periodic_copy_ns  # followers copy the broker's metadata once in this time
-    pending_ns = timeline.waiting_ns  # how long the broker holds each message back; 0 for ordinary ones
-    lags = [lag for lag in _lags_before_failover(timeline) if lag.end - lag.begin >= shortest_lag_ns]
-    return any(timeline.acknowledged_in(lag.begin - pending_ns, lag.begin) for lag in lags)
+    """Return whether the broker may have held delayed or uncommitted messages when replication stalled for a failover.
+
+    A message is held for up to `waiting_ns`, so one acknowledged that shortly before the stall counts. The stall must
+    also span one of the followers' periodic metadata copies, which then gets ahead of their log.
+    """
+    copy_period_ns = timeline.periodic_copy_ns  # 0 if any stall is long enough
+    waiting_ns = timeline.waiting_ns  # 0 for ordinary messages
+    stalls = [stall for stall in _lags_before_failover(timeline) if stall.end - stall.begin >= copy_period_ns]
+    return any(timeline.acknowledged_in(stall.begin - waiting_ns, stall.begin) for stall in stalls)
 
 
 def rejected_at_failover(timeline: Timeline) -> bool:
-    """Return whether a message that a consumer had rejected still awaited its redelivery when the leader crashed or was
-    replaced during a replication lag."""
+    """Return whether a failover fell between a consumer's rejection of a message and its redelivery.
+
+    Two kinds of failover count: the leader crashed while its replication lagged, or it was replaced while cut off.
+    """
     crash_times = [lag.end for lag in _lags_before_failover(timeline)]  # each lag ends with the leader's crash
     failover_times = crash_times + _takeover_times_during_isolation(timeline)
-    redelivery_waits = timeline.rejected
+    redelivery_waits = timeline.rejected  # periods, each from a rejection to the redelivery
     return any(wait.begin < time < wait.end for wait, time in product(redelivery_waits, failover_times))
 
 
@@ -218,7 +228,10 @@ def _drops_only_answers(timeline: Timeline, partition: ProvenFault) -> bool:
 
 
 def _has_missed_sends(timeline: Timeline, fault: ProvenFault, crash: ProvenFault) -> bool:
-    """Return whether a fault lasted until a crash, and sends were acknowledged between the two."""
+    """Return whether the replicas that `fault` kept away lacked acknowledged sends at the leader's `crash`.
+
+    They did if the fault lasted until the crash, and sends were acknowledged in between.
+    """
     fault_in_effect_at = fault.active
     crash_in_effect_at = crash.active
     return fault.is_active_at(crash.begin) and timeline.acknowledged_in(fault_in_effect_at, crash_in_effect_at) > 0
@@ -241,8 +254,10 @@ def _has_sends_in(timeline: Timeline, span: Span) -> bool:
 
 
 def _lags_before_failover(timeline: Timeline) -> list[Span]:
-    """Return the periods of replication lag that ended in a failover. Each begins with a network fault of the leader,
-    and ends when the leader crashes during that fault."""
+    """Return the periods of replication lag that ended in a failover.
+
+    Each begins when a network fault of the leader takes effect (`active`), and ends when the leader crashes during it.
+    """
     lags = []
     for crash, leader in timeline.faults_of_leader(Effect.ENDS_PROCESS):
         was_replaced = timeline.leader_at(crash.end + MAX_IMMEDIATE_GAP_NS) != leader

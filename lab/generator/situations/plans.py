@@ -38,7 +38,10 @@ def _can_share_load(one: Situation, other: Situation) -> bool:
 
 
 def _spread_over_runs(situations: Sequence[Situation]) -> list[list[Situation]]:
-    """Divide situations evenly among as few runs as possible. No two that must end their run share one."""
+    """Divide fault scenarios evenly among as few runs as possible, with at most `MOST_PER_RUN` each.
+
+    A scenario with `ends_run` must come last in its run, so no run gets two of those.
+    """
     runs = [[situation] for situation in situations if situation.ends_run]
     while len(runs) * MOST_PER_RUN < len(situations):
         runs.append([])
@@ -50,15 +53,16 @@ def _spread_over_runs(situations: Sequence[Situation]) -> list[list[Situation]]:
 
 
 def situation_plan(base: Plan, envelope: Envelope, seed: int, chosen: Sequence[Situation]) -> Plan:
-    """Return the plan of a run that plays these situations. The keys of ``base`` stay, unless they have their defaults.
+    """Return the user's plan (`base`), adapted to run the `chosen` fault scenarios (situations).
 
-    ``base`` must have the workload, the consumers and the retries that the situations need.
+    Its faults and time limit are replaced, and its load is tuned where the user has left defaults. It must already have
+    the workload, consumers and retries that the scenarios need. `envelope` has the faults that the system tolerates.
     """
     faults = fault_words(chosen, envelope)
     plan = replace(
         search_plan(_with_fitting_load(base, envelope, chosen), envelope, seed),
         cluster=_cluster_for_promotion(base.cluster, envelope) if PROMOTE in faults else base.cluster,
-        time_limit=MIN_TIME_LIMIT,
+        time_limit=MIN_TIME_LIMIT,  # scenarios run to their end regardless of it
         nemesis=Nemesis(faults=faults, situations=tuple(one.id for one in chosen), adaptive=True, skip_missed=True),
     )
     # A power cut exposes more mistakes once the log has been compacted.
@@ -66,11 +70,14 @@ def situation_plan(base: Plan, envelope: Envelope, seed: int, chosen: Sequence[S
 
 
 def _cluster_for_promotion(cluster: ClusterTable, envelope: Envelope) -> ClusterTable:
-    """Return the cluster, set up for a promotion. The former leader returns by the system's own procedure, if there is
-    one and the user has chosen no other."""
+    """Return the plan's [cluster] table, set up for the manual promotion of a follower.
+
+    `returns` says how the old leader rejoins; the default is with its old store. The system's own rejoin procedure, if
+    it has one, replaces that default.
+    """
     procedure = envelope.claims.return_procedure
-    has_default_return = cluster.returns == WITH_STORE
-    return promoting_cluster(cluster, procedure.returns if procedure and has_default_return else "")
+    is_default = cluster.returns == WITH_STORE
+    return promoting_cluster(cluster, procedure.returns if procedure and is_default else "")  # "" keeps `returns`
 
 
 def _with_fitting_load(plan: Plan, envelope: Envelope, situations: Sequence[Situation]) -> Plan:
@@ -95,11 +102,11 @@ def _with_filled_stores(plan: Plan) -> Plan:
 
 
 def fault_words(situations: Sequence[Situation], envelope: Envelope) -> tuple[str, ...]:
-    """Return the entries of ``nemesis.faults`` for a run with these situations."""
-    words: list[str] = []
+    """Return the distinct kinds of faults, such as ``kill``, that these scenarios use, for ``nemesis.faults``."""
+    kinds: list[str] = []
     for situation in situations:
-        words += situation.kinds(envelope)
-    return tuple(dict.fromkeys(words))
+        kinds += situation.kinds(envelope)
+    return tuple(dict.fromkeys(kinds))
 
 
 def _load_for(load: Load, needs: frozenset[LoadNeed]) -> Load:
@@ -122,7 +129,7 @@ def _with_producers_for(load: Load, needs: frozenset[LoadNeed]) -> Load:
 
 
 def _with_busy_consumers(load: Load) -> Load:
-    """Return the load with consumers that handle a message for `BUSY_SHARE` of the time until their next one."""
+    """Return the load with a handling time per message that keeps each consumer busy for `BUSY_SHARE` of the time."""
     handling_s = round(BUSY_SHARE * load.consumers / load.rate, 3)
     return _replace_defaults(load, handling=Duration.seconds(handling_s))
 

@@ -53,7 +53,10 @@ def leader_cut_off(group: InitialGroup) -> list[FaultStep]:
 
 
 def leader_paused(group: InitialGroup) -> list[FaultStep]:
-    """Freeze the leader, with sends that it has not replicated, until its successor acknowledges."""
+    """Return a step that freezes the leader until a new leader acknowledges sends.
+
+    `window=replication` first stops its replication, so that it is frozen with unreplicated messages.
+    """
     return [_until_rerouted(group, LAST_STEP_ID, f"pause:{group.leader},window=replication")]
 
 
@@ -65,28 +68,31 @@ def smallest_quorum(group: InitialGroup) -> list[FaultStep]:
 
 
 def _smallest_in_sync_set(group: InitialGroup) -> list[FaultStep]:
-    """Return steps that isolate some followers, and kill the leader once sends succeed without them.
+    """Return fault steps that shrink the in-sync set and then force a failover.
 
-    The isolation ends with the kill. The leader returns last.
+    1. Isolate some followers (the step "stale").
+    2. Once sends succeed without them, kill the leader and end the isolation.
+    3. Restart the leader when a new one acknowledges sends.
     """
-    stale, _ = _stale_and_holders(group)
+    stale_followers, _ = _stale_and_holders(group)
     kill_leader = _step_until_sends_succeed(
         group,
         LAST_STEP_ID,
         _kill(group.leader),
         after_start_of="stale",
         healed_after=("stale",),
-        await_service=_failover_timeout(group),
+        await_service=_failover_timeout(group),  # the longest wait for the sends in 2
     )
-    return [_step("stale", _isolation(*stale), until=kill_leader.id), kill_leader]
+    return [_step("stale", _isolation(*stale_followers), until=kill_leader.id), kill_leader]
 
 
 def _smallest_voting_quorum(group: InitialGroup) -> list[FaultStep]:
-    """Return steps that delay the followers' confirmations, cut the `stale` followers off, kill the other followers
-    (the `holders` of the newest messages), and then kill the leader.
+    """Return fault steps after which only the election rules protect the newest acknowledged messages.
 
-    The holders die before they hear of the commit, so only the rules of the election protect those messages. The stale
-    followers keep running, since a node that starts alone may not stand for election.
+    1. `slow`: delay the followers' confirmations. The other steps are timed from here.
+    2. `cut`: cut the `stale` followers off. They keep running, since a node that starts alone may not seek election.
+    3. `kill_holders`: kill the followers that hold the newest messages, before they hear of the commit.
+    4. `kill_leader`: it returns last, so that its log cannot repair a loss.
     """
     stale, holders = _stale_and_holders(group)
     times = _quorum_times(group)
@@ -106,16 +112,20 @@ def _smallest_voting_quorum(group: InitialGroup) -> list[FaultStep]:
 
 
 def _quorum_times(group: InitialGroup) -> _QuorumTimes:
-    """Return when to cut and kill nodes, so that followers die while their delayed confirmations are under way."""
+    """Return the timing of a scenario in which a leader commits messages whose other copies are on dead followers.
+
+    Confirmations to the leader are delayed by `delay_s`. Some followers are then cut off, so that only the others (the
+    holders) get new messages. The holders are killed, and then the leader.
+    """
     delay_s = min(LONGEST_DELAY_S, DELAY_SHARE * group.election_s)  # too short to cause an election
     cut_at_s = SETTLING_DELAYS * delay_s  # TCP has adapted to the delay by then
     return _QuorumTimes(
         link_delay_s=delay_s,
         cut_at_s=cut_at_s,
         cut_lasting_s=group.election_s / 2,
-        kill_holders_at_s=cut_at_s + 0.7 * delay_s,  # before their confirmations arrive
-        holders_down_s=2 * delay_s + _head_start_s(group),
-        kill_leader_at_s=cut_at_s + 2.2 * delay_s,  # after these have arrived
+        kill_holders_at_s=cut_at_s + 0.7 * delay_s,  # under one delay: their confirmations are still in flight
+        holders_down_s=2 * delay_s + _head_start_s(group),  # lets the cut-off followers seek election first
+        kill_leader_at_s=cut_at_s + 2.2 * delay_s,  # the confirmations have arrived by then
     )
 
 
@@ -134,39 +144,48 @@ def stale_returns_first(group: InitialGroup) -> list[FaultStep]:
 
 
 def _has_separate_electors(group: InitialGroup) -> bool:
-    """Return whether other nodes than the replicas choose the leader. That is assumed for a system that has an in-sync
-    set and declares no replication port."""
+    """Return whether separate controllers, and not the replicas, choose the leader.
+
+    That is assumed if the next leader (`successor`) comes from an in-sync set and no replication port is declared.
+    """
     return group.claims.successor == "in-sync" and group.claims.replication_port is None
 
 
 def _stale_by_isolation(group: InitialGroup, stale: tuple[str, ...], holders: tuple[str, ...]) -> list[FaultStep]:
-    """Return steps that isolate the `stale` followers until all other replicas are killed, for one election."""
+    """Return fault steps that leave only out-of-date followers to be elected.
+
+    1. Isolate the `stale` followers.
+    2. Once sends succeed without them, kill the leader and the up-to-date followers (`holders`), and end the isolation.
+    3. Restart the killed nodes after an election.
+    """
     kill_others = _step(
         LAST_STEP_ID,
         _kill(group.leader, *holders),
-        after_start_of="stale",
-        await_service=_failover_timeout(group),  # sends must first succeed without the stale followers
+        after_start_of="stale",  # the id of the isolation
+        await_service=_failover_timeout(group),  # the longest wait for the sends in 2
         until=ELECTION,
         lasting_s=group.claims.election_s,  # at most
         healed_after=("stale",),
     )
-    return [_step("stale", _isolation(*stale), until=kill_others.id), kill_others]
+    return [_step("stale", _isolation(*stale), until=kill_others.id), kill_others]  # until the kill begins
 
 
 def _stale_by_kill(group: InitialGroup, stale: tuple[str, ...], holders: tuple[str, ...]) -> list[FaultStep]:
-    """Return steps that kill the `stale` followers, and later the leader and the other followers (`holders`).
+    """Return fault steps that give out-of-date followers the first chance to be elected.
 
-    The nodes return in the order stale, holders, leader.
+    1. Kill the `stale` followers.
+    2. Once sends succeed without them, kill the leader and the up-to-date followers (`holders`), and restart `stale`.
+    3. Restart the holders a little later, and the leader when sends succeed again.
     """
     kill_leader = _step_until_sends_succeed(
         group,
         LAST_STEP_ID,
         _kill(group.leader),
         after_start_of="stale",
-        await_service=_failover_timeout(group),  # sends must first succeed without the stale followers
+        await_service=_failover_timeout(group),  # the longest wait for the sends in 2
         healed_after=("holders",),
     )
-    kill_stale = _step("stale", _kill(*stale), until=kill_leader.id)
+    kill_stale = _step("stale", _kill(*stale), until=kill_leader.id)  # until that kill begins
     kill_holders = _step(
         "holders",
         _kill(*holders),
@@ -178,7 +197,10 @@ def _stale_by_kill(group: InitialGroup, stale: tuple[str, ...], holders: tuple[s
 
 
 def followers_lose_power(group: InitialGroup) -> list[FaultStep]:
-    """Cut the followers' power while their fsyncs wait, and let them go on without the leader."""
+    """Return fault steps that cut the followers' power in an fsync, and then kill the leader.
+
+    The followers restart first. The leader stays down until they acknowledge sends without it.
+    """
     power_cut = _step("power", _power_cut_in_fsync(*group.followers), lasting_s=2 * DOWNTIME_S)
     kill_leader = _step_until_sends_succeed(
         group, LAST_STEP_ID, _kill(group.leader), after_start_of=power_cut.id, healed_after=(power_cut.id,)
@@ -187,7 +209,10 @@ def followers_lose_power(group: InitialGroup) -> list[FaultStep]:
 
 
 def voters_restart(group: InitialGroup) -> list[FaultStep]:
-    """Cut the leader off, and crash the others as soon as they have elected. They then meet the former leader."""
+    """Return fault steps that test whether terms and votes survive a crash.
+
+    The leader is isolated, and the followers crash right after electing a new one. The isolation ends last.
+    """
     isolate_leader = _step(LAST_STEP_ID, _isolation(group.leader))
     crash_voters = _step("crash", _crash_after_election(group), lasting_s=DOWNTIME_S)
     return _nested(outer=isolate_leader, inner=crash_voters)
@@ -221,10 +246,14 @@ def caught_up_replica_leads(group: InitialGroup) -> list[FaultStep]:
 
 
 def leader_loses_disk(group: InitialGroup) -> list[FaultStep]:
-    """Return steps that destroy the leader's store, and later make that node the leader again."""
+    """Return fault steps that destroy the leader's store, and later make that node the leader again.
+
+    If the next leader (`successor`) must come from an in-sync set, the destruction waits: `REJOINING_S` for followers
+    that earlier faults have pushed out of the set, and then up to `timeout` for sends to succeed.
+    """
     destruction = _destruction_of_leader(group)
     has_in_sync_set = group.claims.successor == "in-sync"
-    if has_in_sync_set:  # first wait until the followers are back in that set, and sends succeed
+    if has_in_sync_set:
         timeout = _failover_timeout(group)
         destruction = replace(destruction, at=rounded_duration(REJOINING_S), await_service=timeout)
     return _then_transfer_to(group, node=group.leader, fault=destruction)
@@ -261,14 +290,20 @@ def _leader_with_majority(group: InitialGroup) -> tuple[str, ...]:
 
 
 def consumers_hold_messages(group: InitialGroup) -> list[FaultStep]:
-    """Kill a busy consumer, and all brokers before they redeliver: any of them may keep the group's state."""
-    kill_consumer = _step(LAST_STEP_ID, "kill:busy-consumer", at_s=BACKLOG_BUILD_UP_S)
+    """Return fault steps that kill a consumer with unhandled messages, and then all brokers before they redeliver.
+
+    Any broker may keep the consumers' state, so the steps do not depend on the replica `group`.
+    """
+    kill_consumer = _step(LAST_STEP_ID, "kill:busy-consumer", at_s=BACKLOG_BUILD_UP_S)  # begins first, ends last
     kill_brokers = _step("brokers", "kill:all", at_s=RIGHT_AFTER_S, lasting_s=DOWNTIME_S)
     return _nested(outer=kill_consumer, inner=kill_brokers)
 
 
 def retry_across_leaders(group: InitialGroup) -> list[FaultStep]:
-    """Drop the answers to the clients, and replace the leader, so that the retries of stored sends reach another."""
+    """Return fault steps that make clients retry already stored sends at a new or restarted leader.
+
+    While the answers to clients are dropped, the leadership is transferred if possible, or else the leader is killed.
+    """
     if group.followers and group.can_transfer_leadership:
         return _retry_across_transfer(group)
     kill_leader = _step("leader", _kill(group.leader), at_s=UNANSWERED_SENDS_S, lasting_s=DOWNTIME_S)
@@ -276,9 +311,11 @@ def retry_across_leaders(group: InitialGroup) -> list[FaultStep]:
 
 
 def _retry_across_transfer(group: InitialGroup) -> list[FaultStep]:
-    """Return steps that transfer the leadership while the answers to clients are dropped.
+    """Return fault steps that make clients retry already stored sends at a new leader.
 
-    The old leader is then killed, since some clients retry only when their connection breaks.
+    1. Drop the answers to clients.
+    2. `UNANSWERED_SENDS_S` later, transfer the leadership, and then stop dropping.
+    3. `RIGHT_AFTER_S` later, kill the old leader, since some clients retry only when their connection breaks.
     """
     drop_answers = _step("answers", DROP_ANSWERS_TO_CLIENTS)
     transfer = _step("transfer", f"transfer:{group.followers[0]}", at_s=UNANSWERED_SENDS_S)
@@ -300,14 +337,15 @@ def promotion_during_lag(group: InitialGroup) -> list[FaultStep]:
 
 
 def pending_at_failover(group: InitialGroup) -> list[FaultStep]:
-    """Return steps that stop the replication of the log, and then fail over.
+    """Return fault steps that stop replication and kill the leader while it holds delayed messages.
 
-    Some followers periodically copy which delayed messages are released. Then only the log's port is blocked, so that
-    this copy gets ahead of their log.
+    In some systems, followers fetch the leader's progress in releasing them apart from the log (`periodic_copy`). There
+    only the log's port is blocked, so that a follower counts messages as released that its log lacks.
     """
     periodic_copy = group.claims.periodic_copy
     if periodic_copy is None:
         return _failover_after(group, _cut_between(group.leader, group.followers), kill_after_s=DOWNTIME_S)
+    # Long enough for the release and one copy, unless the followers would fall out of sync.
     lag_s = _lag_within_sync(group, wanted_s=periodic_copy.period_s + RELEASE_S)
     return _failover_after(group, f"block:brokers,port={periodic_copy.log_port}", kill_after_s=lag_s)
 
@@ -331,27 +369,39 @@ def sends_until_compaction(load: Load) -> int:
 
 
 def _failover_after(group: InitialGroup, stop_replication: str, kill_after_s: float) -> list[FaultStep]:
-    """Return steps that inject the fault `stop_replication`, kill the leader, and let a follower take over.
+    """Return fault steps that stop replication, kill the leader `kill_after_s` later, and let a follower take over.
 
-    That fault outlasts the failover, since the leader's kernel still delivers what the process had sent.
+    `stop_replication` is the text of a fault, such as a partition. It is healed last (`LAST_STEP_ID`), since the dead
+    leader's kernel would still deliver what the process had sent.
     """
     elects_leader = group.envelope.fails_over
     if not elects_leader:
         return _promotion_after(group, stop_replication, kill_after_s)
-    lag = _step(LAST_STEP_ID, stop_replication, at_s=BACKLOG_BUILD_UP_S)
+    stop_step = _step(LAST_STEP_ID, stop_replication, at_s=BACKLOG_BUILD_UP_S)
     timeout_s = _failover_timeout(group).s
+    # The leader stays down until the election, at most for `timeout_s`.
     kill_leader = _step("leader", _kill(group.leader), at_s=kill_after_s, until=ELECTION, lasting_s=timeout_s)
-    return _nested(outer=lag, inner=kill_leader)
+    return _nested(outer=stop_step, inner=kill_leader)
 
 
 def _promotion_after(group: InitialGroup, stop_replication: str, kill_after_s: float) -> list[FaultStep]:
-    """Return steps that stop the replication, kill the leader, and promote a follower. The old leader returns last."""
-    lag = _step("lag", stop_replication, at_s=BACKLOG_BUILD_UP_S, healed_after=("promotion",))
+    """Return the fault steps of a manual failover to a lagging follower.
+
+    1. Inject `stop_replication`, a fault such as a partition.
+    2. `kill_after_s` later, kill the leader.
+    3. `DOWNTIME_S` later, promote a follower.
+    4. Heal the replication, and restart the old leader last (hence `LAST_STEP_ID`).
+    """
+    stop = _step("lag", stop_replication, at_s=BACKLOG_BUILD_UP_S, healed_after=("promotion",))
     kill_leader = _step(
-        LAST_STEP_ID, _kill(group.leader), after_start_of=lag.id, at_s=kill_after_s, healed_after=(lag.id, "promotion")
+        LAST_STEP_ID,
+        _kill(group.leader),
+        after_start_of=stop.id,
+        at_s=kill_after_s,
+        healed_after=(stop.id, "promotion"),
     )
     promotion = _step("promotion", f"promote:{group.followers[0]}", after_start_of=kill_leader.id, at_s=DOWNTIME_S)
-    return [lag, kill_leader, promotion]
+    return [stop, kill_leader, promotion]
 
 
 def _then_transfer_to(group: InitialGroup, node: str, fault: FaultStep) -> list[FaultStep]:
@@ -363,8 +413,10 @@ def _then_transfer_to(group: InitialGroup, node: str, fault: FaultStep) -> list[
 
 
 def _stale_and_holders(group: InitialGroup) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """Split the followers into those that will miss messages and those that will hold them. The first are half of them
-    (at least one), but no more than may fail while sends are still acknowledged."""
+    """Split the followers into (those that will miss messages, those that will hold them).
+
+    Half of them, at least one, will miss messages, provided that enough replicas remain to acknowledge sends.
+    """
     claims = group.claims
     stale_count = min(claims.replicas - claims.needed_replicas, max(1, len(group.followers) // 2))
     return group.followers[:stale_count], group.followers[stale_count:]
@@ -436,6 +488,7 @@ def _cut_between(leader: str, followers: tuple[str, ...]) -> str:
 
 
 def _isolation(*nodes: str) -> str:
+    """Return the fault that cuts these nodes off from the other nodes, while clients still reach them."""
     return f"partition:isolate:{_joined(*nodes)},clients=free"
 
 

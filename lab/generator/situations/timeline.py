@@ -28,6 +28,7 @@ class ProvenFault:
     awaited_election: bool = False  # it struck when a node had won one
 
     def is_active_at(self, time: int) -> bool:
+        """Return whether the fault was in effect at this time. `active` is when its injection was complete."""
         return self.active <= time <= self.end
 
 
@@ -78,15 +79,18 @@ class Timeline:
                 yield fault, leader
 
     def taken_away(self, fault: ProvenFault) -> frozenset[str]:
-        """Return the replicas that a fault has hit; of a partition, those whose packets reach no majority."""
+        """Return the replicas that a fault has hit.
+
+        For a partition, these are the ones that cannot reach a majority.
+        """
         if Effect.CUTS_NETWORK not in fault.effects:
             return fault.targets & self.replicas
         return frozenset(node for node in self.replicas if 2 * self._reached_count(node, fault) <= len(self.replicas))
 
     def down_at(self, time: int) -> set[str]:
-        """Return the nodes whose processes a fault keeps ended at this time."""
-        ending = [fault for fault in self.faults_with(Effect.ENDS_PROCESS) if fault.is_active_at(time)]
-        return set[str]().union(*(fault.targets for fault in ending))
+        """Return the nodes that are down at this time because of a fault, such as a kill or a power cut."""
+        crashes = [fault for fault in self.faults_with(Effect.ENDS_PROCESS) if fault.is_active_at(time)]
+        return set[str]().union(*(fault.targets for fault in crashes))
 
     def has_successor_acknowledged(self, fault: ProvenFault, leader: str) -> bool:
         """Return whether another node took over during a fault of the leader, and sends succeeded before its end."""
