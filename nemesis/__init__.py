@@ -50,6 +50,7 @@ _EXPORTS: Final = {
 if not TYPE_CHECKING:
 
     def __getattr__(name: str) -> Any:
+        """Import an exported name or a submodule on first use."""
         for module, names in _EXPORTS.items():
             if name in names:
                 return getattr(importlib.import_module(f"nemesis.{module}"), name)

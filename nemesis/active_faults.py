@@ -23,11 +23,12 @@ class ActiveFaults:
 
     def __init__(self) -> None:
         # By fault id:
-        self._cuts: dict[str, frozenset[_Link]] = {}
+        """Create the empty record of what the active faults have done to the cluster. All faults share it."""
+        self._cuts: dict[str, frozenset[_Link]] = {}  # the links that drop all packets
         self._nodes_of_fault: dict[str, list[str]] = {}
-        self._impairments: dict[str, Mapping[_Link, Impairment]] = {}
-        self.unmeasured_lines: dict[str, _ImpairedLinks] = {}  # healed, but not probed yet, since they are cut
-        self.moments: dict[str, Mapping[str, object]] = {}  # the event that triggered the fault
+        self._impairments: dict[str, Mapping[_Link, Impairment]] = {}  # delay, loss etc.
+        self.unmeasured_lines: dict[str, _ImpairedLinks] = {}  # healed links that a partition keeps from being probed
+        self.moments: dict[str, Mapping[str, object]] = {}  # the event that triggered the fault (option when=)
 
         self._conditions: dict[tuple[str, str], object] = {}  # (fault id, node) -> state of its clock, disk or limits
         self.unfinished_changes: dict[tuple[str, ...], str] = {}  # half added or half removed nodes -> fault id
@@ -37,7 +38,7 @@ class ActiveFaults:
         self.network_lock = asyncio.Lock()  # held while the network is changed and that is recorded here
         self.roll_lock = asyncio.Lock()  # allows one rolling restart at a time
         self.waiting_ended = asyncio.Event()  # tells faults to stop waiting for their triggers
-        self._wait_listeners: list[asyncio.Future[None]] = []
+        self._wait_listeners: list[asyncio.Future[None]] = []  # completed when a fault begins to await its trigger
 
     def end_waiting(self) -> None:
         """Make all faults stop waiting for their triggers, such as ``when=elected``, since the load has ended."""
@@ -59,10 +60,10 @@ class ActiveFaults:
     def cut(self, fault_id: str, pairs: frozenset[tuple[str, str]]) -> None:
         """Record the (source, destination) pairs of hosts that this fault cuts, in place of its earlier ones."""
         self._cuts[fault_id] = pairs
-        self.generation += 1
+        self.generation += 1  # counts the changes of the network
 
     def restore(self, fault_id: str) -> None:
-        """Forget this fault's cut; nothing happens if it has none."""
+        """Forget which links this fault has cut, if any, and count that as a change of the network (`generation`)."""
         if self._cuts.pop(fault_id, None) is not None:
             self.generation += 1
 
@@ -71,9 +72,9 @@ class ActiveFaults:
         return frozenset(pair for pairs in self._cuts.values() for pair in pairs)
 
     def worsen(self, fault_id: str, lines: Mapping[tuple[str, str], Impairment]) -> None:
-        """Remember how this fault impairs the links of these ordered pairs."""
+        """Record the delay, loss etc. that a fault puts on each (source host, destination host) link in `lines`."""
         self._impairments[fault_id] = lines
-        self.generation += 1
+        self.generation += 1  # counts the changes of the network
 
     def mend(self, fault_id: str) -> None:
         """Forget this fault's impairments of links, such as delay or loss, if it has any."""
@@ -109,7 +110,7 @@ class ActiveFaults:
         return on_node[on_node.index(fault_id) + 1 :]
 
     def set_condition(self, fault_id: str, node: str, how: object) -> None:
-        """Remember how this fault wants a node's clock, disk or share of its machine to be."""
+        """Record the clock error, disk failure or resource limit (`how`) that a fault has set on a node."""
         self._conditions[fault_id, node] = how
 
     def clear_condition(self, fault_id: str, node: str) -> None:

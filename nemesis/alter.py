@@ -33,12 +33,13 @@ class Alter:
     permanent = True
 
     def __init__(self, asked: str, change: TopicChange) -> None:
+        """`asked` is the step's text for the history, such as "limit" for ``alter:limit``."""
         self.asked = asked
         self._change = change
-        self._proof = Proof.of(False, reason="nothing was requested")
+        self._proof = Proof.of(False, reason="nothing was requested")  # until `inject` has verified the change
 
     async def inject(self, world: World, fault_id: str) -> Done:
-        """Request the change of the topic, and read it back from the brokers, which gives the proof.
+        """Change the topic through admin requests, and store in `_proof` whether the brokers then report the change.
 
         Raises MissedError if no leader answers, or if there is nothing to change.
         """
@@ -50,14 +51,13 @@ class Alter:
             brokers = await _await_brokers(world, admin)
             requests = await admin.requests(self._change)
             begun_ns = world.now_ns()
-            other_faults = InterferenceWatch(world)
+            other_faults = InterferenceWatch(world)  # another fault excuses a missing confirmation
             last_attempt = await _send_and_read_back(world, admin, requests, brokers, other_faults)
         self._proof, outcome_text = last_attempt.outcome(interference=other_faults.reason)
         return last_attempt.summary(outcome_text, begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:
-        """Return the proof that `inject` has found: the brokers report the change, or something else has kept them from
-        it."""
+        """Return the verification result that `inject` stored when it read the change back from the brokers."""
         del world
         return self._proof
 
@@ -89,12 +89,15 @@ async def _send_and_read_back(
 
 
 async def _await_brokers(world: World, admin: TopicAdmin) -> Sequence[str]:
-    """Return the brokers of the topic as soon as each group has a leader. Raises MissedError."""
+    """Wait until each replica group of the topic has a leader, and return the topic's brokers.
+
+    Raises MissedError at the timeout.
+    """
     brokers: list[str] = []
 
     async def have_leaders() -> bool:
         """Ask for the brokers, keep them, and return whether each group has a leader."""
-        brokers[:] = await admin.brokers()
+        brokers[:] = await admin.brokers()  # empty while a leader is missing
         return bool(brokers)
 
     if not await poll(world, have_leaders, world.patience.elect_s):
@@ -125,14 +128,17 @@ class _Attempt:
         timeouts = self.world.patience
         longest_change_s = max(timeouts.member_s, timeouts.start_s)  # the change may add a replica
         self.deadline = asyncio.get_running_loop().time() + longest_change_s
-        self.failure = await self._send()
+        self.failure = await self._send()  # the error text; empty if it was accepted
         while not await self._is_confirmed_or_overdue(interference):
             await asyncio.sleep(PAUSE_POLLS * timeouts.poll_s)
             if self.failure and not interference.has_seen():
                 self.failure = await self._send()
 
     async def _is_confirmed_or_overdue(self, interference: InterferenceWatch) -> bool:
-        """Ask the brokers once, and return whether the wait is over. Another fault brings the deadline forward."""
+        """Poll the brokers once and update `is_confirmed`. Return whether they confirm the change or the time is up.
+
+        If another fault has interfered, the confirmation may never come, so the deadline is shortened.
+        """
         await self._read_back()
         is_disturbed = interference.has_seen()
         self.is_confirmed = self._brokers_confirm(is_disturbed=is_disturbed)
@@ -154,9 +160,12 @@ class _Attempt:
         )
 
     def _brokers_confirm(self, *, is_disturbed: bool) -> bool:
-        """Return whether all brokers report the requested value. Some may stay silent if the request was accepted and
-        another fault or a node's exit has disturbed the cluster."""
-        answers_agree = set(self.values.values()) == {self.request.value}
+        """Return whether all brokers report the requested value of the topic's setting.
+
+        Brokers that do not answer are ignored if the request was accepted and another fault or a crash has interfered
+        (`is_disturbed`).
+        """
+        answers_agree = set(self.values.values()) == {self.request.value}  # `self.values` is by broker
         is_silence_excused = is_disturbed and not self.failure
         return answers_agree and (not self.silent or is_silence_excused)
 
@@ -193,7 +202,10 @@ class _Attempt:
         return failure
 
     async def _read_back(self) -> None:
-        """Ask all brokers for the request's value, and store their values and the reasons of those that do not tell."""
+        """Ask all brokers for the changed setting. Store their answers in `values` and their errors in `silent`.
+
+        A broker that need not know the setting gives None, and is in neither.
+        """
         answers = dict(zip(self.brokers, await asyncio.gather(*map(self._ask_broker, self.brokers)), strict=True))
         self.values = {node: answer for node, answer in answers.items() if isinstance(answer, int)}
         self.silent = {node: str(answer) for node, answer in answers.items() if isinstance(answer, LeverError)}

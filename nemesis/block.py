@@ -29,11 +29,15 @@ class Block:
     permanent = False
 
     def __init__(self, asked: str, port: int, *, word: str) -> None:
+        """Prepare to block a TCP port between the hosts that `word` selects.
+
+        For ``block:brokers,port=9092``, `word` is "brokers", and `asked` is "brokers,port=9092", for the history.
+        """
         self.asked = asked
         self._port = port
         self._target_selector = word
         self._fault_id = ""
-        self._pairs: frozenset[Pair] = frozenset()
+        self._pairs: frozenset[Pair] = frozenset()  # the blocked (source, destination) hosts, set by `inject`
 
     def hosts_among(self, world: World, roles: Mapping[str, RoleReport], rng: Random) -> tuple[str, ...]:
         """Return the targets' hosts. Raises FaultError for fewer than two, and if none of them listens at the port."""
@@ -46,32 +50,35 @@ class Block:
 
     async def inject(self, world: World, fault_id: str) -> Done:
         """Choose the target hosts, and drop their packets to each other's port. Raises FaultError."""
-        ports = _port_filter(world)
+        port_filter = _port_filter(world)
         roles = await roles_for(self._target_selector, world)
         hosts = self.hosts_among(world, roles, world.rng)
         self._fault_id = fault_id
         self._pairs = frozenset(permutations(hosts, 2))
         begun_ns = world.now_ns()
-        lever = await ports.block(fault_id, self._pairs, self._port)
+        filter_report = await port_filter.block(fault_id, self._pairs, self._port)
         what = f"{', '.join(hosts)} do not reach port {self._port} of each other"
-        return Done(hosts, what, world.now_ns(), {"lever": lever}, t_begun_ns=begun_ns)
+        return Done(hosts, what, world.now_ns(), {"lever": filter_report}, t_begun_ns=begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:
-        """No attempt to connect is answered, although datagrams pass between the same hosts."""
-        pairs = self._uncut_pairs(world)
+        """Verify that only the port is blocked: connection attempts get no answer, but the hosts reach each other."""
+        pairs = self._uncut_pairs(world)  # without the pairs of hosts that a partition separates
         answered = await self._answered(world, pairs)
-        silent = [pair for pair in pairs if not await world.network.reachable(*pair)]
+        unreachable = [pair for pair in pairs if not await world.network.reachable(*pair)]
         return Proof.of(
-            not answered and not silent, answered=_render_pairs(answered), unreachable=_render_pairs(silent)
+            not answered and not unreachable, answered=_render_pairs(answered), unreachable=_render_pairs(unreachable)
         )
 
     async def heal(self, world: World) -> Done:
-        """Let the packets pass again."""
-        lever = await _port_filter(world).unblock(self._fault_id)
-        return Done((), f"port {self._port} is reachable again", world.now_ns(), {"lever": lever})
+        """Unblock the port, and return the record of that for the history."""
+        filter_report = await _port_filter(world).unblock(self._fault_id)
+        return Done((), f"port {self._port} is reachable again", world.now_ns(), {"lever": filter_report})
 
     async def prove_healed(self, world: World) -> Proof:
-        """Every attempt to connect is accepted or refused, unless another fault cuts the pair."""
+        """Verify that the port is unblocked: poll until every connection attempt is accepted or refused.
+
+        Pairs of hosts that another fault disconnects are not tested.
+        """
         silent: list[Pair] = []
 
         async def all_are_answered() -> bool:

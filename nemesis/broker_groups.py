@@ -28,6 +28,7 @@ class _GroupChange:
     permanent = True
 
     def __init__(self, asked: str) -> None:
+        """`asked` is the name of the broker group to add or remove."""
         self.asked = asked
 
     async def heal(self, world: World) -> Done:
@@ -35,7 +36,7 @@ class _GroupChange:
         return Done((), "nothing to heal: it is meant to last", world.now_ns())
 
     async def prove_healed(self, world: World) -> Proof:
-        """Nothing was to be healed."""
+        """Return success, since adding or removing a broker group is permanent and leaves no healing to verify."""
         del world
         return Proof.of(True)
 
@@ -45,13 +46,15 @@ class _GroupChange:
         return world.broker_groups
 
     async def _prove_routes(self, world: World, wanted: str, **evidence: object) -> Proof:
-        """Poll the name servers until all that answer, and at least one, list the broker group in the state `wanted`,
-        such as "writable". Return the result as a proof, with `evidence` added."""
-        routes: dict[str, str] = {}
+        """Verify that the name servers list this broker group in the state `wanted`, such as "writable".
+
+        They are polled until all that answer agree, or until a timeout. `evidence` is added to the result.
+        """
+        routes: dict[str, str] = {}  # name server -> the state that it reports
 
         async def name_servers_agree() -> bool:
             routes.clear()
-            routes.update(await self._groups(world).routes(self.asked))
+            routes.update(await self._groups(world).routes(self.asked))  # `asked` is the group's name
             return set(routes.values()) == {wanted}
 
         if await poll(world, name_servers_agree, world.patience.member_s):
@@ -72,13 +75,13 @@ class AddGroup(_GroupChange):
         begun_ns = world.now_ns()
         if groups.is_used(group_name):
             raise FaultError(f"{group_name} has the topic already")
-        with noting_steps(*groups.nodes(group_name)) as steps:
+        with noting_steps(*groups.nodes(group_name)) as steps:  # an error tells which steps were done before it
             steps.append(f"began to create the topic on {group_name}")
             description = await groups.open(group_name)
         return Done(tuple(groups.nodes(group_name)), description, world.now_ns(), t_begun_ns=begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:
-        """The name servers route sends to the group."""
+        """Verify that the name servers list the added broker group as writable."""
         return await self._prove_routes(world, WRITABLE)
 
 
@@ -88,9 +91,10 @@ class RemoveGroup(_GroupChange):
     kind = "remove-group"
 
     def __init__(self, asked: str) -> None:
+        """`asked` is the name of the broker group to remove."""
         super().__init__(asked)
         self._group_name = asked
-        self._read_only_proof = Proof.of(False)
+        self._read_only_proof = Proof.of(False)  # whether the name servers listed it as read-only before its stop
 
     async def inject(self, world: World, fault_id: str) -> Done:
         """Make a group of brokers read-only, wait until its messages are consumed, and stop its nodes. Raises
@@ -121,11 +125,11 @@ class RemoveGroup(_GroupChange):
         steps.append(f"began to revoke the write permission of {group_name}")  # stays if the next call fails
         steps[-1] = await self._groups(world).close(group_name)
         self._read_only_proof = await self._prove_routes(world, READ_ONLY)
-        if reason := self._read_only_proof.evidence.get("reason"):
+        if reason := self._read_only_proof.evidence.get("reason"):  # only a failed verification has a reason
             raise FaultError(f"{group_name} was not closed: {reason}")
 
     async def prove_injected(self, world: World) -> Proof:
-        """The name servers have listed the group as read-only, and now do not list it."""
+        """Verify that the name servers no longer list the broker group. Its earlier routes are added as evidence."""
         return await self._prove_routes(world, ABSENT, routes_before_the_stop=self._read_only_proof.evidence["routes"])
 
 

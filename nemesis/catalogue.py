@@ -87,14 +87,20 @@ def parse(
 
 
 def _split_text(text: str) -> tuple[Request, dict[str, str]]:
-    """Split ``kill:leader,when=elected`` into the request ``kill:leader`` and the options that say when it occurs."""
+    """Split a fault's text into a `Request` and its trigger options (when, of, within, after and nth).
+
+    ``kill:leader,signal=TERM,when=elected`` gives a request with the option ``signal``, and ``{"when": "elected"}``.
+    The request keeps the trigger options as text for the history (`after_text`), and the delay in seconds (`after_s`).
+    """
     kind, target_and_options = _split_kind(text)
     target, options = _parse_options(text, kind, target_and_options)
-    _reject_misspelt_deploy(text, kind, target, options)
-    timing = {key: options.pop(key) for key in _TIMING_OPTIONS if key in options}
-    timing_text = ",".join(f"{key}={value}" for key, value in timing.items())
-    request = Request(text, kind, target, options, after_s=parse_after(text, target, timing), after_text=timing_text)
-    return request, timing
+    _reject_misspelt_deploy(text, kind, target, options)  # such as roll:consumers for deploy:roll
+    trigger_options = {key: options.pop(key) for key in _TIMING_OPTIONS if key in options}
+    trigger_text = ",".join(f"{key}={value}" for key, value in trigger_options.items())
+    request = Request(
+        text, kind, target, options, after_s=parse_after(text, target, trigger_options), after_text=trigger_text
+    )
+    return request, trigger_options
 
 
 def _reject_misspelt_deploy(text: str, kind: str, target: str, options: Mapping[str, str]) -> None:
@@ -109,7 +115,7 @@ def _split_kind(text: str) -> tuple[str, str]:
     """Split ``kill:leader`` into ``kill`` and ``leader``. Raises CatalogueError if the kind is not known."""
     kind = kind_of(text)
     rest = text.strip()[len(kind) :].removeprefix(":")
-    if kind in WORDS:
+    if kind in WORDS:  # a target, such as "leader", in place of the kind
         raise CatalogueError(f"{text}: {kind} says who is hit; say what happens, too, for example pause:{kind}")
     if kind not in KINDS:
         if corrected_text := _guess_separators(text, kind, rest):
@@ -129,7 +135,10 @@ def _check_needs_no_trigger(text: str, timing: Mapping[str, str]) -> None:
 
 
 def _parse_triggered(request: Request, timing: Mapping[str, str]) -> FaultSpec:
-    """Return the spec of a fault that waits for an event, such as ``kill:that-node,when=catching-up,of=broker-a``."""
+    """Return the spec of a fault that waits for an event, such as ``kill:leader,when=catching-up,of=broker-a``.
+
+    The fault is parsed without its trigger options (`timing`), and then wrapped so that it waits.
+    """
     _check_can_have_trigger(request)
     target = _target_of_triggered(request)
     immediate_spec = _parse_kind(Request(request.text, request.kind, target, request.options))
@@ -140,8 +149,8 @@ def _parse_triggered(request: Request, timing: Mapping[str, str]) -> FaultSpec:
 
 
 def _with_trigger(spec: FaultSpec, trigger: Trigger, request: Request, target: str) -> FaultSpec:
-    """Return a copy of `spec` whose fault is wrapped in `AtMoment`, which waits for the trigger."""
-    description = ",".join(filter(None, (spec.asked, request.after_text)))
+    """Return a copy of `spec` whose fault waits for `trigger` before it is injected. `AtMoment` does the waiting."""
+    description = ",".join(filter(None, (spec.asked, request.after_text)))  # such as "leader,when=elected"
     needs_roles = _depends_on_leader(spec, target)
     build_for_node = functools.partial(_fault_on_node, request, target)
 
@@ -163,17 +172,18 @@ def _depends_on_leader(spec: FaultSpec, target: str) -> bool:
 
 
 def _check_can_have_trigger(request: Request) -> None:
-    """Raise CatalogueError if the fault cannot have its option ``when=``."""
+    """Raise CatalogueError if the fault cannot wait for the event in its option ``when=``."""
     text = request.text
     effects = effects_of(text)
     is_rolling_restart = effects.has(Effect.RESTARTS_PROCESS)
-    if is_rolling_restart:
+    if is_rolling_restart:  # it has its own start condition: a healthy cluster
         raise CatalogueError(
             f"{text}: {request.kind} waits for a healthy cluster; let a fault during it wait for a moment"
         )
-    if request.kind == "add" and THAT_NODE in request.stated_target:  # a trigger gives a node, and no group
+    # The target "that-node" is the node at which the event occurs, but `add` needs the name of a group.
+    if request.kind == "add" and THAT_NODE in request.stated_target:
         raise CatalogueError(f"{text}: add takes a broker group")
-    if effects.has(Need.WATCHED_FILES):
+    if effects.has(Need.WATCHED_FILES):  # the event is a file operation, as in when=file:sync:*
         _check_can_await_file_operation(text, request.options)
 
 
@@ -193,41 +203,46 @@ def _fault_on_node(request: Request, written_target: str, node: str) -> Fault:
 
 
 def _suggested_deploy_step(kind: str, options: Mapping[str, str]) -> str:
-    """Return the step to suggest for a node fault that was aimed at consumers, such as ``deploy:roll`` for
-    ``roll:consumers``; empty if there is none."""
+    """Return the correct spelling of a fault that was aimed at consumers, or "" if there is none.
+
+    ``roll:consumers`` gives ``deploy:roll``; likewise add and remove. ``kill:consumers,signal=TERM`` asks for a clean
+    shutdown, and so gives ``deploy:stop``.
+    """
     change = ConsumerChange.STOP if options.get("signal", "").upper().endswith("TERM") else kind
-    return f"{DEPLOY}:{change}" if change in tuple(ConsumerChange) else ""
+    return f"{DEPLOY}:{change}" if change in tuple(ConsumerChange) else ""  # its members are strings, such as "roll"
 
 
 def _check_can_await_file_operation(text: str, options: Mapping[str, str]) -> None:
-    """Raise CatalogueError unless the fault `text` may have ``when=file:``: a kill or power cut without ``window=``."""
+    """Raise CatalogueError unless a file operation (``when=file:``) may trigger the fault `text`."""
     effects = effects_of(text)
-    if effects.has(Effect.LOSES_STORE) or not effects.has(Effect.ENDS_PROCESS):
+    if effects.has(Effect.LOSES_STORE) or not effects.has(Effect.ENDS_PROCESS):  # anything but kill and power
         raise CatalogueError(f"{text}: only kill and power can wait for a file operation")
+    # window= stops replication while sends go on, but the node is blocked at its file operation.
     if "window" in options:
         raise CatalogueError(f"{text}: a node that is held takes no sends; leave out window")
 
 
 def _parse_trigger(text: str, options: Mapping[str, str], after_s: float) -> Trigger:
-    """Return the event that a fault waits for, from options such as ``when=log:snapshot*done,of=leader,within=60s``.
+    """Parse options such as ``when=log:snapshot*done,of=leader,within=60s`` into the event that a fault waits for.
 
-    `text` is the whole fault, for error messages. Raises CatalogueError.
+    ``when`` is ``file:…``, ``log:…`` or a node state such as ``elected`` or ``behind``. `after_s` is the delay from the
+    event to the fault. Raises CatalogueError, which quotes `text`, the whole fault.
     """
     event, _, pattern = options["when"].partition(":")
-    states: dict[str, Moment | Lag] = {state.value: state for state in (*Moment, *Lag)}
-    if event not in (LOG, FILE) and options["when"] not in states:
+    node_states: dict[str, Moment | Lag] = {state.value: state for state in (*Moment, *Lag)}
+    if event not in (LOG, FILE) and options["when"] not in node_states:
         raise CatalogueError(f"{text}: when={options['when']}{render_nearest(event, list(vocabulary.MOMENTS))}")
-    watched = _parse_watched(text, options)
+    watched_nodes = _parse_watched(text, options)
     within_s = _parse_within(text, options)
     if "nth" in options and event != FILE:
         raise CatalogueError(f"{text}: nth counts file operations, as in when={FILE}:rename:*.json")
     try:
         if event == FILE:
-            return Trigger(FileMoment.parse(pattern, options.get("nth", "1")), watched, within_s, after_s)
+            return Trigger(FileMoment.parse(pattern, options.get("nth", "1")), watched_nodes, within_s, after_s)
         if event == LOG:
-            return Trigger(LogPattern.parse(pattern), watched, within_s, after_s)
-        return Trigger(states[event], watched, within_s, after_s)
-    except ValueError as error:
+            return Trigger(LogPattern.parse(pattern), watched_nodes, within_s, after_s)
+        return Trigger(node_states[event], watched_nodes, within_s, after_s)
+    except ValueError as error:  # a malformed pattern or nth
         raise CatalogueError(f"{text}: {error}") from None
 
 
@@ -276,7 +291,10 @@ def _targets_nodes(kind: str) -> bool:
 
 
 def _check_target(text: str, kind: str, target: str) -> None:
-    """Raise CatalogueError if the target of the fault `text` is malformed, or awaits an election and may not."""
+    """Raise CatalogueError if the target of the fault `text` is malformed or does not suit its kind.
+
+    The targets "elected" and "voter" wait for the next election, which only `_WAITING_KINDS` support.
+    """
     names_in(text, target)  # raises for a malformed target
     if kind not in _WAITING_KINDS and awaits_election(target):
         waiting_kinds = ", ".join(_WAITING_KINDS)
@@ -313,7 +331,7 @@ def _parse_options(text: str, kind: str, after_kind: str) -> tuple[str, dict[str
     for option_text in option_texts:
         key, equals, value = option_text.strip().partition("=")
         follows_pattern = options.get("when", "").startswith((f"{LOG}:", f"{FILE}:"))
-        if follows_pattern and not equals:
+        if follows_pattern and not equals:  # as for the "b" in when=log:a,b
             raise CatalogueError(f"{text}: a comma ends the pattern; write * in its place")
         if key not in known_keys or not equals:
             raise unknown_word(text, "option", key, known_keys, f" of {kind}")

@@ -26,6 +26,10 @@ class Clock(ResourceFault):
     kind = "clock"
 
     def __init__(self, asked: str, wrong: WrongTime, *, word: str = "", after_s: float = 0.0) -> None:
+        """Prepare to apply the clock step or drift `wrong` to the target `word`, such as "leader".
+
+        `asked` is the fault's text for the history, and `after_s` its delay after an awaited election.
+        """
         super().__init__(asked, word=word, after_s=after_s)
         self._requested_skew = wrong
 
@@ -41,18 +45,20 @@ class Clock(ResourceFault):
         return description
 
     async def _heal_one(self, world: World, target: TargetNode) -> str:
-        """Set the target's clock as the newest remaining clock fault wants it, or else to the right time. Return what
-        was done."""
-        errors_before = world.ledger.conditions(target.node, WrongTime)
+        """Remove this fault's clock skew from the target, and return a description of what was done.
+
+        If other clock faults remain on the node, the newest one applies. Otherwise the clock is corrected.
+        """
+        skews_before = world.ledger.conditions(target.node, WrongTime)  # of all active faults, oldest first
         world.ledger.clear_condition(self._fault_id, target.node)
-        remaining_errors = world.ledger.conditions(target.node, WrongTime)
-        if not remaining_errors:
-            no_error = WrongTime()
-            return await _clocks(world).go_wrong(target.node, no_error)
-        newest_error = remaining_errors[-1]
-        if newest_error is errors_before[-1]:  # it is in force, and setting it again would restart a drift
+        remaining_skews = world.ledger.conditions(target.node, WrongTime)
+        if not remaining_skews:
+            zero_skew = WrongTime()
+            return await _clocks(world).go_wrong(target.node, zero_skew)
+        newest_skew = remaining_skews[-1]
+        if newest_skew is skews_before[-1]:  # it is in force, and setting it again would restart a drift
             return f"left the clock of {target.node} to a newer fault"
-        return await _clocks(world).go_wrong(target.node, newest_error)
+        return await _clocks(world).go_wrong(target.node, newest_skew)
 
     async def _check_injected(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
         """Return whether the target's clock is off by the requested amount, and the measured offset as evidence."""
@@ -89,7 +95,11 @@ def _clocks(world: World) -> Clocks:
 
 
 def _parse_wrong_time(text: str, options: Mapping[str, str]) -> WrongTime:
-    """Return the clock error that the option ``step``, ``skew`` or ``drift`` asks for; by default a step of 60 s."""
+    """Parse the one option of a clock fault; by default ``step=60s``. Raises CatalogueError.
+
+    ``step=2s`` jumps by 2 s, ``drift=10%`` runs 10% fast, and ``skew=2s`` drifts at the rate `SLEW` until it is 2 s
+    off.
+    """
     if len(options) > 1:
         raise CatalogueError(f"{text}: a clock is wrong in one way at a time: {' or '.join(options)}")
     key, option_text = next(iter(options.items()), ("step", "60s"))

@@ -29,7 +29,7 @@ _VARIABLE: Final = re.compile(r"\$(?P<escape>\$?)\{(?P<name>[^{}]*)\}")
 
 
 def variable_names(argv: Iterable[str]) -> list[str]:
-    """Return the names of the variables that these arguments use."""
+    """Return the NAME of each ``${NAME}`` in the arguments, except in the escaped form ``$${NAME}``."""
     return [match["name"] for word in argv for match in _VARIABLE.finditer(word) if not match["escape"]]
 
 
@@ -88,7 +88,7 @@ class CommandStep:
             raise FaultError("a command needs a program: write it as [[fault]] in a plan, with the key run")
         if world.commands is None:
             raise UnsupportedError("command: no program can run on the hosts of this cluster")
-        target = ""
+        target = ""  # a command need not have a target node
         if self._target_selector:
             roles = await roles_for(self._target_selector, world)
             target = self.target_among(roles, world.rng)
@@ -100,7 +100,7 @@ class CommandStep:
         ended_ns = world.now_ns()
         if topic_recorder is not None:
             await topic_recorder.after_removal()
-        self._failure = result.failure(self._command)
+        self._failure = result.failure(self._command)  # empty on success
         record = _command_record(self._command, result)
         outcome = self._failure or f"ended with {result.ending}"
         description = f"{' '.join(result.argv)} on {result.host} {outcome}"

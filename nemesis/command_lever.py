@@ -43,10 +43,10 @@ class CommandResult:
     omitted_bytes: int = 0  # of the output, before that end
 
     def failure(self, command: Command) -> str:
-        """Return how this differs from what the command was to do; empty if it does not."""
+        """Return an error text if the command timed out or had an unexpected exit code, and otherwise ""."""
         if self.timed_out:
             return f"did not end within {command.timeout_s:g} s"
-        if command.exit_code in (None, self.exit_code):
+        if command.exit_code in (None, self.exit_code):  # None accepts any exit code
             return ""
         return f"ended with {self.ending}, and {command.exit_code} was expected"
 
@@ -69,13 +69,13 @@ class TopicWatch(Protocol):
     """Records what the load's topic holds around a command that may remove messages."""
 
     async def before_removal(self) -> None:
-        """Record what earlier faults have left in the topic."""
+        """Record which messages the topic holds before an operator's command that may delete some."""
         ...
 
     async def after_removal(self) -> None:
-        """Record what the command has left in the topic."""
+        """Record which messages the topic still holds after an operator's command that may have deleted some."""
         ...
 
     def note_step(self) -> None:
-        """Note that a step has just been injected or healed, so a reading that is under way may be outdated."""
+        """Note that a fault was just injected or healed, so a read of the topic that is in progress may be outdated."""
         ...

@@ -25,7 +25,10 @@ class Corrupt(ResourceFault):
         self._nodes_without_messages: set[str] = set()
 
     async def inject(self, world: World, fault_id: str) -> Done:
-        """Flip a bit of a stored message on each target. Raises MissedError if no target has such a message."""
+        """Flip a bit of a stored message on each target.
+
+        If all targets fail only because they store no message, raise MissedError, which a plan may treat as a skip.
+        """
         try:
             return await super().inject(world, fault_id)
         except FaultError as error:  # no target was hit

@@ -54,16 +54,14 @@ class Direction(StrEnum):
 
 
 def parse_impairment(options: Mapping[str, str]) -> Impairment:
-    """Return the impairment for options such as ``delay=40ms,loss=5%``, or the default delay without any.
-
-    Raises ValueError for a wrong value.
-    """
+    """Return the network impairment for options such as ``delay=40ms,loss=5%``. Raises ValueError for a wrong value."""
+    # Keyword arguments of `Impairment`, such as {"loss": 0.05} and {"delay_s": 0.04}.
     shares = {name: _parse_share(name, options[name]) for name in ("loss", "duplicate", "reorder") if name in options}
     times = {f"{name}_s": _parse_time(name, options[name]) for name in ("delay", "jitter") if name in options}
     impairment = Impairment(**times, **shares, rate_bps=_parse_rate(options["rate"]) if "rate" in options else 0.0)
-    if impairment == Impairment():
-        return DELAY
-    if impairment.reorder and not impairment.delay_s:
+    if impairment == Impairment():  # no option was given
+        return DELAY  # the default impairment: a delay of 100 ms
+    if impairment.reorder and not impairment.delay_s:  # a packet can only overtake delayed ones
         impairment = replace(impairment, delay_s=REORDER_DELAY_S)
     if impairment.jitter_s > impairment.delay_s:
         raise ValueError("jitter spreads around the delay, and is no more than that")
@@ -86,7 +84,10 @@ class DegradedLink:
         way: Direction = Direction.BOTH,
         after_s: float = 0.0,
     ) -> None:
-        """For ``line:leader,to=follower,way=out``, `word` is "leader", and `asked` is all that follows the colon."""
+        """Prepare to put delay, loss etc. on the links between the hosts `word` and the hosts `to` ("" for all).
+
+        For ``line:leader,to=follower``, `word` is "leader". `asked` is the fault's text for the history.
+        """
         self.asked = asked
         self._impairment = impairment
         self._target_selector = word
@@ -94,7 +95,7 @@ class DegradedLink:
         self._direction = way
         self._delay_after_election_s = after_s  # for a target such as "elected"
         self._fault_id = ""
-        self._pairs: tuple[Pair, ...] = ()
+        self._pairs: tuple[Pair, ...] = ()  # the impaired (source, destination) hosts
         self._was_injection_proven = False
         self._deviations_at_healing: list[str] = []  # signs that the impairment had ended too early
 
@@ -114,11 +115,12 @@ class DegradedLink:
         return Done(targets, description, evidence=evidence, t_begun_ns=begun_ns, t_done_ns=done_ns)
 
     async def _choose_links(self, world: World) -> tuple[tuple[str, ...], dict[str, object]]:
-        """Store the links to impair in `_pairs`. Return the target hosts, and the evidence of any awaited election.
+        """Choose the links to impair, and store them in `_pairs`. Return (target hosts, election details).
 
-        A target such as "elected" waits for the next election, and is then replaced by the node's name.
+        The target "elected" waits for the next election; `_target_selector` then becomes the winner's name.
         """
-        both_ends = "+".join(filter(None, (self._target_selector, self._peer_selector)))
+        both_ends = "+".join(filter(None, (self._target_selector, self._peer_selector)))  # such as "client+leader"
+        # This waits for a leader if either end needs one. It is slow, so it precedes the awaited election.
         roles = await roles_for(both_ends, world)
         self._target_selector, evidence = await await_election_target(
             self._target_selector, world, self._delay_after_election_s
@@ -127,7 +129,10 @@ class DegradedLink:
         return targets, evidence
 
     async def _impair_links(self, world: World, network: Links) -> str:
-        """Record the impairment in the ledger, apply it, and return a description. A failure removes the record."""
+        """Apply the delay, loss etc. to the chosen links, and return a description of that.
+
+        It is first added to the record of active faults (`ledger`), and removed again (`mend`) if the network refuses.
+        """
         impairment_by_link = dict.fromkeys(self._pairs, self._impairment)
         world.ledger.worsen(self._fault_id, impairment_by_link)
         try:
@@ -137,13 +142,16 @@ class DegradedLink:
             raise
 
     async def prove_injected(self, world: World) -> Proof:
-        """Probes over the degraded links show the impairment, and those over other links do not."""
+        """Verify with probe packets that only the chosen links are impaired, and remember the result for `heal`."""
         proof = await prove_links(world, self._pairs, self._impairment, self._fault_id)
         self._was_injection_proven = bool(proof.verified.value)
         return proof
 
     async def heal(self, world: World) -> Done:
-        """End the impairment, after a last measurement whether it was still in force."""
+        """Remove this fault's delay, loss etc. from the network and from the record of active faults (`ledger`).
+
+        The links are probed once more before that, so that `prove_healed` can fail if the impairment ended too early.
+        """
         if self._was_injection_proven:
             fault = _LinkFault(self._fault_id, self._pairs, self._impairment)
             self._deviations_at_healing = await _signs_of_early_end(world, fault)
@@ -167,7 +175,7 @@ class DegradedLink:
     def links_among(
         self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random
     ) -> tuple[tuple[str, ...], tuple[Pair, ...]]:
-        """Return the targets and the impaired links among hosts with these roles. Raises FaultError without any."""
+        """Return the target hosts and the (source, destination) links to impair. Raises FaultError if none."""
         target_hosts = selected_hosts(self._target_selector, hosts, roles, rng)
         peer_hosts = selected_hosts(self._peer_selector, hosts, roles, rng) if self._peer_selector else hosts
         outgoing = [(target, peer) for target, peer in itertools.product(target_hosts, peer_hosts) if target != peer]
@@ -199,28 +207,28 @@ class _Measurement(NamedTuple):
 
 
 async def _signs_of_early_end(world: World, fault: _LinkFault) -> list[str]:
-    """Return how a fault's links are better than intended; nothing if any measurement shows them still impaired.
+    """Check that a fault's delay, loss etc. is still in force. Return [] if so, and else the deviating figures as text.
 
-    One measurement can miss an impairment, so this gives up only after both a minimum count and a minimum time.
+    A measurement can miss the impairment, so this gives up only after `LAST_LOOKS` tries and a minimum time.
     """
     loop = asyncio.get_running_loop()
-    earliest_end = loop.time() + min(LAST_S, world.patience.line_s)
+    retry_until = loop.time() + min(LAST_S, world.patience.line_s)
     measurements_left = LAST_LOOKS
-    while measurements_left > 0 or loop.time() < earliest_end:
-        generation = world.ledger.generation
-        measurement = await _probe_once(world, fault, may_be_worse=True)  # as under load, or through other faults
-        if not measurement.deviations:
+    while measurements_left > 0 or loop.time() < retry_until:
+        network_version = world.ledger.generation
+        measurement = await _probe_once(world, fault, may_be_worse=True)  # load or other faults may add to it
+        if not measurement.deviations:  # still impaired as intended
             break
-        if generation == world.ledger.generation:  # no other fault began or ended meanwhile
+        if network_version == world.ledger.generation:  # no other fault began or ended meanwhile
             measurements_left -= 1
     return measurement.deviations
 
 
 async def prove_deferred_links(world: World, proof: Proof) -> Proof:
-    """Return the `proof` of a partition's healing, extended by the link measurements that the partition had prevented.
+    """After a partition is healed, run the link checks that it had postponed, and merge them into its result `proof`.
 
-    If a fault such as a delay is healed while all its links are cut, they can only be probed now. The returned proof
-    fails if such a link is still impaired.
+    Example: a delay was removed while the partition cut the same links. Only now can probes show that the delay is
+    gone. The first failed check fails the result.
     """
     while proof.verified is Verified.TRUE:
         fault = _pop_measurable_fault(world)
@@ -233,7 +241,10 @@ async def prove_deferred_links(world: World, proof: Proof) -> Proof:
 
 
 def _pop_measurable_fault(world: World) -> _LinkFault | None:
-    """Remove and return the first fault that still awaits a measurement and has a link that is not cut, if any."""
+    """Dequeue the first healed link fault (delay, loss etc.) that can be verified now; None if there is none.
+
+    Faults wait in `unmeasured_lines` while partitions cut all their links, since no probe gets through.
+    """
     cut_links = world.ledger.cut_links()
     for fault_id, (links, impairment) in world.ledger.unmeasured_lines.items():
         if not cut_links.issuperset(links):
@@ -245,10 +256,10 @@ def _pop_measurable_fault(world: World) -> _LinkFault | None:
 async def prove_links(
     world: World, pairs: tuple[Pair, ...], impairment: Impairment, fault_id: str, *, may_defer: bool = False
 ) -> Proof:
-    """Return the proof that the links in `pairs` have the delay, loss etc. that all active faults together intend.
+    """Verify with probe packets that the links `pairs` have the combined delay, loss etc. of all active faults.
 
-    They are probed until they do, or until a timeout. With ``may_defer``, links that other faults cut completely are
-    left to `prove_deferred_links`.
+    `impairment` is what the fault `fault_id` has just added or removed. With `may_defer`, the check is postponed if
+    partitions cut all these links.
     """
     begin_ns = world.now_ns()
     measurement = await _await_intended_links(world, _LinkFault(fault_id, pairs, impairment), may_defer=may_defer)
@@ -260,9 +271,10 @@ async def prove_links(
 
 
 async def _await_intended_links(world: World, fault: _LinkFault, *, may_defer: bool) -> _Measurement | None:
-    """Probe a fault's links until they are as intended, or until a timeout. Return the last valid measurement.
+    """Probe a fault's links until they show the expected delay, loss etc., or until a timeout.
 
-    With `may_defer`, the measurement is put off if other faults cut all these links.
+    Return the last measurement during which no network fault began or ended; None if there was none. With `may_defer`,
+    the check is postponed if partitions cut all these links.
     """
     last_valid: _Measurement | None = None
     async for _ in RepeatUntilTimeout(world, timeout_s=world.patience.line_s):
@@ -286,12 +298,15 @@ def _defer_measurement(world: World, fault: _LinkFault) -> _Measurement:
 
 
 async def _probe_once(world: World, fault: _LinkFault, *, may_be_worse: bool = False) -> _Measurement:
-    """Send probes across a fault's links and a few others, and compare them with the intended delay, loss etc."""
-    intended_by_link = _links_to_probe(world, fault)
+    """Probe a fault's links and a few control links once. Return how they deviate from the intended delay, loss etc.
+
+    With `may_be_worse`, a link may be worse than intended, or even cut by a partition.
+    """
+    intended_by_link = _links_to_probe(world, fault)  # without the links that are cut
     if intended_by_link.keys().isdisjoint(fault.links):
         return _Measurement(deviations=[] if may_be_worse else ["other faults cut all these links"], evidence={})
-    result_by_link = await _link_control(world).cross(intended_by_link, fault.impairment)
-    samples = _results_by_kind(world, fault, result_by_link, intended_by_link)
+    result_by_link = await _link_control(world).cross(intended_by_link, fault.impairment)  # sends the probes
+    samples = _results_by_kind(world, fault, result_by_link, intended_by_link)  # pools similar links
     own_results = [result for link, result in result_by_link.items() if link in fault.links]
     return _Measurement(_deviations(samples, may_be_worse=may_be_worse), probe_statistics(own_results))
 
@@ -304,9 +319,14 @@ def _links_to_probe(world: World, fault: _LinkFault) -> dict[Pair, Impairment]:
 
 
 def _deviations(samples: Mapping[_LinkKind, Sequence[ProbeResult]], *, may_be_worse: bool) -> list[str]:
-    """Return a text for each figure in which a sample of probes differs from what is intended for its links."""
+    """Return a text for each measured figure (delay, loss etc.) that differs from the intended one.
+
+    `samples` pools the probe results of links that should behave alike. `may_be_worse` accepts links that are worse
+    than intended.
+    """
     deviations = []
     for kind, results in samples.items():
+        # `ruled_out` is what the links would show if the injection or the healing had failed.
         deviations += render_deviations(kind.intended, results, kind.ruled_out, at_least=may_be_worse)
     return deviations
 
@@ -329,9 +349,12 @@ def _results_by_kind(
 
 
 def _impairment_to_rule_out(world: World, fault: _LinkFault, link: Pair, intended: Impairment) -> Impairment:
-    """Return the opposite of a link's intended state: with the fault if it should be free of it, and else without."""
+    """Return the delay, loss etc. that a link would show if the fault had been injected or healed incorrectly.
+
+    If the fault should add 40 ms, that is the link without them. If it should add nothing, that is the link with them.
+    """
     without_fault = world.ledger.impairment_on(link, without=fault.id)
-    with_fault = without_fault.then(fault.impairment)
+    with_fault = without_fault.then(fault.impairment)  # both combined
     return with_fault if intended == without_fault else without_fault
 
 
@@ -345,9 +368,9 @@ class _LinkKind(NamedTuple):
 
 
 def _control_pairs(hosts: Sequence[str], pairs: Sequence[Pair]) -> list[Pair]:
-    """Return a few links outside `pairs`, to show that the fault leaves them alone.
+    """Return up to `BESIDE` links outside `pairs`, as a control group that the fault must leave unimpaired.
 
-    They are evenly spaced. A random draw would make later draws depend on how often the lab had to probe.
+    They are evenly spaced. Using the seeded random generator would make later choices depend on the number of probes.
     """
     others = [pair for pair in itertools.permutations(hosts, 2) if pair not in pairs]
     step = max(1, len(others) // BESIDE)

@@ -73,14 +73,20 @@ class Deploy:
         return self._summary(begun_ns, done_ns=world.now_ns())
 
     async def _await_changeable_consumer(self, world: World) -> None:
-        """Wait a while until some consumer can be changed, unless the plan allows skipping the step."""
+        """Wait, up to a timeout, until there is a consumer that this step can stop, add, remove or restart.
+
+        Do not wait if the test plan skips steps that have no target.
+        """
         may_be_skipped = world.ledger.skips_missed
         if not may_be_skipped:
             timeout_s = world.patience.moment_s
             await poll(world, lambda: self._can_change_a_consumer(world), timeout_s)
 
     def _update_filter_of_absent_members(self, consumers: Consumers) -> None:
-        """If this step rolls out a new filter, send it to stopped and spare members, too, since they may join later."""
+        """If this step rolls out a new subscription filter, also give it to the consumer threads that are not running.
+
+        The rolling restart does not reach them, but they may join their groups later.
+        """
         has_new_filter = bool(self.deployment.labels)
         if self.deployment.change is ConsumerChange.ROLL and has_new_filter:
             consumers.order(self._with_filter(consumers, _absent_members(consumers)))
@@ -94,13 +100,13 @@ class Deploy:
         )
 
     async def prove_injected(self, world: World) -> Proof:
-        """Return whether all members have reported their changes."""
+        """Return the result that `inject` stored: whether each changed consumer confirmed that it joined or left."""
         del world
         return self._proof
 
     async def heal(self, world: World) -> Done:
-        """Start a stopped consumer again."""
-        self._proof = Proof.of(True)  # the healing gets its own proof, which holds until a member fails to report
+        """Restart the consumer that this step has stopped. Other changes (add, remove, roll) are `permanent`."""
+        self._proof = Proof.of(True)  # reset; it fails if the consumer does not confirm its return
         if self.permanent or not self._changed_members:
             return Done((), "nothing to heal", world.now_ns())
         await self._restart_stopped_members(world)
@@ -117,12 +123,15 @@ class Deploy:
             await self._order_and_await(world, stopped_members, Duty.CONSUMING)
 
     async def prove_healed(self, world: World) -> Proof:
-        """Return whether the members have reported their return."""
+        """Return the result that `heal` stored: whether the stopped consumer confirmed that it rejoined its groups."""
         del world
         return self._proof
 
     def _check_filter_allowed(self, consumers: Consumers) -> None:
-        """Raise MissedError if the brokers would refuse the step's filter, since it overlaps with another group's."""
+        """Raise MissedError if the brokers would refuse the new subscription filter, a set of message labels.
+
+        Some brokers do not let two consumer groups subscribe to the same label.
+        """
         brokers_allow_overlap = not consumers.filters_are_disjoint
         if brokers_allow_overlap:
             return
@@ -143,11 +152,13 @@ class Deploy:
             return False
 
     async def _change(self, world: World, members: Sequence[Member]) -> None:
-        """Make the threads of one consumer leave their groups (stop, remove), join them (add), or do both (roll)."""
+        """Stop, remove, add or restart (roll) one consumer, whose threads are `members`."""
         self._changed_members += members
         change = self.deployment.change
+        # Stop, remove and roll: leave the groups. A STOPPED consumer will return; a SPARE one only if it is added.
         if change is not ConsumerChange.ADD:
             await self._order_and_await(world, members, Duty.SPARE if change is ConsumerChange.REMOVE else Duty.STOPPED)
+        # Add and roll: join the groups, with the step's new subscription filter if it has one.
         if change in (ConsumerChange.ADD, ConsumerChange.ROLL):
             await self._order_and_await(world, self._with_filter(_consumers(world), members), Duty.CONSUMING)
 
@@ -163,26 +174,29 @@ class Deploy:
         return updated_members
 
     async def _order_and_await(self, world: World, members: Sequence[Member], duty: Duty) -> None:
-        """Tell the threads of one consumer to join their groups (`Duty.CONSUMING`) or to leave, and note if they do."""
+        """Tell a consumer's threads (`members`) to join their groups (`Duty.CONSUMING`) or to leave, and wait for that.
+
+        Clear `_all_answered` unless every thread confirms it. A missing confirmation is also recorded for verification.
+        """
         consumers = _consumers(world)
-        interference = InterferenceWatch(world)
+        interference = InterferenceWatch(world)  # notices other faults from now on
         consumers.order([replace(member, duty=duty) for member in members])
         if duty is Duty.CONSUMING:
-            accepted_states = await _await_joining(world, members, interference)
+            sufficient_states = await _await_joining(world, members, interference)
         else:
-            accepted_states = await _await_leaving(world, members)
-        if not _all_report(consumers, members, accepted_states):
+            sufficient_states = await _await_leaving(world, members)
+        if not _all_report(consumers, members, sufficient_states):
             self._all_answered = False
             self._record_missing_report(members[0], duty, is_host_up=_are_hosts_running(world, members))
-        elif Presence.STARTING in accepted_states:  # they run, but no broker may have answered them
+        elif Presence.STARTING in sufficient_states:  # another fault was active, so starting without joining sufficed
             self._all_answered = False
 
     def _record_missing_report(self, member: Member, duty: Duty, *, is_host_up: bool) -> None:
-        """Fail the step's proof, since a consumer has not confirmed that it joined or left.
+        """Record in the step's verification result (`_proof`) that a consumer did not confirm joining or leaving.
 
-        A host that is down excuses that: the proof holds, with a note that the outcome is unknown.
+        That is a failure if its host is up. Otherwise the outcome is only marked as unknown.
         """
-        has_earlier_problem = bool(self._proof.evidence)
+        has_earlier_problem = bool(self._proof.evidence)  # which a success must not overwrite
         if is_host_up:
             verb = "join" if duty is Duty.CONSUMING else "leave"
             reason = f"consumer {member.consumer} did not {verb} its group within {CHANGE_S:g} s"
@@ -220,9 +234,10 @@ def _consumers(world: World) -> Consumers:
 
 
 async def _await_joining(world: World, members: Sequence[Member], interference: InterferenceWatch) -> set[Presence]:
-    """Wait until the members have joined, their host is down, or the time is over. Return the states that suffice.
+    """Wait until consumer threads (`members`) have joined their groups, their host is down, or the time is up.
 
-    During another fault the brokers may not answer. After the time for an election, having started then suffices.
+    Return the thread states that count as success. That is JOINED, and also STARTING if another fault has interfered
+    and an election's time has passed, since the brokers may then be unable to answer.
     """
     accepted_states = {Presence.JOINED}
     election_over_ns = world.now_ns() + world.patience.elect_s * 1e9
@@ -235,7 +250,10 @@ async def _await_joining(world: World, members: Sequence[Member], interference: 
 
 
 async def _await_leaving(world: World, members: Sequence[Member]) -> set[Presence]:
-    """Wait until the members have left, their host is down, or the time is over. Return the states that suffice."""
+    """Wait until consumer threads (`members`) have left their groups, their host is down, or the time is up.
+
+    Return the thread states that count as success, as `_await_joining` does; here always only LEFT.
+    """
     accepted_states = {Presence.LEFT}
     async for _ in RepeatUntilTimeout(world, timeout_s=CHANGE_S):
         if _all_report(_consumers(world), members, accepted_states) or not _are_hosts_running(world, members):
@@ -287,13 +305,19 @@ def _grouped_by_consumer(members: Sequence[Member]) -> list[list[Member]]:
 
 
 def _absent_members(consumers: Consumers) -> list[Member]:
+    """Return the consumer threads that are stopped, removed or not yet added."""
     return [member for member in consumers.members() if member.duty is not Duty.CONSUMING]
 
 
 def _would_empty_a_group(leaving: Sequence[Member], members: Sequence[Member]) -> bool:
-    """Return whether a group would have no member left, running or stopped."""
-    remaining = {member.group for member in members if member.duty is not Duty.SPARE and member not in leaving}
-    return any(member.group not in remaining for member in leaving)
+    """Return whether removing the consumer threads `leaving` would leave a consumer group without members.
+
+    Stopped members count, since they will return. Spare ones (removed, or not yet added) do not.
+    """
+    groups_with_members = {
+        member.group for member in members if member.duty is not Duty.SPARE and member not in leaving
+    }
+    return any(member.group not in groups_with_members for member in leaving)
 
 
 def _parse_deploy(request: Request) -> FaultSpec:

@@ -60,7 +60,7 @@ def _has_expected_error(probe: DiskProbe, failure: DiskFailure) -> bool:
     mmap_write_succeeded = probe.refuses_mapped_write is False  # None if it was not tried
     if failure is DiskFailure.FULL_NO_FUSE and mmap_write_succeeded:  # so the disk is not really full
         return False
-    expected_errno, expected_step = _ERRORS[failure]
+    expected_errno, expected_step = _ERRORS[failure]  # a step of "" matches both
     return probe.answered and probe.error == expected_errno and probe.step.startswith(expected_step)
 
 
@@ -81,12 +81,12 @@ class Disk(ResourceFault):
         return await super()._apply_to_all(world, targets)
 
     async def _inject_one(self, world: World, target: TargetNode) -> str:
-        """Make the target's disk fail, and return what was done.
+        """Make the target's disk fail, record that among the active faults (`ledger`), and return a description.
 
-        The number of writes that it has refused so far is kept, so that the healing can report those of this fault.
+        The disk's count of ENOSPC errors is saved first, so that the healing can report how many this fault has caused.
         """
-        if (refusals := await self._refused_write_count(world, target.node)) is not None:
-            self._refused_writes_before[target.node] = refusals
+        if (enospc_count := await self._refused_write_count(world, target.node)) is not None:
+            self._refused_writes_before[target.node] = enospc_count
         description = await _disks(world).trouble(
             target.node, self._fault_id, self._failure.trouble, self._failure.delay_s
         )
@@ -94,6 +94,7 @@ class Disk(ResourceFault):
         return description
 
     async def _heal_one(self, world: World, target: TargetNode) -> str:
+        """Remove this disk failure from the record of active faults, repair the disk, and return a description."""
         world.ledger.clear_condition(self._fault_id, target.node)
         return await _disks(world).mend(target.node, self._fault_id)
 
@@ -124,18 +125,18 @@ class Disk(ResourceFault):
         A node that another fault still affects need not answer.
         """
         is_repaired, probe = await self._await_repair(world, target.node)
-        evidence = probe.told()
-        if (refusals := await self._refused_write_count(world, target.node)) is not None:
-            evidence["refused_writes"] = refusals - self._refused_writes_before.get(target.node, refusals)
+        evidence = probe.told()  # the result of a test write, as a dict
+        if (enospc_count := await self._refused_write_count(world, target.node)) is not None:
+            evidence["refused_writes"] = enospc_count - self._refused_writes_before.get(target.node, enospc_count)
         if target.node in self._held_by_other_faults:
             return is_repaired, evidence
         port = await await_port(world, target.node, PortState.ANSWERS, world.patience.start_s)
         return is_repaired and port is PortState.ANSWERS, {**evidence, "port": port.value}
 
     async def _await_repair(self, world: World, node: str) -> tuple[bool, DiskProbe]:
-        """Probe a node's disk until it works, or fails as another active fault intends.
+        """Repeat a test write on a node's disk until this fault's failure is gone. Return (is gone, last test result).
 
-        Return whether it did so in time, and the last probe.
+        If other disk faults are still active on the node, the write must show one of their failures instead of success.
         """
         longest_delay_s = max((other.delay_s for other in world.ledger.conditions(node, DiskBehaviour)), default=0.0)
         async for _ in RepeatUntilTimeout(world, world.patience.resume_s):  # a busy machine may be slow for a moment
@@ -150,8 +151,10 @@ class Disk(ResourceFault):
         return False, probe
 
     async def _refused_write_count(self, world: World, node: str) -> int | None:
-        """Return how often the node has lacked space on a disk without FUSE so far; None for any other fault. The
-        checks need to know whether it ran into the full disk."""
+        """Return the node's number of ENOSPC errors so far, which shows whether it has run into its full disk.
+
+        Return None unless this fault is ``how=full-no-fuse`` and the disks count their errors.
+        """
         disks: object = _disks(world)
         if self._failure.trouble is DiskFailure.FULL_NO_FUSE and isinstance(disks, CountingDisks):
             return (await disks.use(node)).no_space
@@ -177,7 +180,7 @@ def _parse_disk_behaviour(text: str, options: Mapping[str, str]) -> DiskBehaviou
         return DiskBehaviour(failure)
     if failure is not DiskFailure.SLOW:
         raise CatalogueError(f"{text}: delay is that of a slow disk: how=slow")
-    return DiskBehaviour(failure, parse_seconds(text, "delay", options["delay"]) or DELAY_S)
+    return DiskBehaviour(failure, parse_seconds(text, "delay", options["delay"]) or DELAY_S)  # 0 means the default
 
 
 def _parse_disk(request: Request) -> FaultSpec:

@@ -28,7 +28,10 @@ class CrashState:
 
     @property
     def is_journaled(self) -> bool:
-        """Whether it is one of the states that follow the rules of ext4 and XFS, and not only those of POSIX."""
+        """Whether this outcome of a power cut obeys the rules of ext4 and XFS, and not only those of POSIX.
+
+        Outcomes are numbered, and the upper range of numbers is reserved for these.
+        """
         return self.number >= FIRST_JOURNALED_STATE
 
 
@@ -57,7 +60,7 @@ class DisarmableDisks(Protocol):
     """`Disks` that can undo `arm`. It is a protocol of its own, since implementations of `Disks` need not have it."""
 
     async def disarm(self, node: str) -> None:
-        """Let the node's syncs succeed again, since the power cut for which it was armed does not take place."""
+        """Cancel the preparation of a power cut, so that the node's fsyncs succeed again."""
         ...
 
 
@@ -66,7 +69,7 @@ class SyncHoldingDisks(DisarmableDisks, Protocol):
     """`Disks` whose syncs can be held before a power cut."""
 
     async def hold_syncs(self, node: str) -> None:
-        """Hold the syncs of what the node writes from now on, until its power cut or `disarm`. Raises LeverError."""
+        """Block the fsyncs of the node's new writes, until its power cut or `disarm`. Raises LeverError."""
         ...
 
 
@@ -74,22 +77,23 @@ class Disks(Protocol):
     """Disks of single nodes, each of which loses with its power whatever was not synced."""
 
     async def arm(self, node: str, tail: Tail | CrashState = Tail.GONE) -> None:
-        """Prepare a power cut: write two test files on the node's disk, and sync only the first.
+        """Prepare a power cut: write two test files on the node's disk, and fsync only the first.
 
-        If `tail` is to keep a part of the unsynced data, no sync succeeds from now on, so that such data exists. Raises
-        LeverError if the node has no disk of its own.
+        `tail` says what the cut will leave of unsynced data. Unless that is nothing (`GONE`), no fsync succeeds from
+        now on, so that such data exists. Raises LeverError if the node has no disk of its own.
         """
         ...
 
     async def lose_power(self, node: str, fault_id: str, tail: Tail | CrashState = Tail.GONE) -> str:
-        """Stop the node and its disk in one moment; return what was done. The disk is back for the node's next start.
+        """Simulate a power cut: stop the node and its disk at once, and return a description of that.
 
-        Raises LeverError if the node does not run.
+        `tail` says what remains of unsynced data. The disk works again at the node's next start. Raises LeverError if
+        the node is not running.
         """
         ...
 
     async def canaries(self, node: str) -> Canaries:
-        """Return which of the two test files that `arm` wrote are still on the node's disk."""
+        """Return which test files have survived the node's power cut. `arm` wrote one with fsync and one without."""
         ...
 
 
@@ -122,7 +126,7 @@ class DiskProbe:
 
     @property
     def well(self) -> bool:
-        """Whether all succeeded."""
+        """Whether the test file's write and fsync succeeded in time, and its mmap write, if tried, was not refused."""
         return self.answered and not self.error and not self.refuses_mapped_write
 
     def told(self) -> dict[str, object]:
@@ -143,7 +147,7 @@ class FailingDisks(Protocol):
     """Disks of single nodes that can be made to fail. Several faults of one disk add up. Levers raise LeverError."""
 
     async def trouble(self, node: str, fault_id: str, trouble: DiskFailure, delay_s: float) -> str:
-        """Let the node's disk fail in this way from now on; ``delay_s`` is that of each sync of a slow one."""
+        """Make the node's disk fail as `trouble` says, and return a description. `delay_s` is for slow fsyncs."""
         ...
 
     async def mend(self, node: str, fault_id: str) -> str:
@@ -151,7 +155,7 @@ class FailingDisks(Protocol):
         ...
 
     async def look(self, node: str, timeout_s: float) -> DiskProbe:
-        """Write and sync a file beside those of the node."""
+        """Write and fsync a test file on the node's disk, and return the outcome."""
         ...
 
 

@@ -116,7 +116,7 @@ class Effects:
 
     @classmethod
     def of(cls, *members: Effect | Need, permanent: bool = False) -> Effects:
-        """Return the declaration of these effects and needs."""
+        """Build a fault's `Effects` from a mixed list of what it does (`Effect`) and what it requires (`Need`)."""
         does = frozenset(member for member in members if isinstance(member, Effect))
         return cls(does, frozenset(member for member in members if isinstance(member, Need)), permanent)
 
@@ -126,5 +126,8 @@ class Effects:
 
     @property
     def changes_members(self) -> bool:
-        """Whether a node joins or leaves a group, or a spare node has to take the place of one that is gone."""
+        """Whether the fault changes a replica group's membership.
+
+        It does if it adds or removes a node, or destroys one permanently, so that a spare node must replace it.
+        """
         return self.has(Need.MEMBERSHIP) or (self.permanent and self.has(Effect.LOSES_STORE))

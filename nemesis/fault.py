@@ -67,12 +67,14 @@ class HalfDoneError(LeverError):
 
 @contextmanager
 def noting_steps(*targets: str) -> Iterator[list[str]]:
-    """Yield a list for the descriptions of the steps that are done to these nodes. Once it has an entry, a failure in
-    the block is raised as `HalfDoneError`, so that the record does not say that nothing was done."""
+    """Yield a list in which the caller describes each completed step of a change to the nodes `targets`.
+
+    A failure after the first step is re-raised as `HalfDoneError` with these steps, so that the history shows them.
+    """
     steps: list[str] = []
     try:
         yield steps
-    except HalfDoneError as error:
+    except HalfDoneError as error:  # from a nested change, with steps of its own
         raise HalfDoneError(str(error), targets, [*steps, *error.steps]) from error
     except (FaultError, LeverError) as error:
         if not steps:
@@ -81,9 +83,11 @@ def noting_steps(*targets: str) -> Iterator[list[str]]:
 
 
 def check_removal_allowed(world: World, *nodes: str) -> None:
-    """Raise FaultError if the addition or removal of other nodes is unfinished, since one more removal could then cost
-    the quorum. The nodes of an unfinished change may be removed: that completes or undoes it."""
-    unfinished = world.ledger.unfinished_changes
+    """Raise FaultError if another membership change is half done, since removing `nodes` could then cost the quorum.
+
+    The nodes of a half-done change may themselves be removed: that completes or undoes it.
+    """
+    unfinished = world.ledger.unfinished_changes  # tuple of nodes -> id of the step that changed them
     if unfinished and nodes not in unfinished:
         others, step = next(iter(unfinished.items()))
         raise FaultError(f"{', '.join(nodes)} must stay, since step {step} is only half done for {', '.join(others)}")
@@ -110,7 +114,7 @@ class Proof:
 
     @classmethod
     def of(cls, holds: bool, **evidence: object) -> Proof:
-        """A proof that holds or not, with its observations."""
+        """Return a verification result that has passed if `holds`, with the supporting observations as `evidence`."""
         return cls(Verified.TRUE if holds else Verified.FALSE, evidence)
 
 
@@ -119,12 +123,12 @@ class Fault(Protocol):
 
     @property
     def kind(self) -> str:
-        """The word of the catalogue, e.g. ``kill``."""
+        """The name of this type of fault in test plans, such as ``kill``."""
         ...
 
     @property
     def asked(self) -> str:
-        """What the plan asked for, verbatim after the kind, e.g. ``master``."""
+        """The fault's target and options as text: ``leader,signal=TERM`` for ``kill:leader,signal=TERM``."""
         ...
 
     @property
@@ -169,12 +173,12 @@ class Record:
 
     @property
     def no_effect(self) -> str:
-        """Why the fault has tested nothing, although its lever worked; empty if nothing says so."""
+        """Why the fault has tested nothing although it was injected correctly; empty if no such reason was recorded."""
         return str(self.evidence.get(NO_EFFECT, ""))
 
     @property
     def has_unknown_outcome(self) -> bool:
-        """Whether only the request is proven, since another failure came before its confirmation."""
+        """Whether it is unknown if the requested change took effect, since another fault prevented its confirmation."""
         return UNKNOWN_OUTCOME in self.evidence
 
     def value(self) -> dict[str, object]:
@@ -237,7 +241,10 @@ class FaultRun:
         return start_value(self.id, action, self.fault.kind, self.fault.asked)
 
     async def inject(self) -> Record:
-        """Inject the fault and prove it. Never raises, except when cancelled."""
+        """Inject the fault once, verify that it took effect, and return the record of both.
+
+        Errors are not raised; they leave the record unverified.
+        """
         if self.injected is not None:
             return self._unattempted_record(Action.INJECT, "was injected before")
         self._may_need_healing = True  # even if the injection is cancelled halfway
@@ -251,14 +258,19 @@ class FaultRun:
         return self.injected
 
     def _remember_trigger(self, injection: Record) -> None:
-        """If an event has triggered the fault (option ``when=``), keep it in the ledger, where the healing reads it."""
+        """Save the event that triggered the fault (its "moment"), if any, in the shared record of active faults.
+
+        The healing of a kill reads it to report at which file operation the node crashed.
+        """
         trigger_event = injection.evidence.get("moment")
         if isinstance(trigger_event, Mapping):
             self.world.ledger.moments[self.id] = trigger_event
 
     async def heal(self) -> Record:
-        """Heal the fault and prove that. Never raises, except when cancelled; may be called again if it was not
-        proven."""
+        """Undo the fault, verify that it is gone, and return the record of both.
+
+        Errors are not raised; they leave the record unverified, and the call may then be repeated.
+        """
         if not self._may_need_healing:
             return self._unattempted_record(Action.HEAL, "was never injected")
         self.healed = await self._act_and_prove(
@@ -269,24 +281,25 @@ class FaultRun:
     async def _act_and_prove(
         self, action: Action, act: Callable[[], Awaitable[Done]], prove: Callable[[], Awaitable[Proof]]
     ) -> Record:
-        """Carry out an injection or a healing with `act`, verify it with `prove`, and return the record of both.
+        """Inject or heal the fault with `act`, verify the effect with `prove`, and return the record of both.
 
-        An exception of either is not raised, and becomes the reason why the record is not verified.
+        An exception is not raised, and leaves the record unverified. If the injection only found no target or trigger,
+        the test plan may have it marked as skipped.
         """
-        done = Done(targets=(), what="nothing", t_done_ns=self.world.now_ns())
+        done = Done(targets=(), what="nothing", t_done_ns=self.world.now_ns())  # stays if `act` fails outright
         has_acted = False
         is_skipped = False
         try:
             done = await act()
             has_acted = True
-            self._notify_topic_watch()
+            self._notify_topic_watch()  # a read of the topic that is in progress may now be outdated
             proof = await prove()
         except Exception as error:  # it must not end the run: it makes the verdict unknown
             proof = _failed_proof(error)
             is_skipped = not has_acted and self._may_skip(action, error)
-            if isinstance(error, HalfDoneError):
+            if isinstance(error, HalfDoneError):  # record the steps that were completed
                 done = Done(error.targets, "; ".join(error.steps), self.world.now_ns(), {HALF_DONE: True})
-        self._note_change_of_members(done, proof)
+        self._note_change_of_members(done, proof)  # an unverified membership change blocks later removals
         return self._record(action, done, proof, skipped=is_skipped)
 
     def _notify_topic_watch(self) -> None:
@@ -322,6 +335,7 @@ class FaultRun:
         An unfinished change blocks the removal of other nodes, which could cost the quorum.
         """
         kind = self.fault.kind
+        # `MODULES` has the built-in kinds of faults, whose effects are known.
         if not done.targets or kind not in MODULES or not effects_of(kind).has(*CHANGES_MEMBERS):
             return
         if proof.verified is Verified.TRUE:
@@ -345,7 +359,7 @@ class FaultRun:
 
 
 def _failed_proof(error: Exception) -> Proof:
-    """Return the proof of an injection or a healing that has raised this error."""
+    """Return the verification result for an injection or a healing that raised `error`: unsupported, or else failed."""
     if isinstance(error, UnsupportedError):
         return Proof(Verified.UNSUPPORTED, {"reason": str(error)})
     if isinstance(error, HalfDoneError):

@@ -88,10 +88,20 @@ class FileOperation:
         return f"{_VERBS[self.call]} {source}{self.path}"
 
     def evidence(self) -> dict[str, object]:
-        """Return the value of ``moment`` in the record of a fault that has waited for this operation."""
+        """Describe this file operation for the history, as the event that has triggered a fault.
+
+        "word" is the type of trigger, and "kind" the operation's general form, such as ``broker sync:/commitlog/#``.
+        """
         paths = {"path": self.path, **({"old_path": self.old_path} if self.old_path else {})}
-        saw = f"about to {self.action}"
-        return {"word": FILE, "node": self.node, "saw": saw, "call": self.call.value, **paths, "kind": self.kind.text}
+        description = f"about to {self.action}"
+        return {
+            "word": FILE,
+            "node": self.node,
+            "saw": description,
+            "call": self.call.value,
+            **paths,
+            "kind": self.kind.text,
+        }
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,7 +114,10 @@ class FileMoment:
 
     @classmethod
     def parse(cls, text: str, nth: str = "1") -> FileMoment:
-        """Read calls and a path pattern, such as ``rename|sync:*.json``, and the option ``nth``. Raises ValueError."""
+        """Parse the file operations that trigger a fault, such as ``rename|sync:*.json``. Raises ValueError.
+
+        `nth` says which matching operation is the trigger: "3" for a node's third.
+        """
         call_text, _, pattern = text.partition(":")
         call_names = call_text.split("|")
         known_names = {call.value for call in FileCall}
@@ -123,7 +136,7 @@ class FileMoment:
         return f"{'|'.join(in_declared_order)}:{self.pattern}"
 
     def matches(self, call: FileCall, path: str) -> bool:
-        """Return whether this is one of the awaited calls, on a path that matches the pattern. `nth` is not checked."""
+        """Return whether a file operation is of an awaited type, such as a rename, and its path matches the pattern."""
         return call in self.calls and _compile_pattern(self.pattern).fullmatch(f"/{path}") is not None
 
 
@@ -146,15 +159,18 @@ class FileTrap(Protocol):
     """One wait for an operation. The node that comes to it is held until `release`."""
 
     async def operation(self) -> FileOperation:
-        """Wait, maybe for ever, until a node is held. Raises LeverError."""
+        """Wait without a timeout until a node is blocked at the awaited file operation, and return that operation.
+
+        Raises LeverError.
+        """
         ...
 
     def note_crash(self, operation: FileOperation) -> None:
-        """Take note that the node has crashed at this operation, whose kind is then not new any more."""
+        """Record that a node was crashed at this file operation. Faults with ``nth=new`` then skip similar ones."""
         ...
 
     def release(self) -> None:
-        """End the wait, and let a node that is held go on. May be called twice."""
+        """Stop waiting for the file operation, and unblock the node that is blocked at it, if any. Idempotent."""
         ...
 
 
@@ -162,14 +178,15 @@ class FileWatch(Protocol):
     """The file operations of the nodes."""
 
     async def arm(self, moment: FileMoment, nodes: Collection[str]) -> FileTrap:
-        """Begin to wait for an operation of one of ``nodes``, or of any if that is empty. No later operation is missed,
-        not even one of a node that is yet to be started. Raises LeverError."""
+        """Set a trap that blocks a node just before the file operation that `moment` describes, and return the trap.
+
+        It watches `nodes`, or all nodes if that is empty, even those that start later. Raises LeverError.
+        """
         ...
 
 
 def calls_in(when: str) -> frozenset[str]:
-    """Return the calls that an option such as ``when=file:rename|sync:*`` names, unchecked; none for another kind of
-    moment."""
+    """Return {"rename", "sync"} for the trigger ``file:rename|sync:*``, unvalidated; empty for a non-file trigger."""
     event, _, calls_and_pattern = when.partition(":")
     if event != FILE:
         return frozenset()
@@ -183,7 +200,7 @@ def pattern_for(path: str) -> str:
 
     Each number becomes ``#``, and each generated name, such as a UUID, becomes ``*``.
     """
-    pattern = _RESERVED_CHARACTER.sub("*", path)
+    pattern = _RESERVED_CHARACTER.sub("*", path)  # such as "," and "|", which a fault's text cannot quote
     pattern = _LONG_NAME.sub(lambda name: name[0] if _READABLE_NAME.fullmatch(name[0]) else "*", pattern)
     pattern = re.sub(r"\d+", "#", f"/{pattern}")
     pattern = re.sub(r"\*+", "*", pattern)

@@ -50,9 +50,9 @@ class Finalize:
         return Done(self._brokers, f"changed {', '.join(changes)}", world.now_ns(), t_begun_ns=begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:
-        """Poll the brokers that answered before, and return the proof that each reports the new feature levels."""
+        """Verify the upgrade: poll until each broker reports the raised feature levels, or until a timeout."""
         restarts = world.restarts
-        confirmed_levels = dict[str, object]()
+        confirmed_levels = dict[str, object]()  # by broker
         assert restarts is not None
 
         async for _ in RepeatUntilTimeout(world, world.patience.member_s):
@@ -60,9 +60,9 @@ class Finalize:
             for node in unconfirmed_brokers:
                 try:
                     reported_levels = await restarts.features(node)
-                except LeverError:
+                except LeverError:  # no answer; ask again in the next round
                     continue
-                if self._raised_levels.items() <= reported_levels.items():
+                if self._raised_levels.items() <= reported_levels.items():  # subset test
                     confirmed_levels[node] = dict(self._raised_levels)
             if len(confirmed_levels) == len(self._brokers):
                 return Proof.of(True, **confirmed_levels)
@@ -73,7 +73,7 @@ class Finalize:
         return Done((), "nothing to heal: it is meant to last", world.now_ns())
 
     async def prove_healed(self, world: World) -> Proof:
-        """Nothing was to be healed."""
+        """Return success, since finalizing an upgrade is permanent and leaves no healing to verify."""
         del world
         return Proof.of(True)
 

@@ -74,6 +74,7 @@ class _FlawedLever(_Base):  # type: ignore[misc]
     """Forwards every call to the real lever, except the methods that subclasses override."""
 
     def __init__(self, real: Any, flaws: Collection[LeverFlaw]) -> None:
+        """Wrap the `real` fault injector. `flaws` are deliberate silent failures, which the lab must notice."""
         self._real = real
         self._flaws = flaws
 
@@ -100,7 +101,7 @@ class _FlawedNetwork(_FlawedLever):
         """Restore the links, or with a planted flaw none or only one direction, and report success in each case."""
         if LeverFlaw.NO_RESTORE in self._flaws:
             return "restored"
-        if LeverFlaw.HALF_RESTORE in self._flaws:
+        if LeverFlaw.HALF_RESTORE in self._flaws:  # a second `cut` with the same id replaces the first
             return str(
                 await self._real.cut(fault_id, _one_direction(self._cut_links_by_fault.get(fault_id, frozenset())))
             )
@@ -116,6 +117,7 @@ class _FlawedPortFilter(_FlawedLever):
         return str(await self._real.block(fault_id, pairs, port))
 
     async def unblock(self, fault_id: str) -> str:
+        """Unblock the port, or with a planted flaw only pretend to."""
         return "unblocked" if LeverFlaw.NO_RESTORE in self._flaws else str(await self._real.unblock(fault_id))
 
 
@@ -125,6 +127,7 @@ class _FlawedHeldConnections(_FlawedLever):
         return len(pairs) if LeverFlaw.NO_CUT in self._flaws else int(await self._real.hold(fault_id, pairs))
 
     async def release(self, fault_id: str) -> str:
+        """Let the stalled connections deliver again, or with a planted flaw only pretend to."""
         return "released" if LeverFlaw.NO_RESTORE in self._flaws else str(await self._real.release(fault_id))
 
 
@@ -144,9 +147,11 @@ class _FlawedLinks(_FlawedLever):
 
 class _FlawedInterfaces(_FlawedLever):
     async def unplug(self, host: str, line: int) -> str:
+        """Unplug the host's network interface number `line`, or with a planted flaw only pretend to."""
         return f"unplugged {host}" if LeverFlaw.NO_UNPLUG in self._flaws else str(await self._real.unplug(host, line))
 
     async def plug(self, host: str, line: int) -> str:
+        """Reconnect the host's network interface number `line`, or with a planted flaw only pretend to."""
         return f"plugged in {host}" if LeverFlaw.NO_PLUG in self._flaws else str(await self._real.plug(host, line))
 
 
@@ -182,6 +187,7 @@ class _FlawedProcesses(_FlawedLever):
 
 class _FlawedTermination(_FlawedLever):
     def __init__(self, real: Any, flaws: Collection[LeverFlaw], processes: Processes) -> None:
+        """Wrap the `real` sender of SIGTERM with deliberate silent failures (`flaws`). `processes` can send SIGKILL."""
         super().__init__(real, flaws)
         self._processes = processes
 
@@ -197,13 +203,16 @@ class _FlawedTermination(_FlawedLever):
 
 class _FlawedDisks(_FlawedLever):
     def __init__(self, real: Any, flaws: Collection[LeverFlaw], processes: Processes) -> None:
+        """Wrap the `real` disks with deliberate silent failures (`flaws`). `processes` can kill a node."""
         super().__init__(real, flaws)
         self._processes = processes
 
     async def hold_syncs(self, node: str) -> None:
-        await self._real.hold_syncs(node)  # `isinstance` does not see what `__getattr__` forwards
+        """Block the node's fsyncs. It is forwarded explicitly, since `isinstance` ignores `__getattr__`."""
+        await self._real.hold_syncs(node)
 
     async def disarm(self, node: str) -> None:
+        """Cancel the preparation of a power cut, if the wrapped disks support that."""
         if isinstance(self._real, DisarmableDisks):
             await self._real.disarm(node)
 
@@ -223,6 +232,7 @@ class _FlawedFailingDisks(_FlawedLever):
         return str(await self._real.trouble(node, fault_id, trouble, delay_s))
 
     async def mend(self, node: str, fault_id: str) -> str:
+        """Repair the node's disk, or with a planted flaw only pretend to."""
         if LeverFlaw.NO_DISK_REPAIR in self._flaws:
             return f"the disk of {node} works again"
         return str(await self._real.mend(node, fault_id))
@@ -235,6 +245,7 @@ class _FlawedCorruption(_FlawedLever):
         return str(await self._real.corrupt(node, fault_id))
 
     async def restore(self, node: str, fault_id: str) -> str:
+        """Restore the flipped bit, or with a planted flaw only pretend to."""
         if LeverFlaw.NO_RESTORATION in self._flaws:
             return f"put the bit of {node} right"
         return str(await self._real.restore(node, fault_id))
@@ -272,6 +283,7 @@ class _FlawedMembers(_FlawedLever):
         return str(await self._real.join(node))
 
     async def leave(self, node: str, *, stop: bool = True, by: str = "") -> str:
+        """Remove the node from its replica group, or with a planted flaw only pretend to."""
         if LeverFlaw.NO_REMOVE in self._flaws:
             return f"removed {node}"
         return str(await self._real.leave(node, stop=stop, by=by))
@@ -285,9 +297,9 @@ class _FlawedRoles(_FlawedLever):
 
 
 def with_flawed_levers(world: World, flaws: Collection[LeverFlaw]) -> World:
-    """Return a copy of the world whose means of injecting faults (levers) fail silently, as `flaws` say.
+    """Return a copy of `world` whose fault injectors ("levers") fail silently in the ways that `flaws` name.
 
-    That tests whether the proofs notice. The copy observes correctly, and shares the active faults.
+    This tests the lab itself: its verification must notice, for example, a kill that was reported but not done.
     """
     if not flaws:
         return world

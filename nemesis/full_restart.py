@@ -24,7 +24,7 @@ class FullRestart(Roll):
     """
 
     async def _roll(self, world: World, restarts: Restarts, fault_id: str) -> None:
-        """Stop all targets, wait, and start them again."""
+        """Restart all target nodes together: wait until each is running, stop them all, pause, and start them again."""
         self._nodes, roles = await self._choose_nodes(world, restarts)
         for node in self._nodes:
             await self._await_process(world, restarts, node)
@@ -33,12 +33,13 @@ class FullRestart(Roll):
         await self._start_all(restarts, roles)
 
     async def _start_all(self, restarts: Restarts, roles: Mapping[str, RoleReport]) -> None:
-        """Start all stopped nodes. Raises RollStoppedError afterwards if the requested order was not kept."""
-        sequences = self._start_sequences(roles)
+        """Start all stopped nodes, and wait for them. Raises RollStoppedError if the requested order was not kept."""
+        sequences = self._start_sequences(roles)  # lists of nodes to start one by one; the lists run in parallel
         order_errors = await asyncio.gather(*(self._start_in_order(sequence, restarts) for sequence in sequences))
-        start_records = await asyncio.gather(*self._start_tasks)
+        start_records = await asyncio.gather(*self._start_tasks)  # `_start_in_order` has added these tasks
         if all(record.verified is Verified.TRUE for record in start_records):
-            await restarts.restore_emptied_groups(self._nodes)  # with only ephemeral stores, they have lost the topic
+            # A replica group with only ephemeral storage has lost the topic, so create it again.
+            await restarts.restore_emptied_groups(self._nodes)
         if any(order_errors):
             raise RollStoppedError("; ".join(filter(None, order_errors)))
 
@@ -56,8 +57,10 @@ class FullRestart(Roll):
         return super()._is_start_hindered() or not all(step.restart.is_started for step in self._node_restarts)
 
     def _start_sequences(self, roles: Mapping[str, RoleReport]) -> list[list[Step]]:
-        """Group the nodes' restarts into lists that start in parallel: one for each role with ``start=ordered``, and
-        otherwise one for each node."""
+        """Group the stopped nodes into sequences. Sequences run in parallel, and each starts its nodes one by one.
+
+        With ``start=ordered`` there is one sequence per role, such as "broker". Otherwise each node has its own.
+        """
         sequences: dict[object, list[Step]] = {}
         for step in self._node_restarts:
             report = roles[step.restart.node]
@@ -89,13 +92,13 @@ def _shutdown_stages(nodes: Sequence[str], roles: Mapping[str, RoleReport]) -> l
 async def _diagnose_stalled_start(
     stalled: Step, later_steps: Sequence[Step], starts: Sequence[asyncio.Future[Record]], restarts: Restarts
 ) -> str:
-    """Find out why a node opened no port for `ALONE_S` seconds, now that the later nodes are starting, too.
+    """Decide whether a node that opened no port for `ALONE_S` seconds was waiting for the nodes queued after it.
 
-    If all `starts` end quickly, it was waiting for them: that is reported as a finding, and "" is returned.
-    Otherwise it may only be slow, and an error text is returned.
+    These have now been started, too. If all `starts` finish quickly, it was: report that dependency, and return "".
+    Otherwise the node may only be slow: return an error text.
     """
     node = stalled.restart.node
-    quick_start_s = ALONE_S / USUAL_START_FACTOR  # clearly less than the node has had alone
+    quick_start_s = ALONE_S / USUAL_START_FACTOR  # clearly shorter than the stall
     _, unfinished = await asyncio.wait(starts, timeout=quick_start_s)
     if unfinished:
         return f"{node} opened no port in {ALONE_S:g} s, so the others were started out of order"

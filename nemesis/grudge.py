@@ -20,7 +20,7 @@ Grudge = frozenset[Pair]
 
 
 def both_ways(side: Sequence[str], other: Sequence[str]) -> Grudge:
-    """No host of one side reaches a host of the other; a host on both sides is not cut off."""
+    """Return the (source, destination) links between two sides, in both directions. A host on both sides is exempt."""
     return one_way(side, other) | one_way(other, side)
 
 
@@ -31,7 +31,7 @@ def one_way(sources: Sequence[str], destinations: Sequence[str]) -> Grudge:
 
 
 def split(components: Sequence[Sequence[str]]) -> Grudge:
-    """Return the pairs of hosts that share no component. A host in several components reaches all of them."""
+    """Return the (source, destination) links to cut so that hosts reach only the members of their own components."""
     peers: dict[str, set[str]] = {}
     for component in components:
         for host in component:
@@ -40,27 +40,27 @@ def split(components: Sequence[Sequence[str]]) -> Grudge:
 
 
 def isolate(hosts: Sequence[str], lonely: Sequence[str]) -> Grudge:
-    """The hosts in ``lonely`` reach each other and are cut off from all others."""
+    """Return the links to cut so that the `lonely` hosts reach each other, but no other host."""
     return both_ways(lonely, [host for host in hosts if host not in lonely])
 
 
 def isolate_each(hosts: Sequence[str], lonely: Sequence[str]) -> Grudge:
-    """Each host in ``lonely`` is cut off from every other host."""
+    """Return the links to cut so that each `lonely` host reaches no other host at all."""
     return frozenset(pair for host in lonely for pair in isolate(hosts, [host]))
 
 
 def inward(hosts: Sequence[str], deaf: Sequence[str]) -> Grudge:
-    """Packets to the hosts in ``deaf`` are lost, those from them arrive."""
+    """Return the links from all other hosts to the `deaf` ones, for a one-way partition."""
     return one_way([host for host in hosts if host not in deaf], deaf)
 
 
 def outward(hosts: Sequence[str], mute: Sequence[str]) -> Grudge:
-    """Packets from the hosts in ``mute`` are lost, those to them arrive."""
+    """Return the links from the `mute` hosts to all others, for a one-way partition."""
     return one_way(mute, [host for host in hosts if host not in mute])
 
 
 def halves(hosts: Sequence[str], rng: random.Random) -> list[list[str]]:
-    """Two components at random, the first the smaller by one if the number is odd."""
+    """Split the hosts into two random halves. If their number is odd, the first half is the smaller one."""
     shuffled = rng.sample(list(hosts), len(hosts))
     middle = len(shuffled) // 2
     return [_in_order(hosts, shuffled[:middle]), _in_order(hosts, shuffled[middle:])]
@@ -97,7 +97,7 @@ def majorities_ring(hosts: Sequence[str], rng: random.Random) -> Grudge:
 
 
 def without(grudge: Iterable[Pair], free: Sequence[str]) -> Grudge:
-    """The same pairs without those of the hosts in ``free``."""
+    """Return the cut links (`grudge`), except those from or to a host in `free`."""
     return frozenset((a, b) for a, b in grudge if a not in free and b not in free)
 
 

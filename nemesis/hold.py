@@ -58,17 +58,19 @@ class Hold:
         """
         targets = selected_hosts(self._target_selector, hosts, roles, rng)
         peers = selected_hosts(self._peer_selector, hosts, roles, rng) if self._peer_selector else hosts
-        pairs = {frozenset((a, b)): (a, b) for a in targets for b in peers if a != b}
+        pairs = {frozenset((a, b)): (a, b) for a in targets for b in peers if a != b}  # the key merges a-b with b-a
         if not pairs:
             raise FaultError(f"{self.asked}: there is no other host to which {' and '.join(targets)} could connect")
         return tuple(targets), list(pairs.values())
 
     async def inject(self, world: World, fault_id: str) -> Done:
-        """Drop the packets of the targets' open TCP connections, including test connections that are opened first.
+        """Stall ("hold") the open TCP connections between the targets and their peers by dropping their packets.
 
-        Raises MissedError if no test connection can be opened.
+        Test connections (`_probes`) are opened first, so that they stall too and can verify the fault. Raises
+        MissedError if none opens.
         """
-        holds = _holds(world)
+        connections = _holds(world)
+        # The selector of both ends, such as "client+leader", decides whether to wait for a leader.
         roles = await roles_for("+".join(filter(None, (self._target_selector, self._peer_selector))), world)
         targets, pairs = self.pairs_among(world.network.hosts(), roles, world.rng)
         self._probes = await _open_probes(world, fault_id, pairs)
@@ -76,15 +78,15 @@ class Hold:
             raise MissedError(f"other faults cut all links of {', '.join(targets)}")
         self._fault_id = fault_id
         begun_ns = world.now_ns()
-        count = await holds.hold(fault_id, frozenset(pairs))
+        count = await connections.hold(fault_id, frozenset(pairs))
         what = f"{count} open connection{'' if count == 1 else 's'} of {', '.join(targets)} deliver nothing"
         evidence: dict[str, object] = {"connections": count, "holds_producers": _involves_producer(pairs, roles)}
         return Done(targets, what, world.now_ns(), evidence, t_begun_ns=begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:
-        """Return the proof that test bytes arrive over new connections, and none over the old ones that are held."""
+        """Verify that only existing connections are stalled: test bytes must arrive over new ones, and not over old."""
         for probe in self._probes.values():
-            probe.send()
+            probe.send()  # over its old connection and over a new one
         lost_on_new = await self._await_probes(world, on_held_connections=False)
         arrived_on_old = self._delivered_on_held_connections()
         arrived_on_new = [pair for pair, probe in self._probes.items() if probe.arrivals().new]
@@ -97,11 +99,14 @@ class Hold:
         )
 
     async def heal(self, world: World) -> Done:
-        """Count the connections that their clients have given up, and let all packets pass again."""
-        holds = _holds(world)
-        self._abandoned_count = await holds.abandoned(self._fault_id)
-        self._delivered_too_early = self._delivered_on_held_connections()  # any of these fails the proof
-        network_report = await holds.release(self._fault_id)
+        """Let the stalled TCP connections deliver again.
+
+        Before that, note for `prove_healed` how many of them clients have closed, and which test connections leaked.
+        """
+        connections = _holds(world)
+        self._abandoned_count = await connections.abandoned(self._fault_id)
+        self._delivered_too_early = self._delivered_on_held_connections()
+        network_report = await connections.release(self._fault_id)
         what = (
             f"the held connections deliver again; clients had given up {self._abandoned_count} with a request in them"
         )
@@ -109,7 +114,7 @@ class Hold:
         return Done(targets=(), what=what, t_done_ns=world.now_ns(), evidence=evidence)
 
     async def prove_healed(self, world: World) -> Proof:
-        """Return the proof that the test bytes in the held connections arrive now, and had not arrived before."""
+        """Verify that the test bytes in the stalled ("held") connections arrive now, and had not arrived before."""
         try:
             still_held = await self._await_probes(world, on_held_connections=True)
             delivered_late = set(self._delivered_on_held_connections()) - set(self._delivered_too_early)
@@ -118,9 +123,12 @@ class Hold:
         return self._healing_proof(still_held, late_count=len(delivered_late))
 
     def _healing_proof(self, still_held: Sequence[Pair], late_count: int) -> Proof:
-        """Return a proof that holds if no test connection is still held, and none has delivered before the healing."""
+        """Return the verification result: it passes if no test connection is still stalled or has delivered too early.
+
+        `late_count` test connections have delivered after the healing, as they should.
+        """
         is_proven = not still_held and not self._delivered_too_early
-        note = self._no_effect_note(late_count) if is_proven else {}
+        note = self._no_effect_note(late_count) if is_proven else {}  # says if the fault has tested nothing
         return Proof.of(
             is_proven,
             late=late_count,
@@ -130,8 +138,12 @@ class Hold:
         )
 
     def _no_effect_note(self, late_count: int) -> dict[str, str]:
-        """Return as evidence why the fault has tested nothing; empty if it has made a request arrive late."""
-        if not late_count:  # other faults cut all test connections
+        """Return a note on why stalling the connections has tested nothing, or {} if it was a real test.
+
+        The aim is that a request arrives after its client has given up on it. So a client must have given up, and
+        stalled bytes must have arrived after the healing, as they did on `late_count` test connections.
+        """
+        if not late_count:  # the caller saw none still stalled, so other faults must have cut them all
             return {NO_EFFECT: ALL_CUT}
         if not self._abandoned_count:  # no client has timed out and closed its connection
             return {NO_EFFECT: NOT_ABANDONED}
@@ -142,9 +154,9 @@ class Hold:
         return [pair for pair, probe in self._probes.items() if probe.arrivals().old]
 
     async def _await_probes(self, world: World, *, on_held_connections: bool) -> list[Pair]:
-        """Wait for the test bytes on the held connections, or on those that were opened during the fault.
+        """Wait for test bytes on the stalled (`old`) connections if `on_held_connections`, and else on the `new` ones.
 
-        Return the pairs of hosts whose bytes have not arrived in time, except those that another fault cuts.
+        Return the pairs of hosts whose bytes have not arrived in time, except those that a partition separates.
         """
         timeout_s = world.patience.line_s + _holds(world).retransmission_s(self._fault_id)
         async for _ in RepeatUntilTimeout(world, timeout_s):

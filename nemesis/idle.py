@@ -19,8 +19,9 @@ class Idle:
     permanent = False
 
     def __init__(self, asked: str) -> None:
+        """`asked` is the step's text for the history."""
         self.asked = asked
-        self._id = ""
+        self._id = ""  # the fault id, set by `inject`
 
     async def inject(self, world: World, fault_id: str) -> Done:
         """Tell the producers to begin no further send. Raises UnsupportedError without the lab's own load."""
@@ -33,10 +34,10 @@ class Idle:
         return await _confirmation(world)
 
     async def heal(self, world: World) -> Done:
-        """Let the producers go on, unless another step keeps them idle."""
+        """Let the producers send again, unless an overlapping idle step still pauses them."""
         if world.producers is None:
             return Done((), "nothing to heal", world.now_ns())
-        hosts = world.producers.resume(self._id)
+        hosts = world.producers.resume(self._id)  # empty if they stay paused
         return Done(tuple(hosts), "the producers send again" if hosts else "another step stays", world.now_ns())
 
     async def prove_healed(self, world: World) -> Proof:
@@ -52,7 +53,7 @@ def _producers(world: World) -> Producers:
 
 
 async def _confirmation(world: World) -> Proof:
-    """Return the proof that all running client hosts have confirmed the last order, or name those that have not."""
+    """Verify that every running producer host has confirmed the last command to stop or resume sending."""
     silent_hosts = await _producers(world).silent_hosts()
     return Proof.of(False, reason=f"{', '.join(silent_hosts)} did not confirm it") if silent_hosts else Proof.of(True)
 

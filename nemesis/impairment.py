@@ -35,8 +35,8 @@ class Impairment:
     rate_bps: float = 0.0  # bits a second; 0: as many as come
 
     def then(self, other: Impairment) -> Impairment:
-        """This impairment and another one together, as packets meet them one after the other."""
-        rates = [rate for rate in (self.rate_bps, other.rate_bps) if rate]
+        """Return the combined effect on packets that pass through this impairment and then through `other`."""
+        rates = [rate for rate in (self.rate_bps, other.rate_bps) if rate]  # 0 means no limit
         return Impairment(
             delay_s=self.delay_s + other.delay_s,
             jitter_s=self.jitter_s + other.jitter_s,
@@ -53,7 +53,10 @@ class Impairment:
 
     @property
     def twice(self) -> float:
-        """The share that arrives twice, of those that arrive."""
+        """The expected fraction of the arriving packets that arrive twice.
+
+        Such a packet is duplicated and loses no copy (`loss`). `lost` is the fraction of which no copy arrives.
+        """
         return self.duplicate * (1 - self.loss) / (1 - self.lost)
 
     @property
@@ -95,15 +98,16 @@ class ProbeResult:
 def render_deviations(
     line: Impairment, results: Sequence[ProbeResult], other: Impairment = UNIMPAIRED, *, at_least: bool = False
 ) -> list[str]:
-    """Return a text for each figure in which the probes deviate from a link's intended impairment, ``line``.
+    """Compare probe `results` with a link's intended delay, loss etc. (`line`). Return a text for each mismatch.
 
-    They must be nearer to it than to ``other``, which the link would have if the injection or the healing had gone
-    wrong. With ``at_least`` the link may be worse than intended.
+    `other`: what the link would show if the injection or the healing had failed; the results must be nearer to `line`.
+    `at_least`: accept a link that is worse than intended.
     """
     probes = _Probes.of(results)
     if not probes.arrived:
         is_excused = at_least and line.rate_bps  # other traffic can fill a link with a rate limit
         return [] if is_excused else [f"none of {probes.sent} probes arrived"]
+    # Probes that queued behind other traffic at a rate limit make the link look worse than it is set.
     allows_worse_link = at_least or _have_queued(probes, intended=line)
     return _Expectation(intended=line, previous=other, allows_worse_link=allows_worse_link).deviations(probes)
 
@@ -149,6 +153,7 @@ class _Probes:
 
     @classmethod
     def of(cls, results: Sequence[ProbeResult]) -> _Probes:
+        """Pool the probe results of several links."""
         sent = sum(result.sent for result in results)
         duplicated = sum(result.again for result in results)
         delays_ms = sorted(delay for result in results for delay in result.delays_ms)
@@ -221,13 +226,13 @@ class _Expectation:
     def _compare_share(
         self, label: str, measured: float, intended: float, previous: float, sample_size: int
     ) -> Iterator[str]:
-        """Yield a text if a measured share of the probes, such as the lost ones, is not the intended share.
+        """Yield an error text if a measured fraction of probe packets, such as the lost ones, is not the intended one.
 
-        It must be within sampling error of `intended`, and nearer to it than to the link's old share, `previous`.
+        It must be within sampling error of `intended`, and nearer to it than to the link's old fraction, `previous`.
         """
         if self.allows_worse_link and measured >= intended:
             return
-        standard_deviation = math.sqrt(intended * (1 - intended) / max(1, sample_size))
+        standard_deviation = math.sqrt(intended * (1 - intended) / max(1, sample_size))  # binomial
         tolerance = CHANCE_LIMIT * standard_deviation + SLACK
         if abs(measured - intended) > tolerance or _looks_unchanged(measured, intended, previous):
             yield f"{measured:.1%} {label} where {intended:.1%} are meant"
@@ -269,7 +274,7 @@ class _Expectation:
         if not self.intended.rate_bps:
             return True
         share_of_limit = rate_bps / self.intended.rate_bps
-        least_share = 0 if self.allows_worse_link else RATE_LEAST
+        least_share = 0 if self.allows_worse_link else RATE_LEAST  # other traffic takes a part of the bandwidth
         return least_share <= share_of_limit <= RATE_MOST
 
     def _is_stuck_at_previous_limit(self, rate_bps: float) -> bool:
@@ -292,7 +297,7 @@ def _longest_median_ms(impairment: Impairment) -> float:
 
 
 def _looks_unchanged(seen: float, intended: float, previous: float) -> bool:
-    """Whether a figure that the lever should have changed is no nearer to its intended value than to its old one."""
+    """Return whether a measurement (`seen`) should have changed, but is no nearer to `intended` than to `previous`."""
     if intended == previous:
         return False
     return abs(seen - previous) <= abs(seen - intended)

@@ -10,11 +10,12 @@ class InterferenceWatch:
     """Notes the first thing that may keep the cluster from answering: another fault, or the end of a node."""
 
     def __init__(self, world: World) -> None:
+        """Remember each running node's start count (incarnation), so that a later exit or restart is noticed."""
         self._world = world
         processes = world.processes
-        awake = (node for node in processes.nodes() if processes.state(node) is NodeState.RUNNING)
-        self._incarnations = {node: processes.incarnation(node) for node in awake}
-        self.reason = ""
+        running = (node for node in processes.nodes() if processes.state(node) is NodeState.RUNNING)
+        self._incarnations = {node: processes.incarnation(node) for node in running}
+        self.reason = ""  # describes the first interference; empty until there is one
 
     async def run(self) -> None:
         """Poll until another fault or the end of a node is seen, since a fault may begin and end during one request."""
@@ -22,7 +23,7 @@ class InterferenceWatch:
             await asyncio.sleep(self._world.patience.poll_s)
 
     def has_seen(self) -> bool:
-        """Look once more, and return whether anything has interfered so far."""
+        """Return whether another fault or a node's exit has been seen so far, or is now. `reason` keeps the first."""
         self.reason = self.reason or self._present_reason()
         return bool(self.reason)
 
@@ -30,10 +31,11 @@ class InterferenceWatch:
         """Return what disturbs the cluster now: a node that was paused or has ended, or an active fault; empty if
         nothing does."""
         processes = self._world.processes
-        for node, incarnation in self._incarnations.items():
+        for node, incarnation in self._incarnations.items():  # each node's start count when the watch began
             if processes.state(node) is NodeState.PAUSED:
                 return f"{node} was paused meanwhile"
             if processes.state(node) is not NodeState.RUNNING or processes.incarnation(node) != incarnation:
                 return f"{node} ended meanwhile"
+        # `ZONES` stands for the permanent latency between zones, which is no fault.
         faults = [fault for fault in self._world.ledger.active() if fault != ZONES]
         return f"the fault {faults[0]} was active" if faults else ""

@@ -57,5 +57,5 @@ class Kind:
 
     @property
     def sentence(self) -> str:
-        """What happens, and what healing does about it."""
+        """The fault's help text: what it does (`says`), then what its healing does, or "it lasts" if it has none."""
         return f"{self.says}; {f'healing {self.healing}' if self.healing else 'it lasts'}"

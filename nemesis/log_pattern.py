@@ -25,7 +25,10 @@ class LogPattern:
 
     @classmethod
     def parse(cls, text: str) -> LogPattern:
-        """Read a pattern such as ``snapshot*done|elected``. Raises ValueError with what is wrong."""
+        """Parse a pattern such as ``snapshot*done|elected``, where ``*`` is any text and ``|`` is "or".
+
+        Each alternative becomes its literal pieces: ((b"snapshot", b"done"), (b"elected",)). Raises ValueError.
+        """
         if len(text) > PATTERN_MOST:
             raise ValueError(f"the pattern has {len(text)} characters; at most {PATTERN_MOST} are allowed")
         if found := _REGULAR_EXPRESSION.search(text):
@@ -41,7 +44,7 @@ class LogPattern:
         return cls(text, alternatives)
 
     def matches(self, line: bytes) -> bool:
-        """Whether the line fits; the time grows linearly with its length."""
+        """Return whether a log line contains all literal pieces of some alternative in order. It takes linear time."""
         return any(_contains_in_order(line, pieces) for pieces in self.alternatives)
 
 

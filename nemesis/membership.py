@@ -29,9 +29,10 @@ class Transfer:
     permanent = True
 
     def __init__(self, asked: str) -> None:
+        """`asked` selects the node that is to become the leader, such as "follower"."""
         self.asked = asked
         self._target_selector = asked
-        self._terms_before: dict[str, dict[str, int]] = {}  # by node: the term of each group in which it followed
+        self._terms_before: dict[str, dict[str, int]] = {}  # target node -> replica group -> term before the transfer
         self._already_leading_node = ""  # the restarted node, if it needed no transfer
 
     async def inject(self, world: World, fault_id: str) -> Done:
@@ -82,7 +83,10 @@ class Transfer:
         return Proof.of(False, **evidence_by_leader)
 
     def _targets_that_lead(self, roles: Mapping[str, RoleReport]) -> dict[str, object]:
-        """Return the targets that now lead all groups in which they had followed, each with its newest term."""
+        """Return the nodes whose leadership transfer is complete, as ``{node: {"leads_term": newest term}}``.
+
+        A transfer is complete when the node leads every replica group in which it was a follower before.
+        """
         leaders: dict[str, object] = {}
         for node, old_term_by_group in self._terms_before.items():
             new_term_by_group = _newly_led_terms(roles.get(node), old_term_by_group)
@@ -95,7 +99,7 @@ class Transfer:
         return Done((), "nothing to heal: it is meant to last", world.now_ns())
 
     async def prove_healed(self, world: World) -> Proof:
-        """Nothing was to be healed."""
+        """Return success, since a leadership transfer is not undone and leaves no healing to verify."""
         del world
         return Proof.of(True)
 
@@ -113,12 +117,15 @@ class Add:
         self._node = ""
 
     async def inject(self, world: World, fault_id: str) -> Done:
-        """Start a spare node and add it to the named group, or to a random one. Raises FaultError if no spare is
-        left."""
+        """Start a spare node, and add it to the replica group named by `asked`, or to a random one if that is empty.
+
+        Raises FaultError if no spare node is left.
+        """
         del fault_id
         members = _members(world)
         roles = await world.roles.roles()
         groups = list(dict.fromkeys(report.group for report in roles.values() if report.group))
+        # Partitions on the same nodes all get the new replica, so any of them can name the spare.
         self._groups = _groups_sharing_nodes(roles, self.asked or world.rng.choice(groups))
         node = await members.spare(self._groups[0])
         if node is None:
@@ -128,11 +135,11 @@ class Add:
         return Done((node,), what, world.now_ns())
 
     async def prove_injected(self, world: World) -> Proof:
-        """Every member that answers reports a committed configuration in which the node votes, the node too."""
+        """Verify that the added node and the other members report a committed configuration in which it is a voter."""
         return await _prove_membership_in_all(world, self._groups, self._node, votes=True)
 
     async def heal(self, world: World) -> Done:
-        """Take the node out again; its process runs on and must not disturb the group."""
+        """Remove the added node from its replica group again, unless the addition is permanent or never happened."""
         if self.permanent:
             return Done((), "nothing to heal: it is meant to last", world.now_ns())
         if not self._node:
@@ -181,7 +188,7 @@ class Remove:
         del fault_id
         members = _members(world)
         await self._choose_voter(world, members)
-        new_leader = ""
+        new_leader = ""  # the node to ask first; empty for no preference
         evidence: dict[str, object] = {}
         if self._by_elected:
             election = await moment_of(world, Moment.ELECTED, self._groups[0])
@@ -194,8 +201,11 @@ class Remove:
         return Done((self._node,), description, world.now_ns(), evidence, t_begun_ns=begun_ns)
 
     async def _choose_voter(self, world: World, members: Members) -> None:
-        """Set the node to remove and its replication groups. Raises FaultError unless the target is a single voter."""
-        roles = await roles_for(LEADER, world)
+        """Store the node to remove in `_node`, and the replica groups (or partitions) that it must leave in `_groups`.
+
+        Raises FaultError unless the target is exactly one node, and a voter.
+        """
+        roles = await roles_for(LEADER, world)  # waits for a leader, which every membership change needs
         nodes = resolve(self._target_selector, roles, world.rng)
         if len(nodes) != 1:
             raise FaultError(f"{self._target_selector} means {len(nodes)} nodes, and members are removed one at a time")
@@ -206,7 +216,7 @@ class Remove:
             raise FaultError(f"{self._node} is not a voter of {group}")
 
     async def prove_injected(self, world: World) -> Proof:
-        """Every other member that answers reports a committed configuration without the node."""
+        """Verify that the remaining members report a committed configuration in which the node is no voter."""
         return await _prove_membership_in_all(world, self._groups, self._node, votes=False)
 
     async def heal(self, world: World) -> Done:
@@ -242,7 +252,7 @@ async def _await_answer_and_leaders(node: str, world: World) -> Mapping[str, Rol
 
 
 def _leads_newest_terms(report: RoleReport, roles: Mapping[str, RoleReport]) -> bool:
-    """Whether a node answers and leads each of its groups in the newest term that any node reports."""
+    """Return whether the node of `report` is alive and leads all its replica groups, in their newest terms (epochs)."""
     for replica in in_each_group([report]):
         term = replica.epoch or 0
         if replica.role is not Role.MASTER or term < _newest_term(roles, replica.group):
@@ -251,11 +261,11 @@ def _leads_newest_terms(report: RoleReport, roles: Mapping[str, RoleReport]) -> 
 
 
 def _newly_led_terms(report: RoleReport | None, terms_before: Mapping[str, int]) -> dict[str, int]:
-    """Return the node's term in each group of `terms_before` that it now leads in a newer term."""
+    """Return {replica group: current term} for the groups in which the node has become leader since `terms_before`."""
     if report is None or not report.alive:
         return {}
     terms = {}
-    for replica in in_each_group([report]):
+    for replica in in_each_group([report]):  # the node's role and term (`epoch`) in each of its groups
         if replica.group in terms_before and _leads_anew(replica, terms_before[replica.group]):
             terms[replica.group] = replica.epoch or 0
     return terms
@@ -275,22 +285,26 @@ def _followed_terms(report: RoleReport, roles: Mapping[str, RoleReport]) -> dict
 
 
 def _followed_groups(report: RoleReport) -> list[str]:
-    return [part.group for part in in_each_group([report]) if part.role is Role.SLAVE]
+    """Return the replica groups (or partitions) in which the node is a follower."""
+    return [replica.group for replica in in_each_group([report]) if replica.role is Role.SLAVE]
 
 
 def _groups_sharing_nodes(roles: Mapping[str, RoleReport], name: str) -> list[str]:
-    """Return the groups whose members change together with those of the group `name`.
+    """Return the names of all replica groups that run on the same nodes as `name`, and so change members together.
 
-    Usually that is only this group. Partitions share their nodes, so the name of one partition, or of the nodes' role,
-    stands for all partitions.
+    In Kafka, a partition's name gives all partitions. A RocketMQ group has its own nodes, and gives only itself.
     """
-    replicas = in_each_group(_nodes_hosting(roles, name))  # one for each node and partition
-    groups = {replica.group for replica in replicas if replica.role is not Role.UNKNOWN}  # it may have no replica
-    return sorted(groups) or [name]
+    replicas = in_each_group(_nodes_hosting(roles, name))  # one report for each node and each group that it is in
+    groups = {replica.group for replica in replicas if replica.role is not Role.UNKNOWN}  # leaders and followers
+    return sorted(groups) or [name]  # `name` alone if no replica is known
 
 
 def _nodes_hosting(roles: Mapping[str, RoleReport], name: str) -> list[RoleReport]:
-    """Return all nodes of the node groups that host the partition `name`, or else those of the node group `name`."""
+    """Return the reports of all nodes in the node group `name`.
+
+    If `name` is a partition, use the node groups of its replicas instead. A node's `parts` are its partitions, and a
+    partition's `group` is its name.
+    """
     node_groups = {node.group for node in roles.values() for partition in node.parts if partition.group == name}
     if not node_groups:
         node_groups = {name}
@@ -302,7 +316,7 @@ async def _prove_membership_in_all(world: World, groups: Sequence[str], node: st
 
     Return the first proof that fails, or else that of the last group.
     """
-    proof = Proof.of(False)
+    proof = Proof.of(False)  # the result if there are no groups
     for group in groups:
         proof = await _prove_membership(world, group, node, votes=votes)
         if proof.verified is not Verified.TRUE:
@@ -328,25 +342,26 @@ async def _prove_membership(world: World, group: str, node: str, *, votes: bool)
 
 
 def _voters_agree(reported: Mapping[str, Configuration], node: str, *, votes: bool) -> bool:
-    """Whether a majority of voters reports one committed configuration, with `node` if it `votes` and else without it.
+    """Return whether a replica group confirms that `node` was added as a voter (`votes`) or removed (not `votes`).
 
-    `reported` has the configuration that each answering node reports. No voter among them may disagree.
+    `reported` has the membership configuration of each node that answered.
     """
     answers = dict(reported)
     if not votes:
         answers.pop(node, None)  # a removed node may never learn of its removal
-    voters = _agreed_voters(answers)
+    voters = _agreed_voters(answers)  # None unless a majority reports the same committed voters
     if voters is None:
         return False
     if votes:
-        return node in voters and node in answers
+        return node in voters and node in answers  # the added node must confirm it, too
     return node not in voters
 
 
 def _agreed_voters(answers: Mapping[str, Configuration]) -> frozenset[str] | None:
-    """Return the voters of the committed configuration on which a group agrees, given each node's answer; else None.
+    """Return the voter set on which a replica group agrees, given each node's reported configuration; else None.
 
-    A majority of these voters must have answered, and each of them must know that it votes.
+    All nodes that list themselves as voters must report the same committed set. They must be a majority of it, and no
+    other node of that set may have answered.
     """
     self_declared_voters = {node for node, answer in answers.items() if node in answer.voters}
     voters = _common_committed_voters([answers[node] for node in self_declared_voters])
@@ -371,7 +386,7 @@ def _members(world: World) -> Members:
 
 
 def _leads_anew(report: RoleReport, before: int) -> bool:
-    """Whether a node leads a newer term than `before`. In a system without terms, it only has to lead."""
+    """Return whether a node leads in a newer term (`epoch`) than `before`. Without terms, it only has to lead."""
     if report.role is not Role.MASTER:
         return False
     has_no_terms = report.epoch == before == 0
@@ -405,8 +420,8 @@ TRANSFER: Final = Kind(
 
 def _parse_add(request: Request) -> FaultSpec:
     """Return the step for a text such as ``add:broker-a,back=yes``. The history shows it without its options."""
-    group = request.stated_target
-    build_step = partial(Add, group, back=request.switch("back"))
+    group = request.stated_target  # empty for a random group
+    build_step = partial(Add, group, back=request.switch("back"))  # back=yes: the healing removes the node again
     required_groups = (group,) if group else ()
     return request.spec(make=lambda _description: build_step(), shown={}, names=required_groups)
 

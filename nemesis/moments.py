@@ -65,6 +65,7 @@ class AtMoment:
         Return what it did, with the trigger as further evidence. Raises what the fault raises, and MomentMissedError.
         """
         with contextlib.ExitStack() as cleanup:
+            # Fetch the nodes' roles during the wait, so that the fault can follow its trigger without delay.
             prefetched_roles = asyncio.ensure_future(world.roles.roles())
             cleanup.callback(prefetched_roles.cancel)
             node, trigger_evidence = await self._await_trigger(world, prefetched_roles, cleanup)
@@ -72,11 +73,15 @@ class AtMoment:
             await asyncio.sleep(self._trigger.after_s)
             world = await self._with_cached_roles_if_possible(world, prefetched_roles)
             done = await self._inject_for_node(world, fault_id, node)
+        # If the trigger was a file operation, its node has been blocked there until now.
         done = self._account_for_blocked_operation(world, done, blocked_since_ns=triggered_ns)
         return dataclasses.replace(done, evidence={**trigger_evidence, **done.evidence})
 
     async def _with_cached_roles_if_possible(self, world: World, roles: Awaitable[Mapping[str, RoleReport]]) -> World:
-        """Return a world that reuses these earlier roles, since asking the nodes could delay the fault by seconds."""
+        """Return a copy of `world` that uses the prefetched node `roles`, since asking can take seconds.
+
+        A fault that depends on the current leader gets `world` unchanged.
+        """
         if self._needs_current_roles:
             return world
         return dataclasses.replace(world, roles=_EarlierRoles(world, await roles))
@@ -111,21 +116,22 @@ class AtMoment:
         return await self.inner.prove_healed(world) if self._was_triggered else Proof.of(True)
 
     def _account_for_blocked_operation(self, world: World, done: Done, *, blocked_since_ns: int) -> Done:
-        """If a node was blocked at a file operation until the fault, add that to the fault's result `done`.
+        """If a file operation triggered the fault, return the result `done` with that operation and an earlier start.
 
-        A blocked node may answer nobody, so the fault counts from the time at which it was blocked.
+        The node was blocked at the operation and may have answered nobody, so the fault counts from `blocked_since_ns`.
         """
         if self._blocked_operation is None:
             return done
-        trap, operation = self._blocked_operation
+        file_watch, operation = self._blocked_operation
+        # After a restart the fault has hit the wrong process, which `prove_injected` reports.
         self._was_node_restarted = world.processes.incarnation(operation.node) != operation.incarnation
         if self._has_crashed_at(operation, done):
-            trap.note_crash(operation)
+            file_watch.note_crash(operation)  # later faults with nth=new skip this kind of operation
         what = f"{done.what}, when {operation.node} was about to {operation.action}"
         return dataclasses.replace(done, what=what, t_begun_ns=blocked_since_ns)
 
     def _has_crashed_at(self, operation: FileOperation, done: Done) -> bool:
-        """Return whether the fault has abruptly ended the very process that was blocked at this file operation."""
+        """Return whether the fault has crashed the process that was blocked at this file operation."""
         hit_blocked_process = operation.node in done.targets and not self._was_node_restarted
         was_clean_shutdown = isinstance(self.inner, Terminate)
         return hit_blocked_process and not was_clean_shutdown
@@ -139,7 +145,7 @@ class AtMoment:
         """
         event = self._trigger.state
         nodes = await self._watched_nodes(world, roles)
-        if isinstance(event, Moment):
+        if isinstance(event, Moment):  # "elected" or "voter"
             return await _await_election(world, event, nodes, self._trigger.within_s)
         if isinstance(event, FileMoment):
             operation = await self._await_file_operation(world, event, nodes, cleanup)
@@ -164,7 +170,7 @@ class AtMoment:
         The name of a group stands for all its nodes. An empty result means all nodes of the cluster.
         """
         words = [word.strip() for word in self._trigger.of.split("+") if word]
-        if set(words) <= set(world.processes.nodes()):
+        if set(words) <= set(world.processes.nodes()):  # only node names, so there is no need to await the roles
             return tuple(words)
         reports = await roles
         groups = _group_names(reports)
@@ -200,16 +206,19 @@ async def _await_log_or_lag(
 
 
 def _group_names(reports: Mapping[str, RoleReport]) -> set[str]:
-    """Return the names of all node groups and partitions, except a group named after its role, such as "broker"."""
+    """Return the names of all node groups (such as "broker-a") and partitions.
+
+    Role names such as "broker" are left out even if a group has that name, since as targets they select by role.
+    """
     node_groups = {report.group for report in reports.values()}
-    partitions = {partition.group for report in reports.values() for partition in report.parts}
+    partition_names = {partition.group for report in reports.values() for partition in report.parts}
     role_names = {report.kind for report in reports.values()}
-    return (node_groups | partitions) - role_names
+    return (node_groups | partition_names) - role_names
 
 
 def _missed_text(moment: FileMoment) -> str:
-    """Return the words that follow "nobody" in the error for an awaited file operation that never occurred."""
-    if moment.nth is None:
+    """Return the rest of a timeout message such as "nobody came to the file operation sync:*.log 3 times"."""
+    if moment.nth is None:  # nth=new: wait for a kind of operation at which no node has been crashed yet
         return f"came to a new kind of the file operation {moment.text}"
     repetitions = f" {moment.nth} times" if moment.nth > 1 else ""
     return f"came to the file operation {moment.text}{repetitions}"

@@ -27,15 +27,18 @@ class Matrix:
     took_ms: float
 
     def mismatches(self, cut: frozenset[Pair]) -> tuple[str, ...]:
-        """Say in words, sorted, where this measurement differs from a network in which exactly ``cut`` is lost."""
+        """Return a text for each probe result that is unexpected if exactly the directed links `cut` are down.
+
+        A packet needs only its own direction. Opening a TCP connection needs both.
+        """
         differences = []
         for pair in sorted(self.pairs):
-            one_way = pair not in cut
-            both_ways = one_way and (pair[1], pair[0]) not in cut
+            is_open = pair not in cut
+            is_open_both_ways = is_open and (pair[1], pair[0]) not in cut
             measurements = (
-                ("new flow", pair in self.datagrams, one_way),
-                ("established flow", pair in self.flows, one_way),
-                ("connect", pair in self.connects, both_ways),
+                ("new flow", pair in self.datagrams, is_open),
+                ("established flow", pair in self.flows, is_open),
+                ("connect", pair in self.connects, is_open_both_ways),
             )
             for measurement, passes, should_pass in measurements:
                 if passes != should_pass:
@@ -62,7 +65,7 @@ class Network(Protocol):
         ...
 
     async def matrix(self, expected_cut: frozenset[Pair]) -> Matrix:
-        """Measure all ordered pairs; may stop early once it equals ``expected_cut`` and had time to differ."""
+        """Probe which hosts reach which. It may return early once exactly the links `expected_cut` stay silent."""
         ...
 
     async def reachable(self, src: str, dst: str) -> bool:
@@ -74,7 +77,7 @@ class Network(Protocol):
         ...
 
     async def baseline(self) -> Sequence[str]:
-        """Filter rules that exist now and did not at the start (or the reverse); empty means as at the start."""
+        """Return the packet filter rules that were added or removed since the start; empty if they are unchanged."""
         ...
 
 
@@ -82,9 +85,9 @@ class Links(Protocol):
     """The links between hosts, which faults can impair. Impairments of several faults on one link add up."""
 
     async def worsen(self, fault_id: str, lines: Mapping[Pair, Impairment]) -> str:
-        """Impair the links of these ordered pairs from now on, as one fault; return what was done.
+        """Apply delay, loss etc. to each (source host, destination host) link in `lines`, and return a description.
 
-        Raises LeverError.
+        It lasts until `mend` is called with the same `fault_id`. Raises LeverError.
         """
         ...
 
@@ -130,7 +133,10 @@ class HoldProbe(Protocol):
     """A connection from one host to another that was opened before a hold."""
 
     def send(self) -> None:
-        """Write to the connection and close it, as a client does that gives up; then write to a new one."""
+        """Write test bytes to the stalled connection and close it, like a client that times out.
+
+        Then write test bytes to a new connection, too.
+        """
         ...
 
     def arrivals(self) -> Arrivals:
@@ -142,12 +148,14 @@ class HeldConnections(Protocol):
     """Drops the packets of the TCP connections that are open at one moment. Levers raise LeverError."""
 
     async def probe(self, fault_id: str, pair: Pair) -> HoldProbe | None:
-        """Open a connection that only this fault will hold; return None if it does not open."""
+        """Open a test connection between two hosts that only this fault will stall; None if it does not open."""
         ...
 
     async def hold(self, fault_id: str, pairs: frozenset[Pair]) -> int:
-        """Hold the connections between the hosts of each pair, whichever has opened them; return how many they are,
-        without probes. The hosts keep what is written to them, even if they are closed."""
+        """Stall the open TCP connections between each pair of hosts. Return their number, without test connections.
+
+        Bytes written to them are kept for later delivery, even if the sender closes the connection.
+        """
         ...
 
     async def abandoned(self, fault_id: str) -> int:
@@ -160,7 +168,7 @@ class HeldConnections(Protocol):
         ...
 
     def retransmission_s(self, fault_id: str) -> float:
-        """Return how long it may take after the release until the hosts send again what they have kept."""
+        """Return how many seconds TCP may take to retransmit the pending bytes once the fault has ended."""
         ...
 
     async def end(self, fault_id: str) -> None:

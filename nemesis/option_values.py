@@ -17,12 +17,13 @@ class CatalogueError(ValueError):
     """A spec that means nothing; the message names the word and the nearest one that does."""
 
     def __init__(self, words: str, meant: str = "") -> None:
+        """`words` is the error message, and `meant` the fault's text with the mistake corrected ("" if unknown)."""
         super().__init__(words)
-        self.meant = meant  # the spec with the nearest word in its place, so that the rest can be read, too
+        self.meant = meant  # lets the caller check the rest of the fault, too
 
 
 def parse_seconds(text: str, key: str, option_text: str) -> float:
-    """A time such as 200ms, in seconds."""
+    """Return 0.2 for the option value ``200ms``. Raises CatalogueError, which quotes the fault `text` and the `key`."""
     match = _TIME.fullmatch(option_text)
     if match is None:
         raise CatalogueError(f"{text}: {key}={option_text} is not a time such as 200ms or 1s")
@@ -30,10 +31,10 @@ def parse_seconds(text: str, key: str, option_text: str) -> float:
 
 
 def awaits_election(target: str) -> bool:
-    """Return whether a target such as ``leader+broker-a/voter`` has a part that the next election decides."""
+    """Return whether a fault's target, such as ``leader+broker-a/voter``, depends on the next election."""
     for part in target.split("+"):
         _group, _, name = part.rpartition("/")
-        if name in MOMENT_WORDS:
+        if name in MOMENT_WORDS:  # "elected" or "voter"
             return True
     return False
 
@@ -52,9 +53,9 @@ def parse_after(text: str, asked: str, when: Mapping[str, str]) -> float:
 
 def _has_trigger(target: str, options: Mapping[str, str]) -> bool:
     """Return whether a fault waits for an event: it has the option ``when``, or a target such as ``elected``."""
-    # `awaits_election` ignores all before a slash, and so the prefixes of "isolate-elected" and "one-way-in:elected".
+    # "isolate-elected" becomes "/elected", and "one-way-in:elected" becomes "one-way-in/elected".
     slashed_target = target.replace("isolate-", "/").replace(":", "/")
-    return "when" in options or awaits_election(slashed_target)
+    return "when" in options or awaits_election(slashed_target)  # which reads the word after the last slash
 
 
 def parse_yes_no(text: str, key: str, value: str) -> bool:
@@ -65,8 +66,10 @@ def parse_yes_no(text: str, key: str, value: str) -> bool:
 
 
 def destructive_names() -> tuple[str, ...]:
-    """Return the names of destructive faults and of large targets, which "did you mean" offers only for a nearly equal
-    word."""
+    """Return the names of destructive (`grave`) faults and of targets that select many nodes.
+
+    A wrong guess would do harm, so "did you mean" suggests these only for a very close spelling.
+    """
     return (*(kind.word for kind in all_kinds() if kind.grave), "all", "majority", "leader-majority", *PLURALS)
 
 

@@ -113,7 +113,7 @@ class Partition:
         return self.plan(world, roles), evidence
 
     async def _drop_packets(self, world: World) -> str:
-        """Cut this fault's links, and return the network's description of that."""
+        """Cut this partition's links, record that among the active faults (`ledger`), and return a description."""
         # It is recorded first, so that other faults discard a measurement that overlaps with the change.
         world.ledger.cut(self._fault_id, self._pairs)
         try:
@@ -123,13 +123,16 @@ class Partition:
             raise
 
     async def prove_injected(self, world: World) -> Proof:
-        """All ordered pairs, measured in three ways, are cut or open exactly as all active faults together intend."""
+        """Verify by probing all pairs of hosts that exactly the intended links are cut. Store the result."""
         proof = await prove_matrix(world)
         self._was_injection_proven = proof.verified is Verified.TRUE
         return proof
 
     async def heal(self, world: World) -> Done:
-        """Measure once more whether the links are still cut, then restore them. The cuts of other faults stay."""
+        """Restore the links that this partition has cut. The cuts of other faults stay.
+
+        The links are probed once more before that, so that `prove_healed` can fail if the partition ended too early.
+        """
         self._leaks_at_healing = await self._leaking_links(world) if self._was_injection_proven else ()
         async with world.ledger.network_lock:
             network_report = await world.network.restore(self._fault_id)
@@ -140,7 +143,8 @@ class Partition:
         return Done((), description, done_ns, {"lever": network_report})
 
     async def prove_healed(self, world: World) -> Proof:
-        """Prove that only the cuts of other faults remain, and that this cut had lasted until its healing."""
+        """Verify that the partition is gone now, and that no packets leaked through it just before its healing."""
+        # Probe all pairs of hosts, then run other faults' link checks that this partition had prevented.
         proof = await prove_deferred_links(world, await prove_matrix(world))
         if self._leaks_at_healing is None:  # the measurement failed
             reason = "when it was healed the cut could not be seen"
@@ -190,7 +194,10 @@ class Partition:
         return tuple(f"{source} -> {destination}" for source, destination in leaks[:MISMATCHES_SHOWN])
 
     def plan(self, world: World, roles: Mapping[str, RoleReport]) -> Cut:
-        """Return the cut for the current roles. Raises FaultError or TargetError."""
+        """Return the links to cut, given the nodes' current roles. Raises FaultError or TargetError.
+
+        If the workload wants its clients connected, they are spared, unless the fault's text places them itself.
+        """
         hosts = list(world.network.hosts())
         should_spare_clients = world.clients_stay_connected and not self._is_client_side_explicit
         if should_spare_clients:
@@ -199,7 +206,10 @@ class Partition:
         return self.cut_among(hosts, roles, world.rng)
 
     def _cut_sparing_clients(self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random) -> Cut:
-        """Exempt the clients from this partition (`Stand.FREE`), and return its cut. A FaultError undoes that."""
+        """Return the links to cut if the clients stay connected to all hosts (`Stand.FREE`).
+
+        `_client_side` keeps that setting, unless no such cut exists and FaultError is raised.
+        """
         previous_side = self._client_side
         self._client_side = Stand.FREE
         try:
@@ -231,7 +241,10 @@ class Partition:
         return self._cut_around_targets(hosts, roles, rng)
 
     def _cut_between_components(self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random) -> Cut:
-        """Return the cut between components that are written out, as in ``[[client-1],[leader]]``."""
+        """Return the links to cut between explicitly listed sides, as in ``[[client-1],[leader]]``.
+
+        The first side is recorded as the fault's targets.
+        """
         sides = tuple(_hosts_of_component(component, hosts, roles, rng) for component in self._components)
         return Cut(sides[0], grudge.split(sides), sides)
 
@@ -266,7 +279,10 @@ class Partition:
         return self._cut_off(affected_hosts, targets, companions=self._hosts_on_targets_side(roles, rng))
 
     def _cut_off(self, hosts: Sequence[str], targets: set[str], companions: set[str]) -> Cut:
-        """Return the cut with the targets and their companions inside, and the other `hosts` outside."""
+        """Return the network partition between the `targets` with their `companions`, and all other `hosts`.
+
+        Companions, such as clients, are on the targets' side but are not recorded as targets.
+        """
         inside = tuple(host for host in hosts if host in targets or host in companions)
         outside = tuple(host for host in hosts if host not in inside)
         ordered_targets = tuple(host for host in hosts if host in targets)
@@ -281,17 +297,23 @@ class Partition:
         return grudge.isolate(hosts, inside)
 
     def _hosts_on_targets_side(self, roles: Mapping[str, RoleReport], rng: random.Random) -> set[str]:
-        """Return the clients, proxies and name servers on the targets' side. ``split`` puts a random half there."""
+        """Return the clients, proxies and name servers that are cut off together with the partition's targets.
+
+        The option ``clients=with`` puts all clients there, and ``clients=split`` a random half; likewise ``namesrvs``.
+        """
         hosts = set(self._hosts_placed(roles, (Stand.WITH,)))
-        for stand, role in self._placements():
-            if stand is Stand.SPLIT:
+        for placement, role in self._placements():
+            if placement is Stand.SPLIT:
                 members = _hosts_of(roles, role)
                 hosts.update(rng.sample(members, len(members) // 2))
         return hosts
 
     def _hosts_placed(self, roles: Mapping[str, RoleReport], stands: Sequence[Stand]) -> list[str]:
-        """Return the hosts of the clients, name servers and proxies whose placement is one of `stands`."""
-        return [host for stand, role in self._placements() if stand in stands for host in _hosts_of(roles, role)]
+        """Return the client, name server and proxy hosts whose side of the network partition is one of `stands`.
+
+        For example, `Stand.WITH` is the targets' side, and `Stand.FREE` stays connected to both sides.
+        """
+        return [host for side, role in self._placements() if side in stands for host in _hosts_of(roles, role)]
 
     def _placements(self) -> tuple[tuple[Stand, Role], ...]:
         """Return the side of the partition for clients, name servers and proxies. Proxies are placed like clients."""
@@ -402,7 +424,7 @@ async def _await_intended_cuts(world: World) -> tuple[bool, list[_Measurement]]:
     async for _ in RepeatUntilTimeout(world, timeout_s=world.patience.matrix_s):
         generation_before = world.ledger.generation  # grows when a network fault begins or ends
         measurement = await _measure_reachability(world)
-        if measurement is None:
+        if measurement is None:  # a network fault began or ended during it
             continue
         measurements.append(measurement)
         if not measurement.mismatches and world.ledger.generation == generation_before:
@@ -411,7 +433,11 @@ async def _await_intended_cuts(world: World) -> tuple[bool, list[_Measurement]]:
 
 
 async def _measure_reachability(world: World) -> _Measurement | None:
-    """Probe all pairs of hosts once, and compare that with the intended cuts; None if these changed meanwhile."""
+    """Probe all pairs of hosts once, and list the mismatches with the links that the active faults should cut.
+
+    Return None if a network fault began or ended meanwhile. If no link should be cut, leftover packet filter rules
+    count as mismatches, too.
+    """
     generation_before = world.ledger.generation
     intended_cuts = world.ledger.cut_links()
     reachability = await world.network.matrix(intended_cuts)
@@ -420,7 +446,7 @@ async def _measure_reachability(world: World) -> _Measurement | None:
     mismatches = reachability.mismatches(intended_cuts)
     if mismatches or intended_cuts:
         return _Measurement(reachability, mismatches)
-    leftover_filter_rules = await world.network.baseline()  # without any cut, there must be none
+    leftover_filter_rules = await world.network.baseline()
     return _Measurement(reachability, mismatches=tuple(leftover_filter_rules))
 
 

@@ -62,24 +62,29 @@ class Power(Kill):
         tail: Tail | CrashState | range | None = Tail.GONE,
         window: WindowRequest | None = None,
     ) -> None:
-        """`asked` is the fault's text for the history, and `word` its target, such as "leader".
+        """Prepare a power cut of the target `word`, such as "leader". `asked` is the fault's text for the history.
 
-        `tail` says what the disks keep of unsynced data: a fixed outcome, or the crash states to draw one from.
+        `tail` says what remains of unsynced data: a named outcome such as torn (`Tail`), a numbered one (`CrashState`),
+        or a range of such numbers from which `inject` draws one (None for the default range).
+        `window` asks for a short stop of replication or fsyncs just before the cut.
         """
         super().__init__(asked, word=word, after_s=after_s, window=window)
-        self._crash_states_to_draw = _states_to_draw(tail)
+        self._crash_states_to_draw = _states_to_draw(tail)  # None if the outcome is fixed
         self._unsynced_outcome = tail if isinstance(tail, Tail | CrashState) else _NOT_DRAWN_YET
         self._cut_links: frozenset[Pair] = frozenset()
         self._paused_nodes: set[str] = set()
 
     @property
     def damages(self) -> bool:
-        """Whether a damaged part of the unsynced writes is to reach the disk."""
+        """Whether the power cut may leave partial or corrupt unsynced data on the disk, instead of dropping it."""
         return self._unsynced_outcome is not Tail.GONE
 
     async def inject(self, world: World, fault_id: str) -> Done:
-        """Cut the targets' power. If a numbered crash state decides what their disks keep of unsynced data, add its
-        number to the evidence, so that a replay gets the same one."""
+        """Cut the targets' power, and return the record of that.
+
+        A `CrashState` is a number that decides which unsynced data survives. If the fault uses one, fixed or drawn
+        here, it is recorded so that a replay can repeat it.
+        """
         candidates = self._crash_states_to_draw
         if candidates is not None:
             self._unsynced_outcome = CrashState(world.rng.randrange(candidates.start, candidates.stop))
@@ -91,7 +96,7 @@ class Power(Kill):
         return dataclasses.replace(done, evidence={**done.evidence, **state_evidence})
 
     async def heal(self, world: World) -> Done:
-        """Restore the network first, so that no node starts while it is cut off."""
+        """Reconnect the powered-off hosts, then restart their nodes, so that no node starts while it is cut off."""
         if self._cut_links:
             async with world.ledger.network_lock:
                 await world.network.restore(self._fault_id)
@@ -104,15 +109,15 @@ class Power(Kill):
         return await super().prove_injected(world) if network_proof.verified is Verified.TRUE else network_proof
 
     async def prove_healed(self, world: World) -> Proof:
-        """Every host is reachable again, and its node answers."""
-        links = await prove_deferred_links(world, await prove_matrix(world))
-        return await super().prove_healed(world) if links.verified is Verified.TRUE else links
+        """Verify that the hosts are reachable again, and if so, that their restarted nodes answer."""
+        # Probe all pairs of hosts, then run other faults' link checks that the power cut had prevented.
+        network_proof = await prove_deferred_links(world, await prove_matrix(world))
+        return await super().prove_healed(world) if network_proof.verified is Verified.TRUE else network_proof
 
     async def _apply_to_all(self, world: World, targets: Sequence[TargetNode]) -> frozenset[Pair]:
-        """Prepare the targets' disks, suspend their processes and cut their links. Return the pairs that are cut.
+        """Prepare a power cut: set up (`arm`) the targets' disks, pause the nodes, and cut and return their links.
 
-        Shutting a disk down takes a while, and a node that went on meanwhile would sync the data that it is to lose.
-        After an error, the nodes are resumed and their disks work as before.
+        The pause keeps a node from syncing more data while its disk shuts down. An error undoes the preparation.
         """
         disks = _disks(world)
         armed = []
@@ -137,7 +142,10 @@ class Power(Kill):
                 await disks.disarm(target.node)
 
     async def _pause_and_isolate(self, world: World, targets: Sequence[TargetNode]) -> frozenset[Pair]:
-        """Pause the targets and cut their links; return the pairs that are cut."""
+        """Pause the running targets, and disconnect them from all hosts. Return the cut (source, destination) links.
+
+        If a whole zone loses power, its clients are disconnected, too.
+        """
         pairs = grudge.isolate_each(
             list(world.network.hosts()), [*(target.node for target in targets), *self._clients_in_zone]
         )
@@ -182,7 +190,10 @@ class Power(Kill):
 
 
 def _states_to_draw(tail: Tail | CrashState | range | None) -> range | None:
-    """Return the numbers from which a power cut draws its crash state; None if `tail` is a fixed outcome."""
+    """Return the range from which to draw a power cut's crash state, a number that decides which unsynced data stays.
+
+    Return None if `tail` already fixes that outcome.
+    """
     if tail is None:  # stands for the option state=any
         return DRAWN_STATES["any"]
     return tail if isinstance(tail, range) else None

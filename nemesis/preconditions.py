@@ -35,7 +35,7 @@ class NoClientProcessError(FaultError):
 
 
 async def check_preconditions(spec: FaultSpec, world: World) -> None:
-    """Raise FaultError if an injection would now fail for lack of a target, even after a pending election."""
+    """Raise FaultError if the fault has no suitable target in the cluster's current state. Nothing is injected."""
     fault = spec.fault()
     if _has_no_target_yet(spec, fault):
         return
@@ -69,21 +69,24 @@ async def _check_targets_with_retry(spec: FaultSpec, fault: Fault, target: str, 
 
 
 async def _roles_after_election(fault: Fault, target: str, world: World) -> Mapping[str, RoleReport]:
-    """Wait a while for the leaders that a fault may need, and return the roles.
+    """Wait, up to a timeout, until the leaders that a fault needs are elected. Return each node's role.
 
-    A process fault needs only those in its target. Others, such as a transfer, may need one without naming it.
+    A process fault such as a kill needs a leader only if its `target` names one. Other faults may always need one, as
+    ``transfer:follower`` does.
     """
     needed = target if isinstance(fault, ProcessFault) else "leader"
     return await roles_for(needed, world)
 
 
 def _check_targets(spec: FaultSpec, fault: Fault, selector: str, roles: Mapping[str, RoleReport], world: World) -> None:
-    """Raise FaultError if the fault cannot act on the nodes that its target `selector`, such as "leader", means now.
+    """Raise FaultError unless the target `selector`, such as "leader", selects nodes that the fault can act on now.
 
-    Each check draws from a copy of the random generator, and so gets the targets that the injection will draw.
+    `fault` is an instance of `spec` for this dry run. The random generator is copied, so that the injection later draws
+    the same nodes.
     """
+    # transfer:restarted also accepts a node that leads already, so the node only has to exist.
     if selector.endswith(RESTARTED) and spec.effects.has(Effect.TRANSFERS_LEADERSHIP):
-        resolve(selector, roles, copy.copy(world.rng))  # raises if no node was restarted; any role of it will do
+        resolve(selector, roles, copy.copy(world.rng))  # raises if no node was restarted
         return
     _check_targets_exist(fault, roles, world)
     allowed_states = _allowed_process_states(spec, fault)
@@ -100,10 +103,11 @@ def _check_targets_exist(fault: Fault, roles: Mapping[str, RoleReport], world: W
 
 
 def _allowed_process_states(spec: FaultSpec, fault: Fault) -> tuple[NodeState, ...] | None:
-    """Return the states, such as running or paused, in which the fault can hit a node; None if any will do."""
+    """Return the process states, such as running or paused, that a fault's target may be in; None for any state."""
+    # A disk fault is a `ProcessFault` too, but needs no live process, unlike a kill, a pause or a clock fault.
     if isinstance(fault, ProcessFault) and spec.effects.has(*_EFFECTS_ON_PROCESS):
-        return fault.hits
-    makes_target_leader = spec.effects.has(*FOR_FOLLOWERS)
+        return fault.hits  # the states that its class accepts
+    makes_target_leader = spec.effects.has(*FOR_FOLLOWERS)  # a promotion or a leadership transfer
     return (NodeState.RUNNING,) if makes_target_leader else None
 
 

@@ -40,8 +40,11 @@ class Kill(ProcessFault):
         return await world.processes.start(target.node)
 
     def _report_crash(self, world: World, restarts: Restarts, node: str) -> None:
-        """Record that this fault has ended the node, with the node's file operation that triggered it, if one did."""
-        trigger = world.ledger.moments.get(self._fault_id, {})
+        """Report that this fault has crashed the node.
+
+        If a file operation of that node triggered the fault, include its `call` (such as "rename") and `path`.
+        """
+        trigger = world.ledger.moments.get(self._fault_id, {})  # the event of the option when=, if any
         operation = trigger if trigger.get("node") == node else {}
         call = str(operation.get("call", ""))
         path = str(operation.get("path", ""))
@@ -49,14 +52,18 @@ class Kill(ProcessFault):
         restarts.report_crash(node, self._fault_id, may_read_disk=is_only_fault, call=call, path=path)
 
     async def _check_injected(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
-        """The process is gone and its port refuses."""
+        """Return whether the killed process is gone and its port refuses connections, and the observations."""
         return await _shows_dead(world, target)
 
     async def _check_healed(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
-        """Return whether a new process has replaced the killed one (`target`) and answers, and the evidence."""
+        """Return whether the killed node was restarted, and the observations. `target` describes its old process.
+
+        The new process must answer, unless another fault has killed it again. Any other silence is reported as a failed
+        start.
+        """
         port = await _await_start(world, target.node)
         current = snapshot_target(world, target.node)
-        was_restarted = current.incarnation > target.incarnation
+        was_restarted = current.incarnation > target.incarnation  # the number of starts
         evidence: dict[str, object] = {"pid": current.pid, "incarnation": current.incarnation, "port": port.value}
         if port is PortState.ANSWERS:
             return was_restarted and current.pid != target.pid, evidence
@@ -66,9 +73,9 @@ class Kill(ProcessFault):
     def _excuse_or_report_silence(
         self, world: World, node: str, *, was_restarted: bool
     ) -> tuple[bool, dict[str, object]]:
-        """Return whether another active fault explains why a node does not answer, and the evidence.
+        """Handle a node that does not answer after the healing of a kill. Return (is excused, details for the history).
 
-        Otherwise, if the node was restarted, report its failed start as a finding.
+        It is excused if it is dead and another fault is active on it. Otherwise a restart is reported as failed.
         """
         if other_faults := _faults_on_dead_node(world, node):  # their healing will start it
             return True, {"ended_again": f"left to {', '.join(other_faults)}"}
@@ -87,6 +94,7 @@ class Terminate(Kill):
     """SIGTERM, as an operator or a machine that shuts down ends a node: it may shut down in order."""
 
     async def _inject_one(self, world: World, target: TargetNode) -> str:
+        """Send SIGTERM to the target, and SIGKILL after the grace period (`end_s`). Return a description."""
         return await _endings(world).terminate(target.node, world.patience.end_s, self._fault_id)
 
     async def _check_injected(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
@@ -112,6 +120,10 @@ class Destroy(Kill):
         rejoin: bool = False,
         window: WindowRequest | None = None,
     ) -> None:
+        """Prepare to kill the target `word`, such as "leader", and to delete its data.
+
+        With `rejoin`, the healing starts the node again, empty. The other arguments are those of `ProcessFault`.
+        """
         super().__init__(asked, word=word, after_s=after_s, window=window)
         self.permanent = not rejoin
 
@@ -131,7 +143,7 @@ class Destroy(Kill):
         return await world.processes.destroy(target.node, self._fault_id)
 
     async def _check_injected(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
-        """Dead, and the store folder is gone."""
+        """Return whether the target's process is dead and its data directory is gone, and the observations."""
         dead, evidence = await _shows_dead(world, target)
         gone = await world.processes.store_gone(target.node)
         return dead and gone, {**evidence, "store_gone": gone}
@@ -158,7 +170,7 @@ class Pause(ProcessFault):
         return await world.processes.resume(target.node)
 
     async def _check_injected(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
-        """The kernel reports every thread as stopped, and the port does not answer."""
+        """Return whether all threads of the target are stopped and its port is silent, and the observations."""
         stopped = await world.processes.stopped(target.node)
         port = await world.processes.port(target.node, world.patience.silent_s)
         return stopped and port is PortState.SILENT, {"stopped": stopped, "port": port.value}
@@ -281,10 +293,13 @@ KILL: Final = Kind(
 
 
 def _parse_destroy(request: Request) -> FaultSpec:
-    """Return the fault for a text such as ``destroy:slave,rejoin=yes``."""
-    # The history has `rejoin` in its field `permanent`. Only a window (a stop of replication first) needs the options.
-    recorded_options = request.options if "window" in request.options else {}
-    return spec_after_window(request, Destroy, shown=recorded_options, rejoin=request.switch("rejoin"))
+    """Return the fault for a text such as ``destroy:slave,rejoin=yes``, which kills a node and deletes its data.
+
+    `spec_after_window` handles the optional ``window=``, a short stop of replication before the kill.
+    """
+    # The history shows the options only with a window. `rejoin` alone follows from the event's field `permanent`.
+    shown_options = request.options if "window" in request.options else {}
+    return spec_after_window(request, Destroy, shown=shown_options, rejoin=request.switch("rejoin"))
 
 
 _DESTRUCTION: Final = (Effect.ENDS_PROCESS, Effect.LOSES_STORE, Need.SPARE_NODE)
@@ -309,6 +324,7 @@ DESTROY: Final = Kind(
 
 
 def _parse_pause(request: Request) -> FaultSpec:
+    """Return the fault for a text such as ``pause:leader``. An optional ``window=`` first stops replication briefly."""
     return spec_after_window(request, Pause)
 
 

@@ -68,7 +68,11 @@ class ProcessFault(ABC):
     async def _await_targets(
         self, world: World, roles: Mapping[str, RoleReport]
     ) -> tuple[tuple[str, ...], dict[str, object]]:
-        """Return the target nodes once they serve. For a target such as "elected", also the election's evidence."""
+        """Choose the target nodes, and wait until they are ready for the fault. Return (nodes, election details).
+
+        The targets "elected" and "voter" first wait for the next election; for all others the details are empty. If the
+        test plan allows it, nodes in an unsuitable state, such as dead, are left out.
+        """
         selector, election_evidence = await await_election_target(
             self._target_selector, world, self._delay_after_election_s
         )
@@ -81,9 +85,10 @@ class ProcessFault(ABC):
         return nodes, election_evidence
 
     def _select_nodes(self, world: World, selector: str, roles: Mapping[str, RoleReport]) -> tuple[str, ...]:
-        """Return the nodes that a target such as "leader" or "site-b" selects.
+        """Return the nodes that a target such as "leader" or the zone "site-b" selects.
 
-        The clients in a selected zone keep running. They are stored apart, since a power cut disconnects them.
+        A zone's clients keep running, so they are left out. They are saved in `_clients_in_zone`, since a power cut
+        must still disconnect them.
         """
         selected = resolve(selector, roles, world.rng)
         self._clients_in_zone = _clients_in_named_zones(selector, selected, roles)
@@ -100,7 +105,7 @@ class ProcessFault(ABC):
             await window.run()
             done = await self._inject_on_nodes(world, nodes, {**evidence, "window": window.evidence()})
         except (Exception, asyncio.CancelledError):
-            await window.abandon()
+            await window.abandon()  # resumes replication and fsyncs
             raise
         done = replace(done, what=f"{done.what}, {window.text()}")
         if self.keeps_window_cut:
@@ -128,9 +133,10 @@ class ProcessFault(ABC):
         )
 
     async def _reserve_and_prepare(self, world: World, targets: Sequence[TargetNode]) -> frozenset[Pair]:
-        """Mark the targets as affected, so that no other fault's healing starts them, and run the subclass's hook.
+        """Register the targets among the active faults (`ledger`), then run the subclass's preparation.
 
-        Return the links that the hook has cut, as that of a power cut does. An error removes the mark.
+        Registering keeps other faults from restarting them, and is undone on an error. Return the network links that
+        the preparation has cut; only a power cut has any.
         """
         world.ledger.add_nodes(self._fault_id, [target.node for target in targets])
         try:
@@ -140,14 +146,17 @@ class ProcessFault(ABC):
             raise
 
     def _keep_hit_targets_or_raise(self, world: World, attempted: Sequence[TargetNode]) -> None:
-        """Keep as this fault's targets those on which the injection has worked. Raises FaultError if there is none."""
+        """Store the nodes on which the injection succeeded, in `_targets` and among the active faults (`ledger`).
+
+        Raises FaultError if it failed on all.
+        """
         nodes = [target.node for target in attempted if target.node not in self._error_by_node]
         # The injection may have waited for a restart of the node, so its process id is read again.
         self._targets = [snapshot_target(world, node) for node in nodes]
         if not nodes:
             world.ledger.remove_nodes(self._fault_id)
             raise FaultError("; ".join(self._error_by_node.values()))
-        world.ledger.add_nodes(self._fault_id, nodes)
+        world.ledger.add_nodes(self._fault_id, nodes)  # replaces this fault's earlier list
 
     async def prove_injected(self, world: World) -> Proof:
         """Return the proof that the fault has taken effect on every target.
@@ -183,7 +192,7 @@ class ProcessFault(ABC):
         return Done(tuple(target.node for target in targets), description, done_ns, dict(self._held_by_other_faults))
 
     async def prove_healed(self, world: World) -> Proof:
-        """Every healed node shows the healed state, and none was refused."""
+        """Verify that the targets have recovered, except those under another fault. Any error in `heal` fails this."""
         return await self._prove(world, self._targets_free_of_other_faults(), self._check_healed, self._error_by_node)
 
     # --- what the kinds differ in
@@ -257,7 +266,7 @@ class ProcessFault(ABC):
         return tuple(target.node for target in self._targets)
 
     def _targets_free_of_other_faults(self) -> list[TargetNode]:
-        """Return the targets that this fault must bring back itself, since it has not left them to another fault."""
+        """Return the targets that this fault must bring back. The others are left to another fault's healing."""
         return [target for target in self._targets if target.node not in self._held_by_other_faults]
 
     def _pids(self) -> dict[str, object]:
@@ -297,20 +306,23 @@ def _clients_in_named_zones(target: str, nodes: Sequence[str], roles: Mapping[st
 async def on_all_targets(
     targets: Sequence[TargetNode], act: Callable[[TargetNode], Awaitable[str]]
 ) -> tuple[list[str], dict[str, str]]:
-    """Act on all at the same time; return what was done, and the reason for each refused target."""
+    """Run `act` on all targets concurrently. Return (descriptions of the successes, error text by failed node).
+
+    Only LeverError, an action that could not be carried out, is collected. Any other exception is raised.
+    """
     outcomes = await asyncio.gather(*(act(target) for target in targets), return_exceptions=True)
     descriptions = []
-    refused = {}
+    error_by_node = {}
     for target, outcome in zip(targets, outcomes, strict=True):
         if isinstance(outcome, str):
             descriptions.append(outcome)
         elif isinstance(outcome, LeverError):
-            refused[target.node] = str(outcome)
+            error_by_node[target.node] = str(outcome)
         else:
             raise outcome
-    return descriptions, refused
+    return descriptions, error_by_node
 
 
 def render_outcome(descriptions: Sequence[str], refused: Mapping[str, str]) -> str:
-    """One text of what was done and what was refused."""
+    """Join the descriptions of successful actions and the error of each failed node (`refused`) into one text."""
     return "; ".join([*descriptions, *(f"refused: {reason}" for reason in refused.values())])

@@ -21,11 +21,15 @@ class Promote:
     permanent = True
 
     def __init__(self, asked: str) -> None:
+        """`asked` selects the slaves to promote, such as "broker-a/slave"."""
         self.asked = asked
         self._epochs_before: dict[str, int] = {}  # node to the highest epoch number that its group had shown
 
     async def inject(self, world: World, fault_id: str) -> Done:
-        """Promote each target. Raises FaultError if one is not a living slave."""
+        """Promote each selected slave to master, and remember its group's highest epoch for the verification.
+
+        Raises FaultError if a target is not a living slave, or if two are in the same group.
+        """
         del fault_id
         roles = await world.roles.roles()
         nodes = resolve(self.asked, roles, world.rng)
@@ -41,8 +45,7 @@ class Promote:
         return Done(nodes, "; ".join(descriptions), world.now_ns(), {"epochs_before": dict(self._epochs_before)})
 
     async def prove_injected(self, world: World) -> Proof:
-        """Every target reports itself master, with an epoch above all that its group had shown before. In a system
-        without epochs they are all 0."""
+        """Verify the promotion: poll until each target is master, in a newer epoch if there are epochs."""
         async for _ in RepeatUntilTimeout(world, world.patience.promote_s):
             roles = await world.roles.roles()
             all_are_masters = all(_is_new_master(roles.get(node), epoch) for node, epoch in self._epochs_before.items())
@@ -53,11 +56,11 @@ class Promote:
         return Proof.of(has_targets and all_are_masters, **evidence)
 
     async def heal(self, world: World) -> Done:
-        """Nothing: a promotion lasts; the old master returns as a slave by a plan of its own."""
+        """Do nothing, since a promotion is permanent."""
         return Done((), "nothing to heal: it is meant to last", world.now_ns())
 
     async def prove_healed(self, world: World) -> Proof:
-        """Nothing was to be healed."""
+        """Return success, since a promotion is permanent and leaves no healing to verify."""
         del world
         return Proof.of(True)
 
@@ -81,6 +84,7 @@ def _is_new_master(report: RoleReport | None, before: int) -> bool:
 
 
 def _highest_epoch(roles: Mapping[str, RoleReport], group: str) -> int:
+    """Return the highest epoch that a node of the group reports, or -1 if none reports one."""
     epochs = [report.epoch for report in roles.values() if report.group == group and report.epoch is not None]
     return max(epochs, default=-1)
 

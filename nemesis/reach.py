@@ -48,14 +48,14 @@ def has_moment_target(asked: str) -> bool:
 def check_reach(
     fault: Fault, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random, *, all_have_stores: bool
 ) -> None:
-    """Raise FaultError if the injection of a fault would find nothing to act on while the nodes have these roles.
+    """Raise FaultError if a fault would find no suitable target among nodes with these `roles`. Nothing is injected.
 
-    With `all_have_stores` name servers and proxies have a store, too, although they write nothing to it.
+    `all_have_stores` says that even name servers and proxies have a data directory that a fault could delete.
     """
     target_selector, _, _options = fault.asked.partition(",")  # as in "leader,signal=TERM"
     effects = effects_of(f"{fault.kind}:{fault.asked}")
-    unwrapped = fault.inner if isinstance(fault, AtMoment) else fault
-    if isinstance(unwrapped, Partition | DegradedLink | Hold | CommandStep):
+    unwrapped = fault.inner if isinstance(fault, AtMoment) else fault  # `AtMoment` only adds the wait for a trigger
+    if isinstance(unwrapped, Partition | DegradedLink | Hold | CommandStep):  # these have their own target selection
         _dry_run_target_choice(unwrapped, hosts, roles, rng)
     elif not effects.has(*WITHOUT_TARGET):
         targets = [roles[node] for node in resolve(target_selector, roles, rng)]
@@ -82,7 +82,10 @@ def _dry_run_target_choice(
 
 
 def _needs_stored_data(fault: Fault, effects: Effects, *, all_have_stores: bool) -> bool:
-    """Return whether a fault works only on nodes that write data."""
+    """Return whether a fault is pointless on a node that writes no data, such as a proxy.
+
+    `all_have_stores` says that even such nodes have a data directory (store).
+    """
     if isinstance(fault, Power) and fault.damages:  # it corrupts unsynced writes
         return True
     deletes_store = effects.has(Effect.LOSES_STORE)
@@ -144,5 +147,5 @@ def _check_role(fault: Fault, effects: Effects, selector: str, target: RoleRepor
     if effects.has(*FOR_BROKERS) and target.role not in BROKER_ROLES:
         raise FaultError(f"{fault.kind} acts on brokers, and {target.node} is none")
     leads_all_its_groups = all(part.role is Role.MASTER for part in in_each_group([target]))
-    if effects.has(*FOR_FOLLOWERS) and leads_all_its_groups:
+    if effects.has(*FOR_FOLLOWERS) and leads_all_its_groups:  # a promotion or a leadership transfer
         raise FaultError(f"{selector} includes the leader; name the follower that is to lead")

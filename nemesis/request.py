@@ -34,11 +34,15 @@ class FaultSpec:
         return effects_of(self.text)
 
     def fault(self) -> Fault:
-        """A fault to inject once."""
+        """Build a new `Fault` from this spec. Each one can be injected only once."""
         return self.make()
 
     def check_names(self, nodes: Iterable[str], groups: Iterable[str]) -> None:
-        """Raise CatalogueError if the fault hits or watches a name that is not among the cluster's nodes and groups."""
+        """Raise CatalogueError if the fault names a node or group that the cluster does not have.
+
+        `names` come from its target, and `watched` from its trigger. The error may also suggest keywords such as
+        "leader" (`WORDS`).
+        """
         groups = list(groups)
         nodes_and_groups = [*nodes, *groups]
         self._check_known(self.watched, valid=nodes_and_groups, also_suggest=WORDS, groups=groups)
@@ -57,8 +61,11 @@ class FaultSpec:
                 raise self._unknown_name(name, known=[*valid, *also_suggest], groups=groups)
 
     def _unknown_name(self, name: str, known: list[str], groups: list[str]) -> CatalogueError:
-        """Return the error for a target that the cluster does not have, with the names that it does have."""
-        if name in known:  # a word such as proxy, where a group or a role of this cluster has to stand
+        """Return the error for a target `name` that is no node or group of this cluster.
+
+        `known` has the candidates for "did you mean": the valid names, and keywords such as "proxy".
+        """
+        if name in known:  # no typo, but a keyword used as a group: "proxy/one" in a cluster without proxies
             return CatalogueError(f"{self.text}: this cluster has no group or role {name}; it has {', '.join(groups)}")
         return unknown_word(self.text, "target", name, known)
 
@@ -83,12 +90,12 @@ class Request:
 
     @property
     def asked(self) -> str:
-        """The name of `stated_target` in release 0.6.0, which the parsers of users' faults may read."""
+        """An alias of `stated_target`, the target as written, for user-defined faults from release 0.6.0."""
         return self.stated_target
 
     @property
     def word(self) -> str:
-        """The name of `target_selector` in release 0.6.0."""
+        """An alias of `target_selector`, kept for compatibility with release 0.6.0."""
         return self.target_selector
 
     def spec(
@@ -141,17 +148,17 @@ class Request:
 
 
 def names_in(text: str, word: str) -> tuple[str, ...]:
-    """Return the names of nodes and groups in a fault's target `word`, without role words: "broker-a/leader+broker-b-0"
-    gives "broker-a" and "broker-b-0".
+    """Return the node and group names in a fault's target (`word`), without keywords such as "leader" (`WORDS`).
 
-    `text` is the whole fault, for error messages. Raises CatalogueError.
+    "broker-a/leader+broker-b-0" gives "broker-a" and "broker-b-0". Raises CatalogueError for a malformed target, and
+    quotes `text`, the whole fault.
     """
     names: list[str] = []
     for part in word.split("+"):
         group, slash, name_or_role = part.strip().rpartition("/")
         if slash:
             names.append(group)
-            if name_or_role == THAT_NODE:
+            if name_or_role == THAT_NODE:  # the keyword for the node at which the fault's trigger occurs
                 raise CatalogueError(f"{text}: write {THAT_NODE} alone, and name its group with of={group}")
             if name_or_role not in WORDS:
                 raise unknown_word(text, "target", name_or_role, WORDS)

@@ -41,7 +41,7 @@ class ResourceFault(ProcessFault):
         targets = self._targets_free_of_other_faults()
         descriptions, errors = await on_all_targets(targets, partial(self._restart_if_needed, world, gave_up=gave_up))
         self._error_by_node |= errors
-        return [description for description in descriptions if description]
+        return [description for description in descriptions if description]  # "" stands for a node that needed nothing
 
     async def prove_healed(self, world: World) -> Proof:
         """Return the proof that the resource of every target works again, even if another fault affects its node."""
@@ -55,7 +55,7 @@ class ResourceFault(ProcessFault):
         return [node for node in self._target_names() if node in reports and reports[node].gave_up]
 
     def _leave_to_other_faults(self, world: World) -> None:
-        """Take note of the targets that another fault affects now. Its healing makes them run again."""
+        """Record which targets are also under another active fault. Restarting them is left to that fault's healing."""
         for target in self._targets:
             if faults := world.ledger.faults_on(target.node):
                 self._held_by_other_faults[target.node] = f"left to {', '.join(faults)}"

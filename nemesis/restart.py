@@ -109,12 +109,12 @@ class Restart:
 
     def _shutdown_evidence(self, world: World, handover: Handover) -> dict[str, object]:
         """Return what the history records about the node's shutdown in a rolling restart."""
-        roll_id, _, _step_number = self._fault_id.rpartition(".")
+        roll_id, _, _step_number = self._fault_id.rpartition(".")  # such as "up.2"
         evidence: dict[str, object] = {"roll": roll_id, "pids": {self.node: self._old_pid}, "handover": handover.value}
         if self._successors is None:  # no handover was asked for
             evidence["patient"] = False
         if self._exceeded_grace and _terminator(world).ending(self.node) == "SIGKILL":
-            evidence["overran"] = True
+            evidence["overran"] = True  # it was killed at the end of its grace period
         return evidence
 
     async def _hand_over(self, world: World) -> tuple[Handover, str]:
@@ -150,10 +150,13 @@ class Restart:
         return Proof.of(True, **seen)
 
     async def heal(self, world: World) -> Done:
-        """Start the node with its new version or settings, unless another fault has started or destroyed it."""
+        """Start the stopped node, with its new version or settings (`_change`) if there are any.
+
+        It is left alone if another fault has started or destroyed it meanwhile.
+        """
         restarts = _restarts(world)
         node = self.node
-        self.is_started = True
+        self.is_started = True  # means that the start was attempted, whatever the outcome
         try:
             if world.processes.state(node) is not NodeState.DEAD:
                 return Done((node,), f"{node} is {world.processes.state(node).value}", world.now_ns())
@@ -161,11 +164,11 @@ class Restart:
                 restarts.change(node, self._change)
                 self.version = restarts.version(node)
                 self._is_change_applied = True
-            started = await world.processes.start(node)
+            start_text = await world.processes.start(node)
         finally:
-            world.ledger.remove_nodes(self._fault_id)
+            world.ledger.remove_nodes(self._fault_id)  # in every case, this restart no longer keeps the node down
         change_text = self._change_text()
-        return Done((node,), f"{started} with {change_text}" if change_text else started, world.now_ns())
+        return Done((node,), f"{start_text} with {change_text}" if change_text else start_text, world.now_ns())
 
     def _change_text(self) -> str:
         """Return the node's new version and settings, such as "9.1.0, appendfsync=always"; empty if nothing is new."""
@@ -174,11 +177,11 @@ class Restart:
         return ", ".join(version + settings)
 
     async def prove_healed(self, world: World) -> Proof:
-        """Return the proof that the node was restarted, answers, and reports its new version and settings.
+        """Verify that the node was restarted, answers, and reports its new version and settings (`_change`).
 
-        If it does not come up with them, that failure is recorded, and the proof holds if it starts with the old ones.
+        If it does not come up, the failure is recorded and the change is rolled back. A successful rollback passes.
         """
-        if world.processes.incarnation(self.node) <= self._old_incarnation:
+        if world.processes.incarnation(self.node) <= self._old_incarnation:  # its number of starts has not grown
             return Proof.of(False, reason="it was not started again")
         if self._change and not self._is_change_applied:
             return Proof.of(False, reason="another fault has started it without the change")
@@ -196,7 +199,11 @@ class Restart:
         return self._prove_change(answer, process)
 
     async def _handle_failed_start(self, world: World, restarts: Restarts, observed: dict[str, object]) -> Proof:
-        """Record that the node did not come up. Return a proof that holds only if it does after a rollback."""
+        """Report that the node did not come up, and roll back its new version or settings, if any.
+
+        The returned verification passes only if the node comes up after that rollback.
+        """
+        # Without another fault to explain it, the failure is final: further starts will not help.
         self.failure = restarts.report_failed_start(self.node, self._fault_id, is_final=not self._has_other_faults())
         evidence = {self.node: observed}
         if self._is_change_applied and await self._roll_back_and_start(world):
@@ -204,8 +211,11 @@ class Restart:
         return Proof.of(False, **evidence, reason=self.failure)
 
     def _prove_change(self, reported: Reported, observed: dict[str, object]) -> Proof:
-        """Return the proof that the version and settings which the node reports are those that it was started with."""
-        self.untold = reported.untold  # what the node cannot report
+        """Verify that the restarted node reports the version and settings that it was started with.
+
+        What it cannot report (`untold`) is only recorded. `observed` describes its process, and is extended in place.
+        """
+        self.untold = reported.untold
         if reported.version:
             observed["version"] = reported.version
         if reported.untold:
@@ -217,11 +227,12 @@ class Restart:
     async def _await_answer(self, world: World, change: Change) -> Reported | LeverError | None:
         """Poll the started node until it reports its version and settings, and return that report.
 
-        Return the last error if the node is up but the request fails, and None if the node does not come up.
+        Return None as soon as it has exited for good. At the deadline, return the last request's error if the node is
+        up, and otherwise None.
         """
         deadline = _StartDeadline(world.patience.start_s)
         while True:
-            answer = await self._ask_once(world, change)
+            answer = await self._ask_once(world, change)  # None while its port does not answer
             if isinstance(answer, Reported):
                 return answer
             is_dead = world.processes.state(self.node) is NodeState.DEAD
@@ -231,6 +242,7 @@ class Restart:
                 deadline.renew()
             if deadline.has_passed():
                 return None if is_dead else answer
+            # Poll a silent port often, but pause longer after a failed request.
             await asyncio.sleep(world.patience.poll_s if answer is None else ASK_PAUSE_S)
 
     async def _ask_once(self, world: World, change: Change) -> Reported | LeverError | None:
@@ -250,6 +262,7 @@ class Restart:
 
     async def _probe_port(self, world: World) -> PortState:
         """Return the state of the node's port, and set `has_open_port` once it no longer refuses connections."""
+        # A short timeout suffices to see that the port has opened. After that, allow time for an answer.
         timeout_s = world.patience.ask_s if self.has_open_port.is_set() else CONNECT_S
         port = await world.processes.port(self.node, timeout_s)
         if port is not PortState.REFUSES:
@@ -257,7 +270,7 @@ class Restart:
         return port
 
     async def _roll_back_and_start(self, world: World) -> bool:
-        """Restart the node with its previous version and settings; return whether it answers."""
+        """Restart the node with its previous version and settings. Return whether it answers, and report it if not."""
         world.ledger.add_nodes(self._fault_id, [self.node])  # so that no supervisor starts it meanwhile
         try:
             if world.processes.state(self.node) is not NodeState.DEAD:
@@ -266,8 +279,9 @@ class Restart:
             await world.processes.start(self.node)
         finally:
             world.ledger.remove_nodes(self._fault_id)
-        if await self._await_answer(world, Change()) is not None:
+        if await self._await_answer(world, Change()) is not None:  # an empty change: no settings to verify
             return True
+        # Without another fault to explain it, the failure is final: further starts will not help.
         _restarts(world).report_failed_start(self.node, self._fault_id, is_final=not self._has_other_faults())
         return False
 
@@ -284,7 +298,10 @@ class Replacement(Restart):
         return replace(ended, what=f"{ended.what}; {deleted}")
 
     async def _hand_over(self, world: World) -> tuple[Handover, str]:
-        """Hand the leadership over, unless the node's configuration fixes it as the leader: it would return as one."""
+        """Move the leadership off a node that will restart with an empty disk. Return (outcome, description).
+
+        That is impossible if its configuration makes it the leader, since it would lead again after the restart.
+        """
         is_handover_requested = self._successors is not None
         if is_handover_requested and _restarts(world).leads_when_empty(self.node):
             return Handover.IMPOSSIBLE, ""
@@ -301,6 +318,7 @@ class _StartDeadline:
     """The time by which a started node must answer. It can be put off by `HELD_MOST_S` in all."""
 
     def __init__(self, timeout_s: float) -> None:
+        """Set the deadline `timeout_s` from now. `renew` can postpone it by at most `HELD_MOST_S` in all."""
         self._loop = asyncio.get_running_loop()
         self._timeout_s = timeout_s
         self._deadline = self._loop.time() + timeout_s

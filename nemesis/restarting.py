@@ -16,7 +16,7 @@ class Change:
 
     @property
     def shown_settings(self) -> dict[str, str]:
-        """The settings as records and screens may have them."""
+        """The new settings with their secret values masked, for records and display."""
         return {**self.settings, **self.masked}
 
     def __bool__(self) -> bool:
@@ -66,11 +66,11 @@ class Restarts(Protocol):
         ...
 
     def change(self, node: str, change: Change) -> None:
-        """Let the node start with this change from now on. It must not be running."""
+        """Set a new version or new settings for the node's future starts. The node must be stopped."""
         ...
 
     def undo(self, node: str) -> None:
-        """Take the node's last change back. It must not be running."""
+        """Revert the node's last change of version or settings. The node must be stopped."""
         ...
 
     async def reported(self, node: str, change: Change) -> Reported:
@@ -95,21 +95,26 @@ class Restarts(Protocol):
         ...
 
     async def obstacles(self, goals: dict[str, int]) -> Sequence[str]:
-        """Return why no node should be stopped now; nothing if all nodes answer and all replicas have caught up.
+        """Return the reasons not to stop the next node yet; empty if all nodes answer and all replicas have caught up.
 
-        ``goals`` is empty at the first call of a wait, and then keeps the end that the replicas of each group must
-        reach, since their leader goes on under load.
+        Pass the same `goals`, initially empty, to each poll. It is filled with the log offset that each group's
+        replicas must reach, so that new messages do not move the goal.
         """
         ...
 
     async def hand_over(self, node: str, successors: Sequence[str]) -> str:
-        """Have other nodes take over what this one leads, if possible one of ``successors``. Return what was done;
-        nothing if the node leads nothing, or if the system hands over by itself or not at all."""
+        """Transfer the node's leaderships to other nodes, preferably `successors`, and return a description.
+
+        Return "" if the node leads nothing, or if the system transfers leadership by itself or not at all.
+        """
         ...
 
     async def drain(self, node: str, grace_s: float | None, fault_id: str) -> str:
-        """End the node with the signal that its vendor names for planned restarts, and return what was done; nothing
-        if there is no such signal. The node is killed after ``grace_s``; by default it has all the time it may take."""
+        """Shut the node down with its vendor's signal for planned restarts, such as that of NATS' lame duck mode.
+
+        Return a description, or "" if there is no such signal. The node is killed after `grace_s`; None allows it the
+        full time that draining may take.
+        """
         ...
 
     def is_ephemeral(self, node: str) -> bool:
@@ -121,7 +126,7 @@ class Restarts(Protocol):
         ...
 
     def leads_when_empty(self, node: str) -> bool:
-        """Return whether a node with an ephemeral store is a leader by its configuration, whatever it holds."""
+        """Return whether the node loses its data at a restart, and still leads afterwards by configuration."""
         ...
 
     async def restore_topic(self, node: str) -> None:
@@ -129,11 +134,11 @@ class Restarts(Protocol):
         ...
 
     async def restore_emptied_groups(self, nodes: Sequence[str]) -> None:
-        """Create the topic again in each group that has lost all its stores, since these nodes stopped together."""
+        """After `nodes` were all down at once, recreate the topic in each replica group that lost all its data."""
         ...
 
     def report_blocked_start(self, node: str, fault_id: str, awaited: Sequence[str]) -> None:
-        """Record that the node became ready only after these nodes, which were to wait for it, had been started."""
+        """Report a deadlock of an ordered start: `node` became ready only after later nodes (`awaited`) started."""
         ...
 
     def is_supervised(self, node: str) -> bool:
@@ -145,8 +150,10 @@ class Restarts(Protocol):
         ...
 
     def report_crash(self, node: str, fault_id: str, *, may_read_disk: bool, call: str = "", path: str = "") -> None:
-        """Record that a fault has ended the node, with the files that it left. Call it just before its next start.
-        ``call`` and ``path`` are those of the file operation at which the node was held, if any."""
+        """Record that a fault has crashed the node, and its files if `may_read_disk`. Call it just before the restart.
+
+        `call` (such as "rename") and `path` name the file operation that triggered the crash; empty if none did.
+        """
         ...
 
     def report_failed_start(self, node: str, fault_id: str, *, is_final: bool = False) -> str:

@@ -59,30 +59,34 @@ class RiskWindow:
     def __init__(
         self, request: WindowRequest, world: World, fault_id: str, nodes: Sequence[str], roles: Mapping[str, RoleReport]
     ) -> None:
-        """Prepare a short stop of the nodes' replication or fsyncs before a fault. `pairs` gets the links to cut."""
+        """Prepare a short stop of the nodes' replication or fsyncs, which precedes a fault.
+
+        A message that is acknowledged during the stop is not safe yet, so the fault may lose it.
+        """
         self._request = request
         self._world = world
         self._cut_id = f"{fault_id}/window"
         self._nodes = nodes
         self._led_groups = _groups_led_by(nodes, roles)
-        self.pairs = _links_to_cut(request, nodes, roles)
+        self.pairs = _links_to_cut(request, nodes, roles)  # (source, destination) hosts
         self._is_cut = False
         self._nodes_with_blocked_fsync: list[str] = []
-        self._leak_probe: asyncio.Future[Matrix] | None = None
+        self._leak_probe: asyncio.Future[Matrix] | None = None  # checks in the background that no packet passes the cut
 
-        # The stop is attempted again if the sends during it show nothing. The flags describe the last attempt.
-        self._may_be_blocked_by_older_send = False
+        # The stop may be attempted several times. The flags describe the last attempt.
+        self._may_be_blocked_by_older_send = False  # new sends may have queued behind an earlier message's fsync
         self._was_nothing_acknowledged = False
-        self._attempt_spans_ns: list[tuple[int, int]] = []  # of all attempts, on the clock of the history
+        self._attempt_spans_ns: list[tuple[int, int]] = []  # (begin, end) of each attempt
 
     async def run(self) -> None:
-        """Stop the targets' replication or fsyncs, and return when the fault is due, with these still stopped.
+        """Stop the targets' replication or fsyncs, and return with them still stopped, so that the fault can follow.
 
-        Raises FaultError and LeverError; call `abandon` then.
+        An attempt is conclusive if it shows whether sends are acknowledged during the stop. After a FaultError or
+        LeverError, the caller must call `abandon`.
         """
         self._check_has_followers()
         is_conclusive = await self._attempt_until_conclusive()
-        if is_conclusive and self._needs_confirmation():
+        if is_conclusive and self._needs_confirmation():  # no send was acknowledged, which may have been chance
             await self._let_cluster_recover()
             await self._attempt_until_conclusive()  # the fault follows, whatever this shows
 
@@ -100,11 +104,11 @@ class RiskWindow:
         return self._was_nothing_acknowledged and len(self._nodes_with_blocked_fsync) > 1
 
     async def leaks(self) -> list[Pair]:
-        """Return the pairs of hosts between which a probe has passed the cut."""
-        if self._leak_probe is None:
+        """Return the (source, destination) replication links that were cut, but let a probe packet through."""
+        if self._leak_probe is None:  # no links were cut
             return []
-        matrix = await self._leak_probe
-        return sorted(self.pairs & (matrix.datagrams | matrix.flows))
+        reachability = await self._leak_probe
+        return sorted(self.pairs & (reachability.datagrams | reachability.flows))
 
     async def end_cut(self) -> None:
         """Restore the replication links that were cut, after the background check for leaking packets has ended."""
@@ -124,27 +128,27 @@ class RiskWindow:
             await self._disks().disarm(self._nodes_with_blocked_fsync.pop())
 
     def text(self) -> str:
-        """Return the window in words, for the description of its fault."""
+        """Describe the last stop of replication or fsyncs, such as "after 150 ms without replication"."""
         begin_ns, end_ns = self._attempt_spans_ns[-1]
         return f"after {(end_ns - begin_ns) / 1e6:.0f} ms without {self._request.stopped}"
 
     def evidence(self) -> dict[str, object]:
-        """Return the window as the history records it."""
-        *earlier, (begin_ns, end_ns) = self._attempt_spans_ns
+        """Describe for the history the stop of replication or fsyncs before a fault."""
+        *earlier_attempts, (begin_ns, end_ns) = self._attempt_spans_ns
         return {
             "stopped": self._request.stopped.value,
             "from": begin_ns,
             "to": end_ns,
-            "groups": self._led_groups,
+            "groups": self._led_groups,  # the replica groups that the targets lead
             "cut": sorted(self.pairs),
-            "earlier": earlier,
-            "may_be_stuck": self._may_be_blocked_by_older_send,
+            "earlier": earlier_attempts,
+            "may_be_stuck": self._may_be_blocked_by_older_send,  # sends may have queued behind an earlier fsync
         }
 
     async def _attempt_until_conclusive(self) -> bool:
-        """Repeat `_attempt` until one is conclusive, at most `ATTEMPTS` times, and return whether one was.
+        """Stop replication or fsyncs up to `ATTEMPTS` times, until it is clear whether sends still succeed.
 
-        Replication and fsyncs go on between the attempts, and stay stopped after the last one.
+        Return whether it became clear. Both resume between the attempts, and stay stopped after the last one.
         """
         for _ in range(ATTEMPTS - 1):
             if await self._attempt():
@@ -153,19 +157,23 @@ class RiskWindow:
         return await self._attempt()
 
     async def _let_cluster_recover(self) -> None:
-        """Let replication and fsyncs go on for a while, so that the cluster recovers before they are stopped again."""
+        """Resume replication and fsyncs, and let the cluster recover before they are stopped again.
+
+        If the last stop may have caught a message in mid-fsync and so blocked all later sends, also wait for a moment
+        with no send in flight.
+        """
         await self.abandon()  # resumes both
         recovery_s = 2 * self._request.longest_s  # TCP has backed off during the stop, and must retransmit
         if self._world.sends is not None and self._may_be_blocked_by_older_send:
-            take_snapshot = self._world.sends.watch(self._led_groups)
+            read_sends = self._world.sends.watch(self._led_groups)  # tracks all sends from now on
             await asyncio.sleep(recovery_s)
-            await _await_no_send_in_flight(take_snapshot, timeout_s=GAP_WAIT_WINDOWS * self._request.longest_s)
+            await _await_no_send_in_flight(read_sends, timeout_s=GAP_WAIT_WINDOWS * self._request.longest_s)
         else:
             await asyncio.sleep(recovery_s)
 
     async def _attempt(self) -> bool:
-        """Stop replication or fsyncs, wait, and record that time span. Return whether the attempt is conclusive."""
-        if self._world.sends is not None:
+        """Stop replication or fsyncs, wait, and record that time span. Return False if the stop should be repeated."""
+        if self._world.sends is not None:  # the lab's own producers run, so their sends can be observed
             return await self._attempt_under_load(self._world.sends)
         await self._stop_replication_or_fsyncs()
         begin_ns = self._world.now_ns()
@@ -174,27 +182,37 @@ class RiskWindow:
         return True  # no sends can be observed, so another attempt would show no more
 
     async def _attempt_under_load(self, sends: Sends) -> bool:
-        """Stop replication or fsyncs until enough sends were made. Return whether their outcomes are conclusive."""
-        snapshot_all_sends = sends.watch(self._led_groups)  # stopping takes time, and this sees the sends during it
+        """Stop replication or fsyncs, observe a few sends, and store the outcome and the time span of this attempt.
+
+        Return whether it is conclusive: a send was acknowledged, or one waited and was not just queued behind an older
+        message. `sends.watch` returns a function that reports the sends since that call.
+        """
+        read_all_sends = sends.watch(self._led_groups)  # includes the sends made while the stop takes effect
         await self._stop_replication_or_fsyncs()
         begin_ns = self._world.now_ns()
         sends_after_stop = await self._await_sends(sends.watch(self._led_groups))
-        self._may_be_blocked_by_older_send = self._may_older_send_block(snapshot_all_sends())
+        self._may_be_blocked_by_older_send = self._may_older_send_block(read_all_sends())
         self._was_nothing_acknowledged = not sends_after_stop.acknowledged
         is_conclusive = self._is_conclusive(sends_after_stop)
         self._attempt_spans_ns.append((begin_ns, self._world.now_ns()))
         return is_conclusive
 
     def _may_older_send_block(self, since_stopping_began: SendsSeen) -> bool:
-        """Return whether any send was acknowledged after the lab began to block the fsyncs of several nodes.
+        """Return whether new sends may be stuck behind a message that was in flight when fsyncs were blocked.
 
-        One node may have synced that message, while another hangs in its fsync and takes no further ones.
+        The sign is any acknowledgement since then: one node has synced that message, while another may hang in its
+        fsync and accept no further ones.
         """
+        # Of the sends that began after the blocking started, and of those that began before it.
         acknowledgements = since_stopping_began.acknowledged + since_stopping_began.acknowledged_older
         return acknowledgements > 0 and len(self._nodes_with_blocked_fsync) > 1
 
     def _is_conclusive(self, sends: SendsSeen) -> bool:
-        """Return whether a send was acknowledged, or clearly left waiting, while replication or fsyncs were stopped."""
+        """Return whether the sends show if the broker acknowledges while its replication or fsyncs are stopped.
+
+        An acknowledged send shows that it does. An overdue send shows that it does not, unless that send may only be
+        queued behind an older message.
+        """
         if sends.acknowledged > 0:
             return True
         has_overdue_send = self._conclusive_sends(sends) > 0
@@ -217,15 +235,18 @@ class RiskWindow:
         self._leak_probe = asyncio.ensure_future(world.network.matrix(world.ledger.cut_links()))
 
     async def _hold_syncs(self) -> None:
-        """Block the fsyncs of all targets that have a process. Raises the first error after all disks have answered."""
+        """Block the fsyncs of all running or paused targets.
+
+        An error is raised only after all disks have answered, so that none gets blocked after the caller's cleanup.
+        """
         disks = self._disks()
         state = self._world.processes.state
         nodes = [node for node in self._nodes if state(node) in (NodeState.RUNNING, NodeState.PAUSED)]
         self._nodes_with_blocked_fsync = nodes
-        outcomes = await asyncio.gather(*map(disks.hold_syncs, nodes), return_exceptions=True)
-        for outcome in outcomes:
-            if outcome is not None:  # raised only now, so that no disk is held after `abandon`
-                raise outcome
+        errors = await asyncio.gather(*map(disks.hold_syncs, nodes), return_exceptions=True)
+        for error in errors:
+            if error is not None:
+                raise error
 
     async def _await_sends(self, read_sends: Callable[[], SendsSeen]) -> SendsSeen:
         """Wait until enough sends are acknowledged or overdue, at most for `longest_s`. Return the sends so far."""
@@ -238,7 +259,10 @@ class RiskWindow:
                 return seen
 
     def _conclusive_sends(self, seen: SendsSeen) -> int:
-        """Return the number of acknowledged sends or, if larger, of sends old enough to have been acknowledged."""
+        """Count the sends with a clear outcome: the acknowledged ones or, if more, those that had time to be answered.
+
+        That time is the fraction `ANSWER_SHARE` of the longest stop of replication or fsyncs (`longest_s`).
+        """
         time_to_answer_ns = int(ANSWER_SHARE * self._request.longest_s * 1e9)
         cutoff_ns = self._world.now_ns() - time_to_answer_ns
         old_enough = sum(begun_ns <= cutoff_ns for begun_ns in seen.begun_ns)
@@ -266,13 +290,13 @@ async def _await_no_send_in_flight(take_snapshot: Callable[[], SendsSeen], timeo
 
 
 def _groups_led_by(nodes: Collection[str], roles: Mapping[str, RoleReport]) -> list[str]:
-    """Return the groups whose sends only these nodes can acknowledge."""
+    """Return the replica groups (or partitions) that one of `nodes` leads, and that no other node claims to lead."""
     led_by_nodes: set[str] = set()
     led_by_others: set[str] = set()
     for report in roles.values():
         if report.role is not Role.MASTER or not report.running:
             continue
-        memberships = report.parts or (Part(report.group, report.role),)
+        memberships = report.parts or (Part(report.group, report.role),)  # a node without partitions has one group
         led_groups = {membership.group for membership in memberships if membership.role is Role.MASTER}
         if report.node in nodes:
             led_by_nodes |= led_groups
@@ -282,7 +306,7 @@ def _groups_led_by(nodes: Collection[str], roles: Mapping[str, RoleReport]) -> l
 
 
 def _links_to_cut(request: WindowRequest, nodes: Collection[str], roles: Mapping[str, RoleReport]) -> frozenset[Pair]:
-    """Return the links from the targets (`nodes`) to their peers that the option ``window`` cuts before a fault."""
+    """Return the (source, destination) links to cut in order to stop replication from `nodes`, as `request` asks."""
     links = _links_to_peers(nodes, roles)
     if request.cuts_outside:  # the targets still replicate to each other
         target_hosts = {roles[node].host for node in nodes}
@@ -293,8 +317,10 @@ def _links_to_cut(request: WindowRequest, nodes: Collection[str], roles: Mapping
 
 
 def _links_to_peers(nodes: Collection[str], roles: Mapping[str, RoleReport]) -> frozenset[Pair]:
-    """Return the links from each of these nodes to the other nodes of its kind. The way back stays open, so that the
-    followers can still confirm what they have."""
+    """Return the (source, destination) links from each of `nodes` to the other servers of its kind, such as brokers.
+
+    The reverse links are left out, so that followers can still acknowledge what they have when these are cut.
+    """
     servers = [report for report in roles.values() if report.role not in _WITHOUT_REPLICAS]
     targets = [report for report in servers if report.node in nodes]
     return frozenset(

@@ -27,6 +27,7 @@ HELD_MOST_S = 120.0
 
 
 async def _unrecorded(step: FaultRun, action: Action) -> Record:
+    """Stop (inject) or start (heal) one node of a rolling restart, without writing that to the history."""
     return await (step.inject() if action is Action.INJECT else step.heal())
 
 
@@ -145,7 +146,7 @@ class Roll:
         }
 
     async def prove_injected(self, world: World) -> Proof:
-        """Every target was restarted, and each of these steps is proven."""
+        """Return success unless the rolling restart was aborted. Each node's restart has been verified already."""
         del world
         return Proof.of(False, reason=self._abort_reason) if self._abort_reason else Proof.of(True)
 
@@ -154,7 +155,7 @@ class Roll:
         return Done((), "nothing to heal: each node was started again", world.now_ns())
 
     async def prove_healed(self, world: World) -> Proof:
-        """Nothing was to be healed."""
+        """Return success, since a rolling restart starts its nodes itself and leaves no healing to verify."""
         del world
         return Proof.of(True)
 
@@ -166,14 +167,17 @@ class Roll:
             node = self._next_node(remaining, roles, restarts)
             remaining.remove(node)
             await self._restart_node(world, restarts, fault_id, node, remaining)
-            if remaining and self._pace.is_patient:  # it takes leaders last, and these may have changed
+            if remaining and self._pace.is_patient:  # this mode restarts leaders last, and they may have changed
                 roles = await world.roles.roles()
 
     async def _restart_node(
         self, world: World, restarts: Restarts, fault_id: str, node: str, remaining: Sequence[str]
     ) -> None:
-        """Stop one node, start it again, and wait until the next of the `remaining` nodes may be stopped."""
-        await self._await_process(world, restarts, node)
+        """Stop one node, start it again, and wait until the next of the `remaining` nodes may be stopped.
+
+        A patient rolling restart waits for a healthy cluster. Otherwise the node's open port suffices.
+        """
+        await self._await_process(world, restarts, node)  # another fault may have killed or paused it
         self._raise_if_a_step_failed()
         step = await self._stop_node(world, restarts, fault_id, node)
         await asyncio.sleep(self._down_s(restarts))
@@ -194,7 +198,8 @@ class Roll:
     async def _stop_node(self, world: World, restarts: Restarts, fault_id: str, node: str) -> Step:
         """Shut one node down, and return its step of the rolling restart.
 
-        In a patient roll, the node first hands its leadership to the nodes that are restarted already.
+        With ``wait=caught-up`` (`is_patient`), the node first hands its leadership to the nodes that are restarted
+        already. ``successors=None`` skips that handover.
         """
         restarted_nodes = [step.restart.node for step in self._node_restarts]
         step = self._new_step(
@@ -208,7 +213,10 @@ class Roll:
         await self.surroundings.run_and_record(step.run, Action.INJECT)
 
     async def _await_recovery(self, node: str, restarts: Restarts, remaining: Sequence[str]) -> None:
-        """After a node's start, wait for a healthy cluster, unless that needs the restart of `remaining` nodes."""
+        """Wait until the cluster is healthy after the restart of `node`. Raises RollStoppedError at the timeout.
+
+        Do not wait if replication cannot resume until the `remaining` nodes are restarted, too.
+        """
         self._raise_if_a_step_failed()
         if not self._is_replication_blocked(restarts, remaining):
             error_text = f"after the restart of {node} the cluster was not healthy"
@@ -229,7 +237,7 @@ class Roll:
         return has_empty_leader and any(restarts.is_ephemeral(node) for node in remaining)
 
     async def _choose_nodes(self, world: World, restarts: Restarts) -> tuple[tuple[str, ...], Mapping[str, RoleReport]]:
-        """Return the nodes to restart, and the current roles. A patient roll first waits for a healthy cluster."""
+        """Return the nodes to restart, and each node's role. With ``wait=caught-up``, first await a healthy cluster."""
         if self._pace.is_patient:
             await self._await_health(restarts, error_text="the cluster was not healthy")
         roles = await roles_for(self._target_selector, world)
@@ -252,9 +260,11 @@ class Roll:
         return step
 
     def _is_start_hindered(self) -> bool:
+        """Return whether another fault is active, which excuses a slow start of a node."""
         return self.surroundings.has_other_faults()
 
     def _down_s(self, restarts: Restarts) -> float:
+        """Return how many seconds each node stays down: the option ``down``, or else the cluster's default."""
         return restarts.down_s if self._pace.down_s is None else self._pace.down_s
 
     def _start_in_background(self, step: Step, restarts: Restarts) -> asyncio.Future[Record]:
@@ -295,7 +305,7 @@ class Roll:
             raise RollStoppedError(f"{error_text} within {timeout_s:g} s: {'; '.join(problems)}{log_quote}")
 
     async def _await_process(self, world: World, restarts: Restarts, node: str) -> None:
-        """Wait until the node runs, since another fault may hold it."""
+        """Wait until the node runs; another fault may have killed or paused it. Raises RollStoppedError."""
 
         async def obstacles() -> list[str]:
             state = world.processes.state(node)
@@ -307,32 +317,35 @@ class Roll:
     async def _await_no_obstacles(
         self, limit_s: float, obstacles: Callable[[], Awaitable[Sequence[str]]], steady_s: float
     ) -> Sequence[str]:
-        """Poll `obstacles`, the reasons not to go on, until there has been none for ``steady_s``; then return nothing.
+        """Poll `obstacles` for problems, such as lagging replicas. Return () once there have been none for `steady_s`.
 
-        After ``limit_s``, which other active faults extend, return the remaining ones. Raises RollStoppedError if the
-        load is stopped.
+        At the timeout, `limit_s`, return the remaining problems. The timeout restarts while other faults are active,
+        but grows by at most `HELD_MOST_S`. Raises RollStoppedError if the load is stopped.
         """
         now = asyncio.get_running_loop().time
         deadline = now() + limit_s
-        latest_deadline = deadline + HELD_MOST_S
-        clear_since = None
+        hard_deadline = deadline + HELD_MOST_S
+        healthy_since = None
         while not self.surroundings.is_stopped():
-            current_obstacles = await obstacles()
-            if not current_obstacles:
-                clear_since = now() if clear_since is None else clear_since
-                if now() - clear_since >= steady_s:
+            problems = await obstacles()
+            if not problems:
+                healthy_since = now() if healthy_since is None else healthy_since
+                if now() - healthy_since >= steady_s:
                     return ()
             else:
-                clear_since = None
+                healthy_since = None
                 if self.surroundings.has_other_faults():
-                    deadline = min(now() + limit_s, latest_deadline)
+                    deadline = min(now() + limit_s, hard_deadline)
                 if now() >= deadline:
-                    return current_obstacles
+                    return problems
             await asyncio.sleep(POLL_S)
         raise RollStoppedError("the load was stopped")
 
     def _change_evidence(self, restarts: Restarts, versions_before: Mapping[str, str]) -> dict[str, object]:
-        """Return from which version to which the roll led, which settings it changed, and what no node reported."""
+        """Describe for the history the version and settings that the rolling restart has changed.
+
+        "untold" lists the settings that could not be verified, since a node cannot report them.
+        """
         evidence: dict[str, object] = {"settings": self._change.shown_settings} if self._change.settings else {}
         unreported_settings = {name for step in self._node_restarts for name in step.restart.untold} - {"version"}
         if unreported_settings:
@@ -367,6 +380,7 @@ def _log_quote(restarts: Restarts, node: str) -> str:
 
 
 def _is_proven(step: FaultRun) -> bool:
+    """Return whether both the shutdown (`injected`) and the start (`healed`) of a node were verified."""
     return all(record is not None and record.verified is Verified.TRUE for record in (step.injected, step.healed))
 
 
@@ -378,7 +392,10 @@ def _failure_reasons(step: FaultRun) -> str:
 
 
 def _processes_among(world: World, roles: Mapping[str, RoleReport], names: Sequence[str]) -> tuple[str, ...]:
-    """Return the targets that are nodes of the cluster. Raises FaultError if none is."""
+    """Return those of `names` that can be restarted: no clients, and no destroyed or never started nodes.
+
+    Raises FaultError if none remains.
+    """
     nodes = tuple(
         name
         for name in names
@@ -406,9 +423,10 @@ def _restart_order(report: RoleReport | None, restarts: Restarts, *, leaders_las
 
 
 def _leadership_rank(report: RoleReport, restarts: Restarts) -> int:
-    """Return how many partitions a node leads, or -1 for a fixed leader that loses its store at a restart.
+    """Return a node's sort key in a rolling restart, lowest first: the number of partitions that it leads.
 
-    Such a leader must restart before its followers, which could not follow it with their longer logs.
+    A statically configured leader that loses its data at a restart gets -1. It must restart before its followers, which
+    could not follow it with their longer logs.
     """
     if restarts.leads_when_empty(report.node):
         return -1

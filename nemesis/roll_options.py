@@ -42,6 +42,7 @@ def _check_pace_options(text: str, options: Mapping[str, str]) -> None:
     for key, values in choices.items():
         if key in options and options[key] not in values:
             raise CatalogueError(f"{text}: {key}={options[key]}{render_nearest(options[key], values)}")
+    # For example, the option `start` is valid only with stop=all.
     requirements = {"start": ("stop", "all"), "wait": ("stop", "one"), "settle": ("wait", "port")}
     for key, (other_key, required_value) in requirements.items():
         default = choices[other_key][0]
@@ -54,7 +55,7 @@ def _parse_pace(text: str, options: Mapping[str, str]) -> Pace:
     _check_pace_options(text, options)
     times = {key: parse_seconds(text, key, options[key]) for key in ("down", "grace", "settle") if key in options}
     return Pace(
-        is_patient=options.get("wait") != "port",
+        is_patient=options.get("wait") != "port",  # by default, wait until the replicas have caught up
         down_s=times.get("down"),
         grace_s=times.get("grace"),
         settle_s=times.get("settle", 0.0),

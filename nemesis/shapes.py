@@ -41,7 +41,10 @@ class ShapeWord:
 
     @property
     def written(self) -> str:
-        """The syntax for the manual, such as ``isolate-TARGET``, ``one-way-in:TARGET`` or ``replication[:GROUP]``."""
+        """The partition shape's syntax for the manual, such as ``isolate-TARGET`` or ``replication[:GROUP]``.
+
+        `word` is the shape's name, and `takes` the placeholder of its argument; empty if it has none.
+        """
         if not self.takes:
             return self.word
         if self.takes == "GROUP":  # optional

@@ -31,6 +31,10 @@ class Starve(ResourceFault):
     kind = "starve"
 
     def __init__(self, asked: str, share: Share, *, word: str = "", after_s: float = 0.0) -> None:
+        """Prepare to put the CPU and memory limits `share` on the target `word`, such as "leader".
+
+        `asked` is the fault's text for the history, and `after_s` its delay after an awaited election.
+        """
         super().__init__(asked, word=word, after_s=after_s)
         self._requested_limits = share
 
@@ -93,7 +97,10 @@ def _strictest(shares: Sequence[Share]) -> Share:
 
 
 def _has_intended_limits(world: World, target: TargetNode, measured: LimitProbe) -> bool:
-    """Whether the kernel has a limit for exactly those resources that the active faults limit."""
+    """Return whether the kernel limits exactly those resources (CPU, memory) that the active faults should limit.
+
+    `cpu_most` and `memory_most` are the kernel's limits, or None if unlimited. The amounts are not compared.
+    """
     intended = _strictest(_active_limits(world, target))
     cpu_agrees = (intended.cpu is None) == (measured.cpu_most is None)
     memory_agrees = (intended.memory is None) == (measured.memory_most is None)
@@ -108,7 +115,7 @@ def _limits(world: World) -> Limits:
 
 
 def _parse_share(text: str, options: Mapping[str, str]) -> Share:
-    """Return the CPU time and the memory that the options leave to a node."""
+    """Return the limits for options such as ``cpu=5%,memory=256MB``. `text` is the whole fault, for error messages."""
     if not options:
         options = {"cpu": "10%"}
     return Share(_parse_cpu(text, options.get("cpu")), _parse_memory(text, options.get("memory")))

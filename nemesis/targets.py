@@ -128,7 +128,7 @@ SITE = "site-"
 
 
 def is_data_centre(word: str) -> bool:
-    """Whether the word names a zone."""
+    """Return whether a fault's target names a data centre (also called zone or site), such as "site-b"."""
     return word.startswith(SITE)
 
 
@@ -171,11 +171,14 @@ def _includes_leader(keyword: str) -> bool:
 
 
 def has_leader(word: str, roles: Mapping[str, RoleReport]) -> bool:
-    """Whether each group in a target such as ``broker-a/leader`` has a living leader; all groups if it names none."""
+    """Return whether each group named in the target `word`, such as ``broker-a/leader``, has a living leader.
+
+    If the target names no group, all replica groups need one.
+    """
     reports = list(roles.values())
-    with_leader = _scopes_with_leader(reports)
-    required = _named_scopes(word) or _replication_groups(reports)
-    return bool(with_leader) and required <= with_leader
+    groups_with_leader = _scopes_with_leader(reports)
+    required_groups = _named_scopes(word) or _replication_groups(reports)
+    return bool(groups_with_leader) and required_groups <= groups_with_leader
 
 
 def _scopes_with_leader(reports: list[RoleReport]) -> set[str]:
@@ -197,16 +200,22 @@ def _replication_groups(reports: Sequence[RoleReport]) -> set[str]:
 
 
 def in_each_group(reports: Iterable[RoleReport]) -> list[RoleReport]:
-    """One report for each group that a node belongs to, with its role there."""
-    by_group = []
+    """Expand node reports into one report per replica, with the node's role and epoch in that replica group.
+
+    A broker with three partitions (`parts`) gives three reports. A node without partitions gives one.
+    """
+    replicas = []
     for report in reports:
         memberships = report.parts or (Part(report.group, report.role, report.epoch),)
-        by_group += [replace(report, group=one.group, role=one.role, epoch=one.epoch, parts=()) for one in memberships]
-    return by_group
+        replicas += [replace(report, group=one.group, role=one.role, epoch=one.epoch, parts=()) for one in memberships]
+    return replicas
 
 
 def _embedded_role_reports(reports: Iterable[RoleReport]) -> list[RoleReport]:
-    """Return a report for the second role of each broker that has one, such as a Kafka broker that is a controller."""
+    """Return an extra report for each broker with a second role (`hosted`), such as Kafka's controller.
+
+    The extra report shows the broker as a member of only that role's group, such as "controller".
+    """
     return [replace(report, group=report.hosted.group, parts=(report.hosted,)) for report in reports if report.hosted]
 
 
@@ -251,14 +260,21 @@ def _resolve_part(part: str, roles: Mapping[str, RoleReport], rng: random.Random
 
 
 def _redirect_embedded_role(selector: str, reports: Sequence[RoleReport]) -> str:
-    """Rewrite a target such as ``controller`` if that role runs inside name servers, or only inside brokers."""
+    """Rewrite a target that names a role without nodes of its own, so that it selects the nodes that run the role.
+
+    If controllers run inside name servers, "controllers" becomes "namesrvs". If they run only inside brokers,
+    "controller" becomes "controller/leader", the broker that is the active controller.
+    """
     for role in _roles_inside_name_servers(reports):
-        selector = re.sub(rf"^{role}(?=s?$|/)", "namesrv", selector)  # in ROLE, ROLEs and ROLE/…
+        selector = re.sub(rf"^{role}(?=s?$|/)", "namesrv", selector)  # also before a plural "s" or a slash
     return f"{selector}/leader" if _runs_only_inside_brokers(selector, reports) else selector
 
 
 def _roles_inside_name_servers(reports: Sequence[RoleReport]) -> set[str]:
-    """Return the further roles that name servers run, such as "controller". Each is reported as a group."""
+    """Return the names of the extra roles that run inside name servers, such as RocketMQ's "controller".
+
+    A name server reports each such role as the membership of a group with that name, in `parts`.
+    """
     name_servers = [report for report in reports if report.role is Role.NAME_SERVER]
     return {membership.group for report in name_servers for membership in report.parts}
 
@@ -271,7 +287,10 @@ def _runs_only_inside_brokers(role: str, reports: Sequence[RoleReport]) -> bool:
 
 
 def _candidates_in_scope(scope: str, keyword: str, reports: Sequence[RoleReport]) -> list[RoleReport]:
-    """Return the nodes among which the target ``scope/keyword`` selects. Raises TargetError for an unknown scope."""
+    """Return the nodes that the prefix (`scope`) of a target such as ``broker-a/leader`` stands for.
+
+    The prefix is a role, a site or a replica group. `keyword` follows the slash. Raises TargetError if nothing matches.
+    """
     candidates = (
         _relabelled_as_brokers(scope, keyword, reports)  # controller/majority
         or [report for report in reports if scope in (report.kind, report.site)]  # broker/one, site-b/one
@@ -284,13 +303,14 @@ def _candidates_in_scope(scope: str, keyword: str, reports: Sequence[RoleReport]
 
 
 def _relabelled_as_brokers(kind: str, keyword: str, reports: Sequence[RoleReport]) -> list[RoleReport]:
-    """Return the nodes of a kind such as "controller", relabelled as the brokers of one group.
+    """Return the nodes of a `kind` such as "controller", disguised as the brokers of one group.
 
-    That lets a target such as ``controller/majority`` work, since its keyword selects only among brokers.
+    Keywords such as "majority" select only among brokers, so this makes the target ``controller/majority`` work.
     """
-    wants_leader = ROLE_WORDS.get(keyword) is Role.MASTER  # inside brokers, only the leader is known
+    # A controller that runs inside a broker can be selected only as ``controller/leader``.
+    wants_leader = ROLE_WORDS.get(keyword) is Role.MASTER
     members = _helper_nodes(kind, reports, include_embedded=wants_leader)
-    generic_broker = Role.UNKNOWN
+    generic_broker = Role.UNKNOWN  # counts as a broker; each report's `parts` still say who leads
     return [replace(member, role=generic_broker, group=kind) for member in members]
 
 
@@ -307,9 +327,9 @@ def _by_word(word: str, reports: Sequence[RoleReport], rng: random.Random) -> Se
     brokers = _brokers(reports)
     if is_data_centre(word):
         return [report for report in reports if report.site == word]
-    if word in SHARE_WORDS:
+    if word in SHARE_WORDS:  # one, minority, majority, all
         return _draw_brokers(word, brokers, rng)
-    if word in LED_WORDS:
+    if word in LED_WORDS:  # leader-minority, leader-majority
         return _draw_leader_with_followers(word, in_each_group(brokers), rng)
     if word == LONGEST_LOG:
         return _with_longest_log(brokers)
@@ -317,13 +337,13 @@ def _by_word(word: str, reports: Sequence[RoleReport], rng: random.Random) -> Se
         return _busiest_consumer(reports)
     if word == RESTARTED:
         return _last_restarted(brokers)
-    if members := _by_declared_role(word, reports, rng):
+    if members := _by_declared_role(word, reports, rng):  # a system's own role, such as "controller"
         return members
     if word == NON_LEADER:
         return _non_leader(brokers, rng)
     if word == CLUSTER:
         return [report for report in reports if report.role is not Role.CLIENT]
-    candidates = _candidates_for_role_word(word, reports)
+    candidates = _candidates_for_role_word(word, reports)  # a built-in role, such as "leader" or "clients"
     is_plural = word.endswith("s")
     return candidates if is_plural else _draw_one(candidates, rng)
 
@@ -364,13 +384,16 @@ def _by_declared_role(word: str, reports: Sequence[RoleReport], rng: random.Rand
 
 
 def _candidates_for_role_word(word: str, reports: Sequence[RoleReport]) -> list[RoleReport]:
-    """Return the nodes for a word such as ``leader`` or ``clients``, preferably living ones, and no stale leaders."""
+    """Return all nodes with the role that `word` names, such as "leader" or "clients". Raises UnknownTargetError.
+
+    Except for "broker", nodes that answer are preferred. A leader with an outdated epoch is left out.
+    """
     singular = PLURALS.get(word, word)
     if singular == "broker":
         return _brokers(reports)
     if singular not in ROLE_WORDS:
         raise UnknownTargetError(word)
-    means_all = word.endswith("s")  # so a node that is only slow to answer must not be missed
+    means_all = word.endswith("s")  # a plural must also include the nodes that are only slow to answer
     members = _prefer_living(_nodes_acting_as(singular, reports), keep_slow=means_all)
     if ROLE_WORDS[singular] is Role.MASTER:
         return [report for report in members if _has_newest_epoch(report, members)]
@@ -420,7 +443,11 @@ def _non_leader(brokers: Sequence[RoleReport], rng: random.Random) -> Sequence[R
 
 
 def _non_leader_candidates(brokers: Sequence[RoleReport]) -> list[RoleReport]:
-    """Return the followers and coordinators that lead nothing, or else all brokers that follow in some group."""
+    """Return the brokers that the target "non-leader" may select.
+
+    Preferred are brokers that lead no partition, but follow in one or coordinate the consumer group. If there are none,
+    any broker that follows in some partition will do.
+    """
     follower_names = {replica.node for replica in _replicas_with_role(Role.SLAVE, brokers)}
     non_leaders = [broker for broker in brokers if broker.role is not Role.MASTER]
     # A broker without a replica affects the load only if it is the coordinator.
@@ -439,12 +466,16 @@ def _singular_and_plurals(noun: str) -> tuple[str, ...]:
 
 
 def _has_system_specific_kind(report: RoleReport) -> bool:
-    """Return whether a node is of a kind that its system defines, such as "controller", and not of a built-in one."""
+    """Return whether a node's role name (`kind`) is special to its system, such as "controller".
+
+    Names that all systems share, such as "broker" or "proxy", are not, unless the system has declared its own role with
+    that name. Such a node has `Role.OTHER`.
+    """
     if not report.kind:
         return False
-    reserved_names = {*ROLE_WORDS, "broker"} - {PRODUCER, CONSUMER}  # a system may reuse these two
-    has_no_built_in_role = report.role is Role.OTHER
-    return has_no_built_in_role or report.kind not in reserved_names
+    shared_names = {*ROLE_WORDS, "broker"} - {PRODUCER, CONSUMER}  # a system may reuse these two
+    is_declared_by_system = report.role is Role.OTHER
+    return is_declared_by_system or report.kind not in shared_names
 
 
 def _prefer_living(members: list[RoleReport], *, keep_slow: bool) -> list[RoleReport]:
@@ -471,16 +502,16 @@ def _draw_leader_with_followers(word: str, brokers: Sequence[RoleReport], rng: r
     if not leaders:
         return []
     followers = [report for report in brokers if report.group == leaders[0].group and report.node != leaders[0].node]
-    size = len(followers) + 1
-    count = LED_WORDS[word](size)
+    group_size = len(followers) + 1
+    count = LED_WORDS[word](group_size)  # the size of that minority or majority
     if count == 0:
-        raise TargetError(f"{size} brokers have no minority")
+        raise TargetError(f"{group_size} brokers have no minority")
     return [leaders[0], *rng.sample(followers, count - 1)]
 
 
 def _draw_brokers(word: str, brokers: Sequence[RoleReport], rng: random.Random) -> Sequence[RoleReport]:
     """Draw as many brokers as ``one``, ``minority``, ``majority`` or ``all`` means."""
-    count = SHARE_WORDS[word](len(brokers))
+    count = SHARE_WORDS[word](len(brokers))  # for example, "majority" of 5 is 3
     if not brokers:
         return []
     if count == 0:

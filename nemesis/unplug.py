@@ -64,9 +64,10 @@ class Unplug:
                 raise FaultError(f"{host} has only one network interface and would be cut off: use blackhole:{host}")
 
     def _reserve_active_interfaces(self, world: World, hosts: tuple[str, ...]) -> dict[str, int]:
-        """Return the interface that each host uses, and record it as unplugged by this fault.
+        """Return the number of the network interface that each host uses, and record that this fault will unplug it.
 
-        Raises FaultError if another fault has unplugged one. The kernel reports that late, so the records decide.
+        Raises FaultError if another fault has unplugged an interface of one of the hosts. That is looked up in the
+        record of active faults (`ledger`), since the kernel reports a lost carrier late.
         """
         busy_hosts = [host for host in hosts if world.ledger.conditions(host, UnpluggedInterface)]
         if busy_hosts:

@@ -80,7 +80,7 @@ MOMENTS: Final = {
 
 @cache
 def declared_kind(word: str) -> Kind:
-    """Return the declaration of the kind with this word. Raises LookupError if there is none."""
+    """Import the module of the fault named `word`, such as "kill", and return its `Kind`. Raises LookupError."""
     for member in vars(importlib.import_module(MODULES[word])).values():
         if isinstance(member, Kind) and member.word == word:
             return member
@@ -110,14 +110,15 @@ def target_of(text: str) -> str:
 
 
 def kinds_with(*members: Effect | Need) -> tuple[str, ...]:
-    """Return the kinds that have one of these effects or needs when they are written without options."""
+    """Return the names of the faults, such as "kill", that by default have one of these effects or requirements."""
     return tuple(kind.word for kind in all_kinds() if kind.effects.has(*members))
 
 
 def effects_of(text: str) -> Effects:
-    """Return the declared effects of a fault as a plan writes it, such as ``disk:leader,how=slow`` or ``partition``.
+    """Return what a fault such as ``disk:leader,how=slow`` does, and what it requires of the cluster (`needs`).
 
-    Nothing is refused, so that a plan can be asked before it is checked. An unknown kind has no effects.
+    The text is not validated, and an unknown kind of fault has no effects. A fault that is triggered by a file
+    operation also requires that the nodes' files are watched.
     """
     if kind_of(text) not in MODULES:
         return Effects()
@@ -139,8 +140,11 @@ def _options_of(text: str) -> dict[str, str]:
 
 
 def _declared_effects(kind: Kind, target: str, options: Mapping[str, str]) -> Effects:
-    """Return the effects that a kind of fault declares for one of the options, or else for the target, or else its
-    default ones."""
+    """Return the effects of a kind of fault, given its target and options.
+
+    An option such as ``how=slow`` may override the default effects (`effects_with`). Otherwise the target may, as in
+    ``deploy:stop`` (`effects_by_word`).
+    """
     for key, value in options.items():
         for option in (f"{key}={value}", key):
             if option in kind.effects_with:

@@ -84,10 +84,10 @@ def _with_node_names(targets: Sequence[str], elections: Mapping[_ElectionTarget,
 
 
 async def await_election_target(word: str, world: World, after_s: float = 0.0) -> tuple[str, dict[str, object]]:
-    """Wait for the election that a target such as ``broker-a/elected+client`` depends on, and `after_s` longer.
+    """If the target `word` contains "elected" or "voter", wait for the next election, and then for `after_s`.
 
-    Return the target with node names in place of ``elected`` and ``voter``, and the evidence. Raises FaultError if no
-    election comes, and UnsupportedError if the system has none.
+    Return (target with node names, election details): "elected+client" may become "broker-1+client". Any other target
+    is returned at once, with {}. Raises FaultError if no election comes, and UnsupportedError if the system has none.
     """
     targets = [target.strip() for target in word.split("+")]
     parsed_targets = [_election_target(target) for target in targets]
@@ -108,9 +108,9 @@ async def moment_of(
     `group` and `nodes` restrict the nodes, unless they are empty. Election logs are preferred, since they show it
     sooner than polling. Raises MomentMissedError after a timeout, and UnsupportedError if the event cannot be observed.
     """
-    if world.elections is not None:
+    if world.elections is not None:  # the nodes log their elections
         next_event = _next_logged_election(world.elections, moment, group, nodes)
-    elif world.watch is not None and moment is Moment.ELECTED:
+    elif world.watch is not None and moment is Moment.ELECTED:  # polling the roles shows winners, but no votes
         next_event = world.watch.elected(group, nodes)
     else:
         raise UnsupportedError(f"{moment.value}: nobody elects here")
@@ -129,24 +129,24 @@ async def _next_logged_election(logs: Elections, event: Moment, group: str, node
 async def in_time(
     world: World, coming: Awaitable[Seen], what: str, nodes: Collection[str], within_s: float | None
 ) -> Seen:
-    """Await the event `coming`, which triggers a fault, and return its result.
+    """Await a fault's trigger event (`coming`) for at most `within_s` (None for the default), and return its result.
 
-    Raises MomentMissedError if `within_s` passes or the load ends first. `what` (such as "won an election") and the
+    Raises MomentMissedError at the timeout, or if the test load ends first. `what` (such as "won an election") and the
     watched `nodes` are only for its message.
     """
     within_s = world.patience.moment_s if within_s is None else within_s
-    event = asyncio.ensure_future(coming)
+    trigger = asyncio.ensure_future(coming)
     load_end = asyncio.ensure_future(world.ledger.waiting_ended.wait())
-    world.ledger.note_wait()  # its listeners run only after `event` has begun to watch the logs
+    world.ledger.note_wait()  # announces that the fault now waits; the `trigger` task must be created before this
     try:
-        await asyncio.wait((event, load_end), timeout=within_s, return_when=asyncio.FIRST_COMPLETED)
-        if event.done() and not load_end.done():
-            return event.result()
+        await asyncio.wait((trigger, load_end), timeout=within_s, return_when=asyncio.FIRST_COMPLETED)
+        if trigger.done() and not load_end.done():
+            return trigger.result()
         limit = "before the load ended" if load_end.done() else f"within {within_s:g} s"
         among = f" (watched: {', '.join(nodes)})" if nodes else ""
         raise MomentMissedError(f"nobody {what} {limit}{among}")
     finally:
-        event.cancel()
+        trigger.cancel()
         load_end.cancel()
 
 

@@ -78,5 +78,5 @@ class Sends(Protocol):
     """The sends of the lab's own load."""
 
     def watch(self, groups: Collection[str]) -> Callable[[], SendsSeen]:
-        """Return a function that tells the sends to these groups from now on; without groups, all sends."""
+        """Start tracking the sends to these replica groups (all if empty). Return a function that reports them."""
         ...

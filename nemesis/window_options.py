@@ -33,10 +33,10 @@ def window_options(fault: str, ending: str) -> tuple[Option, Option]:
 def spec_after_window(
     request: Request, fault: Callable[..., Fault], shown: Mapping[str, str] | None = None, **arguments: object
 ) -> FaultSpec:
-    """Return the `FaultSpec` of a fault that may be preceded by a short stop of replication or fsyncs, as its option
-    ``window`` asks.
+    """Return a `FaultSpec` that builds the class `fault` with the request's target, `arguments` and optional window.
 
-    The class `fault` gets that as its argument `window`, beside its target and the `arguments`.
+    A window (``window=``) is a short stop of replication or fsyncs just before the fault. `shown` has the options that
+    the history records; None for all.
     """
     return request.spec_on_targets(fault, shown, window=_parse_window(request.text, request.options), **arguments)
 
@@ -68,11 +68,12 @@ def _parse_what_to_stop(text: str, value: str) -> Stopped:
 
 
 def _check_window_fits_fault(text: str, what_to_stop: Stopped) -> None:
-    """Raise CatalogueError if fsyncs or replication cannot usefully be stopped before the fault `text`."""
+    """Raise CatalogueError if the fault `text` cannot follow a short stop of fsyncs or replication (window)."""
     effects = effects_of(text)
     if what_to_stop is Stopped.FSYNC and not effects.has(Effect.LOSES_UNSYNCED):
         raise CatalogueError(f"{text}: an fsync matters only to a power cut; write window=replication, or use power")
-    if effects.permanent:  # a destroy without rejoin=yes is never healed, so its links would stay cut
+    # Only destroy without rejoin=yes is permanent. No healing would restore the links cut to stop replication.
+    if effects.permanent:
         raise CatalogueError(f"{text}: the cut of this window lasts until the healing; add rejoin=yes")
 
 

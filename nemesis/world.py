@@ -129,7 +129,7 @@ class Processes(Protocol):
         ...
 
     def state(self, node: str) -> NodeState:
-        """The state as the supervisor knows it."""
+        """Return whether the node's process is running, paused, dead etc., according to its supervisor."""
         ...
 
     def pid(self, node: str) -> int | None:
@@ -169,7 +169,7 @@ class Processes(Protocol):
         ...
 
     async def port(self, node: str, timeout_s: float) -> PortState:
-        """Ask the node something simple through its service port, from inside its host."""
+        """Query the node's port from its own host. Return whether it answers, refuses or is silent."""
         ...
 
     async def store_gone(self, node: str) -> bool:
@@ -181,9 +181,9 @@ class GracefulTermination(Protocol):
     """Termination of nodes by SIGTERM, which lets them shut down in order."""
 
     async def terminate(self, node: str, grace_s: float, fault_id: str) -> str:
-        """SIGTERM the node and wait for its end; SIGKILL if that takes longer than it may. Return what was done.
+        """Send SIGTERM to the node and wait for its exit; send SIGKILL after `grace_s`. Return a description.
 
-        Raises LeverError if it does not run.
+        Raises LeverError if the node is not running.
         """
         ...
 
@@ -292,7 +292,7 @@ class BrokerGroups(Protocol):
         ...
 
     async def routes(self, group: str) -> Mapping[str, str]:
-        """What each name server that answers says about the group's queues; see `nemesis.broker_groups`."""
+        """Return how each answering name server lists a broker group: "writable", "read-only" or "absent"."""
         ...
 
     async def open(self, group: str) -> str:
@@ -304,7 +304,7 @@ class BrokerGroups(Protocol):
         ...
 
     async def await_consumed(self, group: str) -> str:
-        """Wait until a closed group gets no more messages, and consumers have committed all; return how many."""
+        """Wait until a read-only broker group gets no more messages and all are consumed. Return a description."""
         ...
 
 
@@ -325,9 +325,9 @@ class Members(Protocol):
         ...
 
     async def leave(self, node: str, *, stop: bool = True, by: str = "") -> str:
-        """Take the node out of its group for good, and end its process if it is to ``stop``; return what was done.
+        """Remove the node from its replica group, end its process if `stop`, and return a description.
 
-        The node ``by`` is asked first, whether or not it serves as leader yet.
+        If `by` names a node, the request goes to that one first, even if it does not serve as the leader yet.
         """
         ...
 

@@ -16,11 +16,11 @@ class Membership:
     must_rebind: bool = False  # the bindings of its queue may still be those of an earlier filter
 
     def lasts(self, clock: LoadClock) -> bool:
-        """Return whether the consumer shall ask for further messages."""
+        """Return whether the consumer should keep polling: it was not told to leave, and the load still runs."""
         return not (self.leaving.is_set() or clock.stopped.is_set())
 
     async def await_end(self, clock: LoadClock) -> None:
-        """Return when the consumer shall leave, or the clock is stopped."""
+        """Wait until the consumer is told to leave its group, or the load is stopped."""
         waits = [asyncio.ensure_future(event.wait()) for event in (self.leaving, clock.stopped)]
         try:
             await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)

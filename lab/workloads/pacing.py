@@ -8,18 +8,17 @@ from lab.workloads.load_clock import LoadClock
 
 
 async def due_operations(clock: LoadClock, schedule: Iterable[Op], tally: Tally, weight: int = 1) -> AsyncIterator[Op]:
-    """Yield each operation of a schedule at its time, until the schedule ends or the load is stopped.
+    """Yield each scheduled operation when it is due, until the schedule ends or the load is stopped.
 
-    Operations that belonged to a killed worker, or become due while the load is idle, are left out. So are those for
-    which the client is too late; each of these adds ``weight`` to the tally's skipped operations.
+    If the client is too far behind, the operation is dropped and adds `weight` to `tally.skipped`.
     """
     for op in schedule:
-        if op.at_ns < clock.joined_ns:
+        if op.at_ns < clock.joined_ns:  # it was due before this worker replaced a killed one
             continue
         if clock.too_late(op.at_ns):
             tally.skipped += weight
             continue
         if not await clock.wait_until_unless_stopped(op.at_ns):
             return
-        if not clock.is_idle:
+        if not clock.is_idle:  # operations that are due during a pause of the load are dropped
             yield op

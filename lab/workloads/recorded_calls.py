@@ -52,14 +52,16 @@ class _Call(msgspec.Struct):
 
 
 def key_suffix(run: str) -> str:
-    """Return the end of each `Process.key`, by which the data of a run is found in the nodes' files."""
+    """Return the suffix of all keys that a test run writes. It identifies that run's data in the nodes' files."""
     return f"-{run}"
 
 
 def needed_reads(journals: Iterable[Path], model: ModelTraits) -> list[Operation]:
-    """Return the reads that fetch the final state: each distinct read in the journals, and one for each key that was
-    only written."""
-    if not model.reads:
+    """Return the read operations that fetch the final state of every key in the clients' journals.
+
+    Each distinct recorded read is repeated. A key that was never read gets a copy of the first read.
+    """
+    if not model.reads:  # the names of the data model's read operations
         return []
     distinct_reads: dict[bytes, Operation] = {}  # by their JSON
     used_keys: dict[str | int | None, None] = {}  # an ordered set
@@ -84,11 +86,11 @@ def _as_read(operation: Operation, model: ModelTraits) -> Operation | None:
 
 
 def final_results(journals: Iterable[Path]) -> list[tuple[Operation, Any]]:
-    """Return each successful read of the final state with its last result.
+    """Return (read, latest result) for each successful read of the final state, which follows the load.
 
-    Only those reads have a `round`. One thread makes them all, so each "ok" belongs to the invocation before it.
+    Only these reads have a nonzero `round`. One thread makes them all, so each "ok" answers the preceding "invoke".
     """
-    results: dict[bytes, tuple[Operation, Any]] = {}
+    results: dict[bytes, tuple[Operation, Any]] = {}  # by the read's JSON
     for call in _calls(journals):
         if call.round and call.type == "invoke":
             read = call.operation()
