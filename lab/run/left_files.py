@@ -46,18 +46,19 @@ def _newest_files(store: Path) -> list[_File]:
 
 
 def _files_below(store: Path, folder: PurePath, *, is_deep: bool) -> Iterator[_File]:
-    """Yield the regular files in a folder of a store, and with ``is_deep`` those in its subfolders, too.
+    """Yield the regular files among the first `FILES_READ` files of a folder in a node's store.
 
-    Yield nothing if the folder could lead out of the store: by an absolute path, by "..", or by a symbolic link.
+    ``is_deep`` includes subfolders. A folder that could lead out of the store yields nothing.
     """
+    # Without the store itself.
     ancestors = [store / ancestor for ancestor in (folder, *folder.parents) if ancestor.parts]
     if folder.is_absolute() or ".." in folder.parts or any(ancestor.is_symlink() for ancestor in ancestors):
         return
-    folders = islice(os.walk(store / folder), None if is_deep else 1)
+    folders = islice(os.walk(store / folder), None if is_deep else 1)  # the first item is the folder itself
     paths = (Path(parent, name) for parent, _, names in folders for name in names)
     for path in islice(paths, FILES_READ):
         with contextlib.suppress(OSError):
             status = path.lstat()
             if stat.S_ISREG(status.st_mode):
-                name = os.fsencode(path.relative_to(store)).decode(errors="replace")
+                name = os.fsencode(path.relative_to(store)).decode(errors="replace")  # a name may be invalid UTF-8
                 yield _File(name, status.st_size, status.st_mtime_ns)

@@ -39,7 +39,7 @@ def _vocabulary(cluster: TestCluster) -> Words:
 
 
 def cuts_between_living(cluster: TestCluster) -> Cuts:
-    """Return the pairs that the active faults cut, without nodes that are dead: a node without power is not cut off."""
+    """Return the pairs of hosts whose packets the active faults drop, except pairs with a dead or destroyed node."""
     ended = (world.NodeState.DEAD, world.NodeState.DESTROYED)
     dead = {node for node in cluster.topology.nodes if cluster.supervisor.state(node) in ended}
     return frozenset(pair for pair in cluster.cuts() if dead.isdisjoint(pair))
@@ -53,8 +53,8 @@ def log_end(views: Views) -> int | None:
     if not views:
         return None
     total = 0
-    for view in views.values():
-        end = view.amount if view.end is None else view.end
+    for status in views.values():
+        end = status.amount if status.end is None else status.end
         if end is None:
             return None
         total += end

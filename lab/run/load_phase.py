@@ -76,10 +76,9 @@ def acknowledged_sends(progress: Mapping[str, Progress]) -> int:
 
 
 def _watches_positions(plan: Plan) -> bool:
-    """Return whether the run shall stop as soon as two messages are acknowledged at the same position of a queue.
+    """Return whether the run shall stop as soon as two messages are acknowledged at the same offset of a queue.
 
-    Not with commands, which may create the topic anew, nor with transactions, which may never be committed: a position
-    may then be used twice.
+    An offset may rightly be used twice if an operator's command recreates the topic, or a transaction is not committed.
     """
     has_commands = any(step.run is not None for step in plan.fault)
     return plan.drain.stop_at_violation and not has_commands and not plan.load.traits.in_transactions
@@ -115,26 +114,30 @@ class LoadPhase:
         is_open_ended: bool,
         on_refusal: Callable[[SetupError], None],
     ) -> None:
-        """Set up the load's watchers, and connect the cluster to the pool of client workers. Nothing is started yet."""
+        """Set up the watchers of the clients' load, and connect the cluster to the client workers. Nothing starts yet.
+
+        With ``is_open_ended``, the load waits for the last fault and for the recovery from it. ``on_refusal`` is called
+        if the cluster refuses all sends before any fault.
+        """
         declaration = cluster.system.declaration
         self.cluster = cluster
         self.recording = recording
         self.pool = pool
         self.show = show
         self.threads = threads_of(cluster.plan, cluster.topology)
-        self.observers = Observers(cluster, recording, show)
-        self.waits = Waits(cluster.clock)
-        self.holdings = HoldingsWatch(cluster, recording.record.note, self.waits)
-        self.clock = LoadClock(0, cluster.clock)
+        self.observers = Observers(cluster, recording, show)  # status polls and the user's monitoring
+        self.waits = Waits(cluster.clock)  # what the run is waiting for, for the status line
+        self.holdings = HoldingsWatch(cluster, recording.record.note, self.waits)  # notices topics lost in a crash
+        self.clock = LoadClock(0, cluster.clock)  # a placeholder until `begin`
         self.gates: Mapping[str, float] = {}  # the minimum counts of operations that a verdict needs
         self.scheduler: FaultScheduler | None = None  # from `begin` on
         self.limits: RecoveryLimits | None = None  # likewise
         self._is_recovering = False  # all faults are over, and the load goes on only to show the recovery
         self.refusals = RefusalWatch(pool.progress.values, cluster.clock.monotonic, cluster.plan.load.declared.unit)
         self._on_refusal = on_refusal
-        self._positions: PositionWatch | None = None
+        self._positions: PositionWatch | None = None  # notices two messages at one offset
         self._status_line = _progress_line(cluster, time_limit_ns)
-        self._overtime = Overtime(
+        self._overtime = Overtime(  # prolongs the load until enough sends show the recovery
             self.acknowledged,
             now_ns=cluster.clock.monotonic_ns,
             recover_s=declaration.recover_s if is_open_ended else None,
@@ -166,18 +169,21 @@ class LoadPhase:
     # --- the beginning
 
     async def await_clients(self, clients: ClientsFactory) -> None:
-        """Wait until the workers are ready and their consumers have joined the group. Raises SetupError."""
+        """Wait until the client workers are ready and their consumers have joined the group.
+
+        Late consumers only cause a warning. A worker that does not answer raises SetupError.
+        """
         try:
             await self.pool.collect(Ready, WORKER_READY_S + clients.start_s)
             join_s = clients.join_s
-            if join_s:
+            if join_s:  # 0: these clients need no wait for their group
                 self.pool.send(JoinGroup(join_s))
                 answers = await self.pool.collect(Joined, join_s + WORKER_READY_S)
                 if not all(answer.ok for answer in answers):
                     self.show.line(f"the consumers are not ready after {join_s:g} s; the load begins without them")
         except TimeoutError as error:
             raise SetupError(f"not ready: {error}") from None
-        await self.holdings.remember()
+        await self.holdings.remember()  # which brokers have the topic and the consumer group before the load
 
     def record_client_threads(self) -> None:
         """Record which client threads run on each host, so that the checks know whom a fault of a host has hit."""
@@ -220,9 +226,9 @@ class LoadPhase:
         return () if key_value_workload is None else key_value_workload.traits.reads
 
     def first_leader(self) -> str:
-        """Return the node that leads the first group by the last answers; empty if there is none."""
-        views = self.cluster.last_views(self.cluster.topology.groups[0])
-        return next((node for node, view in views.items() if view.leads), "")
+        """Return the leader of the first replica group, according to the nodes' last statuses; "" if there is none."""
+        status_by_node = self.cluster.last_views(self.cluster.topology.groups[0])
+        return next((node for node, status in status_by_node.items() if status.leads), "")
 
     def begin(self, scheduler: FaultScheduler, *, is_idle: bool = False) -> None:
         """Tell the client workers to begin the load, and start to poll the nodes. ``scheduler`` injects the faults.
@@ -259,20 +265,20 @@ class LoadPhase:
     # --- for the scheduler of faults
 
     def note_healing(self, record: Record) -> None:
-        """Take note of a healing that has just ended; the acknowledgements that a verdict needs count from it."""
+        """After a fault is healed, update the wait for sends that show the recovery, and look for changed broker
+        settings."""
         self._overtime.note_healing(record)
         self.observers.settings.note_end(record)
 
     async def replace_destroyed(self, record: Record) -> None:
-        """Start an empty slave in place of each destroyed node whose group has a master, after the plan's delay.
-
-        ``record`` is that of a permanent fault, which must be proven. Nodes of open faults are left to their healing.
-        """
-        if record.verified is not Verified.TRUE:
+        """After a permanent fault (``record``), wait for the plan's delay, and replace destroyed nodes by empty
+        spares."""
+        if record.verified is not Verified.TRUE:  # the fault is not known to have taken effect
             return
         await self.clock.sleep_unless_stopped(self.cluster.plan.cluster.replace_after.s)
-        open_fault_ids = () if self.scheduler is None else self.scheduler.open
-        for replacement in await self.cluster.operator.replace_destroyed(returning=open_fault_ids):
+        active_fault_ids = () if self.scheduler is None else self.scheduler.open
+        # Nodes that a still active fault has destroyed are skipped: they return when that fault is healed.
+        for replacement in await self.cluster.operator.replace_destroyed(returning=active_fault_ids):
             self.report_operator(replacement)
 
     def report_operator(self, done: str) -> None:
@@ -283,7 +289,7 @@ class LoadPhase:
     # --- the end
 
     def stop(self) -> None:
-        """End every wait on the load's clock. The clients go on until the drain begins."""
+        """Stop the load's clock, which ends every wait on it. The clients go on until the final phase (drain)."""
         self.clock.stopped.set()
 
     def renew_clock(self) -> None:
@@ -302,9 +308,9 @@ class LoadPhase:
     async def run_overtime(
         self, faults: Awaitable[object], await_recovery: Callable[[LoadClock], Awaitable[object]] | None = None
     ) -> None:
-        """Let the load go on past its time limit until the ``faults`` are done, and then stop it.
+        """Keep the clients sending past the time limit until the ``faults`` are done, and then stop the load.
 
-        If all faults are healed, it also waits until the cluster has recovered, or a group has not done so in its time.
+        If no fault is left active (`open`), the load also waits for the cluster's recovery.
         """
         self._status_line.is_overtime = True
         await faults
@@ -341,9 +347,11 @@ class LoadPhase:
             self.stop()
 
     def _stop_if_not_recovering(self) -> None:
-        """Stop the load if, after the last fault, a group has not recovered in its time or no group can recover.
-        With adaptive faults, the latter stops it at any time."""
-        if self.limits is None or self.clock.stopped.is_set():
+        """Stop the load after the last fault if a replica group is overdue to recover, or if no group can recover.
+
+        If faults are chosen during the run (`adaptive`), a cluster that cannot recover stops the load at any time.
+        """
+        if self.limits is None or self.clock.stopped.is_set():  # the load has not begun, or is over
             return
         self.limits.note_progress(self.pool.progress.values(), is_idle=self.pool.is_idle())
         if self._is_recovering and self.limits.is_any_overdue():

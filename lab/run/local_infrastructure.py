@@ -61,10 +61,10 @@ class LocalInfrastructure:
         may: Collection[str] = (),
         log_files: Callable[[], Sequence[str]] = tuple,
     ) -> None:
-        """Create the hosts, as network namespaces. The parts that are None here are made by `open`. Raises SetupError.
+        """Create a network namespace for each host. `open` makes the parts that are None here. Raises SetupError.
 
-        ``may`` names features to prepare even if the plan needs none, such as "fuse". ``log_files`` returns the glob
-        patterns of a node's logs; by default none.
+        ``may`` names abilities of the machine, such as "fuse", to prepare even if the plan does not need them.
+        ``log_files`` returns the glob patterns of a node's logs; the default returns none.
         """
         self.clock: Clock = MACHINE_CLOCK
         self._plan = plan
@@ -73,17 +73,18 @@ class LocalInfrastructure:
         self._file_operations: Counter[str] = Counter()
         self._prepared_abilities = may
         self._log_files = log_files
-        self._with_limits = LIMITS in may or has_effect(plan, Need.RESOURCE_LIMITS)
-        self._manifest = Manifest(folder.manifest)
+        self._with_limits = LIMITS in may or has_effect(plan, Need.RESOURCE_LIMITS)  # on the nodes' resources
+        self._manifest = Manifest(folder.manifest)  # lists what must be cleaned up
         self._manifest.will_create(Kind.FOLDER, folder.nodes)  # removed after a killed run; the recording stays
         self.hosts = self._create_hosts()
+        # The means to inject faults
         self.interfaces: world.NetworkInterfaces = HostInterfaces(self.hosts)
-        self.power: world.Disks | None = None
+        self.power: world.Disks | None = None  # cuts the disks' power
         self.failing_disks: world.FailingDisks | None = None
         self.clocks: Clocks | None = None
         self.limits: Limits | None = None
         self.machines: Machines | None = None
-        self.files: FileGate | None = None
+        self.files: FileGate | None = None  # holds a node at a chosen file operation
         self._syscall_watcher: FileGate | None = None  # `files`, or one that only watches for syncfs(2)
         self._parent_thread: ParentThread | None = None
         self._supervisor: Supervisor | None = None
@@ -147,7 +148,7 @@ class LocalInfrastructure:
         return self._supervisor
 
     async def _watch_file_operations(self) -> None:
-        """Intercept the nodes' system calls on files, if the plan needs that. Writes are included only on demand."""
+        """Intercept the nodes' system calls on files if the plan needs that; writes only if it needs those, too."""
         if watches_files(self._plan):
             with_writes = self._plan.cluster.file_moments or has_effect(self._plan, Need.WATCHED_WRITES)
             self.files = await self._open_syscall_watcher(SYSTEM_CALLS if with_writes else WITHOUT_WRITES)
@@ -155,20 +156,23 @@ class LocalInfrastructure:
     async def _open_network(self) -> None:
         """Set up the means to cut links and, if the plan needs that, to slow them down. Raises SetupError."""
         try:
-            self._network = LabNetwork(self.hosts, lever=LeverName(self._plan.cluster.lever))
+            self._network = LabNetwork(self.hosts, lever=LeverName(self._plan.cluster.lever))  # `lever`: how to cut
         except LeverError as error:
             raise SetupError(f"this machine cannot cut links: {error}") from None
         if needs_slow_links(self._plan):
             try:
-                await self._network.lines.open()
+                await self._network.lines.open()  # `lines` delays and degrades links
             except LeverError as error:
                 raise SetupError(f"line: this machine cannot degrade links: {error} (`lab doctor`)") from None
 
     async def _open_disks(self, parent_thread: ParentThread, supervisor: Supervisor, file_system: FileSystem) -> None:
-        """Give each node a disk of its own that can lose its power and, if faults need it, fail. Raises SetupError."""
-        fills_without_fuse = has_effect(self._plan, Need.DISK_WITHOUT_FUSE)
-        may_fail = fills_without_fuse or disks_fail(self._plan) or FUSE in self._prepared_abilities
-        log_files = self._log_files if fills_without_fuse else None  # only the logs then show that a disk was full
+        """Give each node a disk of its own for power cuts and, if needed, for disk failures. Raises SetupError.
+
+        Failures are normally injected by a FUSE layer. A fault that really fills the disk needs that layer left out.
+        """
+        has_fill_fault = has_effect(self._plan, Need.DISK_WITHOUT_FUSE)
+        may_fail = has_fill_fault or disks_fail(self._plan) or FUSE in self._prepared_abilities
+        log_files = self._log_files if has_fill_fault else None  # without FUSE, only the logs show a full disk
         self._stores = StoreDisks(
             self._folder, parent_thread, supervisor, file_system, fails=may_fail, log_files=log_files
         )
@@ -178,7 +182,10 @@ class LocalInfrastructure:
         await self._watch_ignored_syncfs(self._stores)
 
     async def _watch_ignored_syncfs(self, stores: StoreDisks) -> None:
-        """If a disk ignores syncfs(2), intercept that call where possible: a power cut must know who relies on it."""
+        """Intercept the nodes' syncfs(2) calls if one of their disks ignores that call, and the machine allows it.
+
+        A power cut must know which nodes have relied on syncfs(2).
+        """
         ignores_syncfs = any(map(stores.power.ignores_syncfs, self._topology.nodes))
         is_intercepted = self._syscall_watcher is not None
         if ignores_syncfs and not is_intercepted and await asyncio.to_thread(can_hold_calls):
@@ -269,17 +276,17 @@ class LocalInfrastructure:
         self._manifest.finish()
 
     async def _open_syscall_watcher(self, calls: Collection[SystemCall]) -> FileGate:
-        """Start the process that watches these calls of the nodes. Raises SetupError."""
+        """Start and return the process (`FileGate`) that intercepts these system calls of nodes. Raises SetupError."""
         plan = self._plan
         topology = self._topology
         roles = {node: topology.role_of(node) for node in topology.nodes}
         try:
-            gate = FileGate(roles, calls, crashed_at=plan.nemesis.crashed_at)
-            await gate.open(self.processes.parent_thread)
+            watcher = FileGate(roles, calls, crashed_at=plan.nemesis.crashed_at)
+            await watcher.open(self.processes.parent_thread)
         except (LeverError, OSError) as error:
             raise SetupError(f"the nodes' file operations cannot be watched: {error}") from None
-        self._syscall_watcher = self.processes.file_gate = gate
-        return gate
+        self._syscall_watcher = self.processes.file_gate = watcher  # the supervisor starts nodes with it
+        return watcher
 
     def _make_machines(self, parent_thread: ParentThread) -> Machines:
         """Give each host its own processes and folders. Raises SetupError."""

@@ -9,19 +9,21 @@ from nemesis.world import NodeState
 
 
 def lost_leader(cluster: RunningCluster, roles: Roles, group: Group) -> LostLeader | None:
-    """Return why a group cannot get a leader, by the system's claims and the nodes' newest answers; None if it has one
-    or may still get one. A healing that brings a destroyed node back changes the answer."""
+    """Return why a replica group with destroyed nodes can never get a leader by itself; None if it has or may get one.
+
+    Either no node survives, or no majority does, or the leader was destroyed in a system without automatic failover.
+    """
     destroyed = _destroyed_members(cluster, roles, group)
     survivors = roles.members(group)
     if not destroyed or any(_may_lead(cluster, roles, group, node) for node in survivors):
         return None
     if not survivors:
         return LostLeader(group.name, destroyed, Obstacle.NO_NODE)
-    claims = cluster.system.claims({one.name: one.nodes for one in cluster.topology.groups})
-    if _lacks_quorum(claims, surviving=len(survivors), destroyed=len(destroyed)):
+    guarantees = cluster.system.claims({one.name: one.nodes for one in cluster.topology.groups})
+    if _lacks_quorum(guarantees, surviving=len(survivors), destroyed=len(destroyed)):
         return LostLeader(group.name, destroyed, Obstacle.NO_MAJORITY)
     last_leader = roles.last_leader.get(group.name, "")
-    return _without_failover(claims, group, last_leader) if last_leader in destroyed else None
+    return _without_failover(guarantees, group, last_leader) if last_leader in destroyed else None
 
 
 def _destroyed_members(cluster: RunningCluster, roles: Roles, group: Group) -> tuple[str, ...]:
@@ -32,8 +34,8 @@ def _destroyed_members(cluster: RunningCluster, roles: Roles, group: Group) -> t
 
 
 def _lacks_quorum(claims: Claims, *, surviving: int, destroyed: int) -> bool:
-    """Return whether a majority elects the leader, and the surviving nodes are too few both for that and for the
-    copies that a write needs."""
+    """Return whether the system elects by majority, and too few nodes survive both to elect a leader and to store the
+    `copies` that a write needs. ``claims`` has the system's stated guarantees."""
     return claims.successor == "majority" and surviving <= destroyed and surviving < claims.copies
 
 
@@ -49,8 +51,8 @@ def _without_failover(claims: Claims, group: Group, destroyed_leader: str) -> Lo
 
 def _may_lead(cluster: RunningCluster, roles: Roles, group: Group, node: str) -> bool:
     """Return whether a node leads, is configured to lead, or has not reported its role."""
-    view = roles.last.get(node, {}).get(group.name)
-    if view is None or view.leads or not roles.has_answered.get(node):
+    status = roles.last.get(node, {}).get(group.name)
+    if status is None or status.leads or not roles.has_answered.get(node):
         return True
     promotion = cluster.system.abilities.promotion
     return promotion is not None and promotion.is_appointed(node)

@@ -14,33 +14,36 @@ POLL_S: Final = 0.005
 
 
 async def routed_leaders(cluster: TestCluster) -> tuple[list[View], list[str]]:
-    """Return the status of each group's serving leader, and a list of problems: groups without exactly one such leader,
-    and running name servers that name another node. Only for systems with name servers."""
+    """Ask the brokers who leads each replica group, and compare that with the name servers' routes.
+
+    Return the leaders' statuses, and a list of problems; it is empty if each group has one leader that all routes name.
+    """
     statuses = await cluster.roles.ask_all()
     routes = cluster.system.abilities.routes
-    assert routes is not None
+    assert routes is not None  # only called for systems with name servers
     name_servers = [ns for ns in cluster.topology.namesrvs if cluster.supervisor.state(ns) is NodeState.RUNNING]
-    route_tables = await asyncio.gather(*map(routes.masters, name_servers))
+    route_tables = await asyncio.gather(*map(routes.masters, name_servers))  # each: leader by group; None if no answer
     leaders = []
-    reasons = [] if name_servers else ["no name server runs"]
+    problems = [] if name_servers else ["no name server runs"]
     for group in cluster.topology.groups:
-        leading = _serving_masters_of(cluster, group, statuses)
-        if len(leading) != 1:
-            masters = f"{len(leading)} masters" if leading else "no master that serves"
-            reasons.append(f"{group.name} has {masters}")
+        group_leaders = _serving_masters_of(cluster, group, statuses)
+        if len(group_leaders) != 1:
+            count_text = f"{len(group_leaders)} masters" if group_leaders else "no master that serves"
+            problems.append(f"{group.name} has {count_text}")
             continue
-        (leader,) = leading
+        (leader,) = group_leaders
         leaders.append(leader)
         for name_server, table in zip(name_servers, route_tables, strict=True):
             routed_node = None if table is None else table.get(group.name)
             if routed_node != leader.node:
-                reasons.append(
+                problems.append(
                     f"{name_server} names {routed_node or 'nobody'} as master of {group.name}, not {leader.node}"
                 )
-    return leaders, reasons
+    return leaders, problems
 
 
 def _serving_masters_of(cluster: TestCluster, group: Group, views: Mapping[str, Views]) -> list[View]:
+    """Return the status of each member that says it leads a group and serves. ``views`` is by group and node."""
     members = cluster.members(group)
     return [view for node, view in views[group.name].items() if node in members and view.leads and view.serves]
 
@@ -57,15 +60,15 @@ class Masters:
         In a system without name servers, a group's first broker stands in for a missing leader.
         """
         cluster = self._cluster
-        if cluster.system.abilities.routes is not None:
-            masters, reasons = await routed_leaders(cluster)
-            return [view.node for view in masters], reasons
-        views = await cluster.roles.ask_all()
+        if cluster.system.abilities.routes is not None:  # the system has name servers
+            leader_statuses, reasons = await routed_leaders(cluster)
+            return [status.node for status in leader_statuses], reasons
+        statuses = await cluster.roles.ask_all()
         leaders = []
         reasons = []
         for group in cluster.topology.groups:
-            reasons += cluster.roles.reasons_not_ready(group, views[group.name], {})
-            leading = _serving_masters_of(cluster, group, views)
+            reasons += cluster.roles.reasons_not_ready(group, statuses[group.name], {})  # {}: no routes to compare
+            leading = _serving_masters_of(cluster, group, statuses)
             leaders.append(leading[0].node if leading else group.nodes[0])
         return leaders, reasons
 

@@ -61,9 +61,10 @@ class _Request:
         return self._late_confirmation(leader) or await self.send_to(leader.node)
 
     def confirm_or_raise(self, leader: View | None) -> str:
-        """After the last attempt has failed, return a sentence if the leader shows the change nevertheless.
+        """Decide the outcome of an admin call after all its attempts have failed.
 
-        Otherwise raise HalfDoneError, or a plain LeverError if no node was ever called.
+        Return a description if the ``leader``'s status shows the change anyway. Otherwise raise HalfDoneError, since
+        the call may have partly taken effect, or a plain LeverError if no node was ever called.
         """
         confirmation = "" if leader is None else self._late_confirmation(leader)
         if confirmation:
@@ -94,22 +95,24 @@ class Members:
         self._possibly_removed: set[str] = set()
 
     async def configurations(self, group: str) -> Mapping[str, Configuration]:
-        """Return the configuration that every running node of the group reports. Removed nodes are left out, because
-        they may never learn of their removal."""
+        """Return by node the voters and learners that each running node of a replica group reports.
+
+        Removed nodes (`left`) are not asked, because they may never learn of their removal.
+        """
         broker_group = self._cluster.topology.group(group)
         nodes = [node for node in self._running_nodes(broker_group) if node not in self._roles.left]
         configurations = {}
-        for view in await self._views(broker_group, nodes):
-            if view.voters is not None:
-                voters = frozenset(view.voters)
-                learners = frozenset(view.learners)
-                configurations[view.node] = Configuration(view.node, voters, learners, self._is_committed(view))
+        for status in await self._views(broker_group, nodes):
+            if status.voters is not None:
+                voters = frozenset(status.voters)
+                learners = frozenset(status.learners)
+                configurations[status.node] = Configuration(status.node, voters, learners, self._is_committed(status))
         return configurations
 
     def _is_committed(self, status: View) -> bool:
-        """Return whether the membership in a node's status is committed (settled).
+        """Return whether the membership in a node's status is committed (`is_settled`).
 
-        Some systems list a new member before it has caught up. It then knows no leader, and is not believed.
+        Some systems list a new member before it has caught up. There, a node that knows no leader is not believed.
         """
         lists_members_early = self._cluster.system.declaration.leaders_are_claimed
         if lists_members_early and not status.leader:
@@ -126,9 +129,12 @@ class Members:
         return self._roles.take_spare(self._cluster.topology.group(group))
 
     async def join(self, node: str) -> str:
-        """Start the node if it does not run, wait until it answers, and have the leader add it. Raises LeverError."""
+        """Start a node if necessary, have the leader add it as a voter, and tell the clients.
+
+        Return a description of the steps. Raises LeverError.
+        """
         cluster = self._cluster
-        with noting_steps(node) as steps:
+        with noting_steps(node) as steps:  # an error then tells which steps were done
             if cluster.supervisor.state(node) is not NodeState.RUNNING:
                 cluster.supervisor.declare(cluster.system.prepare(node))
                 steps.append(await cluster.supervisor.start(node))
@@ -137,7 +143,7 @@ class Members:
         self._tell_clients(node, is_member=True)
         self._added.add(node)
         self._possibly_removed.discard(node)
-        if node in self._roles.left:
+        if node in self._roles.left:  # it had been removed earlier
             self._roles.left.remove(node)
         return "; ".join(steps)
 
@@ -172,7 +178,10 @@ class Members:
             self._roles.left.append(node)
 
     def _weaken_guarantees_without(self, node: str) -> None:
-        """Before a node is removed, lower the copies that an acknowledgement promises to a majority of the rest."""
+        """Before a node is removed, lower the number of copies that an acknowledgement promises in its groups.
+
+        The new number is a majority of the remaining voters: from 4 voters to 3, it drops from 3 to 2.
+        """
         self._possibly_removed.add(node)
         for group in self._cluster.topology.groups:
             if node in (*group.nodes, *group.spares):
@@ -196,12 +205,14 @@ class Members:
             note_member(node, is_member)
 
     def _fewest_voters(self, group: Group) -> int:
-        """Return the smallest possible number of voters of the group; a node whose disk is lost stays a voter until it
-        is removed."""
+        """Return how many voters a group has if every requested removal took effect; at least 1.
+
+        A node with a lost disk stays a voter until it is removed.
+        """
         added_spares = [node for node in group.spares if node in self._added]
         voters = [*self._roles.replicas(group), *added_spares]
-        certain_voters = [node for node in voters if node not in self._possibly_removed]
-        return max(1, len(certain_voters))
+        remaining_voters = [node for node in voters if node not in self._possibly_removed]
+        return max(1, len(remaining_voters))
 
     def _group(self, node: str) -> Group:
         group = self._cluster.topology.group_of(node)
@@ -225,18 +236,19 @@ class Members:
         return await self._retry_at_leader(request, deadline=self._cluster.clock.monotonic() + max(LEADER_S, least_s))
 
     async def _retry_at_leader(self, request: _Request, deadline: float) -> str:
-        """Repeat a request at the present leader until it succeeds, and return what was done.
+        """Repeat an admin request at the group's present leader until it succeeds, and return what was done.
 
-        Raises LeverError at the deadline, or when the group has lost its leader for good.
+        Attempts end at the deadline, or when the group has lost its leader for good. LeverError is then raised, unless
+        the leader's status shows that a failed attempt took effect after all.
         """
         group = request.group
         while True:
             description = await request.attempt(await self._leader(group))
             if description is not None:
                 return description
-            gives_up = self._cluster.clock.monotonic() >= deadline or lost_leader(self._cluster, self._roles, group)
-            await asyncio.sleep(PAUSE_S)
-            if gives_up:
+            was_last_try = self._cluster.clock.monotonic() >= deadline or lost_leader(self._cluster, self._roles, group)
+            await asyncio.sleep(PAUSE_S)  # also after the last attempt, which may still take effect
+            if was_last_try:
                 return request.confirm_or_raise(await self._leader(group))
 
     async def _leader(self, group: Group) -> View | None:

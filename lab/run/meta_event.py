@@ -29,11 +29,12 @@ _Fields = Iterator[tuple[str, Any]]
 
 
 def meta_value(cluster: TestCluster, run: str, seed: int, threads: int) -> dict[str, Any]:
-    """Return the value of the meta event for a cluster that has started."""
+    """Return the header of a run's history (meta event): the system, its guarantees (`claims`), the nodes, the load,
+    the faults, and how to judge the run."""
     plan = cluster.plan
     replicas = {group.name: cluster.roles.replicas(group) for group in cluster.topology.groups}
     description = cluster.system.description(replicas)
-    value: dict[str, Any] = {
+    header: dict[str, Any] = {
         "format": FORMAT,
         "run": run,
         "workload": Path(plan.load.workload).name,
@@ -43,18 +44,19 @@ def meta_value(cluster: TestCluster, run: str, seed: int, threads: int) -> dict[
         "words": dataclasses.asdict(cluster.system.declaration.words),
         "seed": seed,
     }
-    value.update(_setting_fields(cluster))
-    value.update(_host_fields(cluster))
-    value.update(_placement_fields(plan, cluster.topology, threads))
-    value.update(_load_fields(plan))
-    value.update(_experiment_fields(plan, seed))
-    value.update(description)
-    value.update(_judging_fields(plan, description))
-    return with_declared(value)
+    header.update(_setting_fields(cluster))
+    header.update(_host_fields(cluster))
+    header.update(_placement_fields(plan, cluster.topology, threads))
+    header.update(_load_fields(plan))
+    header.update(_experiment_fields(plan, seed))
+    header.update(description)
+    header.update(_judging_fields(plan, description))
+    return with_declared(header)  # repeats some guarantees in the format of release 0.2.0
 
 
 def _with_warnings(cluster: TestCluster, claims: Claims) -> Claims:
-    """Return a system's claims with the caveats and restart hazards that follow from the plan and the settings."""
+    """Return a system's guarantees (``claims``) with two kinds of warnings added: caveats about the plan, and the
+    setting values that lose messages if a restart deploys them (hazards)."""
     caveats = [*claims.caveats, *_plan_caveats(cluster, claims)]
     hazards = {f"{name}={hazard.value}": hazard.warning for name, hazard in possible_hazards(cluster.settings).items()}
     return msgspec.structs.replace(claims, caveats=caveats, restart_hazards=hazards)
@@ -84,6 +86,7 @@ def _host_fields(cluster: TestCluster) -> _Fields:
     topology = cluster.topology
     declaration = cluster.system.declaration
     yield "roles", {role: list(nodes) for role, nodes in topology.roles.items()}
+    # A supervised node is started again if it exits.
     yield "supervised", [node for node in topology.nodes if declaration.restarts(node, topology.role_of(node))]
     yield "name_servers", list(topology.namesrvs)
     yield "clients", list(topology.clients)
@@ -111,7 +114,7 @@ def _placement_fields(plan: Plan, topology: Topology, threads: int) -> _Fields:
 
 
 def _load_fields(plan: Plan) -> _Fields:
-    """Yield the timing, the rate and the duration of the load."""
+    """Yield the history header's fields for the timing, the rate and the duration of the clients' load."""
     load = plan.load
     yield "operation_timeout_ns", load.operation_timeout.ns
     if load.handling is not None:
@@ -123,13 +126,14 @@ def _load_fields(plan: Plan) -> _Fields:
 
 
 def _experiment_fields(plan: Plan, seed: int) -> _Fields:
-    """Yield the plan's bounds, whether it is simulated, its faults and its planted flaws."""
+    """Yield the history header's fields about the experiment: the limits for its verdict (`bounds`), whether it is
+    simulated, its faults, and the bugs that were planted to test the lab (`flaws`)."""
     yield "bounds", bounds(plan)
     if plan.simulated:
         yield "simulated", True
     yield "expected_faults", expected_faults(plan, seed)
     has_faults = plan.fault or plan.nemesis.faults
-    if plan.nemesis.skip_missed and has_faults:
+    if plan.nemesis.skip_missed and has_faults:  # a fault whose trigger never comes is skipped
         yield "skip_missed", True
     yield "flaws", [*plan.flaws, *plan.lever_flaws, *plan.client_flaws]
 

@@ -57,14 +57,13 @@ class MonitoringProcess:
         self._has_warned_of_ignored_output = False
 
     async def start(self) -> None:
-        """Start the monitoring. Raises SetupError if it cannot be run at all.
+        """Open the webhook for alerts, and start the monitoring command. Raises SetupError if it cannot be run.
 
-        Returns after the monitor's first poll, as far as that is visible. A monitor reports a node as missing only if
-        it has seen it once.
+        Where possible, wait for the command's first poll: a monitor can miss a node only after it has seen that node.
         """
         await self._open_webhooks()
         self._record_event("monitor", {"command": self._monitor.command, "every_s": self._monitor.every.s})
-        if not self._monitor.command:
+        if not self._monitor.command:  # alerts come only through the webhook
             return
         if self._is_periodic_check:
             await self._check()
@@ -106,8 +105,11 @@ class MonitoringProcess:
         self._servers.append(await serve_posts(sock, self._handle_post))
 
     def _handle_post(self, body: bytes) -> None:
-        """Record the alerts in a post to the webhook. A plain message counts as an alert only if the monitoring is a
-        periodic check command, whose next run can end that alert."""
+        """Record the alerts in a post to the webhook.
+
+        A plain-text message does not say when its alert ends. So it counts only for a periodic check command, whose
+        next run can end the alert; otherwise it causes a warning.
+        """
         has_structured_alerts = self._record_alerts_in(body)
         if has_structured_alerts:
             return
@@ -168,6 +170,7 @@ class MonitoringProcess:
         return {**os.environ, **variables, "PATH": os.pathsep.join(path)}
 
     async def _spawn(self) -> asyncio.subprocess.Process:
+        """Start the monitoring command on its host, in a process group of its own. Raises SetupError."""
         try:
             self._process = await asyncio.create_subprocess_exec(
                 *self._hosts.exec_argv(self._host, self._argv()),
@@ -199,11 +202,12 @@ class MonitoringProcess:
         self._record_event("monitor-failed", f"the monitoring command ended by itself with exit code {code}")
 
     async def _check_repeatedly(self) -> None:
+        """Run the check command at the plan's interval until cancelled, and record each failure to run it."""
         while True:
             await asyncio.sleep(self._monitor.every.s)
             try:
                 await self._check()
-            except SetupError as error:  # the command could be run at the start of the run
+            except SetupError as error:  # not fatal, since the command has worked before
                 self._record_event("monitor-failed", str(error))
 
     async def _check(self) -> None:
@@ -276,7 +280,7 @@ def _listening_socket(address: str) -> socket.socket:
 async def _end_process_group(process: asyncio.subprocess.Process) -> None:
     """End a command and all processes that it started: with SIGTERM, and with SIGKILL if it outlasts `STOP_S`."""
     has_exited = process.returncode is not None
-    is_pid_reused = has_exited and start_ticks(process.pid) is not None
+    is_pid_reused = has_exited and start_ticks(process.pid) is not None  # another process has that pid now
     if is_pid_reused:
         return
     for number in (signal.SIGTERM, signal.SIGKILL):

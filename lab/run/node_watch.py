@@ -44,7 +44,7 @@ class _ElectionDetector:
         """Return an election if a node has become the leader of the wanted group since its previous status, or leads it
         again in a new term or after a restart."""
         if status_by_group is None:  # no answer
-            self._leaderships.setdefault(node, {})
+            self._leaderships.setdefault(node, {})  # a node that is silent at first counts as leading nothing
             return None
         led_before = self._leaderships.get(node)
         led_now = self._led_groups(node, status_by_group)
@@ -58,7 +58,7 @@ class _ElectionDetector:
         return None
 
     def _led_groups(self, node: str, status_by_group: Views) -> dict[str, _Leadership]:
-        """Return the groups that a node says it leads, each with the node's incarnation and the term."""
+        """Return the groups that a node says it leads, each with the node's count of starts and the term."""
         incarnation = self._cluster.supervisor.incarnation(node)
         return {
             group: _Leadership(incarnation, status.term or 0)
@@ -86,8 +86,11 @@ class NodeWatch:
         )
 
     async def lagging(self, lag: Lag, nodes: Collection[str]) -> Sighting:
-        """Wait until one of the ``nodes`` (empty: any broker) is behind its leader or is catching up, as ``lag`` says;
-        return it with the evidence. All brokers are polled, since a replica is compared with its leader."""
+        """Wait until one of the ``nodes`` (empty: any broker) lags, and return that node with the evidence.
+
+        ``lag`` says whether it must be behind or catching up. All brokers are polled, to learn the leaders' log ends. A
+        watched node that is behind is polled faster, since it may catch up within a tenth of a second.
+        """
         since_s = self._cluster.clock.monotonic()
         watched = [node for node in self._brokers() if not nodes or node in nodes]
         return await self._poll_until_found(
@@ -134,14 +137,16 @@ class NodeWatch:
         find: Callable[[str, Views | None], Found | None],
         pause_s: Callable[[str], float],
     ) -> Found:
-        """Poll each node in a task of its own, so that a silent one delays no other, until ``find`` returns something
-        for an answer."""
+        """Poll the nodes' statuses until ``find(node, status)`` returns something other than None, and return that.
+
+        Each node has its own task, so that a silent node delays no other. Without an answer, the status is None.
+        """
 
         async def poll(node: str) -> Found:
             while True:
                 is_running = node in self._cluster.supervisor.running_pids()
-                views = await self._roles.ask(node) if is_running else None
-                if (found := find(node, views)) is not None:
+                status = await self._roles.ask(node) if is_running else None
+                if (found := find(node, status)) is not None:
                     return found
                 await asyncio.sleep(pause_s(node))
 

@@ -19,11 +19,12 @@ class Observers:
     """The lab's polling of the nodes, and the plan's monitoring if it has one. Both write to the lab's journal."""
 
     def __init__(self, cluster: TestCluster, recording: RunRecording, show: Show) -> None:
+        """Create the watchers that write the cluster's state to the run's history. None is started yet."""
         self._cluster = cluster
         self._record = recording.record
         self._show = show
         self._poller = StatusPoller(cluster, recording.record, recording.journal.now)
-        self.extents = ExtentWatch(cluster, recording.record.note, recording.journal.now)
+        self.extents = ExtentWatch(cluster, recording.record.note, recording.journal.now)  # what the topic holds
         self.settings = SettingsWatch(cluster, recording.record.note)
         self._monitoring: MonitoringProcess | None = None
 

@@ -17,11 +17,12 @@ class Operator:
     def __init__(
         self, cluster: RunningCluster, roles: Roles, guarantees: SendGuarantees, members: Members | None
     ) -> None:
+        """Begin with no node replaced. ``members`` is None if the system has no calls to change its membership."""
         self._cluster = cluster
         self._roles = roles
         self._guarantees = guarantees
         self._members = members
-        self._promotion = cluster.system.abilities.promotion
+        self._promotion = cluster.system.abilities.promotion  # None unless an operator chooses the leaders
         self._replacements: dict[str, str] = {}  # destroyed node: the spare that replaces it
         self.unreplaced: dict[str, str] = {}  # destroyed nodes that could not be replaced yet, with the reason
         self._replacing = asyncio.Lock()  # faults may overlap, and each destroyed node must be replaced only once
@@ -37,11 +38,11 @@ class Operator:
         return await self._promotion.promote(self._cluster, node, self._guarantees.changed)
 
     async def demote_strays(self) -> list[str]:
-        """Make followers of leaders that were replaced while they were running; return what was done."""
-        if self._promotion is None:
+        """Demote old leaders that still lead although another node was promoted; return a description of each step."""
+        if self._promotion is None:  # no operator chooses this system's leaders
             return []
-        answers = await self._roles.ask_all()
-        leaders = [node for views in answers.values() for node, view in views.items() if view.leads]
+        statuses_by_group = await self._roles.ask_all()
+        leaders = [node for views in statuses_by_group.values() for node, view in views.items() if view.leads]
         return await self._promotion.demote_replaced(self._cluster, leaders)
 
     async def replace_destroyed(self, returning: Collection[str] = ()) -> list[str]:
@@ -55,7 +56,9 @@ class Operator:
 
     async def _replace(self, node: str, returning: Collection[str]) -> Sequence[str]:
         """Start an empty spare in place of a destroyed node; return a description of each step, or of the failure.
-        Return nothing if the node gets no spare now."""
+
+        Return () if no spare is needed or available. ``returning`` has the ids of faults that restart their own nodes.
+        """
         spare = self._spare_for(node, returning)
         if spare is None:
             return ()

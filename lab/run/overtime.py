@@ -55,12 +55,16 @@ class Overtime:
         self._late_reports_until_ns = 0  # until then, workers may still report sends from before the restart
 
     def note_healing(self, record: Record) -> None:
-        """When a fault is healed, restart the count of acknowledgements that show the recovery, and their deadline."""
+        """After a fault is healed, update the wait for the acknowledged sends that show the recovery.
+
+        If the fault may have restarted nodes, both their count and their deadline begin anew. If it has paused the
+        load, only the deadline does.
+        """
         fault_spec = f"{record.kind}:{record.asked}"  # such as "kill:leader"
         effects = effects_of(fault_spec)
-        counts_after_any_fault = self._recover_s is not None
-        if effects.has(Effect.STOPS_LOAD):  # nothing was sent meanwhile, so an existing deadline begins again
-            if self._deadline_ns:
+        counts_after_any_fault = self._recover_s is not None  # given if the load waits for every fault's recovery
+        if effects.has(Effect.STOPS_LOAD):  # nothing was sent meanwhile
+            if self._deadline_ns:  # 0: no earlier fault has set a deadline
                 self._renew_deadline()
         elif restarts_nodes(effects) or counts_after_any_fault:
             self._renew_deadline()
@@ -72,7 +76,7 @@ class Overtime:
         self._deadline_ns = self._now_ns() + int(allowed_s * 1e9)
 
     def _restart_count(self) -> None:
-        """Take the present count of acknowledgements as the baseline, and note how long late reports may add to it."""
+        """Count acknowledged sends anew from now. For `COUNT_LAG_S`, workers may still report earlier sends."""
         self._acknowledged_at_restart = self._acknowledged()
         self._late_reports_until_ns = self._now_ns() + int(COUNT_LAG_S * 1e9)
 
@@ -99,9 +103,12 @@ class Overtime:
         status_line.end()
 
     async def _await_late_reports(self, clock: LoadClock) -> None:
-        """Just after a restart, wait for the workers' late reports, and count those as from before the restart."""
+        """Correct the count of sends that were acknowledged before a node's restart, if that has only just happened.
+
+        Client workers report their counts with a short delay, so the count is taken again when that delay is over.
+        """
         remaining_ns = self._late_reports_until_ns - self._now_ns()
-        if remaining_ns <= 0:  # a new count would include sends from after the restart
+        if remaining_ns <= 0:  # too late: the reports already include sends from after the restart
             return
         is_load_running = await clock.sleep_unless_stopped(remaining_ns / 1e9)
         if is_load_running:

@@ -150,7 +150,10 @@ class Run:
     # --- inside the loop
 
     async def _run_in_loop(self, clients: ClientsFactory) -> None:
-        """Take the run through its start, load and drain, and take the cluster down however that ends."""
+        """Start the cluster, run the load and the faults, and make the final reads (`drain_run`).
+
+        However that ends, record the timings and take the cluster down.
+        """
         try:
             with self._interruption.watching():
                 await self._start(clients)
@@ -160,28 +163,27 @@ class Run:
         finally:
             self._end_phase(Phase.DRAIN)  # while the nodes still report their CPU time
             self._note_first_acknowledgement()
-            before = time.monotonic()
-            self.recording.ignore_exits()
+            teardown_began = time.monotonic()
+            self.recording.ignore_exits()  # the exits from here on are the lab's own doing
             await self.cluster.close()
             self._load.pool.close()
-            self.timings.tear_down = time.monotonic() - before
+            self.timings.tear_down = time.monotonic() - teardown_began
 
     async def _start(self, clients: ClientsFactory) -> None:
-        """Start the nodes, record the meta event, check the plan's commands and settings, and wait until the clients
-        are ready."""
+        """Start the nodes, write the history's header (meta), wait for the clients, and start the user's monitoring."""
         cluster = self.cluster
         load = self._load
         self.show.line(f"starting {cluster.topology.size_text()}")
         load.pool.listen()
         try:
             await start_nodes(cluster, self.recording, lambda: self._end_phase(Phase.START))
-        except asyncio.CancelledError:  # the recording of an interrupted start has its first event, too
+        except asyncio.CancelledError:  # an interrupted start gets a header, too
             self._record_meta()
             raise
         self._record_meta()
         if cluster.commands is not None:
-            cluster.commands.check(self._faults)
-        await record_odd_settings(cluster, self.recording.record, self.show)
+            cluster.commands.check(self._faults)  # validates the commands that the plan will run
+        await record_odd_settings(cluster, self.recording.record, self.show)  # those that differ from the plan
         await load.await_clients(clients)
         if self._faults_of_clients():
             load.record_client_threads()
@@ -202,26 +204,25 @@ class Run:
         record_late_groups(self.cluster, self.recording.record)
 
     async def _run_load(self) -> None:
-        """Begin the clients' load, let it age the stores, run the plan's faults beside it, and end it. The end of each
-        phase is noted for the run's timings."""
+        """Begin the clients' load, run the plan's faults beside it, and end it. Each phase is timed."""
         load = self._load
-        service = self._make_service_watch()
-        scheduler = self._make_scheduler(service)
-        self._end_phase(Phase.TOPICS)
-        load.begin(scheduler, is_idle=any(fault.begins_idle for fault in self._faults))
+        service_watch = self._make_service_watch()
+        scheduler = self._make_scheduler(service_watch)
+        self._end_phase(Phase.TOPICS)  # the set-up of topics and clients is over
+        load.begin(scheduler, is_idle=any(fault.begins_idle for fault in self._faults))  # idle: clients begin paused
         self.timings.started = self._elapsed_s()
         self._announce_load()
-        await load.age_stores()
+        await load.age_stores()  # fills the stores before the first fault, if the plan asks for that
         faults = asyncio.get_running_loop().create_task(self._run_faults(scheduler))
         faults.add_done_callback(lambda _: self._end_phase(Phase.FAULTS))
-        await self._end_load(faults, service if self.plan.awaits_service else None)
+        await self._end_load(faults, service_watch if self.plan.awaits_service else None)
         self._end_phase(Phase.RECOVERY)
         self.timings.load_ended = self._elapsed_s()
 
     def _make_service_watch(self) -> ServiceWatch | None:
         """Return the object that waits until the cluster serves its clients; None if the plan has no such waits."""
         load = self._load
-        if self.plan.awaits_service or self.plan.nemesis.situations:
+        if self.plan.awaits_service or self.plan.nemesis.situations:  # situations are scripted sequences of faults
             return ServiceWatch(self.cluster, load.pool.progress.values, load.report_operator, load.pool.is_idle)
         return None
 
@@ -232,12 +233,14 @@ class Run:
         self.show.line(f"load begins: {plan.load.rate} {plan.load.declared.unit}/s {aging}for {plan.time_limit}")
 
     def _make_scheduler(self, service: ServiceWatch | None) -> FaultScheduler:
-        """Return the scheduler that injects the plan's faults. ``service`` lets faults wait until the clients are
-        served."""
+        """Return the scheduler that injects and heals the plan's faults.
+
+        With ``service``, a fault can wait until the cluster serves its clients.
+        """
         load = self._load
         return FaultScheduler(
             self._faults_for_actual_leader(),
-            load.world(),
+            load.world(),  # the faults' access to the cluster and the clients
             FaultRecorder(self.recording.journal, self.folder.faults),
             after_permanent=load.replace_destroyed,
             say=self.show.line,
@@ -248,14 +251,17 @@ class Run:
         )
 
     def _faults_for_actual_leader(self) -> tuple[FaultPlan, ...]:
-        """Return the plan's faults. If another node leads than the plan assumes, the two swap their names in them."""
+        """Return the plan's faults, adjusted to the elected leader.
+
+        If the plan assumes that n1 leads and n2 does, the names n1 and n2 are swapped in all faults.
+        """
         assumed_leader = self.plan.nemesis.first_leader
         actual_leader = self._load.first_leader()
         return with_leader(self._faults, assumed_leader, actual_leader)
 
     async def _run_faults(self, scheduler: FaultScheduler) -> None:
-        """Inject and heal the plan's faults. Those that are chosen during the run (adaptive) are then stored as a plan
-        that repeats them."""
+        """Inject and heal the plan's faults. If they are chosen during the run (`adaptive`), also write a plan file
+        that replays them."""
         load = self._load
         if not self.plan.nemesis.adaptive:
             await scheduler.run(load.clock)
@@ -268,10 +274,10 @@ class Run:
         self.folder.schedule.write_text(write_plan(repeating_plan), "utf-8")
 
     async def _end_load(self, faults: Awaitable[None], service: ServiceWatch | None) -> None:
-        """Wait for the load's time limit and for the ``faults`` that are under way, and stop the load.
+        """Wait for the time limit and for the task that runs the ``faults``, and stop the load.
 
-        An open-ended plan goes on until all its faults are over. Another plan begins no further fault, but keeps up the
-        load until the cluster has recovered, if its system allows such overtime.
+        With overtime, the clients keep sending past the limit until the cluster has recovered. An open-ended plan
+        always has overtime, and also runs the faults that have not begun yet.
         """
         load = self._load
         reached_limit = await load.clock.wait_until_unless_stopped(self.plan.time_limit.ns)
@@ -281,6 +287,7 @@ class Run:
             return
         if not self.plan.is_open_ended:
             self._cancel_waiting_faults()
+        # This stops the load at its end.
         await load.run_overtime(faults, await_recovery=None if service is None else service.recovery)
 
     def _has_overtime(self) -> bool:
@@ -288,7 +295,8 @@ class Run:
         return self.plan.is_open_ended or bool(product_of(self.plan).overtime_ns)
 
     def _cancel_waiting_faults(self) -> None:
-        """Stop the clock on which faults wait, and give the load a new one. The clients keep sending."""
+        """Cancel the faults that have not begun, by stopping the clock on which they wait. The load goes on with a new
+        clock."""
         self._load.stop()
         self._load.renew_clock()
 

@@ -33,12 +33,12 @@ COMPRESSION: Final = 8
 
 
 def checked_preview(tables: Mapping[str, Any], source: Source, *, as_json: bool = False) -> str:
-    """Check a plan as a run does, and return its preview. Raises PlanError where a run would.
+    """Check a plan's TOML ``tables`` as a run would, and return the text of its preview. Raises PlanError.
 
     If this machine lacks a release or a program that the plan needs, the preview says so.
     """
     result = _check_without_starting(tables, source)
-    plan = result.compose_plan or plan_to_show(tables, source)
+    plan = result.compose_plan or plan_to_show(tables, source)  # the former only for a docker-compose file
     remarks = [*render_foreign_programs(plan), *result.remarks]
     return preview(plan, as_json=as_json, missing=result.missing, remarks=remarks)
 
@@ -50,35 +50,40 @@ class _CheckResult(NamedTuple):
 
 
 def _check_without_starting(tables: Mapping[str, Any], source: Source) -> _CheckResult:
-    """Check a plan as far as that is possible without starting anything. Raises PlanError."""
+    """Check a plan without starting anything; return remarks on it, or what this machine lacks. Raises PlanError.
+
+    For a docker-compose file, also return the checked plan, since the check has filled in the file's services.
+    """
     try:
         checked = check_tables(tables, source, may_start=False)
-    except NotSurveyedError as error:  # a compose file's services would have to be started
+    except NotSurveyedError as error:  # the compose file's services are unknown until they have run once
         return _CheckResult(remarks=[*error.about_services, str(error)])
-    except SetupError as error:
+    except SetupError as error:  # such as a release that is not installed
         return _CheckResult(missing=str(error))
     remarks = [*checked.about_services, *checked.remarks]
-    if not checked.plan.cluster.services:
+    if not checked.plan.cluster.services:  # no compose file
         return _CheckResult(remarks)
-    users_seed = tables.get("seed")  # in place of one that the check has drawn
+    users_seed = tables.get("seed")  # None if the user gave none; the check has drawn one then
     return _CheckResult(remarks, compose_plan=msgspec.structs.replace(checked.plan, seed=users_seed))
 
 
 def preview(plan: Plan, *, as_json: bool = False, missing: str = "", remarks: Sequence[str] = ()) -> str:
-    """Return a plan that can be saved and run. Its last lines are comments with the nodes, the schedule, the remarks,
-    and what is `missing` on this machine."""
+    """Return a plan as runnable TOML with masked passwords, or as JSON.
+
+    Comments at the TOML's end show the nodes, the faults' schedule, the remarks, and what this machine is ``missing``.
+    """
     seed = seed_of(plan)
-    resolved = msgspec.structs.replace(plan, seed=seed)
-    faults = fault_schedule(resolved, seed)
-    if plan.fault:
-        remarks = [*remarks, *drawn_group_warnings(topology_of(resolved), faults)]
+    seeded_plan = msgspec.structs.replace(plan, seed=seed)
+    faults = fault_schedule(seeded_plan, seed)
+    if plan.fault:  # overlapping faults that each choose a random replica group may hit different ones
+        remarks = [*remarks, *drawn_group_warnings(topology_of(seeded_plan), faults)]
     if as_json:
-        return _json_preview(resolved, faults, remarks, missing)
-    lines = [*_render_topology(resolved), "", *_render_schedule(resolved, faults)]
+        return _json_preview(seeded_plan, faults, remarks, missing)
+    lines = [*_render_topology(seeded_plan), "", *_render_schedule(seeded_plan, faults)]
     if plan.seed is None:
         lines += ["", f"The seed was drawn just now; --seed {seed} keeps it."]
     lines += _render_remarks(remarks, missing)
-    unmasked_text = write_plan(resolved)
+    unmasked_text = write_plan(seeded_plan)
     text = masked_plan(unmasked_text)
     if text != unmasked_text:
         lines += ["", "Passwords are masked here; put them in before you run a copy of this text."]
@@ -113,16 +118,20 @@ def _json_preview(plan: Plan, faults: Sequence[FaultPlan], remarks: Sequence[str
 
 
 def room_mb(plan: Plan) -> tuple[int, int]:
-    """Estimate the size of the run's folder in megabytes: at most, and after its journals were removed."""
+    """Estimate the size of a run's folder in MB: (at its peak, after the run).
+
+    It holds the brokers' stores and the event journals. After the run, only a compressed copy of the journals is kept.
+    """
     topology = topology_of(plan)
+    # Aging is extra load that fills the stores before the first fault.
     seconds = plan.time_limit.s + (plan.aging.within.s if plan.aging.is_wanted else 0)
     messages = plan.load.rate * seconds
     replicas = max(len(group.nodes) for group in topology.groups)
     nodes = len(topology.brokers) + len(topology.namesrvs) + sum(map(len, topology.others.values()))
-    stores = messages * replicas * (plan.load.message_bytes + RECORD_BYTES)
-    journals = messages * JOURNAL_BYTES + nodes * seconds * SAMPLE_BYTES_PER_S
-    kept = stores + journals / COMPRESSION
-    return math.ceil((kept + journals) / 1e6), math.ceil(kept / 1e6)
+    store_bytes = messages * replicas * (plan.load.message_bytes + RECORD_BYTES)
+    journal_bytes = messages * JOURNAL_BYTES + nodes * seconds * SAMPLE_BYTES_PER_S
+    kept_bytes = store_bytes + journal_bytes / COMPRESSION
+    return math.ceil((kept_bytes + journal_bytes) / 1e6), math.ceil(kept_bytes / 1e6)
 
 
 def _render_topology(plan: Plan) -> Iterator[str]:
@@ -163,7 +172,7 @@ def _render_brokers(topology: Topology) -> Iterator[str]:
 
 
 def _render_load_start(plan: Plan) -> Iterator[str]:
-    """Yield the timeline's first lines. If the load ages the stores first, time 0 is the end of that."""
+    """Yield the timeline's first lines. If the load first fills (ages) the stores, time 0 is when that is done."""
     aging = plan.aging
     if not aging.is_wanted:
         yield f"{'0s':>8}           load begins"
@@ -186,7 +195,8 @@ def _render_schedule(plan: Plan, faults: tuple[FaultPlan, ...]) -> Iterator[str]
 
 
 def _render_unscheduled_faults(plan: Plan) -> Iterator[str]:
-    """Yield a line for faults that are chosen only during the run: scripted situations, or else adaptive faults."""
+    """Yield a timeline line for faults without fixed times: scripted sequences (`situations`), or else faults that are
+    chosen during the run (`adaptive`)."""
     empty_time_columns = " " * 18
     if plan.nemesis.situations:
         yield f"{empty_time_columns} situations: {', '.join(plan.nemesis.situations)}"

@@ -35,8 +35,8 @@ class Invocation:
 
 
 def program_variables(cluster: StartedCluster) -> dict[str, str]:
-    """Return the addresses and logins of a started cluster, under the names that programs read."""
-    guide = cluster.system.abilities.guide
+    """Return the environment variables that tell a program the cluster's addresses and logins, without empty ones."""
+    guide = cluster.system.abilities.guide  # tells users how to connect; None if the system has none
     brokers = ",".join(map(cluster.address_of, cluster.topology.brokers))
     variables = {**(guide().environment if guide else {}), "BROKERS": brokers, **cluster.system.environment()}
     return {name: value for name, value in variables.items() if value}

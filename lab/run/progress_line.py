@@ -28,8 +28,10 @@ class ProgressLine:
     def __init__(
         self, time_limit_ns: int | None, leader: str = "leader", *, is_claimed: bool = False, workload: Workload = QUEUE
     ) -> None:
-        """``leader`` is the system's word for a leader, such as "master". With ``is_claimed`` the lab cannot verify who
-        leads, and the line says "claims to lead"."""
+        """Prepare a run's status line. Without ``time_limit_ns``, it shows no remaining time.
+
+        ``leader`` is the system's word, such as "master". ``is_claimed`` means that the lab cannot verify who leads.
+        """
         self._workload = workload
         self._limit = time_limit_ns
         self._word_for_leader = leader
@@ -44,7 +46,7 @@ class ProgressLine:
         The most important parts come first, for narrow terminals.
         """
         progress = tuple(progress)
-        acknowledged = sum(worker.ok - worker.weak for worker in progress)
+        acknowledged = sum(worker.ok - worker.weak for worker in progress)  # weak: less than the configured guarantee
         other_outcomes = self._other_outcomes(progress)
         rate = self._rate(now_ns, ended=acknowledged + sum(other_outcomes.values()))
         parts = []
@@ -85,10 +87,11 @@ class ProgressLine:
         return "load goes on until all steps are over and the cluster serves" if self.is_overtime else "load has ended"
 
     def _rate(self, now_ns: int, ended: int) -> float:
-        """Note how many operations have ``ended`` so far, and return their rate per second over the last `OVER_NS`."""
-        if now_ns < self._rate_samples[-1].at_ns:  # the clock has begun again, after the aging
+        """Add a sample of how many operations have ``ended``, and return their rate per second in a sliding window."""
+        if now_ns < self._rate_samples[-1].at_ns:  # the clock restarts once the stores are prefilled
             self._rate_samples.clear()
         self._rate_samples.append(_Sample(now_ns, ended))
+        # Keep just enough samples to span the window's length, `OVER_NS`.
         while len(self._rate_samples) > 2 and now_ns - self._rate_samples[1].at_ns >= OVER_NS:
             self._rate_samples.popleft()
         oldest = self._rate_samples[0]
@@ -96,8 +99,10 @@ class ProgressLine:
 
 
 def leaders_of(groups: Sequence[Group], answers: Mapping[str, Views], running: Iterable[str]) -> list[str]:
-    """Return the nodes that lead a group according to their last answers: of the running nodes that say so, the one
-    with the newest term."""
+    """Return the leaders of the replica groups, each once. ``answers`` has the last statuses, by node and group.
+
+    If several running nodes say that they lead a group, the newest term wins.
+    """
     running_nodes = set(running)
     running_answers = [by_group for node, by_group in answers.items() if node in running_nodes]
     leaders = []

@@ -23,25 +23,28 @@ def reasons_not_ready(
     It is ready if all members serve, exactly one leads, all replicas equal the leader, and all name servers name it.
     ``views`` has each node's status, ``routed`` each name server's leaders, and ``words`` the system's own terms.
     """
-    answers = [views[node] for node in members if node in views]
+    statuses = [views[node] for node in members if node in views]
     reasons = [f"{node} does not answer" for node in members if node not in views]
-    reasons += [f"{view.node} does not serve" for view in answers if not view.serves]
+    reasons += [f"{status.node} does not serve" for status in statuses if not status.serves]
     if not has_leaders:
-        return (*reasons, *(f"{view.node} does not have the {words.topic}" for view in answers if view.lacks_topic))
-    leaders = [view for view in answers if view.leads]
+        return (
+            *reasons,
+            *(f"{status.node} does not have the {words.topic}" for status in statuses if status.lacks_topic),
+        )
+    leaders = [status for status in statuses if status.leads]
     if len(leaders) != 1:
         return (*reasons, _render_leaders(leaders, words))
     (leader,) = leaders
-    for view in answers:
-        reasons += _differences(view, leader, members, words)
-    reasons += _unconfirmed_followers(leader, len(answers) - 1, words)
+    for status in statuses:
+        reasons += _differences(status, leader, members, words)
+    reasons += _unconfirmed_followers(leader, len(statuses) - 1, words)
     reasons += _wrong_routes(group, leader, routed, words)
     return tuple(reasons)
 
 
 def _unconfirmed_followers(leader: View, follower_count: int, words: Words) -> list[str]:
     """Return reasons if a leader reports that not all its followers have acknowledged the end of its log."""
-    caught_up = leader.followers_caught_up
+    caught_up = leader.followers_caught_up  # a count; None if the system does not report it
     if caught_up is None or caught_up >= follower_count:
         return []
     reasons = [f"{node} copies from {other}, which is no {words.leader}" for node, other in leader.stray_followers]
@@ -62,23 +65,21 @@ def reasons_not_level(
     *,
     has_leaders: bool = True,
 ) -> tuple[str, ...]:
-    """Return why the replicas of a group under load have not caught up; empty if they have.
+    """Return why the replicas of a group have not caught up, or name servers miss its leader; () if all is well.
 
-    The log keeps growing, so the first call that finds the group healthy stores its leader's log end in ``goals``, and
-    the replicas must reach only that. A call that finds it unhealthy deletes the goal.
-
-    ``views`` has each node's status, ``routed`` each name server's leaders, and ``words`` the system's vocabulary.
+    The log keeps growing, so the leader's log end is stored once in ``goals``, and later calls compare with that.
+    ``views`` has each node's status, and ``routed`` each name server's leaders.
     """
-    answers = [views[node] for node in members if node in views]
+    statuses = [views[node] for node in members if node in views]
     reasons = _unavailable_members(members, views, words)
     if has_leaders:
-        reasons += _leader_disputes(answers, words)
-    if reasons or not has_leaders:
-        goals.pop(group.name, None)
+        reasons += _leader_disputes(statuses, words)
+    if reasons or not has_leaders:  # unhealthy, or a leaderless system: there is no log end to reach
+        goals.pop(group.name, None)  # a new goal is taken once the group is healthy
         return tuple(reasons)
-    (leader,) = [view for view in answers if view.leads]
+    (leader,) = [status for status in statuses if status.leads]
     goal = goals.setdefault(group.name, leader.end or 0)
-    return (*_lagging_replicas(answers, leader, goal, words), *_wrong_routes(group, leader, routed, words))
+    return (*_lagging_replicas(statuses, leader, goal, words), *_wrong_routes(group, leader, routed, words))
 
 
 def _unavailable_members(members: Sequence[str], status_by_node: Views, words: Words) -> list[str]:
@@ -114,26 +115,27 @@ def _render_leaders(leaders: Sequence[View], words: Words) -> str:
 def _wrong_routes(group: Group, leader: View, routed: RoutedLeaders, words: Words) -> list[str]:
     """Return a reason for each name server that does not answer, or does not name this leader."""
     reasons = []
-    for namesrv, named in routed.items():
-        if named is None:
+    for namesrv, leader_by_group in routed.items():
+        if leader_by_group is None:
             reasons.append(f"{namesrv} does not answer")
-        elif named.get(group.name) != leader.node:
-            reasons.append(f"{namesrv} names {named.get(group.name) or 'nobody'} as {words.leader}")
+        elif leader_by_group.get(group.name) != leader.node:
+            reasons.append(f"{namesrv} names {leader_by_group.get(group.name) or 'nobody'} as {words.leader}")
     return reasons
 
 
 def _disagreements_about_leader(view: View, leader: View, words: Words) -> list[str]:
     """Describe how a node disagrees with the leader about the term and about who leads."""
     differences = []
-    if (view.term, view.term_id) != (leader.term, leader.term_id):
+    if (view.term, view.term_id) != (leader.term, leader.term_id):  # the id tells terms with one number apart
         differences.append(f"{view.node} is in {words.term} {view.term}, the {words.leader} in {leader.term}")
-    if view.leader not in (None, leader.node):
+    if view.leader not in (None, leader.node):  # None: the system does not report it
         differences.append(f"{view.node} follows {view.leader or 'nobody'}, not {leader.node}")
     return differences
 
 
 def _differences(view: View, leader: View, members: Sequence[str], words: Words) -> list[str]:
-    """Describe how a replica differs from its leader in term, log end, commit position and members."""
+    """Describe how a replica's status (``view``) differs from its leader's in term, log end, commit position and
+    members. A field is None if the node does not report it."""
     differences = _disagreements_about_leader(view, leader, words)
     if None not in (view.end, leader.end) and view.end != leader.end:
         differences.append(f"{view.node} ends at {view.end}, the {words.leader} at {leader.end}")
@@ -145,8 +147,10 @@ def _differences(view: View, leader: View, members: Sequence[str], words: Words)
 
 
 def _membership_differences(view: View, members: Sequence[str]) -> list[str]:
-    """Describe the membership that a replica reports, unless it is committed, with exactly these ``members`` as voters
-    and no learners."""
+    """Return a complaint if a replica's status (``view``) shows an unexpected membership; otherwise [].
+
+    The expected membership is committed (`is_settled`), has exactly the ``members`` as voters, and has no learners.
+    """
     if view.voters is None:
         return []
     if view.is_settled and set(view.voters) == set(members) and not view.learners:

@@ -34,14 +34,16 @@ class RecoveryLimits:
     """
 
     def __init__(self, cluster: TestCluster, now_ns: Callable[[], int], healed_ns: Callable[[], int]) -> None:
-        """Take the time limits from what the system claims about itself: how long a recovery, an election and a
-        replica's lag may last. ``now_ns`` returns the present time, and ``healed_ns`` that of the last healing."""
+        """Derive the time limits for a recovery from the timers that the system declares (`claims`).
+
+        ``now_ns`` returns the present time, and ``healed_ns`` the time at which the last fault was healed.
+        """
         self._cluster = cluster
         self._now_ns = now_ns
         self._healed_ns = healed_ns
-        self._acknowledged: Counter[str] = Counter()
-        self._last_acknowledged_ns: dict[str, int] = {}
-        self._missing_topic: _MissingTopic | None = None
+        self._acknowledged: Counter[str] = Counter()  # sends, by replica group
+        self._last_acknowledged_ns: dict[str, int] = {}  # by replica group
+        self._missing_topic: _MissingTopic | None = None  # set while a cluster's only node lacks the topic
         self._starts_before_load = {node: len(starts) for node, starts in cluster.supervisor.starts.items()}
         claims = cluster.system.claims({group.name: group.nodes for group in cluster.topology.groups})
         self._longest_timer_s = max(claims.recovery_s, claims.election_s, claims.lag_s) + MARGIN_S
@@ -49,26 +51,27 @@ class RecoveryLimits:
 
     @property
     def joining_s(self) -> float:
-        """How long the groups may take to get ready once all nodes answer after a restart."""
+        """The seconds that replica groups get to form again once all nodes answer after a restart: the system's longest
+        timer, or a share of its time for a recovery if that is more."""
         return max(self._longest_timer_s, JOINING_SHARE * self._cluster.system.declaration.recover_s)
 
     def note_progress(self, progress: Iterable[Progress], *, is_idle: bool) -> None:
-        """Update when each group last acknowledged a send, from the newest report of each worker.
+        """Update when each replica group last acknowledged a send, from the newest report of each client worker.
 
-        A group's silence shows nothing while the load ``is_idle``, or before any send was acknowledged.
+        While the load is paused (``is_idle``), and until the run's first acknowledgement, no group counts as silent.
         """
-        counts: Counter[str] = Counter()
+        acks_by_group: Counter[str] = Counter()
         for worker in progress:
             for queue, count in worker.acknowledged.items():
-                counts[Queue.parse(queue).group] += count
+                acks_by_group[Queue.parse(queue).group] += count
         for group in self._cluster.topology.groups:
-            if is_idle or not self._acknowledged or counts[group.name] != self._acknowledged[group.name]:
+            if is_idle or not self._acknowledged or acks_by_group[group.name] != self._acknowledged[group.name]:
                 self._last_acknowledged_ns[group.name] = self._now_ns()
-        self._acknowledged = counts
+        self._acknowledged = acks_by_group
         self._track_missing_topic()
 
     def waited_s(self, group: str) -> float:
-        """Return the time since the last healing, start of a node, or acknowledgement of the group under load."""
+        """Return the seconds since the latest of: a fault's healing, a node's restart, and the group's last ack."""
         return min(self._silent_s(group), self._since_start_s())
 
     def remaining_s(self, group: str) -> float:
@@ -114,9 +117,9 @@ class RecoveryLimits:
         return 2 * len(others) > len(members) if self._needs_majority else bool(others)
 
     def _track_missing_topic(self) -> None:
-        """Track since when the only node of a cluster says, after a crash, that it lacks the topic.
+        """In a single-node cluster, track since when the node reports that it has lost the topic in a crash.
 
-        That shortens the wait for its recovery, unless the plan has changed `recover_within`: then it gets that time.
+        No replica can restore the topic, so the lab gives up early. A plan with its own time limit turns this off.
         """
         node, *other_nodes = self._cluster.topology.nodes
         if other_nodes or not self._cluster.restarts.has_crashed(node) or self._has_custom_limit():
@@ -141,7 +144,10 @@ class RecoveryLimits:
         return any(status.lacks_topic for status in status_by_group.values())
 
     def _topic_missing_s(self) -> float | None:
-        """Return for how long the only node has said that it lacks the topic; None if it does not say so."""
+        """Return for how many seconds a single-node cluster has reported that it lacks the topic.
+
+        Return None if it has not reported that since the node's last start (incarnation).
+        """
         cluster = self._cluster
         missing = self._missing_topic
         if missing is None or missing.incarnation != cluster.supervisor.incarnation(cluster.topology.nodes[0]):

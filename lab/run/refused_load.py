@@ -22,6 +22,7 @@ class RefusalWatch:
     def __init__(
         self, workers: Callable[[], Collection[Progress]], now_s: Callable[[], float], unit: str = "sends"
     ) -> None:
+        """``workers`` returns each client worker's newest counts. ``unit`` names their operations in the error text."""
         self._unit = unit
         self._workers = workers
         self._now_s = now_s
@@ -29,10 +30,12 @@ class RefusalWatch:
         self._refused_at_last_report = 0
 
     def error(self) -> SendsRefusedError | None:
-        """Return the error that ends the run if servers have answered every send so far with an error, and still do so
-        after `PATIENCE_S`. Call this after each report of a worker."""
+        """Return an error if the servers have refused every send for `PATIENCE_S`; otherwise None.
+
+        Call this after each report of a client worker: it also tracks the refusals' count and when they began.
+        """
         refused = self._count_if_all_refused()
-        if refused <= self._refused_at_last_report:
+        if refused <= self._refused_at_last_report:  # no new refusal, or (0) not all sends were refused
             return None
         self._refused_at_last_report = refused
         if self._first_refusal_s is None:
@@ -48,8 +51,10 @@ class RefusalWatch:
         )
 
     async def hold_fault(self, clock: LoadClock) -> bool:
-        """Delay a fault while all sends are refused, since the run may yet end for that; return whether the load goes
-        on."""
+        """Delay a fault while it is unclear whether the cluster will keep refusing all sends, which would end the run.
+
+        Return False if the load is stopped meanwhile.
+        """
         while self._is_undecided():
             if not await clock.sleep_unless_stopped(POLL_S):
                 return False
@@ -64,5 +69,5 @@ class RefusalWatch:
         """Return the number of refused sends; 0 if any has ended otherwise, as by a timeout or a lost connection."""
         workers = self._workers()
         refused = sum(worker.refusals.count for worker in workers)
-        ended = sum(worker.ok + worker.fail + worker.info for worker in workers)
+        ended = sum(worker.ok + worker.fail + worker.info for worker in workers)  # info: unknown outcome
         return refused if refused == ended else 0

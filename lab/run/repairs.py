@@ -28,12 +28,15 @@ class NodeRepairs:
         self._repaired: set[tuple[str, str]] = set()  # nodes with the faults that had crashed them
 
     def begin(self, ended: NodeExit) -> asyncio.Task[None] | None:
-        """If a node has failed to start after a crash, and logged an error for which its vendor has a repair command,
-        record the failure and return the task that repairs and starts it. Otherwise return None."""
+        """Start a task that runs the vendor's repair command on an exited node, and return it; None if none applies.
+
+        The node must have failed to start after a crash, with an error that has such a command. The failed start is
+        recorded, and each crash gets only one repair.
+        """
         if not self._cluster.plan.cluster.repair:
             return None
         fault_id = self._restarts.crash_before(ended)
-        if not fault_id:
+        if not fault_id:  # it was not recovering from a crash
             return None
         node = ended.node
         known_error = self._repairable_error(node)
@@ -45,7 +48,8 @@ class NodeRepairs:
         return asyncio.get_running_loop().create_task(self._repair(node, fault_id, known_error))
 
     def _repairable_error(self, node: str) -> str | None:
-        """Return the error text with a repair command that a node has logged as the cause of its failure, if any."""
+        """Return the known error text in a failed node's log for which a repair command exists; None if there is
+        none."""
         error_line = self._restarts.complaint(node)
         commands_by_error = self._cluster.supervisor.spec(node).repairs
         return next((error for error in commands_by_error if error in error_line), None)
@@ -61,19 +65,21 @@ class NodeRepairs:
             self._restarts.record(REPAIR, msgspec.to_builtins(run))
 
     async def _start_with_repair(self, node: str, spec: NodeSpec, known_error: str) -> bool:
-        """Start a node once with the command line that repairs an error, and return whether it was started. Later
-        starts use its usual ``spec``. The repair is part of a start, since only the node's processes see its store."""
+        """Start a node with the command line that repairs ``known_error``, and return whether it was started.
+
+        Later starts use the usual ``spec`` again. The repair runs as a start because only the node sees its store.
+        """
         supervisor = self._cluster.supervisor
-        repairing = replace(spec, argv=spec.repairs[known_error])
+        repair_spec = replace(spec, argv=spec.repairs[known_error])
         try:
-            (spec.folder / REPAIR_EXIT_CODE).unlink(missing_ok=True)
-            supervisor.declare(repairing)
+            (spec.folder / REPAIR_EXIT_CODE).unlink(missing_ok=True)  # left by an earlier repair
+            supervisor.declare(repair_spec)  # sets how the node is started
             await supervisor.start(node)
         except (LeverError, OSError):  # the failed start stays without a repair
             return False
         finally:
             self._restarts.awaiting_repair.discard(node)
-            if supervisor.spec(node) is repairing:
+            if supervisor.spec(node) is repair_spec:  # nothing else has changed the spec meanwhile
                 supervisor.declare(spec)
         return True
 
@@ -85,7 +91,7 @@ class NodeRepairs:
             with contextlib.suppress(OSError, ValueError):  # it is not written yet
                 return int(read_file(spec.folder / REPAIR_EXIT_CODE))
             is_alive = supervisor.state(spec.name) in (NodeState.RUNNING, NodeState.PAUSED)
-            if not is_alive or supervisor.incarnation(spec.name) != incarnation:
+            if not is_alive or supervisor.incarnation(spec.name) != incarnation:  # it has ended, or was restarted
                 return None
             await asyncio.sleep(POLL_S)
 

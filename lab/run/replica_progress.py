@@ -35,16 +35,19 @@ class ReplicaProgress:
         self._answers: dict[str, dict[str, _Answer]] = {}  # by node and group
 
     def note(self, node: str, incarnation: int, views: Views, now_s: float) -> None:
-        """Remember the log end that a node has just reported for each group, and whether it lags there."""
-        answers = self._answers.setdefault(node, {})
-        for group, view in views.items():
-            end = _end_of(view)
-            if end is None or _is_outside_group(node, view):
-                answers.pop(group, None)  # it has no replica there that could lag
-            elif not _is_placeholder(end, view):
-                if view.leads:
-                    self._note_leader_end(group, view.term or 0, end, now_s)
-                answers[group] = self._compared_with_leader(node, group, incarnation, end, now_s)
+        """Store how far a node's log has got in each replica group, and whether it lags behind the leader there.
+
+        ``views`` has the node's status by group, and ``incarnation`` counts its starts.
+        """
+        progress_by_group = self._answers.setdefault(node, {})
+        for group, status in views.items():
+            end = _end_of(status)
+            if end is None or _is_outside_group(node, status):
+                progress_by_group.pop(group, None)  # it has no replica there that could lag
+            elif not _is_placeholder(end, status):  # an end of 0 without a known leader means nothing
+                if status.leads:  # its end is what the other replicas are compared with
+                    self._note_leader_end(group, status.term or 0, end, now_s)
+                progress_by_group[group] = self._compared_with_leader(node, group, incarnation, end, now_s)
 
     def _compared_with_leader(self, node: str, group: str, incarnation: int, end: int, now_s: float) -> _Answer:
         """Return a replica's newly reported log ``end``, with whether it is behind and whether it is catching up."""
@@ -58,19 +61,24 @@ class ReplicaProgress:
         )
 
     def _note_leader_end(self, group: str, term: int, end: int, now_s: float) -> None:
-        """Remember a leader's log end, unless its term is outdated. Of the ends older than `BEHIND_S`, keep one."""
+        """Append a leader's log end to its group's recent history, unless a newer term was seen."""
         if term < self._terms.get(group, 0):
             return
         self._terms[group] = term
         ends = self._leader_ends[group]
         ends.append(_LeaderEnd(now_s, end))
+        # Keep just enough entries to know the log end of `BEHIND_S` seconds ago.
         while len(ends) > 1 and ends[1].at_s <= now_s - BEHIND_S:
             ends.popleft()
 
     def _previous_end_if_catching_up(
         self, group: str, previous: _Answer | None, incarnation: int, end: int
     ) -> int | None:
-        """Return a replica's previous end if it is catching up: it was behind, has grown, and still lacks something."""
+        """Return a replica's previous log end if it is catching up; otherwise None.
+
+        It is catching up if it was behind, and has since grown to ``end`` without a restart (new ``incarnation``), but
+        has not reached the leader's latest end.
+        """
         if previous is None or not previous.is_behind or previous.incarnation != incarnation:
             return None
         # An end that grows from 0 may only show that a starting node has read its own files.
@@ -85,7 +93,10 @@ class ReplicaProgress:
         return self._evidence_of_catching_up(node, since_s)
 
     def evidence_of_being_behind(self, node: str, now_s: float) -> str:
-        """Return a sentence if a node's last reported log end, however old, is below its leader's of `BEHIND_S` ago."""
+        """Return a sentence if a node lags in some replica group; otherwise "".
+
+        A node lags if its last reported log end is below the end that its leader had `BEHIND_S` seconds ago.
+        """
         for group, answer in self._answers.get(node, {}).items():
             leader_end = self._earlier_leader_end(group, now_s)
             if answer.end < leader_end:
@@ -103,8 +114,8 @@ class ReplicaProgress:
         return ""
 
     def _earlier_leader_end(self, group: str, now_s: float) -> int:
-        """Return the log end that the group's leader had `BEHIND_S` ago, or 0. A replica with less is behind."""
-        ends = self._leader_ends[group]
+        """Return the log end that the group's leader had `BEHIND_S` seconds ago; 0 if no sample is that old."""
+        ends = self._leader_ends[group]  # samples, oldest first
         if not ends:
             return 0
         old_ends = (seen.end for seen in reversed(ends) if seen.at_s <= now_s - BEHIND_S)

@@ -93,7 +93,7 @@ class NodeRestarts:
 
     @property
     def down_s(self) -> float:
-        """How long a restarted node stays down, so that enough sends are made in its absence."""
+        """The seconds that a restarted node stays down: long enough for `SENDS_WHILE_DOWN` sends, within bounds."""
         return min(max(DOWN_S, SENDS_WHILE_DOWN / self._cluster.plan.load.rate), DOWN_MOST_S)
 
     @property
@@ -105,13 +105,15 @@ class NodeRestarts:
 
     def version(self, node: str) -> str:
         """Return the version with which a node is started; empty if it has none."""
-        changes = self._cluster.system.abilities.changes
+        changes = self._cluster.system.abilities.changes  # None if the system's nodes cannot change their version
         return changes.version_of(node) if changes and node in self._cluster.topology.nodes else ""
 
     def change(self, node: str, change: Change) -> None:
-        """Give a stopped node another version or other settings for its next starts. If that fails, it keeps its former
-        ones, and LeverError is raised."""
-        plans = self._plan_history.setdefault(node, [self._cluster.plan])
+        """Give a stopped node another version or other settings for its next starts.
+
+        If that fails, the former configuration is restored, and LeverError is raised.
+        """
+        plans = self._plan_history.setdefault(node, [self._cluster.plan])  # its configurations, the present one last
         previous_version = self.version(node)
         try:
             plan = product_of(plans[-1]).changed(plans[-1], change)
@@ -121,7 +123,7 @@ class NodeRestarts:
             raise LeverError(str(error)) from None
         plans.append(plan)
         self._former_versions.add(previous_version)
-        self._pending_changes[node] = _PendingChange(previous_version, change)
+        self._pending_changes[node] = _PendingChange(previous_version, change)  # until the node runs with it
 
     def undo(self, node: str) -> None:
         """Take back the last change of a stopped node's version or settings. Raises LeverError."""
@@ -234,7 +236,10 @@ class NodeRestarts:
     def _why_not_caught_up(
         self, group: Group, status_by_node: Views, routed_leaders: RoutedLeaders, goals: dict[str, int]
     ) -> tuple[str, ...]:
-        """Return why a group's replicas have not reached their log end in ``goals``, which is added if missing."""
+        """Return why a group's replicas have not caught up with (are not level with) their leader; () if they have.
+
+        ``goals`` has by group the log end to reach. If this group has none yet, its leader's log end is stored there.
+        """
         system = self._cluster.system
         return reasons_not_level(
             group,
@@ -266,7 +271,10 @@ class NodeRestarts:
         return description
 
     def _hands_over_on_request(self) -> bool:
-        """Return whether a leader can be asked to give up its leadership, and does not do so by itself at its exit."""
+        """Return whether the lab should ask a leader to hand over before it is stopped.
+
+        The system must have a call for that, and its leaders must not hand over by themselves when they exit.
+        """
         system = self._cluster.system
         if system.declaration.hands_over_at_exit:
             return False
@@ -274,7 +282,8 @@ class NodeRestarts:
         return self._can_transfer_leadership() or can_step_down
 
     def _can_transfer_leadership(self) -> bool:
-        """Return whether the system has admin calls for its members, and allows faults that choose a new leader."""
+        """Return whether the system can transfer leadership to a chosen node: it has admin calls for its members, and
+        refuses none of the faults that need such a transfer."""
         has_admin_calls = self._members is not None
         transfer_faults = kinds_with(Need.HAND_OVER)
         unsupported_faults = self._cluster.system.declaration.refused_faults
@@ -355,11 +364,14 @@ class NodeRestarts:
             await asyncio.sleep(cluster.system.declaration.poll_s)
 
     async def restore_emptied_groups(self, nodes: Sequence[str]) -> None:
-        """Create the load's topics again in each group that has lost all its stores, because these ``nodes`` have
-        ephemeral stores and were stopped together. Retries for `recover_s` in all."""
+        """After ``nodes`` were stopped together, create the topics again in each replica group that has lost all data.
+
+        That is a group whose members were all stopped, and all have ephemeral stores. Retries for `recover_s` in all.
+        """
         cluster = self._cluster
         emptied = set(filter(self.is_ephemeral, nodes))
         deadline = cluster.clock.monotonic() + self.recover_s
+        # Partitions may share their nodes.
         for members in dict.fromkeys(group.nodes for group in cluster.topology.groups):
             if emptied.issuperset(members):
                 await self._recreate_topics(members, deadline)
@@ -376,7 +388,10 @@ class NodeRestarts:
             await asyncio.sleep(cluster.system.declaration.poll_s)
 
     def report_blocked_start(self, node: str, fault_id: str, awaited: Sequence[str]) -> None:
-        """Record as a failed start that a node became ready only after the ``awaited`` nodes had been started, too."""
+        """Record a failed start for a node that did not get ready until the ``awaited`` nodes were started, too.
+
+        The event has the time from the node's last start to that of the first awaited node.
+        """
         supervisor = self._cluster.supervisor
         started_ns = supervisor.starts[node][-1]
         awaited_started_ns = supervisor.starts[awaited[0]][-1]
@@ -389,29 +404,33 @@ class NodeRestarts:
         return self._is_supervised(node) or node in self.awaiting_repair
 
     def note_exit(self, ended: NodeExit) -> None:
-        """Remember the sizes of a node's log files at its exit: the lines of its next start (incarnation) begin
-        there."""
+        """Remember the sizes of an exited node's log files, to find later what its next start has logged.
+
+        Starts are numbered by `incarnation`. Sizes are kept only for the start that has just ended, and for the next.
+        """
         previous_start = (ended.node, ended.incarnation - 1)
         next_start = (ended.node, ended.incarnation + 1)
-        self._log_sizes_at_start.pop(previous_start, None)  # only the start that has just ended may still be quoted
+        self._log_sizes_at_start.pop(previous_start, None)  # no longer needed
         self._log_sizes_at_start[next_start] = log_sizes(self._folder.node(ended.node), self._log_files())
 
     def is_recovering(self, node: str) -> bool:
-        """Return whether a node that has no supervisor has not reported its state since its last crash.
+        """Return whether a crashed node has not answered a status request yet; False if it restarts automatically.
 
-        Its start may still fail even if its port answers: Valkey, for example, opens that before it loads its store.
+        An open port is not enough: Valkey, for example, opens it before it loads its store, which may still fail.
         """
         return not self._is_supervised(node) and self._is_silent_since_crash(node)
 
     def _is_silent_since_crash(self, node: str) -> bool:
         """Return whether a node has answered a status request before its last crash, but none since."""
         crash = self._last_crash_by_node.get(node)
-        answered = self._roles.answered_incarnation.get(node)
+        answered = self._roles.answered_incarnation.get(node)  # the number of its last start that answered
         return crash is not None and answered is not None and answered <= crash.incarnation
 
     def crash_before(self, ended: NodeExit) -> str:
-        """Return the id of the fault from whose crash a node was recovering when it exited with an error; empty for
-        any other exit."""
+        """If a node has exited with an error while recovering from a crash, return the id of the fault that crashed it.
+
+        Return "" for any other exit. A node is recovering until it answers a status request.
+        """
         if not self._is_silent_since_crash(ended.node) or ended.expected or ended.code in CLEAN_EXITS:
             return ""
         return self._last_crash_by_node[ended.node].fault_id
@@ -429,9 +448,9 @@ class NodeRestarts:
 
     def complaint(self, node: str) -> str:
         """Return the log line since a node's last start that best tells what is wrong, without passwords; or ""."""
-        sizes = self._log_sizes_at_start.get((node, self._cluster.supervisor.incarnation(node)), {})
+        sizes_at_start = self._log_sizes_at_start.get((node, self._cluster.supervisor.incarnation(node)), {})
         has_exited = self._cluster.supervisor.state(node) is NodeState.DEAD
-        cause = cause_since(self._folder.node(node), self._log_files(), sizes, has_exited=has_exited)
+        cause = cause_since(self._folder.node(node), self._log_files(), sizes_at_start, has_exited=has_exited)
         return self.masked(node, cause)
 
     def masked(self, node: str, line: str) -> str:
@@ -471,15 +490,15 @@ class NodeRestarts:
         return set(filter(self.has_failed, self._last_crash_by_node))
 
     def report_failed_start(self, node: str, fault_id: str, *, is_final: bool = False) -> str:
-        """Record that a node's last start has failed, once for each start. Return a description that quotes its log.
+        """Record that a node's last start has failed, and return a description that quotes its log.
 
-        ``fault_id`` is empty if no fault's healing made that start. ``is_final`` says that further starts will not
-        help.
+        ``fault_id`` names the fault whose healing started the node; "" for other starts. ``is_final`` says that retries
+        will not help.
         """
         if node not in self._cluster.topology.nodes:  # a client, which has no log to quote
             return f"{node} does not answer"
         failure = self._describe_failed_start(node, fault_id, is_final=is_final)
-        if is_final and not fault_id:  # after a failed healing, the end of the run still tries to start it
+        if is_final and not fault_id:  # a node that a healing failed to start gets another try at the run's end
             self._unstartable_nodes.add(node)
         self._record_once_per_start(failure)
         return f"{failure.sentence} {failure.quotation}"
@@ -511,7 +530,8 @@ class NodeRestarts:
         )
 
     def has_failed(self, node: str) -> bool:
-        """Return whether the node has ended after its last start, and nothing will start it again with success."""
+        """Return whether a node is down for good: its last start failed and nothing restarts it, or it is known to be
+        unstartable."""
         supervisor = self._cluster.supervisor
         is_dead = supervisor.state(node) is NodeState.DEAD and not self.is_supervised(node)
         has_last_start_failed = is_dead and self._failed_incarnations.get(node) == supervisor.incarnation(node)

@@ -34,9 +34,9 @@ class Roles:
     used."""
 
     def __init__(self, cluster: RunningCluster) -> None:
-        """Begin without any answer of a node, and with the members that the plan names."""
+        """Set up the record of who leads and who belongs to each replica group. No node has been asked yet."""
         self._cluster = cluster
-        self.topic = cluster.plan.load.topic  # the one whose leaders count
+        self.topic = cluster.plan.load.topic  # nodes are asked for their roles in this topic
         self.unplanned_faults: set[str] = set()  # faults that a program has requested beyond the plan
 
         # What the nodes have answered
@@ -44,21 +44,23 @@ class Roles:
         self.last_leader: dict[str, str] = {}  # by group
         self.has_answered: dict[str, bool] = {}  # by node: whether it answered its newest request
         self.answered_incarnation: dict[str, int] = {}  # by node: which of its starts gave the status in `last`
-        self.progress = ReplicaProgress()
+        self.progress = ReplicaProgress()  # which replicas lag
 
         # Membership
         self.left: list[str] = []  # nodes that were removed from their group and not added again
-        self.unused_groups = set(groups_of_faults(cluster.plan, Effect.ADDS_GROUP))  # not added yet, or removed
+        # Groups that take no sends: a step of the plan will add them later, or has removed them.
+        self.unused_groups = set(groups_of_faults(cluster.plan, Effect.ADDS_GROUP))
         self._taken_spares: set[str] = set()
         self._initial_replicas: dict[str, tuple[str, ...]] = {}  # by group
-        self._grown_replicas: dict[str, tuple[str, ...]] | None = None  # None until an operator asks for more
+        # By group: its replicas after an operator has raised their number; None before such a request.
+        self._grown_replicas: dict[str, tuple[str, ...]] | None = None
 
         # The load replaces these defaults by lookups in its client workers.
         self.client_state: Callable[[str], NodeState] = lambda host: NodeState.RUNNING
         self.client_received: Callable[[str], int] = lambda host: 0
 
     def used_groups(self) -> list[Group]:
-        """Return the groups that shall take sends now."""
+        """Return the replica groups that take sends now, without those that the plan adds later or has removed."""
         return [group for group in self._cluster.topology.groups if group.name not in self.unused_groups]
 
     def replicas(self, group: Group) -> tuple[str, ...]:
@@ -71,19 +73,19 @@ class Roles:
         return tuple(node for node in group.nodes if node in initial or node in grown)
 
     def expect_more_replicas(self) -> None:
-        """From now on, learn each group's replicas from its leader's answers. An operator has requested more replicas,
-        which the cluster may or may not create."""
-        self._grown_replicas = self._grown_replicas or {}
+        """Begin to track each group's replicas from its leader's status, after an operator has asked for more."""
+        self._grown_replicas = self._grown_replicas or {}  # None means that they are not tracked
 
     def learn_replicas(self, group: Group, views: Views) -> None:
-        """Take the replicas of a group from its leader, during the start: a partition need not be on all brokers."""
-        for view in views.values():
-            if view.leads and view.voters:
-                self._initial_replicas[group.name] = tuple(node for node in group.nodes if node in view.voters)
+        """Store the voters that a group's leader reports as the group's initial replicas. ``views`` has each node's
+        status. A partition may have replicas on only some of the brokers."""
+        for status in views.values():
+            if status.leads and status.voters:
+                self._initial_replicas[group.name] = tuple(node for node in group.nodes if node in status.voters)
 
     def members(self, group: Group) -> tuple[str, ...]:
-        """Return the nodes of the group's surviving configuration: started at least once, and neither destroyed nor
-        removed."""
+        """Return a replica group's present members: started at least once, and neither destroyed nor removed
+        (`left`)."""
         gone = (NodeState.ABSENT, NodeState.DESTROYED)
         return tuple(
             node
@@ -140,11 +142,11 @@ class Roles:
             if not status.leads:
                 continue
             self.last_leader[group_name] = node
-            if self._grown_replicas is not None and status.voters:
+            if self._grown_replicas is not None and status.voters:  # tracked once an operator asks for more replicas
                 self._grown_replicas[group_name] = status.voters
 
     async def ask_all(self) -> dict[str, dict[str, View]]:
-        """Return for each group the view of every broker that answers; all are asked at the same time."""
+        """Ask all running brokers, except removed ones (`left`); return the statuses by replica group and node."""
         running = self._cluster.supervisor.running_pids()
         brokers = [node for node in self._brokers() if node in running and node not in self.left]
         answers = await self._ask_concurrently(brokers)
@@ -161,7 +163,7 @@ class Roles:
         return list(dict.fromkeys(brokers))
 
     async def routed_leaders(self) -> RoutedLeaders:
-        """Return the leaders that each name server reports; nothing in a system without routes."""
+        """Return by name server the leader of each group (None: no answer); {} in a system without name servers."""
         routes = self._cluster.system.abilities.routes
         if routes is None:
             return {}
@@ -170,7 +172,10 @@ class Roles:
         return dict(zip(name_servers, answers, strict=True))
 
     def reasons_not_ready(self, group: Group, views: Views, routed: RoutedLeaders) -> tuple[str, ...]:
-        """Return why the members of a group are not Ready, given their views."""
+        """Return why a replica group does not have one leader and equal replicas; () if it has.
+
+        ``views`` has each node's status, and ``routed`` the leaders that each name server reports.
+        """
         system = self._cluster.system
         words = system.declaration.words
         return reasons_not_ready(group, self.members(group), views, routed, words, has_leaders=system.has_leaders)
@@ -179,7 +184,7 @@ class Roles:
         """Return every node and client host with its role, as the nodes themselves report it."""
         brokers = self._brokers()
         nodes = self._present_nodes(brokers)
-        survey = await self._survey(nodes, brokers)
+        survey = await self._survey(nodes, brokers)  # one round of status requests
         reports: dict[str, RoleReport] = {}
         for node in nodes:
             if node in brokers:
@@ -251,22 +256,25 @@ class Roles:
         return starts_ns[-1] if len(starts_ns) > 1 else None
 
     def _broker_report(self, node: str, survey: _Survey) -> RoleReport:
-        """Return a node's report with the fields of a broker added: its replica group, whether it leads, its term and
-        its log end. A broker in several groups gets its kind, such as "broker", as the group's name."""
+        """Return a broker's role, epoch and log end, for choosing faults' targets. ``survey`` has the nodes'
+        statuses."""
         report = self._node_report(node, survey)
+        # A broker in several replica groups is listed under its kind of node, such as "broker".
         group_name = self._only_group_of(node) or report.kind
         status = survey.answers.get(node, {}).get(group_name)
-        overall = _first_led_or_first(report.parts)  # `parts` has its role and term in each group
-        second_role = self._cluster.topology.hosted_part(leads=self.leads_hosted_role(node))  # such as controller
+        # Each part is its role and epoch in one group. A broker that leads any group counts as a leader.
+        main_part = _first_led_or_first(report.parts)
+        # Whether it leads or follows in a second role that brokers host, such as Kafka's controller; or None.
+        hosted = self._cluster.topology.hosted_part(leads=self.leads_hosted_role(node))
         is_consumer_coordinator = node in survey.coordinators
         return replace(
             report,
             group=group_name,
-            role=overall.role,
-            epoch=overall.epoch,
+            role=main_part.role,
+            epoch=main_part.epoch,
             end=status.end if status else None,
             coordinates=is_consumer_coordinator,
-            hosted=second_role,
+            hosted=hosted,
         )
 
     def _only_group_of(self, node: str) -> str | None:
@@ -297,22 +305,23 @@ class Roles:
         """Return those of the brokers that coordinate a consumer group. Return none without asking if the system does
         not tell, or no fault of this run needs to know."""
         ask = self._cluster.system.abilities.coordinates
-        if ask is None or not self._any_fault_may_match(NON_LEADER):
+        if ask is None or not self._any_fault_may_match(NON_LEADER):  # only faults that aim at a non-leader need it
             return []
         answers = await asyncio.gather(*map(ask, brokers))
         return [node for node, coordinates in zip(brokers, answers, strict=True) if coordinates]
 
     def _any_fault_may_match(self, pattern: str) -> bool:
-        """Return whether a fault of this run may match a pattern; always true if the plan announces no faults.
+        """Return whether a fault of this run, written as "kind:target", may match a regular expression.
 
-        Callers use this to skip questions that would delay every injection, although no fault needs the answer.
+        Callers use this to skip slow requests whose answers no fault needs.
         """
         plan = self._cluster.plan
-        faults = [*(f"{step.kind}:{step.target}" for step in plan.fault), *plan.nemesis.faults]
-        announces_faults = bool(faults) or plan.nemesis.adaptive
-        if not announces_faults:
+        # Fixed steps, and the faults from which random ones are drawn.
+        planned = [*(f"{step.kind}:{step.target}" for step in plan.fault), *plan.nemesis.faults]
+        has_planned_faults = bool(planned) or plan.nemesis.adaptive  # adaptive: drawn during the run
+        if not has_planned_faults:  # a person or a program may request any fault
             return True
-        return any(re.search(pattern, fault) for fault in (*faults, *self.unplanned_faults))
+        return any(re.search(pattern, fault) for fault in (*planned, *self.unplanned_faults))
 
     def _roles_in_groups(self, node: str) -> tuple[Part, ...]:
         """Return the role that a node last reported in each of its groups, except those of additional topics.
@@ -327,7 +336,8 @@ class Roles:
         )
 
     def _status_in_own_groups(self, node: str) -> Views:
-        """Return a node's last status by group, without groups of further topics and those where it is no member."""
+        """Return a node's last status by replica group. Groups in which it is neither a replica nor a spare are left
+        out, and so are those of other topics than the main one (`further_topic`)."""
         ignored = {
             group.name
             for group in self._cluster.topology.groups
@@ -343,7 +353,7 @@ class Roles:
 
 
 def _first_led_or_first(parts: Sequence[Part]) -> Part:
-    """Return the part that decides a broker's overall role: the first group that it leads, or else its first group."""
+    """Of a broker's roles in its replica groups (``parts``), return the first as master, or else the first of all."""
     for part in parts:
         if part.role is Role.MASTER:
             return part

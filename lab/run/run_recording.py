@@ -20,6 +20,8 @@ class RunRecording:
     """
 
     def __init__(self, cluster: TestCluster, *, awaits_meta: bool) -> None:
+        """Open the lab's event journal, and make the run's id. With ``awaits_meta``, events are held back until the
+        history's header is written."""
         plan = cluster.plan
         clock = cluster.clock
         self._cluster = cluster
@@ -40,8 +42,9 @@ class RunRecording:
         self._cluster.on_exit = None
 
     def present_statuses(self) -> dict[str, Views]:
-        """Return the last answer of each node, unless the process that gave it has ended."""
+        """Return each node's last status, except for nodes that have exited and not answered since."""
         last_statuses = self._cluster.roles.last.items()
+        # Each answer is a new object, so the object that was saved at the exit comes from the ended process.
         return {node: status for node, status in last_statuses if status is not self._statuses_at_exit.get(node)}
 
     def close(self) -> None:
@@ -52,9 +55,8 @@ class RunRecording:
             self._cluster.folder.written.write_bytes(msgspec.json.encode(self.sizes))
 
     def _record_exit(self, ended: NodeExit) -> None:
-        """Record a node's exit. The event loop calls this, and nobody would handle an error there; if the disk refuses
-        the journal, the next event raises the same error."""
+        """Record a node's exit, and save its last status so that it can be recognized as outdated."""
         if (last := self._cluster.roles.last.get(ended.node)) is not None:
             self._statuses_at_exit[ended.node] = last
-        with contextlib.suppress(OSError):
+        with contextlib.suppress(OSError):  # nobody handles errors in this callback; the next event raises it again
             self.record.exit(ended)

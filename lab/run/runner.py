@@ -131,7 +131,10 @@ def _prepare_folder(plan: Plan, out: Path) -> RunDir:
 
 
 def _simulated_run(checked: CheckedPlan, folder: RunDir, show: Show, began: float, *, keeps_stores: bool) -> Run:
-    """Return a run in virtual time, whose history also gets the findings of the simulation's invariants."""
+    """Return a run on a simulated cluster in virtual time. Violated invariants are written to its history.
+
+    With ``keeps_stores``, the simulated disks are written to the run's folder.
+    """
     from lab.simulation.infrastructure import SimulatedInfrastructure  # imported late: it brings the nodes
 
     simulation = SimulatedInfrastructure(checked.plan, checked.topology, folder, checked.seed)

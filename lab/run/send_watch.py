@@ -65,15 +65,16 @@ class PositionWatch:
         self._first_reuse_text = ""
 
     def reused_position(self) -> str:
-        """Return the first position at which two different messages were acknowledged, as "position 7 of QUEUE"; empty
-        if there is none so far."""
+        """Read the clients' new events, and return the first offset at which two different messages were acknowledged,
+        as "position 7 of QUEUE"; "" if there is none so far."""
         for event in self._tails.new_events():
+            # `f` is the operation, and `value` the message. A weak ack promises less than the configured guarantee.
             is_acknowledged = event["f"] in _SENDS and event["type"] == "ok" and event.get("ack") != "weak"
             offset = event.get("offset")
             if not is_acknowledged or offset is None or offset < 0 or "queue" not in event:
                 continue
-            first_value = self._message_by_queue_and_offset.setdefault((event["queue"], offset), event["value"])
-            if first_value != event["value"]:
+            first_message = self._message_by_queue_and_offset.setdefault((event["queue"], offset), event["value"])
+            if first_message != event["value"]:
                 self._first_reuse_text = self._first_reuse_text or f"position {offset} of {event['queue']}"
         return self._first_reuse_text
 
@@ -93,13 +94,12 @@ class _Watch:
         self._acknowledged_from_before_watch = 0
 
     def look(self) -> SendsSeen:
-        """Read the journals' new events; return when each watched send began, and how many are acknowledged.
+        """Read the clients' new events; return when each watched send began, and how many are acknowledged.
 
-        In a workload without messages, each call that is no read counts as a send. It is identified by its process and
-        a running number.
+        In a key-value workload (`CALL`), each write counts as a send, with the id "PROCESS/NUMBER".
         """
         for event in self._tails.new_events():
-            if event["f"] in _SENDS:
+            if event["f"] in _SENDS:  # `f` is the operation, and `value` identifies the message
                 self._count_event(event, str(event["value"]))
             elif event["f"] == CALL:
                 operation_name = event["value"][0]
@@ -112,11 +112,10 @@ class _Watch:
         return SendsSeen(tuple(self._begun_ns.values()), self._acknowledged, self._acknowledged_from_before_watch)
 
     def _count_event(self, event: Event, send_id: str) -> None:
-        """Count the beginning or the acknowledgement of a send. Forget the send if it turns out to go to a group that
-        is not watched: where the client library chooses the queue, only the answer names it."""
+        """Note the beginning ("invoke") or count the acknowledgement ("ok") of a send to a watched replica group."""
         queue = event.get("queue")
-        if self._groups and queue and Queue.parse(queue).group not in self._groups:
-            self._begun_ns.pop(send_id, None)
+        if self._groups and queue and Queue.parse(queue).group not in self._groups:  # no groups: all are watched
+            self._begun_ns.pop(send_id, None)  # it may be noted already, if only the answer names its queue
         elif event["type"] == "invoke":
             self._begun_ns[send_id] = event["time"]
         elif event["type"] == "ok" and send_id in self._begun_ns:

@@ -48,9 +48,9 @@ class SteadyCounts:
     """
 
     def __init__(self, counts: Counts, from_ns: int, longest_round_ns: int) -> None:
-        """``counts`` returns the present count of each group. Growth before the time ``from_ns`` is ignored.
+        """Track for how long the ``counts`` of all replica groups keep growing (a streak), from ``from_ns`` on.
 
-        A round ends whenever every count has grown. A round longer than ``longest_round_ns`` ends a streak of growth.
+        The streak ends if it takes longer than ``longest_round_ns`` until every count has grown again.
         """
         self._read_counts = counts
         self._from_ns = from_ns
@@ -144,9 +144,10 @@ class ServiceWatch:
     def _is_ready_for_fault(
         self, sends_succeed: Callable[[], bool], consumers_receive: Callable[[], bool], *, has_other_faults: bool
     ) -> bool:
-        """Return whether the clients are served steadily; while the load is paused, whether the nodes are ready.
+        """Return whether the next fault may begin: clients are served steadily, and each group has had warm-up sends.
 
-        During other faults, consumers and replicas may lag.
+        While the load is paused (idle), only the nodes' statuses count. During other faults, consumers and replicas may
+        lag.
         """
         if self._is_idle():
             return self._has_leaders() if has_other_faults else self._state.are_replicas_caught_up()
@@ -178,19 +179,19 @@ class ServiceWatch:
     async def reaction(
         self, clock: LoadClock, until: str, record: Record, leaders: GroupLeaderPairs, deadline_ns: int
     ) -> Mapping[str, object]:
-        """Wait for the reaction to a proven fault that ``until`` names: an effect on disks, a failover, or else served
-        clients. Return what came in time, such as {"failover": True, "producers": False}.
+        """Wait for the cluster's reaction to an injected fault (``record``), and return what came before the deadline,
+        such as {"failover": True, "producers": False}.
 
-        ``record`` is that of the fault's injection, and ``leaders`` has each (group, leader) from before it.
+        ``until`` names the awaited reaction. ``leaders`` has each (group, leader) from before the fault.
         """
-        if record.verified is not Verified.TRUE:
+        if record.verified is not Verified.TRUE:  # the fault is not known to have taken effect
             return {}
-        if until in OF_DISKS:
+        if until in OF_DISKS:  # until the targets have used their disks, or have run out of space
             return await self._reaction_to_disk(clock, until, record, leaders, deadline_ns)
         if until == FAILOVER:
             return await self._await_failover_and_service(clock, record.targets, leaders, deadline_ns)
-        has_successors = self._watch_successors(record.targets, leaders)  # stands for service while the load is paused
-        return await self._await_service(clock, has_successors, deadline_ns, after_failover=False)
+        check_new_leaders = self._watch_successors(record.targets, leaders)  # needed only if the load is paused
+        return await self._await_service(clock, check_new_leaders, deadline_ns, after_failover=False)
 
     async def _await_failover_and_service(
         self, clock: LoadClock, targets: Collection[str], old_leaders: GroupLeaderPairs, deadline_ns: int
@@ -210,19 +211,20 @@ class ServiceWatch:
         return {"failover": True, **service}
 
     def _watch_successors(self, targets: Collection[str], old_leaders: GroupLeaderPairs) -> Callable[[], bool]:
-        """Return a test of whether each group that a fault's ``targets`` led has a new leader among the other nodes.
+        """Return a function that tells whether every group that a fault's ``targets`` led now has another leader.
 
-        If a group had two leaders before the fault, and the system allows that (`may_split`), old leaders count, too.
+        Only leaders elected since the fault count, unless a hit group had two leaders already and the system allows
+        such a split brain (`may_split`). Leaders are given as (group, node) pairs.
         """
         hit_groups = _groups_led_by(targets, old_leaders)
         had_two_leaders = bool(hit_groups & _groups_led_by_others(targets, old_leaders))
-        ignored: GroupLeaderPairs = frozenset() if had_two_leaders and self._claims().may_split else old_leaders
-        return lambda: hit_groups.issubset(_groups_led_by_others(targets, self.leaders() - ignored))
+        not_counted: GroupLeaderPairs = frozenset() if had_two_leaders and self._claims().may_split else old_leaders
+        return lambda: hit_groups.issubset(_groups_led_by_others(targets, self.leaders() - not_counted))
 
     async def _await_service(
         self, clock: LoadClock, has_successors: Callable[[], bool], deadline_ns: int, *, after_failover: bool
     ) -> dict[str, bool]:
-        """Wait until producers, and then consumers, are served during a fault. Return which of them were.
+        """Wait during a fault until sends succeed, and then until consumers get messages. Return which of the two came.
 
         While the load is paused, only wait for new leaders (``has_successors``), and return {"idle": True}.
         """
@@ -234,7 +236,7 @@ class ServiceWatch:
             return {"idle": True}
         if not are_producers_served:
             return {"producers": False}
-        if not all_groups_serve():  # a group without new messages shows nothing about its consumers
+        if not all_groups_serve():  # producers avoid a failed group, so its consumers have nothing to receive
             return {"producers": True}
         if after_failover:  # slow consumers must not prolong the fault for minutes
             deadline_ns = min(deadline_ns, clock.now() + STRAGGLERS_NS)
@@ -249,32 +251,30 @@ class ServiceWatch:
         *,
         after_failover: bool,
     ) -> bool:
-        """Wait until sends succeed steadily, in all groups or in the remaining ones; return False at the deadline.
+        """Wait until sends succeed steadily, in all replica groups or by avoiding a failed one; False at the deadline.
 
-        While the load is paused, new leaders are enough. Unless a failover has shown its effect, the fault still gets
-        a minimum duration.
+        A paused (idle) load sends nothing. Then wait for new leaders (``has_successors``) instead, and for at least
+        `_STEADY_SERVICE_NS` unless a failover was already seen.
         """
         other_groups_serve = self._watch_rerouted_sends(clock)
-        earliest_end_ns = 0 if after_failover else clock.now() + _STEADY_SERVICE_NS
+        earliest_idle_end_ns = 0 if after_failover else clock.now() + _STEADY_SERVICE_NS
 
         def is_over() -> bool:
             """Return whether sends succeed steadily; while the load is paused, whether the groups have new leaders."""
             if any([all_groups_serve(), other_groups_serve()]):  # a list, so that both update their counts
                 return True
-            return self._is_idle() and clock.now() >= earliest_end_ns and has_successors()
+            return self._is_idle() and clock.now() >= earliest_idle_end_ns and has_successors()
 
         return await _poll_until(clock, is_over, deadline_ns)
 
     async def _await_deliveries(self, clock: LoadClock, deadline_ns: int) -> bool:
-        """Wait during a fault until consumers get messages, and return whether they did.
+        """Wait during a fault until consumers get new messages, and return whether they did.
 
-        Sends have just begun to work again, and the fault is healed after this wait. So it lasts at least until they
-        have worked for `STABLE_SERVICE_NS`: the checks would otherwise count failures at the healing to the same
-        outage.
+        The fault is healed next, so also wait until sends have worked for `STABLE_SERVICE_NS`. With a shorter gap, the
+        checks would count failures at the healing as part of the first outage.
         """
-        sends_work_since_ns = clock.now() - _STEADY_SERVICE_NS
+        sends_work_since_ns = clock.now() - _STEADY_SERVICE_NS  # the caller has just seen sends work for so long
         earliest_healing_ns = min(deadline_ns, sends_work_since_ns + STABLE_SERVICE_NS)
-        # Earlier deliveries prove nothing: a deposed leader delivers messages until the producers have left it.
         has_deliveries = await _poll_until(clock, self._watch_deliveries(clock), deadline_ns)
         await clock.wait_until_unless_stopped(earliest_healing_ns)
         return has_deliveries
@@ -282,16 +282,19 @@ class ServiceWatch:
     async def takeover(
         self, clock: LoadClock, sends: int, record: Record, leaders: GroupLeaderPairs, deadline_ns: int
     ) -> Mapping[str, object]:
-        """Wait until other nodes lead the groups that a fault's targets led, and then until `sends` more sends are
-        acknowledged, some by each group of the targets. Return what was seen."""
+        """Wait until other nodes replace the leaders that a fault (``record``) has hit, and then for more ``sends``.
+
+        ``leaders`` has each (group, leader) from before the fault. The result tells whether each wait succeeded, under
+        "failover" and "producers"; a skipped wait has no key.
+        """
         groups = self._cluster.roles.used_groups()
         leaderless = [group for group in groups if group.name in _groups_led_by(record.targets, leaders)]
         has_leaders = await self._await_new_leaders(clock, leaderless, record, deadline_ns)
-        seen = {"failover": has_leaders} if leaderless else {}
-        if sends and has_leaders:
+        result = {"failover": has_leaders} if leaderless else {}
+        if sends and has_leaders:  # `sends` is a count; 0 asks for none
             groups_of_targets = {group.name for group in groups if set(record.targets).intersection(group.nodes)}
-            seen["producers"] = await self._await_new_sends(clock, sends, groups_of_targets, deadline_ns)
-        return seen
+            result["producers"] = await self._await_new_sends(clock, sends, groups_of_targets, deadline_ns)
+        return result
 
     async def _await_new_leaders(
         self, clock: LoadClock, groups: Collection[Group], fault: Record, deadline_ns: int
@@ -344,20 +347,22 @@ class ServiceWatch:
             self._has_any_fault_hit_clients = True
 
     async def recovery(self, clock: LoadClock) -> bool:
-        """Wait after a fault until the cluster serves, and then until it has fully recovered. Return whether both came
-        in time. While the load is paused, the replicas only have to catch up."""
+        """Wait after a fault until sends work again, and then until consumers and replicas have recovered, too.
+
+        Return whether both came in time. While the load is paused (idle), the replicas only have to catch up.
+        """
         longest_s = self._recovery_limit_s()
-        sends_succeed = self._watch_sends(clock)
-        consumers_receive = self._watch_deliveries(clock)
+        check_sends = self._watch_sends(clock)
+        check_deliveries = self._watch_deliveries(clock)
 
         def serves() -> bool:
             """Return whether sends succeed steadily; while the load is paused, whether the replicas have caught up."""
-            consumers_receive()  # only to update its counts
-            return self._state.are_replicas_caught_up() if self._is_idle() else sends_succeed()
+            check_deliveries()  # samples the deliveries, so that the second wait counts these, too
+            return self._state.are_replicas_caught_up() if self._is_idle() else check_sends()
 
         if not await _poll_until(clock, serves, clock.now() + int(longest_s * 1e9)):
             return False
-        return await self._await_full_recovery(clock, sends_succeed, consumers_receive)
+        return await self._await_full_recovery(clock, check_sends, check_deliveries)
 
     def _recovery_limit_s(self) -> float:
         """Return how long sends may take to work again after a fault. Producers that route like the Java client get
@@ -386,16 +391,17 @@ class ServiceWatch:
         earlier_counts = self._acknowledged()
 
         def has_enough_sends() -> bool:
+            # `Gates` has the minimum numbers of sends that a verdict needs.
             return self._each_group_has(Gates().recovered_send_ok, self._acknowledged() - earlier_counts)
 
-        no_send_fails = self._watch_absence_of_failures(clock)
-        replicas_caught_up = self._state.are_replicas_caught_up
-        tests = (sends_succeed, consumers_receive, no_send_fails, replicas_caught_up, has_enough_sends)
+        check_no_failures = self._watch_absence_of_failures(clock)
+        check_replicas = self._state.are_replicas_caught_up
+        checks = (sends_succeed, consumers_receive, check_no_failures, check_replicas, has_enough_sends)
 
         def has_recovered() -> bool:
-            """Return whether all tests hold; while the load is paused, whether the replicas have caught up."""
-            results = [test() for test in tests]  # all are called, since a call updates their counts
-            return replicas_caught_up() if self._is_idle() else all(results)
+            """Return whether all checks pass; while the load is paused, whether the replicas have caught up."""
+            results = [check() for check in checks]  # no short circuit: each call samples the counts that it tracks
+            return check_replicas() if self._is_idle() else all(results)
 
         return await _poll_until(clock, has_recovered, deadline_ns)
 
@@ -405,18 +411,19 @@ class ServiceWatch:
         return not self._cluster.system.has_leaders or all(self._state.leader(group) for group in groups)
 
     def _each_group_has(self, least: float, acknowledged: Mapping[str, int]) -> bool:
-        """Return whether each group has at least ``least`` of the ``acknowledged`` sends, which are given by queue.
+        """Return whether each replica group has acknowledged at least ``least`` sends. ``acknowledged`` is by queue.
 
-        Always true for producers that are pinned to their queues. Only the others can avoid a group that was down.
+        This detects producers that still avoid a group after its outage. Producers with fixed queues (`PINNED`) cannot
+        avoid one, so they always pass.
         """
         counts = self._totals_by_group([acknowledged]).values()
         return self._cluster.plan.load.routing == PINNED or all(count >= least for count in counts)
 
     def _watch_rerouted_sends(self, clock: LoadClock) -> Callable[[], bool]:
-        """Return a function that tells whether producers get around a failed group: for `STABLE_SERVICE_NS`, sends were
-        acknowledged by any group and none has failed. It is never true if they cannot turn to another group."""
+        """Return a function that tells whether producers get around a failed replica group: for `STABLE_SERVICE_NS`,
+        sends were acknowledged and none has failed."""
         if self._cluster.plan.load.routing == PINNED or len(self._cluster.topology.groups) == 1:
-            return lambda: False
+            return lambda: False  # with fixed queues or a single group, they have nowhere else to go
 
         acknowledgements = _track_growth(self._total_acknowledged, clock, longest_gap_ns=self._longest_gap_ns)
         no_failures = self._watch_absence_of_failures(clock, STABLE_SERVICE_NS)
@@ -448,16 +455,16 @@ class ServiceWatch:
     async def _reaction_to_full_disk(
         self, clock: LoadClock, record: Record, leaders: GroupLeaderPairs, deadline_ns: int
     ) -> Mapping[str, object]:
-        """Give the cluster a few seconds to react to a full disk. Return the outcome of its failover, if it has one.
+        """Give the cluster a few seconds to react to a full disk. Return the failover's outcome; {} if it has none.
 
         A failover gets the time for an election, but not for a timeout, since a node notices a full disk at once.
         """
-        claims = self._claims()
+        guarantees = self._claims()
         end_ns = clock.now() + _FULL_DISK_REACTION_NS
-        if not claims.fails_over:
+        if not guarantees.fails_over:
             await clock.wait_until_unless_stopped(min(end_ns, deadline_ns))
             return {}
-        end_ns += int(claims.election_s * 1e9)
+        end_ns += int(guarantees.election_s * 1e9)
         return await self._await_failover_and_service(clock, record.targets, leaders, min(end_ns, deadline_ns))
 
     def _watch_disturbance(self, clock: LoadClock, leaders: GroupLeaderPairs) -> Callable[[], bool]:
@@ -482,8 +489,8 @@ class ServiceWatch:
         return sum((Counter(worker.acknowledged) for worker in self._progress()), Counter[str]())
 
     def _watch_absence_of_failures(self, clock: LoadClock, length_ns: int = _STEADY_SERVICE_NS) -> Callable[[], bool]:
-        """Return a test of whether no send has failed for long enough. Some producers may still ask the old leader
-        while the others have found the new one."""
+        """Return a function to poll, which tells whether the count of failed sends has not changed for
+        ``length_ns``."""
         unchanged_failures = _UnchangedCount(lambda: sum(map(self._failure_count, self._progress())), clock)
         return lambda: unchanged_failures.duration_ns() >= length_ns
 
@@ -496,7 +503,7 @@ class ServiceWatch:
         return count - worker.refusals.count
 
     def _redelivery_s(self) -> float:
-        """Return for how long the group may wait for a consumer that a fault has hit; 0 if none was hit."""
+        """Return how long the redelivery of a dead consumer's messages may take; 0 if no fault has hit a client."""
         return (self._claims().redelivery_s or 0.0) if self._has_any_fault_hit_clients else 0.0
 
     def _claims(self) -> Claims:
@@ -505,13 +512,13 @@ class ServiceWatch:
         return cluster.system.claims({group.name: cluster.roles.replicas(group) for group in cluster.topology.groups})
 
     def _watch_sends(self, clock: LoadClock) -> Callable[[], bool]:
-        """Return a test of whether every group has acknowledged sends for long enough, counted from now."""
+        """Return a function to poll, which tells whether every replica group keeps acknowledging sends steadily."""
         counts = _track_growth(self._acknowledged_by_group, clock, longest_gap_ns=self._longest_gap_ns)
         return lambda: counts.have_grown_for(_STEADY_SERVICE_NS, clock.now())
 
     def _watch_deliveries(self, clock: LoadClock) -> Callable[[], bool]:
-        """Return a test of whether consumers have got messages of every group from now on. They may take them in large
-        batches, so pauses mean nothing."""
+        """Return a function to poll, which tells whether consumers have received new messages from every replica group.
+        Gaps are allowed, since consumers may fetch large batches. Without consumers, it is always true."""
         deliveries = _track_growth(self._received_by_group, clock, longest_gap_ns=UNLIMITED_NS)
         any_duration_ns = 1
         return lambda: not self._has_consumers or deliveries.have_grown_for(any_duration_ns, clock.now())
@@ -525,8 +532,10 @@ class ServiceWatch:
         return self._totals_by_group(worker.received for worker in self._progress())
 
     def _totals_by_group(self, by_queue: Iterable[Mapping[str, int]]) -> dict[str, int]:
-        """Add up counts by queue to a total for each group. Groups of nearly idle topics are left out, so that no wait
-        depends on their next message."""
+        """Sum up counts by queue to a total for each replica group.
+
+        Groups of topics that rarely get a message are left out, since they would hold up every wait.
+        """
         routes = routes_of(self._cluster.plan.load)
         groups = self._cluster.roles.used_groups()
         totals = {group.name: 0 for group in groups if not routes.is_nearly_idle(group.further_topic)}

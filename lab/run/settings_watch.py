@@ -28,10 +28,10 @@ class SettingsWatch:
         self._reading_tasks: list[asyncio.Task[None]] = []
 
     def note_end(self, step: Record) -> None:
-        """After a step of the plan, read the brokers' settings again, in the background so that no step is delayed.
+        """After a step of the plan, read in the background the settings of brokers that it may have changed.
 
-        After a command all brokers are asked. After any other step only those with weakened settings are, since a
-        restart may have reset them.
+        An operator's command may change any broker. Other steps may restart a broker, and so reset settings that an
+        earlier command has weakened (`_dropped_safeguards`).
         """
         cluster = self._cluster
         is_command = effects_of(f"{step.kind}:{step.asked}").has(Effect.RUNS_COMMAND)
@@ -45,10 +45,12 @@ class SettingsWatch:
         await asyncio.gather(*self._reading_tasks)
 
     async def _read_settings(self, node: str, step_id: str) -> None:
-        """Read a broker's changed settings, and record an event if they switch off other safeguards (replication,
-        write, fsync) than at the last reading."""
+        """Ask a broker for its changed settings, and work out which safeguards (replication, write, fsync) they weaken.
+
+        Record an event if the result differs from the last one.
+        """
         ask = self._cluster.system.abilities.changed_settings
-        if ask is None:
+        if ask is None:  # the system cannot report them
             return
         try:
             settings = await ask(node)
@@ -62,13 +64,16 @@ class SettingsWatch:
 
 
 def dropped_safeguards(plan: Plan, settings: Mapping[str, str]) -> tuple[Safeguard, ...]:
-    """Return the safeguards of an acknowledgement (replication, write, fsync) that the plan has and these ``settings``
-    weaken. Raises ValueError and PlanError for settings that no plan may have."""
+    """Return which safeguards of an acknowledged message (replication, write, fsync) new ``settings`` weaken.
+
+    It compares the system's guarantees (claims) before and after. Invalid settings raise ValueError or PlanError.
+    """
     if not settings:
         return ()
     before = _claims(plan)
     after = _claims(product_of(plan).changed(plan, Change(settings=settings)))
     is_dropped = {
+        # An ack waits for fewer replicas, or no longer for all in-sync ones.
         Safeguard.COPIES: after.needed_replicas < before.needed_replicas or after.all_in_sync < before.all_in_sync,
         Safeguard.WRITE: before.written and not after.written,
         Safeguard.SYNC: before.leader_synced and not after.leader_synced,

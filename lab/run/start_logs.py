@@ -27,12 +27,14 @@ def log_sizes(folder: Path, patterns: Sequence[str]) -> dict[Path, int]:
 
 
 def cause_since(folder: Path, patterns: Sequence[str], sizes: Mapping[Path, int], *, has_exited: bool = False) -> str:
-    """Return the log line that best explains a node's failure, among those written since its log files had these
-    ``sizes``; empty if none does. If the node ``has_exited``, its last line is taken for want of a better one."""
-    earlier_counts, recent_lines = _read_logs(folder, patterns, sizes)
-    cause = _novel_cause(recent_lines, earlier_counts)
-    if not cause:
-        cause = _cause_of_exit(recent_lines, earlier_counts) if has_exited else cause_line("\n".join(recent_lines))
+    """Return the log line that best explains a node's failure; "" if none does.
+
+    The log files match the glob ``patterns``, and only what was appended since they had these ``sizes`` is searched.
+    """
+    old_line_counts, recent_lines = _read_logs(folder, patterns, sizes)
+    cause = _novel_cause(recent_lines, old_line_counts)  # best: an error that the node has never logged before
+    if not cause:  # else any error; after an exit, even the last line will do
+        cause = _cause_of_exit(recent_lines, old_line_counts) if has_exited else cause_line("\n".join(recent_lines))
     return _without_prefixes(cause)
 
 
@@ -100,18 +102,21 @@ def _distinct_lines(lines: Mapping[str, str]) -> list[tuple[str, str]]:
 
 
 def _cause_of_exit(recent_lines: Sequence[str], earlier_counts: Counter[str]) -> str:
-    """Return the one of a node's recent log lines that best explains its exit, or else its last line."""
+    """Return the log line that best explains a node's exit: an error, else a mention of a failure, else the last line.
+
+    ``earlier_counts`` tells how often each line was logged before this start, to skip routine lines.
+    """
     unusual = "\n".join(_without_routine_lines(recent_lines, earlier_counts))
     return cause_line(unusual) or last_failure(unusual) or last_line("\n".join(recent_lines))
 
 
 def _without_routine_lines(lines: Sequence[str], earlier_counts: Counter[str]) -> list[str]:
-    """Return the log lines of a failed start without those that were logged more often before than its last message.
+    """Return the log lines of a failed start without the routine ones, which earlier starts have logged more often.
 
-    If earlier starts logged "listening" 5 times and the final "bad checksum" once, then "listening" is routine.
-    ``earlier_counts`` has these counts, by the line without its numbers.
+    The last message belongs to the failure, so its count is the threshold: if "bad checksum" ends the log and was seen
+    once before, a "listening" that was seen 5 times is dropped. ``earlier_counts`` ignores numbers in lines.
     """
-    messages = [line for line in lines if is_message(line)]
+    messages = [line for line in lines if is_message(line)]  # other lines, such as stack frames, are always kept
     times_logged = {line: earlier_counts[_NUMBER.sub("", line)] for line in messages}
-    count_of_last_message = times_logged[messages[-1]] if messages else 0
-    return [line for line in lines if times_logged.get(line, 0) <= count_of_last_message]
+    threshold = times_logged[messages[-1]] if messages else 0
+    return [line for line in lines if times_logged.get(line, 0) <= threshold]

@@ -35,7 +35,8 @@ def record_missing_kernel_settings(cluster: TestCluster, record: LabJournal, sho
 
 
 def record_late_groups(cluster: TestCluster, record: LabJournal) -> None:
-    """Record the groups of brokers that only a fault will add to the topic."""
+    """Record the groups of brokers that are unused at first, because a later step of the plan adds them to the
+    topic."""
     if late_groups := sorted(cluster.roles.unused_groups):
         record.note(LATE_GROUPS, late_groups)
 

@@ -65,9 +65,12 @@ class ClusterStartup:
     async def _start_in_order(
         self, roles: Sequence[NodeRole], meanwhile: Sequence[Callable[[], Awaitable[None]]]
     ) -> None:
-        """Start the roles that wait for no other, beside the functions ``meanwhile``. Then start the rest likewise."""
-        names = {role.name for role in roles}
-        startable = [role for role in roles if names.isdisjoint(role.after)]
+        """Start the nodes role by role, in the order of the roles' dependencies (`after`).
+
+        The functions ``meanwhile`` run while the first roles start.
+        """
+        unstarted_names = {role.name for role in roles}
+        startable = [role for role in roles if unstarted_names.isdisjoint(role.after)]
         await self._start_together(startable, meanwhile)
         rest = [role for role in roles if role not in startable]
         if rest:
@@ -79,17 +82,17 @@ class ClusterStartup:
         """Start all nodes of these roles, and run the functions ``meanwhile`` during the wait for their answers."""
         cluster = self._cluster
         allowed_starts = {node: role.starts for role in roles for node in cluster.topology.roles.get(role.name, ())}
-        self.retried |= {node for node, starts in allowed_starts.items() if starts > 1}
+        self.retried |= {node for node, starts in allowed_starts.items() if starts > 1}  # these may exit and try again
         for node in allowed_starts:
             await cluster.supervisor.spawn(cluster.system.prepare(node))
         answers = (self._await_answer(node, starts) for node, starts in allowed_starts.items())
         await asyncio.gather(*(work() for work in meanwhile), *answers)
 
     async def set_up(self) -> None:
-        """Have the system create what the load needs. Raises SetupError at the time limit."""
+        """Begin the time limit, and have the system create what the load needs, such as topics. Raises SetupError."""
         self._deadline = self.clock.monotonic() + self._limit_s
         await self._cluster.system.set_up(self)
-        self.retried.clear()
+        self.retried.clear()  # from now on, every exit of a node is reported
 
     async def wait(self, complaint: str) -> None:
         """Pause before the next attempt of a step of the cluster's start. If the time is over, raise SetupError with
@@ -135,14 +138,15 @@ class ClusterStartup:
         return list(dict.fromkeys(reasons))
 
     async def _await_answer(self, node: str, starts: int) -> None:
-        """Wait until a started node answers, and start it again if it exits before that, up to ``starts`` starts."""
+        """Wait until a started node answers. If it exits first, start it again, up to ``starts`` starts in all."""
         processes = self._cluster.supervisor
         while True:
             try:
                 await processes.ready(node, self._limit_s)
                 break
             except NodeNotReadyError:
+                # Give up if the node hangs, or if its count of starts (incarnation) is used up.
                 if processes.state(node) is not NodeState.DEAD or processes.incarnation(node) >= starts:
                     raise
             await processes.start(node)
-        self.retried.discard(node)
+        self.retried.discard(node)  # from now on, its exit is reported

@@ -54,6 +54,7 @@ class StatusPoller:
                 self._poll_repeatedly(partial(self._connect_briefly, visit, node), VISIT_EVERY_S)
         if (routes := system.abilities.routes) is not None:
             for namesrv in topology.namesrvs:
+                # The lab itself (None) asks, and so does each client host, whose network faults may cut.
                 self._poll_repeatedly(partial(self._poll_route, routes, namesrv, None), ROUTE_EVERY_S)
                 for client in topology.clients:
                     self._poll_repeatedly(partial(self._poll_route, routes, namesrv, client), CLIENT_ROUTE_EVERY_S)
@@ -82,7 +83,7 @@ class StatusPoller:
         self._tasks.append(task)
 
     def _keep_first_error(self, task: asyncio.Task[None]) -> None:
-        """Keep the error that ended a task for `stop`; a run that fails before that reports its own error."""
+        """Remember the first exception that has ended a polling task, so that `stop` can raise it."""
         if not task.cancelled():
             error = task.exception()
             self._first_error = self._first_error or error
@@ -100,15 +101,17 @@ class StatusPoller:
         self._record_status(node, incarnation, asked_ns, views)
 
     def _record_status(self, node: str, incarnation: int, asked_ns: int, views: Views | None) -> None:
-        """Record a node's status (None: no answer) and CPU times for each of its groups, and any committed (settled)
-        membership that it reports."""
-        starved_ns = self._cluster.supervisor.starved_ns(node)
-        used_ns = self._cluster.supervisor.used_ns(node)
+        """Write a node's status to the history, once for each of its replica groups, with any committed membership.
+
+        ``views`` has the status by group; None if the node did not answer.
+        """
+        starved_ns = self._cluster.supervisor.starved_ns(node)  # time spent waiting for a CPU
+        used_ns = self._cluster.supervisor.used_ns(node)  # CPU time
         for group in self._group_names(node):
-            view = None if views is None else _status_in_group(node, group, views)
-            self._record.status(node, group, incarnation, asked_ns, view, starved_ns=starved_ns, used_ns=used_ns)
-            if view is not None and view.voters and view.is_settled:
-                self._record_membership(group, view)
+            status = None if views is None else _status_in_group(node, group, views)
+            self._record.status(node, group, incarnation, asked_ns, status, starved_ns=starved_ns, used_ns=used_ns)
+            if status is not None and status.voters and status.is_settled:
+                self._record_membership(group, status)
 
     def _group_names(self, node: str) -> list[str]:
         """Return the names of a node's replica groups. For a node without any, the name of its role stands in."""
@@ -138,15 +141,18 @@ class StatusPoller:
             await visit(node)
 
     async def _poll_route(self, routes: Routes, namesrv: str, asker: str | None) -> None:
-        """Ask a name server for the topic's route and record it, unless the name server restarted meanwhile."""
+        """Ask a name server for the topic's route and record it, unless the name server restarted meanwhile.
+
+        ``asker`` is the client host from which to ask; None for the lab itself.
+        """
         cluster = self._cluster
         asked_ns = self._now_ns()
         incarnation = cluster.supervisor.incarnation(namesrv)
         running = namesrv in cluster.supervisor.running_pids()
-        groups = await routes.route(namesrv, cluster.plan.load.topic, asker) if running else None
+        route = await routes.route(namesrv, cluster.plan.load.topic, asker) if running else None
         if cluster.supervisor.incarnation(namesrv) != incarnation:
             return
-        self._record.route(namesrv, incarnation, asker or "lab", asked_ns, cluster.plan.load.topic, groups)
+        self._record.route(namesrv, incarnation, asker or "lab", asked_ns, cluster.plan.load.topic, route)
 
 
 def _status_in_group(node: str, group: str, status_by_group: Views) -> View:

@@ -60,7 +60,10 @@ class StoreAging:
         self._evidence_by_replica: dict[str, str] = {}  # the file that shows its age
 
     async def run(self) -> AgedStores:
-        """Wait until the stores have aged, the time for that is over, or the load is stopped; return what was seen."""
+        """Wait until the stores look used (aged): first for enough messages, then for a rolled file or a checkpoint.
+
+        Return what was reached. Its failure text is "" on success.
+        """
         failure_text = await self._await_messages()
         file_goal = self._aging.until  # a rolled log file or a checkpoint; empty if the plan asks for neither
         if file_goal and not failure_text:
@@ -87,7 +90,7 @@ class StoreAging:
         success, or else which replicas have not. ``sign`` says which files show it."""
         goal = self._aging.until
         detectors = {node: _aging_detector(goal, sign) for node in self._replicas}
-        await self._collect_evidence(detectors)
+        await self._collect_evidence(detectors)  # the first look is the baseline for changes
         if goal == CHECKPOINT:
             await self._request_checkpoints()
         while pending := self._replicas_without_evidence():
@@ -133,8 +136,8 @@ class StoreAging:
         return f"the lab cannot tell whether {system} has {_GOAL_TEXTS[self._aging.until]}"
 
     def _faster_aging_hint(self, sign: AgingSign) -> str:
-        """Return a clause with the options that would let the stores age sooner; empty if the plan sets them
-        already."""
+        """Return a hint with the settings (`sign.sooner`) that make a broker roll a file or write a checkpoint sooner;
+        "" if the plan sets them all already."""
         options = [f"--set {key}={value}" for key, value in sign.sooner.items() if key not in self._cluster.plan.broker]
         return f"; it comes sooner with {' '.join(options)}" if options else ""
 
@@ -159,7 +162,7 @@ def _aging_detector(goal: str, sign: AgingSign) -> Checkpoints | RolledFiles:
 
 
 def _render(aged: AgedStores) -> str:
-    """Return the line that a run shows when its faults may begin."""
+    """Return the line that tells whether the load has filled (aged) the stores as far as the plan asks."""
     if aged.lacking:
         return f"the stores have not aged: {aged.lacking}"
     goal_clause = f", and every replica has {_GOAL_TEXTS[aged.until]}" if aged.until else ""

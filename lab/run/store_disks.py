@@ -41,7 +41,8 @@ class StoreDisks:
     ) -> None:
         """Prepare the means for power cuts and, with ``fails``, for disk errors. `open` mounts the disks.
 
-        ``parent_thread`` runs code in the nodes' mount namespace.
+        ``parent_thread`` runs code in the nodes' mount namespace. ``log_files`` is given only for disks without FUSE,
+        and returns the patterns of the logs that show a full disk.
         """
         self._folder = folder
         self._parent_thread = parent_thread
@@ -56,13 +57,15 @@ class StoreDisks:
         self._install_supervisor_hooks()
 
     def _make_power_cuts(self) -> PowerCuts:
-        """Return the means to cut the disks' power. It must know a node's FUSE layer, if disks can fail through one."""
+        """Return the object that cuts the disks' power. Its last argument looks up the FUSE layer that injects a node's
+        disk errors, if there is one."""
         if self.failing is None:
             return PowerCuts(self._parent_thread, self._disks, self._supervisor, lambda _node: None)
         return PowerCuts(self._parent_thread, self._disks, self._supervisor, self.failing.layer)
 
     def _install_supervisor_hooks(self) -> None:
-        """Let the supervisor sync a container's disk, and suspend (ease) a disk's faults while it kills the node."""
+        """Give the process supervisor two callbacks: to sync a container's disk, and to suspend a disk's faults
+        (`eased`) while its node is killed."""
         self._supervisor.containers.sync_disk = self._sync
         if self.failing is not None:
             self._supervisor.eased = self.failing.eased
@@ -80,7 +83,10 @@ class StoreDisks:
             ) from None
 
     async def _add_disk(self, node: str) -> None:
-        """Mount an empty disk at a node's store, or elsewhere if a mount that injects failures will lead to it."""
+        """Create and mount an empty disk for a node.
+
+        A disk that can fail is mounted aside, since the store's path is needed for the mount that injects failures.
+        """
         can_fail = self.failing is not None
         mount_point = self._disks_folder / node if can_fail else self._folder.node(node) / "store"
         await self._disks.add(node, mount_point, size_mb=SIZE_MB, file_system=self._file_system)
@@ -104,10 +110,9 @@ class StoreDisks:
             await failing.bind(node, disk_folder, store, lambda: LogTails(self._folder.node(node), get_log_patterns()))
 
     async def settle(self) -> None:
-        """Sync what the nodes have stored so far.
+        """Sync each node's disk, so that the first power cut does not lose the settings and topics of the set-up.
 
-        The kernel writes data out after half a minute at the latest, and the settings and topics of a cluster in use
-        are older than that. Without this, a run would lose them with its first power cut.
+        In production these files would be old enough for the kernel to have written them out.
         """
         for node in self._nodes:
             await self._parent_thread.run(self._sync, node)
@@ -122,7 +127,7 @@ class StoreDisks:
         return self._parent_thread.view(self._folder.node(node) / "store")
 
     async def close(self) -> None:
-        """Copy all stores to where they would be without disks, and unmount the disks. The nodes must have ended."""
+        """Unmount the disks, and keep a copy of each store in its node's folder. The nodes must have ended."""
         try:
             if self.failing is not None:
                 await self.failing.close()

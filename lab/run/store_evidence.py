@@ -61,10 +61,10 @@ def hits_stores(plan: Plan) -> bool:
 
 
 async def store_evidence(cluster: TestCluster, run: str) -> dict[str, Any]:
-    """Return an event that says which nodes keep the run's data in their store, where disk faults reach it.
+    """Return an event that says which nodes keep the run's data in their store folder, where disk faults reach it.
 
-    The data is recognized by the id ``run``, which is in each message body or key. If no file shows it, the nodes may
-    be restarted to see whether it survives, and are then left dead.
+    Files are searched for the id ``run``, which is in each message body or key. If none has it, the nodes may be
+    restarted to test whether the data survives; they are left dead then.
     """
     key_value_workload = cluster.system.abilities.calls
     if key_value_workload is None:
@@ -111,23 +111,24 @@ class _MessageSearch:
     """Looks for the messages that contain one of some texts, in the files of a cluster's nodes."""
 
     def __init__(self, cluster: TestCluster, texts: Sequence[bytes]) -> None:
+        """Prepare to search the nodes' files for the ``texts`` that identify the run's messages."""
         self._cluster = cluster
         self._pids = cluster.running_nodes()
         self.running = list(self._pids)
         self.brokers = self._brokers_among(self.running)
-        long_texts = [text for text in texts if len(text) >= SHORTEST_TEXT]
-        self._needles = [needle for text in long_texts for needle in spellings(text)]
+        long_texts = [text for text in texts if len(text) >= SHORTEST_TEXT]  # shorter ones may match by chance
+        self._needles = [needle for text in long_texts for needle in spellings(text)]  # plain, hex and Base64
 
     async def nodes_with_data(self, nodes: Sequence[str]) -> list[str]:
         """Return those of the nodes whose store has data of any kind."""
-        return await asyncio.to_thread(_nodes_holding, self._stores(nodes), ())
+        return await asyncio.to_thread(_nodes_holding, self._stores(nodes), ())  # (): no particular text is required
 
     async def brokers_with_messages(self, nodes: Sequence[str]) -> list[str]:
         """Return the brokers among the nodes whose store has one of the messages."""
         return await self._with_messages(self._stores(self._brokers_among(nodes)))
 
     async def in_dead_nodes(self) -> tuple[list[str], list[str]]:
-        """Return the dead nodes with data in their store, and those with messages. Dead nodes cannot be probed."""
+        """Search the dead nodes' stores. Return the nodes with any data, and the brokers with the run's messages."""
         state = self._cluster.supervisor.state
         dead = [node for node in self._cluster.topology.nodes if state(node) is NodeState.DEAD]
         with_data: list[str] = []
@@ -140,16 +141,17 @@ class _MessageSearch:
     async def in_running_brokers(
         self, nodes_with_data: Sequence[str], probe: Probe | None, noun: str
     ) -> tuple[list[str], str]:
-        """Return the running brokers whose store has the messages, and a sentence on how that was found.
+        """Return the running brokers that keep the messages in their store, and a sentence on how that was found.
 
-        If no file shows them, as with compression, the nodes may be restarted to ``probe`` whether they survive.
+        The stores' files are searched first. That misses compressed messages, so `locate` may then restart the nodes
+        and read through a client (``probe``). Its answer applies to all brokers with a non-empty store alike.
         """
         found_in = await self.brokers_with_messages(self.running)
         if probe is not None and not found_in:
-            candidates = [node for node in self.brokers if node in nodes_with_data]
-            location = await self.locate(probe, candidates)
+            brokers_with_data = [node for node in self.brokers if node in nodes_with_data]
+            location = await self.locate(probe, brokers_with_data)
             if location is not None:
-                return (candidates if location.is_in_stores else []), location.how
+                return (brokers_with_data if location.is_in_stores else []), location.how
         return found_in, f"the {noun} were looked for in the files of each store"
 
     async def locate(self, probe: Probe, brokers_with_data: Sequence[str]) -> _Location | None:
@@ -208,8 +210,11 @@ class _MessageSearch:
         return None
 
     async def _with_messages(self, folders: Mapping[str, Path], without: Sequence[str] = ()) -> list[str]:
-        """Return the nodes whose folder has one of the messages, outside the top-level names in `without`."""
-        if not self._needles:  # `holds` would accept any data
+        """Return the nodes whose folder has a file with one of the byte strings (`_needles`) that identify messages.
+
+        ``folders`` is by node. ``without`` names top-level files and folders to skip.
+        """
+        if not self._needles:  # a search for nothing would match every non-empty file
             return []
         return await asyncio.to_thread(_nodes_holding, folders, self._needles, without)
 
@@ -249,10 +254,10 @@ def spellings(text: bytes) -> list[bytes]:
 
 
 def holds(folder: Path, needles: Sequence[bytes], without: Sequence[str] = ()) -> bool:
-    """Return whether a file below a folder contains one of the needles, or anything if there are none.
+    """Return whether a file below a folder contains one of the ``needles``; without needles, whether any is non-empty.
 
-    The lab's own files and the top-level names in ``without`` are left out. What a link leads to may be on another
-    disk, and does not count.
+    It skips the lab's own files, the top-level names in ``without``, and symbolic links, which may lead to another
+    disk.
     """
     for path in _files_below(folder, without):
         with contextlib.suppress(FileNotFoundError):  # the node has just deleted it
@@ -331,23 +336,27 @@ def _links_to_data(stores: Sequence[Path]) -> list[str]:
 
 
 def _is_link_to_data(path: Path, store: Path) -> bool:
-    """Return whether a path is a link to a file or folder that has data and lies outside of the store."""
+    """Return whether a path is a symbolic link out of the store, to a non-empty file or to a folder with one."""
     try:
         if not path.is_symlink() or path.resolve().is_relative_to(store.resolve()):
             return False
+        # (): no text to search for, any content counts.
         return holds(path, ()) if path.is_dir() else _file_contains(path, ())
     except (OSError, RuntimeError):  # the link leads nowhere, or in a circle
         return False
 
 
 def _pieces(path: Path, overlap: int = 64) -> Iterator[bytes]:
-    """Yield the content of a file in overlapping pieces, without its holes."""
+    """Yield a sparse file's content in pieces, skipping its holes.
+
+    The pieces overlap, so that a searched text of up to ``overlap`` bytes is always whole in one of them.
+    """
     with path.open("rb", buffering=0) as file:
         position = 0
         while True:
             try:
                 position = os.lseek(file.fileno(), position, os.SEEK_DATA)
-            except OSError as error:
+            except OSError as error:  # if holes cannot be skipped, read on from the same position
                 if error.errno == errno.ENXIO:  # no data follows
                     return
             if not (piece := os.pread(file.fileno(), PIECE + overlap, position)):
@@ -383,8 +392,10 @@ async def _is_readable_after_restart(cluster: TestCluster, nodes: Sequence[str],
 
 
 async def _is_readable(cluster: TestCluster, probe: Probe) -> bool:
-    """Return whether a restarted cluster still has data of the run. Repeats the ``probe`` until it finds some, all
-    nodes say that they lack the topic, the cluster is ready without the data, or the time for a start is over."""
+    """Return whether a client can still read the run's data (``probe``) from a cluster that was just restarted.
+
+    It retries while the cluster starts. A missing topic, or a ready cluster without the data, is a definite no.
+    """
     system = cluster.system
     deadline = cluster.clock.monotonic() + system.declaration.start_s
     while cluster.supervisor.running_pids() and cluster.clock.monotonic() < deadline:

@@ -30,7 +30,10 @@ async def has_message(cluster: TestCluster, beginnings: tuple[bytes, ...]) -> bo
 
 
 def results_probe(cluster: TestCluster, calls: Calls) -> Probe | None:
-    """Return a probe that repeats some final reads of a workload without messages; None if none has returned data."""
+    """Return a function that tells whether a key-value store still has data of the run.
+
+    It repeats a few of the run's final reads that returned data. Return None if there were no such reads.
+    """
     journals = [cluster.folder.journal(host) for host in cluster.topology.clients]
     reads = [read for read, result in final_results(journals) if result]
     return partial(_has_result, cluster, calls, reads[:READS_MAX]) if reads else None

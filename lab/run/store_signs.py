@@ -21,14 +21,13 @@ class RolledFiles:
         self._first_inodes: dict[Path, int] = {}
 
     def shown_by(self, store: Path) -> str:
-        """Look at a store once more, and return the file that shows that its log has rolled; empty if it has not.
+        """Scan a store, and return a file that shows that its log has rolled to a new segment; "" if it has not.
 
-        That is a file that has replaced one of the same name, or the last of several that all looks so far have found
-        in one folder. Preallocated files, which begin with nothing but zeros, do not count.
+        The log has rolled if a file was replaced under the same name, or if a folder has had several log files.
         """
         for path, first_bytes in _file_beginnings(store, self._pattern, FRONT_BYTES):
-            if any(first_bytes):
-                self._names_by_folder[path.parent].add(path.name)
+            if any(first_bytes):  # a preallocated file has only zeros
+                self._names_by_folder[path.parent].add(path.name)  # kept across calls: old segments may be deleted
                 if self._rolls_under_same_name and self._is_new_file(store, path):
                     return str(path)
         return self._last_of_several_files()

@@ -90,11 +90,11 @@ class TestCluster:
         self.client_pids: Callable[[], Mapping[str, int]] = dict  # returns the pids by client host; at first none
 
         # Parts that observe and operate the nodes; None where the system lacks the ability
-        self.roles = Roles(self)
-        self.guarantees = SendGuarantees(self.system)
+        self.roles = Roles(self)  # who leads, and who is a member
+        self.guarantees = SendGuarantees(self.system)  # what an acknowledgement promises now
         membership = self.system.abilities.membership
         self._membership = None if membership is None else Members(self, self.roles, self.guarantees, membership)
-        self.operator = Operator(self, self.roles, self.guarantees, self._membership)
+        self.operator = Operator(self, self.roles, self.guarantees, self._membership)  # promotes and replaces nodes
         self.restarts = NodeRestarts(self, self.roles, self._membership, folder, self.is_supervised)
         self._repairs = NodeRepairs(self, self.restarts)
         topic_changes = self.system.abilities.topic_changes
@@ -104,11 +104,12 @@ class TestCluster:
             self.commands = HostCommands(self, self.infrastructure, folder.path / "tools")
         self.on_obstacles: Callable[[Sequence[str]], None] = lambda obstacles: None
         """Called with the reasons why nodes have not answered, while the lab waits for the cluster's start."""
+        # Private state
         self._rng: random.Random = random_stream(checked.seed, "nemesis")
         self._active_faults = ActiveFaults()
         self._startup = ClusterStartup(self, self.roles)
         self._restart_tasks: set[asyncio.Task[None]] = set()
-        self._is_supervising = False
+        self._is_supervising = False  # whether nodes that exit may be restarted
         self._closed = False
 
     def _local_infrastructure(self, extra_features: Collection[str]) -> LocalInfrastructure:
@@ -158,35 +159,35 @@ class TestCluster:
         return self._active_faults.intended()
 
     def world(self, now_ns: Callable[[], int]) -> World:
-        """Return the object through which faults act on this cluster's network, processes, disks and roles. ``now_ns``
-        is the clock of the history."""
+        """Bundle all means of injecting faults into this cluster as a `World`. A field is None where the means is
+        missing. ``now_ns`` is the clock of the history."""
         infrastructure = self.infrastructure
         active_faults = self._active_faults
         election_logs = self.system.abilities.election_logs
         group_calls = self.system.abilities.group_calls
-        patience = self.system.declaration.patience
-        active_faults.worsen(ZONES, self._zone_links())
+        timeouts = self.system.declaration.patience  # for verifying that a fault has taken effect
+        active_faults.worsen(ZONES, self._zone_links())  # so that faults expect the lasting delays between zones
         return World(
             ledger=active_faults,
             network=self.network,
             processes=self.supervisor,
-            endings=self.supervisor,
-            roles=self.operator,
+            endings=self.supervisor,  # graceful shutdowns
+            roles=self.operator,  # reports roles, and promotes nodes
             rng=self._rng,
             now_ns=now_ns,
-            patience=replace(patience, poll_s=patience.poll_s * self.plan.cluster.slower_polls),
+            patience=replace(timeouts, poll_s=timeouts.poll_s * self.plan.cluster.slower_polls),
             members=self._membership,
-            disks=infrastructure.power,
-            lines=self.network.lines,
+            disks=infrastructure.power,  # power cuts
+            lines=self.network.lines,  # slow or lossy links
             ports=self.network.ports,
-            holds=self.network.holds,
+            holds=self.network.holds,  # stalls single TCP connections
             corruption=infrastructure.corruption,
             clocks=infrastructure.clocks,
             limits=infrastructure.limits,
             failing=infrastructure.failing_disks,
             cables=infrastructure.interfaces,
             elections=None if election_logs is None else election_logs.feed(),
-            watch=NodeWatch(self, self.roles, self.folder.node),
+            watch=NodeWatch(self, self.roles, self.folder.node),  # waits for an election, a lag or a log line
             restarts=self.restarts,
             broker_groups=None if group_calls is None else GroupOperator(self, self.roles, group_calls),
             commands=self.commands,
@@ -240,17 +241,17 @@ class TestCluster:
         early_roles = [role for role in roles if not role.after_topics]
         roles_after_topics = [role for role in roles if role.after_topics]
         await infrastructure.open(lambda ended: self._handle_exit(ended))
-        self.system.store_of = self._store_of
+        self.system.store_of = self._store_of  # a store may lie on a disk that the infrastructure has mounted
         try:
-            await startup.start_nodes(early_roles, self._prepare_spares_and_network)
+            await startup.start_nodes(early_roles, self._prepare_spares_and_network)  # both run concurrently
             on_started()
             await self._delay_zone_links()
-            await startup.set_up()
+            await startup.set_up()  # creates the topics
             await startup.start_nodes(roles_after_topics)
-            await infrastructure.settle()
+            await infrastructure.settle()  # syncs what the nodes have written so far
         except (NodeNotReadyError, LeverError, OSError) as error:
             raise SetupError(self.with_logged_lines(str(error))) from None
-        except SetupError as error:
+        except SetupError as error:  # changed in place, to keep its class and attributes
             error.args = (self.with_logged_lines(str(error)),)
             raise
         self._is_supervising = True
@@ -288,12 +289,12 @@ class TestCluster:
         self.plan = msgspec.structs.replace(self.plan, load=msgspec.structs.replace(self.plan.load, rate=rate))
 
     def is_supervised(self, node: str) -> bool:
-        """Return whether a node is started again if it exits by itself now. A user's program is not."""
-        role = self.topology.role_of(node) if node in self.topology.nodes else ""
+        """Return whether a node would now be restarted automatically after an unexpected exit."""
+        role = self.topology.role_of(node) if node in self.topology.nodes else ""  # "": a user's own program
         return self._is_supervising and self.system.declaration.restarts(node, role)
 
     def stop_supervising(self) -> None:
-        """Start no node again from now on that exits by itself."""
+        """Turn off the automatic restart of exited nodes, and cancel pending restarts."""
         self._is_supervising = False
         for restart in self._restart_tasks:
             restart.cancel()
@@ -320,8 +321,8 @@ class TestCluster:
         await self.infrastructure.connected()  # records the network's present state as the one without faults
 
     def _sample_extras(self, node: str) -> Mapping[str, object]:
-        """Return what is added to a sample of a node's resource use: the number of its start and, if it reports them,
-        its waiting requests."""
+        """Return extra fields for a sample of a node's resource use: how often it was started (`incarnation`), and the
+        number of waiting requests if its last status has one."""
         incarnation = {"incarnation": self.supervisor.incarnation(node)}
         requests = next((view.waiting_requests for view in self.roles.last.get(node, {}).values()), None)
         return incarnation if requests is None else {**incarnation, "requests": requests}
@@ -330,27 +331,31 @@ class TestCluster:
         return self.infrastructure.store_of(node) or self.folder.node(node) / "store"
 
     def _handle_exit(self, ended: NodeExit) -> None:
-        """Report the exit of a node's process, and schedule its repair or its restart if it is to get one. Exits of
-        users' programs are ignored."""
+        """Handle the exit of a node's process: tell `on_exit`, record a failed crash recovery if it was one, and
+        schedule any repair or restart. Exits of users' own programs are ignored."""
         if self.supervisor.spec(ended.node).is_program:
             return
         if not self._closed:
             self.restarts.note_exit(ended)  # marks where the log of its next start will begin
         self._notify_of_exit(ended)
-        has_other_cause = self._closed or self._has_active_fault(ended.node)  # than a failed recovery from a crash
-        if not has_other_cause:
-            self.restarts.report_exit_during_recovery(ended)
-        self._schedule_restart(ended)
+        may_be_caused_by_lab = self._closed or self._has_active_fault(ended.node)  # by the teardown or a fault
+        if not may_be_caused_by_lab:
+            self.restarts.report_exit_during_recovery(ended)  # does nothing unless it was recovering from a crash
+        self._schedule_restart(ended)  # does nothing once the cluster is closed
 
     def _notify_of_exit(self, ended: NodeExit) -> None:
-        """Call `on_exit`, except for a node whose first start is retried, and for a compose file's helper service."""
+        """Call the hook `on_exit`, unless the exit is harmless: the cluster's start will retry the node, or it is only
+        a helper service of a docker-compose file."""
         is_harmless = ended.node in self._startup.retried or ended.node in self.topology.helpers
         if self.on_exit is not None and not is_harmless:
             self.on_exit(ended)
 
     def _schedule_restart(self, ended: NodeExit) -> None:
-        """Start a background task that brings an exited node back: with a repair if one applies, or else as its
-        supervisor would after an unexpected exit. Other nodes stay down."""
+        """Start a background task that brings an exited node back, if it is to come back.
+
+        The vendor's repair command is preferred if one applies. Otherwise a supervised node is restarted after an
+        unexpected exit, as systemd would do it.
+        """
         restart = self._repairs.begin(ended) if self._is_supervising else None
         if restart is None and self.is_supervised(ended.node) and not ended.expected:
             restart = asyncio.get_running_loop().create_task(self._restart(ended.node))
@@ -368,6 +373,6 @@ class TestCluster:
         await asyncio.sleep(RESTART_S)
         while self._has_active_fault(node):  # noqa: ASYNC110 - the end of a fault has no event
             await asyncio.sleep(RESTART_S)
-        if self.supervisor.state(node) is NodeState.DEAD and node not in self.roles.left:
-            with contextlib.suppress(LeverError):  # the drain was faster, or will report that it cannot be started
+        if self.supervisor.state(node) is NodeState.DEAD and node not in self.roles.left:  # `left`: removed members
+            with contextlib.suppress(LeverError):  # the run's final phase has started it, or will report the failure
                 await self.supervisor.start(node)

@@ -36,7 +36,7 @@ class TopicOperator:
         self._leaders: list[str] = []
 
     async def brokers(self) -> Sequence[str]:
-        """Prepare for `send` by looking up the leaders. Return the brokers in use; none while a group has no leader."""
+        """Return the brokers in use; () while a replica group has no leader. Also stores the leaders, for `send`."""
         has_all_leaders = await self._refresh_leaders()
         return self._brokers_in_use() if has_all_leaders else ()
 
@@ -55,8 +55,10 @@ class TopicOperator:
         return max(leading, key=lambda status: status.term or 0).node if leading else ""
 
     async def requests(self, change: TopicChange) -> Sequence[TopicRequest]:
-        """Return the requests that make a change now, in their order. If there is no other topic to delete, one is
-        created first."""
+        """Return the admin requests for one kind of change, in the order in which to send them.
+
+        Only topics and consumer groups that an earlier request created are deleted. If none exists, one is created.
+        """
         match change:
             case TopicChange.LIMIT:
                 return [self._limit_request()]
@@ -89,7 +91,7 @@ class TopicOperator:
         return "consumer group" if change.is_of_group else self._cluster.system.declaration.words.topic
 
     def _brokers_in_use(self) -> list[str]:
-        """Return the brokers of the groups in use, including those without a replica."""
+        """Return the brokers of the groups in use, even those without a replica, but no destroyed or removed ones."""
         groups = self._roles.used_groups()
         nodes = dict.fromkeys(node for group in groups for node in (*group.nodes, *self._roles.members(group)))
         return [node for node in nodes if node not in self._roles.excluded() and node not in self._roles.left]
@@ -115,7 +117,7 @@ class TopicOperator:
             raise MissedError("brokers have joined or left the cluster")
         if all(set(self._roles.replicas(group)) == set(brokers) for group in groups):
             raise MissedError(f"every broker has a replica of {topic} already")
-        self._roles.expect_more_replicas()
+        self._roles.expect_more_replicas()  # from now on, the replicas are learnt from the leaders' statuses
         return TopicRequest(
             TopicChange.REPLICAS, topic, len(brokers), f"raise the replicas of {topic} to {len(brokers)}"
         )

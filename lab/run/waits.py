@@ -17,8 +17,8 @@ class Waits:
         self._since_ns = self._deadline_ns = 0
 
     def note(self, missing: str, deadline_ns: int) -> None:
-        """Take note of what is missing, and of the time of the monotonic clock at which the wait will end at last."""
-        if not self._missing:
+        """Set what the run is waiting for (``missing``), and the monotonic time at which it will give up."""
+        if not self._missing:  # a new wait begins
             self._since_ns = self._clock.monotonic_ns()
         self._missing = missing
         self._deadline_ns = deadline_ns

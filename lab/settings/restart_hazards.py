@@ -8,8 +8,10 @@ from lab.settings.resolved import Resolved
 
 
 def possible_hazards(values: Resolved) -> dict[str, RestartHazard]:
-    """Return by setting name the values that lose messages if a restart deploys them, and that the cluster lacks so
-    far."""
+    """Return, by setting name, the dangerous values that a cluster with these settings could still be changed to.
+
+    Such a value (`restart_hazard`) loses messages when a restart switches the setting to it.
+    """
     hazards = {}
     for setting in values.declared:
         hazard = setting.restart_hazard
@@ -19,7 +21,7 @@ def possible_hazards(values: Resolved) -> dict[str, RestartHazard]:
 
 
 def hazards_between(before: Resolved, after: Resolved) -> dict[str, RestartHazard]:
-    """Return the hazards of a restart from one set of values into another, by the names of their settings."""
+    """Return, by setting name, the changes from ``before`` to ``after`` that lose messages if a restart makes them."""
     return {name: hazard for name, hazard in possible_hazards(before).items() if after.has(name, hazard.value)}
 
 
@@ -31,7 +33,7 @@ def restart_warning(values: Resolved, changes: Mapping[str, str]) -> str:
 
 
 def _hazard_of_change(present_settings: Resolved, key: str, new_value: str) -> RestartHazard | None:
-    """Return a setting's hazard if ``new_value`` is its dangerous value, and the cluster does not have that yet."""
+    """Return the hazard if a restart that changes a setting to ``new_value`` loses messages; otherwise None."""
     _role, name = role_and_key(key)
     definition = present_settings.declared[name]
     hazard = definition.restart_hazard

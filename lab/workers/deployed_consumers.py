@@ -16,9 +16,9 @@ class WorkerConsumers:
     """Implements `nemesis.consumer_lever.Consumers`."""
 
     def __init__(self, pool: WorkerPool, threads: Threads, load: Load) -> None:
-        """Begin with one group member for each consumer thread."""
-        routes = routes_of(load)
-        self.filters_are_disjoint = load.sharing == DISJOINT
+        """Track the wanted state of each consumer thread, so that a plan can start, stop or refilter consumers."""
+        routes = routes_of(load)  # the workload's topics and subscriptions
+        self.filters_are_disjoint = load.sharing == DISJOINT  # no message may match two groups
         self.lock = asyncio.Lock()
         self._pool = pool
         self._threads = threads
@@ -29,12 +29,15 @@ class WorkerConsumers:
         self._members = {thread.number: _initial_member(thread, routes.first_topics) for thread in consumer_threads}
 
     def members(self) -> Sequence[Member]:
-        """Return all members with their last orders."""
+        """Return all consumers, each in the state that was last requested for it."""
         return list(self._members.values())
 
     def order(self, members: Sequence[Member]) -> None:
-        """Store the wanted state of these consumers (whether they consume, and their filters) as newly numbered orders,
-        and send all current orders to the workers."""
+        """Tell the client workers the wanted state of these consumers: whether they run, and their filters (`labels`).
+
+        Each gets a command (order) with a new sequence number. All consumers' latest commands are sent, and workers
+        ignore the old ones.
+        """
         for member in members:
             has_new_filter = member.labels != self._members[member.thread].labels
             if has_new_filter:
@@ -59,8 +62,10 @@ class WorkerConsumers:
         )
 
     def presence(self, member: Member) -> Presence | None:
-        """Return whether a consumer is starting, has joined or has left; None until its worker reports on its last
-        order."""
+        """Return whether a consumer is starting, has joined its group or has left it.
+
+        Return None until its worker reports that it has carried out the latest command (`order`).
+        """
         progress = self._pool.progress.get(member.host)
         report = None if progress is None else progress.members.get(member.thread)
         if report is None or report.order != self._last_order_by_thread[member.thread].number:

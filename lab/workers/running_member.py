@@ -26,15 +26,14 @@ class RunningMember:
 
     @property
     def consumes(self) -> bool:
-        """Whether it is meant to be in its group."""
+        """Whether the latest command (order) tells this consumer to run."""
         return self._newest_order.consumes
 
     def take(self, order: MemberOrder) -> None:
-        """Store an order to start, stop or change the consumer, and make it leave its group first. Old orders are
-        ignored."""
+        """Accept a command (``order``) to start, stop or refilter the consumer, unless its sequence number is old."""
         if order.number > self._newest_order.number:
             self._newest_order = order
-            self._process.membership.leaving.set()
+            self._process.membership.leaving.set()  # the consumer leaves its group, and `run` applies the command
 
     def report(self) -> MemberReport:
         """Return the number of the last order carried out, and whether the consumer is starting, has joined or has
@@ -45,16 +44,13 @@ class RunningMember:
         return MemberReport(self._current_order.number, Presence.JOINED if has_joined else Presence.STARTING)
 
     async def run(self, clock: LoadClock) -> None:
-        """Consume or stay idle, as the lab's newest command (order) says, until the load ends.
-
-        A new order ends the membership. That makes both waits return, and the loop starts over.
-        """
+        """Consume or stay idle, as the lab's newest command (order) says, until the load ends."""
         while not clock.stopped.is_set():
             order = self._newest_order
             self._switch_to(order)
             if order.consumes:
-                await self._work.run()
-            await self._process.membership.await_end(clock)
+                await self._work.run()  # consumes until a new command arrives or the load ends
+            await self._process.membership.await_end(clock)  # idles until then
 
     def _switch_to(self, order: MemberOrder) -> None:
         """Prepare the consumer for a command to join or leave its group, with a new membership and filter."""
@@ -66,15 +62,18 @@ class RunningMember:
             self._record_change(order)
 
     def _set_filter(self, labels: tuple[str, ...]) -> None:
-        """Make the consumer's subscriptions to the load's first topics select only messages with these labels."""
-        topics = routes_of(self._process.context.plan.load).first_topics
+        """Make the consumer receive only messages with these labels from the main topic. Other subscriptions stay."""
+        topics = routes_of(self._process.context.plan.load).first_topics  # the main topic, or its bound queues
         self._process.subscriptions = tuple(
             msgspec.structs.replace(subscription, labels=labels) if subscription.topic in topics else subscription
             for subscription in self._process.subscriptions
         )
 
     def _record_change(self, order: MemberOrder) -> None:
-        """Record that the consumer starts, with its queues, or stops, with those that nobody reads now."""
+        """Write to the history that the consumer starts or stops.
+
+        A start lists the consumer's queues. A stop lists the queues that are left without a consumer (`unserved`).
+        """
         process = self._process
         queues = tuple(map(str, self.thread.queues)) if order.consumes else order.unserved
         change = MemberChange(

@@ -73,12 +73,12 @@ class Workload:
 
     @property
     def has_routes(self) -> bool:
-        """Whether it has more than one topic that one consumer group reads in full."""
+        """Whether the workload has its own topics or subscriptions, beyond one topic with one unfiltered group."""
         return self.routes != ONE_TOPIC
 
     @property
     def unit(self) -> str:
-        """What its rate counts."""
+        """The word for what the workload's rate counts, as in "200 sends/s"."""
         return "sends" if self.traits.sends_messages else "operations"
 
     @property

@@ -25,7 +25,7 @@ DEFAULT_WORKLOAD: Final = DEFAULT.name
 
 
 def workload_named(name: str) -> Workload:
-    """Return the declaration for the value of `load.workload`. The checks of a plan report an unknown name."""
+    """Return the built-in workload with this name. Any other name gives `CALLS`, which stands for a user's workload."""
     return WORKLOADS.get(name, CALLS)
 
 

@@ -36,18 +36,20 @@ async def add(leader: Node, node: Node, topic: str) -> None:
 
 
 async def remove(leader: Node, node: Node, topic: str) -> None:
-    """Remove a server from the NATS cluster, and lower the stream's replicas to those that remain.
+    """Remove a server from the NATS cluster, and then lower the stream's replica count by one.
 
-    Raises RuntimeError if it cannot finish yet. The lab then calls it again, and finished steps are skipped.
+    Raises RuntimeError if it cannot finish yet; the caller retries. Every server has a replica at first, so fewer
+    servers than replicas mean that an earlier attempt has removed the server.
     """
     config, server_count = stream_and_servers(leader, topic)
     _refuse_unsupported_removal(leader, server_count, replica_count=config["num_replicas"])
     await _step_down_if_leaving(leader, node, topic)
-    is_still_in_cluster = server_count == config["num_replicas"]  # afterwards there is one server less
+    is_still_in_cluster = server_count == config["num_replicas"]  # false on such a retry
     if is_still_in_cluster:
         await _remove_server(leader, node)
-    has_all_replicas = bool(status_of(leader, topic).members)  # the status lists none as soon as one is missing
-    if has_all_replicas:
+    # Once the stream has dropped the server's replica, it is one short, and its status lists no members.
+    is_removal_pending = bool(status_of(leader, topic).members)
+    if is_removal_pending:
         raise RuntimeError(f"{node.name} is removed from the cluster, but the stream still has a replica on it")
     await _lower_replicas(leader, node, topic, config)
 

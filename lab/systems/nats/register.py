@@ -52,7 +52,8 @@ class Register:
     topic = STREAM
 
     def __init__(self) -> None:
-        """Set up what the clients of one host share. Without that, almost every compare-and-set would fail."""
+        """Keep the written values and their revisions for all clients of a host together. A client that knew only its
+        own writes would fail almost every compare-and-set."""
         # By key: the last two values that were written. None stands for a key that does not exist yet.
         self._latest_values: dict[str, deque[int | None]] = defaultdict(lambda: deque([None], maxlen=2))
         self._revision_by_value: Revisions = {None: 0}  # NATS gives a missing key the revision 0
@@ -78,7 +79,10 @@ class Register:
             yield Operation("read", key=process.key)
 
     def _changes(self, process: Process) -> Generator[Operation, Outcome, None]:
-        """Yield writes and comparisons. Some expect the value before the latest, which reveals a lost write."""
+        """Yield writes and compare-and-sets of unique values without end.
+
+        Some compare-and-sets expect the value before the latest. If one succeeds, that can reveal a lost write.
+        """
         while True:
             key = process.key
             value = process.fresh()
@@ -122,12 +126,12 @@ class Client:
         await self._connection.close()
 
     async def _read(self, subject: str, timeout_s: float) -> int | None:
-        """Return a key's value. With `NO_READS` only the final read gets here. It must rely on writes alone, so it
-        confirms the leader's answer by storing the same value on the condition that the revision is unchanged."""
+        """Return a key's value, from any replica (`DIRECT`) or from the leader; None if the key does not exist."""
         if self._read_mode == DIRECT:
             return await self._direct_get(subject, timeout_s)
         value, revision = await self._leader_get(subject, timeout_s)
-        if self._read_mode == NO_READS:
+        if self._read_mode == NO_READS:  # the workload only writes, so this is the run's final read
+            # Only writes are linearizable in NATS. Writing the value back fails if the revision was stale.
             await self._put(subject, value, revision, timeout_s)
         return value
 
@@ -142,7 +146,7 @@ class Client:
         return int(reply.data)
 
     async def _leader_get(self, subject: str, timeout_s: float) -> tuple[int | None, int]:
-        """Return a key's value and revision."""
+        """Return a key's (value, revision) as the stream's leader has them; (None, 0) if the key does not exist."""
         query = json.dumps({"last_by_subj": subject}).encode()
         reply = await self._connection.request(f"$JS.API.STREAM.MSG.GET.{STREAM}", query, timeout_s)
         answer = json.loads(reply.data)
@@ -153,7 +157,7 @@ class Client:
         raise RuntimeError(answer["error"]["description"])
 
     async def _put(self, subject: str, value: int | None, expected_revision: int | None, timeout_s: float) -> int:
-        """Store a value, and return its revision."""
+        """Store a value and return its revision. With ``expected_revision``, only if the key still has that one."""
         headers = None if expected_revision is None else {"Nats-Expected-Last-Subject-Sequence": str(expected_revision)}
         try:
             reply = await self._connection.request(subject, json.dumps(value).encode(), timeout_s, headers=headers)
@@ -166,14 +170,12 @@ class Client:
 
 
 def _exception_for(error: Mapping[str, Any], expected_revision: int) -> Exception:
-    """Return the exception for the error with which a server has answered a write.
-
-    A leader compares revisions without asking its followers. Only a newer revision therefore proves that the key has
-    another value; an older one may come from a leader that has been replaced.
-    """
+    """Turn a server's error for a write into an exception: Rejected if the key has another value, NotApplied if the
+    write only had no effect, or RuntimeError if its outcome is unknown."""
     description = error["description"]
     if error.get("err_code") == WRONG_REVISION:
         found_revision = int(description.rpartition(" ")[2])
+        # An older revision proves nothing about the value, since it may come from a deposed leader.
         return Rejected(description) if found_revision > expected_revision else NotApplied(description)
     if error.get("err_code") == CHANGE_IN_PROGRESS:
         return NotApplied("another change of this key is in progress")

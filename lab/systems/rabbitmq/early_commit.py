@@ -35,8 +35,11 @@ class _Leadership:
 
 
 def _committed_without_majority(trace: LossTrace) -> Sequence[LogEntry] | None:
-    """Return the log lines which show that a leader has committed without a majority, if that explains the lost
-    messages, or why this former leader cannot rejoin; otherwise None."""
+    """Recognize the defect in which a queue's leader commits without a majority. Return its log lines, or None.
+
+    The defect can explain two failures (``trace``): lost messages that were acknowledged before the leader stepped
+    down, and an unreachable group whose former leader cannot rejoin.
+    """
     if trace.outcome not in (LOST, UNREACHABLE) or trace.is_topic_gone:
         return None
     for leadership in _leaderships(trace):
@@ -73,24 +76,20 @@ def _leaderships(trace: LossTrace) -> Iterator[_Leadership]:
 
 
 def _lines_of_early_commit(trace: LossTrace, leadership: _Leadership) -> list[LogEntry]:
-    """Return the four log lines that prove a commit without a majority; empty if one is missing.
-
-    1. Before the lost sends, a follower had to overwrite its log (term mismatch).
-    2. A candidate without the committed entries got a vote.
-    3. The leader stepped down.
-    4. It believed that a follower had those entries (overestimate).
-    """
+    """Return the four log lines that prove that a Raft leader committed without a majority; [] if one is missing."""
+    # A follower had to overwrite its log, yet the leader believed that a follower had all committed entries.
     mismatch = next(_follower_lines(trace, leadership, "term mismatch"), None)
-    overestimate = _line_with_match_index(trace, leadership)
-    if mismatch is None or overestimate is None:
+    match_index_line = _line_with_match_index(trace, leadership)
+    if mismatch is None or match_index_line is None:
         return []
     mismatch_at, _, mismatch_line = mismatch
-    if trace.first_sent < mismatch_at:
+    if trace.first_sent < mismatch_at:  # the loss began earlier, so this is not its cause
         return []
+    # Then a candidate without those entries got a vote, and the leader stepped down (`last_line`).
     vote_line = _vote_for_shorter_log(trace, leadership, since=mismatch_at)
     if vote_line is None:
         return []
-    return [mismatch_line, vote_line, leadership.last_line, overestimate]
+    return [mismatch_line, vote_line, leadership.last_line, match_index_line]
 
 
 def _vote_for_shorter_log(trace: LossTrace, leadership: _Leadership, since: int) -> LogEntry | None:
@@ -111,7 +110,10 @@ def _vote_for_shorter_log(trace: LossTrace, leadership: _Leadership, since: int)
 def _follower_lines(
     trace: LossTrace, leadership: _Leadership, beginning: str
 ) -> Iterator[tuple[int, re.Match[str], LogEntry]]:
-    """Yield the lines about the queue that the other nodes logged during a leadership and that begin with a pattern."""
+    """Yield (time, match, entry) for the followers' log lines about the queue during one leader's term.
+
+    The text after the queue's name must match the regular expression ``beginning``.
+    """
     pattern = re.compile(f"{re.escape(leadership.queue)}: {beginning}")
     for node in sorted(trace.logs.keys() - {leadership.node}):
         for time, match, entry in trace.logged(node, pattern):
@@ -133,14 +135,13 @@ def _line_with_match_index(trace: LossTrace, leadership: _Leadership) -> LogEntr
 
 
 def _cannot_rejoin(trace: LossTrace, leadership: _Leadership) -> bool:
-    """Return whether a former leader still logged a conflict at its commit index after the last fault.
+    """Return whether a former leader still logs a conflict at its commit index after all faults were healed.
 
-    It never replaces a committed entry, and so cannot follow the new leader. In the trace of an unreachable group,
-    `last_ack` is the end of that fault's healing.
+    A Raft node never overwrites a committed entry, so such a node cannot follow the new leader.
     """
     refusal = f"{leadership.queue}: term mismatch - follower had entry at {leadership.commit_index} "
-    lines = trace.logged(leadership.node, re.compile(re.escape(refusal)))
-    return any(time > trace.last_ack for time, _, _ in lines)
+    lines = trace.logged(leadership.node, re.compile(re.escape(refusal)))  # each: (time, match, entry)
+    return any(time > trace.last_ack for time, _, _ in lines)  # here, `last_ack` is the time of the last healing
 
 
 EARLY_COMMIT: Final = KnownLoss(

@@ -18,10 +18,13 @@ _FIRST_STORE_FILE: Final = "/msg_store_persistent/0.rdq"
 
 
 def _journal_overlooked(trace: LossTrace) -> Sequence[LogEntry] | None:
-    """Return the line in which a node rebuilt its message store after the lost sends, if a crash had left its queue
-    with a journal and without a segment file; otherwise None."""
+    """Recognize this defect: after a crash, RabbitMQ rebuilds its message store, skips a queue whose index has only a
+    journal file, and deletes that queue's messages.
+
+    Return the log line of the first rebuild after the lost messages were acknowledged; None for any other failure.
+    """
     if trace.outcome != LOST or trace.is_topic_gone or not _should_be_on_disk(trace):
-        return None
+        return None  # no loss, or one with another explanation
     for node in trace.nodes:
         rebuilds = [(time, entry) for time, _, entry in trace.logged(node, _STORE_REBUILT) if time > trace.last_ack]
         if not rebuilds:
@@ -44,9 +47,10 @@ def _should_be_on_disk(trace: LossTrace) -> bool:
 
 
 def _had_bodies_indexed_only_by_journal(crashes: Sequence[TracedCrash]) -> bool:
-    """Return whether these crashes left bodies in the message store whose queue index has a journal, but no segment.
+    """Return whether the files left by these crashes show a queue index with a journal but no segment file, and a
+    message store that is not empty.
 
-    With an empty message store, the journal holds the bodies itself, so that a rebuild of the store loses nothing.
+    With an empty store, the message bodies are in the journal itself, so a rebuild of the store loses nothing.
     """
     sizes: dict[str, int] = {}
     for crash in crashes:

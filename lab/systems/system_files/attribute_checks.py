@@ -29,8 +29,11 @@ ROLE_NAME: Final = re.compile(r"(?=.{1,20}$)(?!(?:site|client|monitor|isolate)-)
 
 
 def switch_value(attribute: Attributes, name: str) -> Any:
-    """Return a boolean attribute of the user's class ``System``, or its default. The default also applies if an older
-    file uses the name of a newer switch for something else, such as a method."""
+    """Return a boolean option (switch) of the user's class ``System``, or its default.
+
+    `LATER_SWITCHES` came with later releases, so an older file may use such a name for a method or a table. That is
+    ignored.
+    """
     default = SWITCHES[name]
     value = attribute(name, default)  # like getattr on that class
     is_meant_as_switch = isinstance(value, str | int)  # a bool, or a mistake such as "yes" that is reported later
@@ -40,24 +43,28 @@ def switch_value(attribute: Attributes, name: str) -> Any:
 
 
 def attribute_needs(attribute: Attributes) -> list[tuple[str, str]]:
-    """Validate the attributes of the user's class ``System``, which ``attribute(name, default)`` reads. Return a pair
-    for each wrong one: its name, and what is expected instead."""
-    needs = [(name, f"True or False as {name}") for name in SWITCHES if type(switch_value(attribute, name)) is not bool]
-    election_s = attribute("election_s", "")
+    """Validate the attributes of the user's class ``System``, which ``attribute(name, default)`` reads.
+
+    Return (name, what the system needs instead) for each invalid attribute.
+    """
+    errors = [
+        (name, f"True or False as {name}") for name in SWITCHES if type(switch_value(attribute, name)) is not bool
+    ]
+    election_s = attribute("election_s", "")  # it is required: None is valid, so the default is an invalid ""
     if election_s is not None and not is_duration(election_s):
-        needs.append(("election_s", "election_s, the seconds that an election may take, or None without elections"))
+        errors.append(("election_s", "election_s, the seconds that an election may take, or None without elections"))
     if not is_duration(attribute("start_s", START_S)):
-        needs.append(("start_s", "a number of seconds, up to a day, as start_s"))
+        errors.append(("start_s", "a number of seconds, up to a day, as start_s"))
     settings = attribute("settings", {})
     if not isinstance(settings, Mapping) or not all(isinstance(key, str) for key in settings):
-        needs.append(("settings", "a table of names and defaults as settings"))
+        errors.append(("settings", "a table of names and defaults as settings"))
     pattern = attribute("message_files", ALL_FILES)
     if not isinstance(pattern, str) or not pattern or pattern.startswith("/") or ".." in pattern:
-        needs.append(("message_files", "a glob pattern inside the store as message_files"))
-    words = attribute("words", None)
+        errors.append(("message_files", "a glob pattern inside the store as message_files"))
+    words = attribute("words", None)  # the system's own terms; anything but a `Words` is ignored
     if isinstance(words, Words) and not all(isinstance(word, str) for word in dataclasses.astuple(words)):
-        needs.append(("words", "strings in its words"))
-    return needs
+        errors.append(("words", "strings in its words"))
+    return errors
 
 
 def role_needs(roles: list[Role]) -> list[str]:

@@ -20,10 +20,9 @@ class FileExtents:
         self._first_broker = 0
 
     async def read(self) -> dict[Queue, Extent]:
-        """Return the extent of each queue; nothing if the file cannot tell. Raises TopicUnreadError, and then the next
-        call begins with another broker.
+        """Return what each queue holds (its extent: offsets and message count), as far as the system reports it.
 
-        Each call has a new client, since an older one may be connected to a former leader.
+        Raises TopicUnreadError. Each call has a new client, since an older one may be connected to a former leader.
         """
         connection = self._connection(self._first_broker)
         extents = {}
@@ -33,7 +32,7 @@ class FileExtents:
                     if (extent := await connection.extent(topic, partition)) is not None:
                         extents[queue] = extent
         except CallFailedError as failure:
-            self._first_broker += 1
+            self._first_broker += 1  # the next call tries another broker first
             raise TopicUnreadError(str(failure)) from None
         finally:
             await connection.close()

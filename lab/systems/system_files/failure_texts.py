@@ -40,6 +40,7 @@ class FileSource:
     """The text of a system file, and the messages that point to its lines."""
 
     def __init__(self, path: Path, source: bytes, *, is_shipped: bool) -> None:
+        """Keep a system file's text. ``is_shipped`` marks one of the lab's own drivers, as opposed to a user's file."""
         self.path = path
         self.name = f"the lab's {path.parent.name} driver" if is_shipped else path.name
         self.source = source
@@ -55,7 +56,7 @@ class FileSource:
         return masked_text(text, self._secrets)
 
     def call_now(self, method: str, call: Callable[[], Result]) -> Result:
-        """Call a method that needs no running cluster. Raises PlanError with the line of its exception."""
+        """Run ``call``, which calls the user's ``method``. Its exceptions become a PlanError with the file's line."""
         try:
             return call()
         except (LabError, KeyboardInterrupt):
@@ -95,14 +96,16 @@ class FileSource:
         return int(value)
 
     def check_numbers(self, method: Callable[..., Any], results: object, kind: type) -> None:
-        """Raise CallFailedError if one of the `NUMBER_FIELDS` has another type, in a list of results of the class
-        ``kind``. The caller checks everything else, including whether a field may be None."""
+        """Raise CallFailedError if a user's ``method`` has returned a non-integer in a field such as an offset.
+
+        Only list items of the class ``kind`` are checked. Other results and None fields are left to the caller.
+        """
         if not isinstance(results, list | tuple):
             return
         for result in results:
             for field in NUMBER_FIELDS[kind]:
                 if isinstance(result, kind) and (value := getattr(result, field)) is not None:
-                    self.whole_number(method, field, value)
+                    self.whole_number(method, field, value)  # raises unless it is an int
 
     def _wrong_result_error(self, method: Callable[..., Any], result: str, expected: str) -> CallFailedError:
         name = getattr(method, "__name__", "it")
@@ -163,8 +166,10 @@ class FileSource:
         return mistakes
 
     def attribute_place(self, name: str, class_name: str = "System") -> str:
-        """Return ``FILE:LINE`` of the last assignment to a class's attribute, or else of the class; without it,
-        ``FILE``."""
+        """Return ``FILE:LINE`` of the last assignment to a class's attribute.
+
+        Without such an assignment, the line is that of the class. Without the class, return only ``FILE``.
+        """
         statements = ast.parse(self.source).body
         classes = [one for one in statements if isinstance(one, ast.ClassDef) and one.name == class_name]
         if not classes:

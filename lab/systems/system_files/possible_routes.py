@@ -14,10 +14,11 @@ _TOPIC_AND_CLIENT_FACTORIES: Final = ("create", "declare", "client", "consumer")
 
 
 def with_possible_routes(file: SystemFile, plan: Plan) -> Plan:
-    """Return the plan with ``load.filters`` and ``load.sharing`` limited to what the system supports."""
+    """Return the plan with two options limited to what the system supports: whether consumers filter messages
+    (``load.filters``), and how consumer groups share a topic (``load.sharing``)."""
     if not plan.load.declared.has_routes:  # this workload uses neither option
         return plan
-    promise = file.promise(plan)
+    promise = file.promise(plan)  # the system's declared guarantees
     has_retention_limit = bool(promise.limits)  # its checks need consumers that get all messages
     filters = plan.load.filters and _can_filter(file) and not has_retention_limit
     sharing = _usable_sharing(file, plan, _supported_sharing(promise), has_filters=filters)
@@ -25,21 +26,24 @@ def with_possible_routes(file: SystemFile, plan: Plan) -> Plan:
 
 
 def _supported_sharing(promise: Promise) -> str:
-    """Return how consumer groups can share a topic. By default they cannot if consuming removes a message."""
+    """Return how consumer groups can share a topic, as the system declares it (``promise``).
+
+    By default, several groups can get the same message (`OVERLAPPING`), unless consuming removes it.
+    """
     default = UNSHARED if promise.consuming_removes else OVERLAPPING
     return promise.sharing or default
 
 
 def _usable_sharing(file: SystemFile, plan: Plan, supported: str, *, has_filters: bool) -> str:
-    """Return how consumer groups share a topic: in the plan's way or the ``supported`` one, whichever is stricter.
+    """Return how consumer groups share a topic: the stricter of the plan's mode and the system's (``supported``).
 
-    `BOUND` (a queue for each group, bound to an exchange) mixes with no other way. If it cannot be used, nothing is
-    shared.
+    From loose to strict: with overlapping filters, with a queue for each group that is `BOUND` to an exchange, with
+    disjoint filters, or not at all (`UNSHARED`).
     """
-    stricter = max(plan.load.sharing, supported, key=SHARINGS.index)  # overlapping < bound < disjoint < unshared
-    if stricter == supported == BOUND:
+    stricter = max(plan.load.sharing, supported, key=SHARINGS.index)  # listed from loose to strict
+    if stricter == supported == BOUND:  # the system shares by bindings, and the plan allows that
         return BOUND if has_filters and _can_bind(file, plan) else UNSHARED  # the filters are the binding keys
-    if BOUND in (stricter, supported):
+    if BOUND in (stricter, supported):  # one side needs bindings, and the other rules them out
         return UNSHARED
     return stricter
 
@@ -47,7 +51,8 @@ def _usable_sharing(file: SystemFile, plan: Plan, supported: str, *, has_filters
 def _can_bind(file: SystemFile, plan: Plan) -> bool:
     """Return whether each consumer group can get its own queue, bound to an exchange by the system's rebind().
 
-    That copies messages. The checks of offsets, partitions and removals expect each message in only one queue.
+    A message is then in several queues. That rules out offsets (positions), partitions, and steps that remove messages,
+    since their checks expect each message in only one queue.
     """
     is_plain_queue = not file.has_positions and plan.load.queues == 1
     has_removals = any(step.may_remove not in (None, Removal.NOTHING) for step in plan.fault)

@@ -22,7 +22,7 @@ def note_membership(node: Node, *, is_member: bool) -> None:
 
 
 def present_brokers(nodes: Sequence[Node], first: int = 0) -> tuple[Node, ...]:
-    """Return the members among these brokers and spares, rotated to begin with the member number ``first``."""
+    """Return the cluster's present members among the ``nodes`` (all, if none is), rotated left by ``first``."""
     members = [node for node in nodes if _is_member(node)] or nodes
     first %= len(members)
     return (*members[first:], *members[:first])

@@ -22,17 +22,18 @@ def promise_mistakes(
     yield from _replication_mistakes(promise, node_count)
     yield from _needed_node_mistakes(promise, settings, node_count)
     yield from _type_mistakes(promise)
-    for name in ADVICE:
+    for name in ADVICE:  # fields such as `to_sync`, which name the settings for a stronger guarantee
         advice = getattr(promise, name)
         if not _is_valid_remedy(advice, is_setting):
             yield f"advises {short(advice)}; a table of its `settings` is expected"
-    if promise.stall_s is not None and not is_duration(promise.stall_s):
+    if promise.stall_s is not None and not is_duration(promise.stall_s):  # optional; None by default
         yield f"says stall_s={short(promise.stall_s)}; seconds up to a day are expected"
-    if promise.rerouting_s != 0 and not is_duration(promise.rerouting_s):
+    if promise.rerouting_s != 0 and not is_duration(promise.rerouting_s):  # optional; 0 by default
         yield f"says rerouting_s={short(promise.rerouting_s)}; seconds up to a day are expected"
+    # Required if the plan has a consumer group, and optional otherwise.
     if (settings.group or promise.redelivery_s is not None) and not is_duration(promise.redelivery_s):
         yield f"says redelivery_s={short(promise.redelivery_s)}; consumers need it, in seconds"
-    if promise.successor not in ("", *SUCCESSORS):
+    if promise.successor not in ("", *SUCCESSORS):  # who may become the next leader; "" if not stated
         yield f"says successor={short(promise.successor)}; known: {', '.join(SUCCESSORS)}"
 
 
@@ -52,7 +53,7 @@ def _needed_node_mistakes(promise: Promise, settings: Settings, node_count: int)
 
 
 def _type_mistakes(promise: Promise) -> Iterator[str]:
-    """Yield a message for each field of a system's promise that has the wrong type."""
+    """Yield a message for each field with a wrong type in the guarantees (``promise``) that a system file declares."""
     to_be_atomic = promise.to_be_atomic
     tables: dict[str, object] = {
         "untried_faults": promise.untried_faults,
@@ -85,7 +86,10 @@ def _are_valid_node_counts(needs: object, counts: Mapping[str, int]) -> bool:
 
 
 def _is_valid_remedy(advice: object, is_setting: Callable[[str], bool]) -> bool:
-    """Return whether `advice` is a table of recommended changes, with only known settings and numeric node counts."""
+    """Return whether ``advice`` is a valid table of recommended changes to a cluster.
+
+    Its keys are either settings, which must exist, or parts of the topology, whose counts must be numbers.
+    """
     if not isinstance(advice, Mapping):
         return False
     remedy = Remedy.from_table({str(key): value for key, value in advice.items()})

@@ -22,8 +22,8 @@ def source_of(path: Path, noun: str = SYSTEM_FILE) -> bytes:
             source = file.read(BYTES_MAX + 1)
     except OSError as error:
         has_template = isinstance(error, FileNotFoundError) and noun == SYSTEM_FILE
-        first = "; `lab new --system FILE` writes a first one" if has_template else ""
-        raise PlanError(f"cannot read the {noun} {path}: {error.strerror}{first}") from None
+        hint = "; `lab new --system FILE` writes a first one" if has_template else ""
+        raise PlanError(f"cannot read the {noun} {path}: {error.strerror}{hint}") from None
     if len(source) > BYTES_MAX:
         raise PlanError(f"{path} is not a {noun}: it has more than {BYTES_MAX:,} bytes")
     return source

@@ -32,7 +32,10 @@ class StatusProbe:
         return True
 
     async def _counts_as_first_answer(self, failure: CallFailedError, spec: NodeSpec, timeout_s: float) -> bool:
-        """Return whether a new broker counts as up although status() has failed, as it may before the topic exists."""
+        """Return whether a starting broker counts as up although its status request has failed.
+
+        The request may fail before the topic exists. That excuse ends once the broker has counted as up.
+        """
         if spec.name in self._nodes_that_answered:
             return False
         server_sent_error = failure.is_refusal

@@ -48,7 +48,10 @@ def repair_cut_at_loaded_damage(trace: LossTrace) -> Sequence[LogEntry] | None:
 
 
 def _truncated_at_zeros_of_crash(trace: LossTrace, repair: _Truncation) -> bool:
-    """Return whether a repair found zeros in what an earlier crash had left, and cut off the messages behind them."""
+    """Return whether a repair lost the messages by truncating the append-only file at zeros from an earlier crash.
+
+    The zeros are attributed to a crash if they lie within the size that the file had then.
+    """
     crashes_of_node = [crash for crash in trace.crashes if crash.node == repair.node]
     for crash in crashes_of_node:
         size_at_crash = _size_of(repair.file, crash.file_sizes)
@@ -64,24 +67,26 @@ def _size_of(file_name: str, size_by_path: Mapping[str, int]) -> int:
 
 
 def repair_cut_at_open_transaction(trace: LossTrace) -> Sequence[LogEntry] | None:
-    """Recognize this defect: a starting server truncates its append-only file, but leaves an unfinished transaction.
-    Later the repair tool truncates the file at that transaction, which loses all newer messages.
+    """Recognize messages that were lost because the repair tool cut the append-only file at an open transaction.
 
-    Return the server's log line about the first truncation, or None without a match.
+    An earlier start of the server had truncated the file, but had left that transaction in it. Return the server's log
+    line about that truncation; None for any other loss.
     """
     for repair in _repairs_after_sends(trace):
-        for earlier in _truncations_of_file(trace, repair):
-            if earlier.server_log_line is None or not _left_open_transaction(earlier, repair):
+        for startup_cut in _truncations_of_file(trace, repair):
+            # Only a truncation by a starting server has a log line.
+            if startup_cut.server_log_line is None or not _left_open_transaction(startup_cut, repair):
                 continue
-            if _removed_lost_messages(trace, repair, started_at=earlier.time):
-                return [earlier.server_log_line]
+            # The lost messages must have been appended after that start.
+            if _removed_lost_messages(trace, repair, started_at=startup_cut.time):
+                return [startup_cut.server_log_line]
     return None
 
 
 def _left_open_transaction(earlier: _Truncation, repair: _Truncation) -> bool:
-    """Return whether an earlier truncation has left an unfinished transaction in the file.
+    """Return whether an ``earlier`` truncation left an unfinished transaction in the append-only file.
 
-    The sign is that a later repair made the file still shorter, and not because of zero-filled data.
+    It did if the later ``repair`` had to cut the file still shorter, and zero-filled data was not the reason.
     """
     return repair.size < earlier.size and not repair.found_zeros_before(earlier.size)
 
@@ -94,10 +99,13 @@ def _repairs_after_sends(trace: LossTrace) -> list[_Truncation]:
 
 
 def _removed_lost_messages(trace: LossTrace, repair: _Truncation, *, started_at: int) -> bool:
-    """Return whether a repair explains the lost messages: they were appended after the node had started with a
-    damaged file, and the damage stayed until the repair cut the file there."""
+    """Return whether a repair cut off messages that a node had appended behind the damage in its append-only file.
+
+    The node started with that damage at ``started_at``. The lost sends last from `first_sent` to `last_ack`.
+    """
     crashed_at = _down_since(trace, repair.node, started_at)  # a send may have begun while the node was down
     were_appended_after_start = crashed_at <= trace.first_sent and started_at < trace.last_ack
+    # An earlier truncation to the same size or less would have removed the damage before this repair.
     return were_appended_after_start and _is_deepest_cut(trace, repair, since=crashed_at)
 
 

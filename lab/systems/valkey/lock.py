@@ -30,8 +30,10 @@ class Lock:
         return "Valkey promises that a lock survives a crash only with appendonly=yes and appendfsync=always."
 
     def operations(self, process: Process) -> Generator[Operation | Pause, Outcome, None]:
-        """Acquire, hold and release the lock without end. After an unknown outcome it may stay taken, until all clients
-        move on to the next key."""
+        """Acquire, hold and release the lock without end.
+
+        A call with an unknown outcome may leave the lock taken. That passes, since the key changes every few seconds.
+        """
         while True:
             key = process.key
             token = process.fresh()
@@ -59,6 +61,7 @@ class Client:
         self._replicas = replicas
 
     def invoke(self, operation: Operation, timeout_s: float) -> None:
+        """Acquire or release the lock; the operation's value is the holder's token. Raises Rejected for a "no"."""
         name = f"lock:{operation.key}"
         if operation.name == "acquire":
             self._acquire(name, operation.value, timeout_s)

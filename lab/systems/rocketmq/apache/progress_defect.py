@@ -49,11 +49,10 @@ def progress_ahead_of_log(copy_lines: CopyLines, trace: LossTrace) -> Sequence[L
 
 
 def _last_copy_before_promotion(trace: LossTrace, copy_pattern: re.Pattern[str]) -> Sequence[LogEntry] | None:
-    """Return the last matching line that a lagging slave logged between the first lost send and its promotion.
-
-    For messages that consumers never handled, only a slave that has their waiting retries counts.
-    """
+    """Return the log line in which a lagging slave last copied its master's progress (``copy_pattern``), between the
+    first lost send and its own promotion; None if there is none."""
     for node, promoted_at in _promotions_during_lag(trace):
+        # Messages that consumers rejected match only if their retries were waiting on this slave.
         if trace.outcome == NEVER_HANDLED and not _took_over_waiting_retries(trace, node, promoted_at):
             continue
         lines = [line for time, _, line in trace.logged(node, copy_pattern) if trace.first_sent <= time <= promoted_at]
@@ -102,24 +101,26 @@ def _internal_topics(trace: LossTrace) -> frozenset[str]:
 
 
 def _records_per_message(trace: LossTrace, node: str) -> set[int]:
-    """Return the distinct numbers of records that a node's final log has per affected message; none if it lacks a
-    message. A retry adds one record, and its redelivery another."""
+    """Return how many records a node's final log has of each affected message, as a set: {2} if it has two of each.
+
+    The set is empty if a message is missing. A retry adds one record, and its redelivery another.
+    """
     records_by_message = Counter(copy.sent for copy in trace.copies.get(node, ()))  # the send's time identifies it
     has_all_messages = len(records_by_message) == trace.messages
     return set(records_by_message.values()) if has_all_messages else set()
 
 
 def _promotions_during_lag(trace: LossTrace) -> Iterator[tuple[str, int]]:
-    """Yield each slave that took over with a shorter log than its master's, and when it first answered as master."""
-    for node, reports in trace.bounds.items():
+    """Yield (node, time of its first status as master) for each slave that took over while it lagged."""
+    for node, reports in trace.bounds.items():  # its reported log ends and roles, in the order of time
         for as_slave, as_master in pairwise(reports):
             if as_master.leads and not as_slave.leads and _lags(trace, as_slave):
                 yield node, as_master.time
 
 
 def _lags(trace: LossTrace, slave: LogBounds) -> bool:
-    """Return whether a master had reported a longer log between the first send and this report of a slave."""
-    for reports_of_node in trace.bounds.values():
+    """Return whether a slave's reported log end is below one that a master had reported since the first lost send."""
+    for reports_of_node in trace.bounds.values():  # each node's reports of its log end and role
         for report in reports_of_node:
             is_in_period = trace.first_sent <= report.time <= slave.time
             if report.leads and is_in_period and report.end > slave.end:

@@ -28,18 +28,17 @@ class _Line(NamedTuple):
 
 
 def stale_master_address(trace: LossTrace) -> Sequence[LogEntry] | None:
-    """Recognize a group that did not recover because slaves were connected to another broker than their master.
+    """Recognize a group that did not recover because slaves replicate from another broker than their master.
 
-    Each member must be either in sync or wrongly connected. Return the log lines of the first such slave as an example;
-    None for any other failure.
+    Every member outside the in-sync set must be such a slave. Return the first one's log lines; otherwise None.
     """
-    if trace.not_ready_at is None:
+    if trace.not_ready_at is None:  # the lab never gave up waiting for this group
         return None
-    until = trace.not_ready_at
-    in_sync_count = _in_sync_count_of_only_master(trace, until)
+    gave_up_at = trace.not_ready_at
+    in_sync_count = _in_sync_count_of_only_master(trace, gave_up_at)
     if in_sync_count is None:
         return None
-    wrong_connections = _wrong_connections(trace, until)
+    wrong_connections = _wrong_connections(trace, gave_up_at)
     member_count = len(trace.logs)
     if wrong_connections and in_sync_count + len(wrong_connections) == member_count:
         return wrong_connections[0]
@@ -63,13 +62,15 @@ def _in_sync_count_of_only_master(trace: LossTrace, until: int) -> int | None:
 
 
 def moved_epoch(trace: LossTrace) -> Sequence[LogEntry] | None:
-    """Return the log lines in which a master began one epoch at several offsets, if that explains every difference
-    between the replicas' tables of epochs; otherwise None."""
+    """Recognize the defect in which a master begins one epoch twice, so that replicas disagree on its start offset.
+
+    Return the master's log lines if they explain every such disagreement; otherwise None. A "term" is an epoch here.
+    """
     if trace.outcome != TERMS_DIFFER:
         return None
     tables = trace.term_starts.values()  # of each replica: the start offset by epoch
     distinct_epoch_sets = {frozenset(table) for table in tables}
-    if len(distinct_epoch_sets) != 1:
+    if len(distinct_epoch_sets) != 1:  # all replicas must know the same epochs
         return None
     (epochs,) = distinct_epoch_sets
     lines: list[LogEntry] = []
@@ -105,19 +106,19 @@ def _was_master(trace: LossTrace, node: str, until: int) -> bool:
 
 
 def _lines_of_wrong_connection(trace: LossTrace, node: str, until: int) -> Sequence[LogEntry]:
-    """Return the lines in which a slave learned its master and then connected to another host, if that connection was
-    still open at the given time; otherwise an empty sequence."""
+    """Return two log lines if a slave was connected to another host than its master at the time ``until``: the line
+    that names its master, and that of the connection. Otherwise return ()."""
     role = _last_line(trace, node, _BECAME_SLAVE, until)
     connection = _last_line(trace, node, _CONNECTION_CHANGED, until)
     if role is None or connection is None:
         return ()
     master_host = role.match["host"]
-    connected_to = _CONNECTED.search(connection.entry.text)
+    connected_to = _CONNECTED.search(connection.entry.text)  # None if the last change was not a connect
     return (role.entry, connection.entry) if connected_to and connected_to["host"] != master_host else ()
 
 
 def _last_line(trace: LossTrace, node: str, pattern: re.Pattern[str], until: int) -> _Line | None:
-    """Return a node's last line with the pattern that is certain to precede the given time."""
+    """Return a node's last matching log line before the time ``until``, allowing for coarse timestamps; or None."""
     lines = [_Line(match, entry) for time, match, entry in trace.logged(node, pattern) if time + RESOLUTION_NS <= until]
     return lines[-1] if lines else None
 

@@ -30,7 +30,8 @@ class _LostFiles:
     line: LogEntry
 
     def held(self, copy: StoredCopy) -> bool:
-        """Return whether a message was in these files. A slave has its copy at the same offset as the master."""
+        """Return whether a message was in the master's lost files: it was sent before the restart, and lay at one of
+        their offsets. A slave's ``copy`` tells the offset, which is the same on all replicas."""
         return copy.sent < self.restarted_at and any(copy.log_offset in offsets for offsets in self.ranges)
 
 
@@ -56,13 +57,12 @@ def unsynced_log_folder(trace: LossTrace) -> Sequence[LogEntry] | None:
 
 
 def _lines_of_explaining_removals(trace: LossTrace, removals: Sequence[_LostFiles]) -> Sequence[LogEntry] | None:
-    """Return the log lines of the ``removals`` of a master's files, if they explain all lost messages; or None.
-
-    Either the whole log was removed after the last send, or a slave's copies show that each was in a removed file.
-    """
+    """Return the master's log lines as evidence if its removed commit log files held all lost messages; or None."""
+    # Either the master restarted without any log after it had acknowledged all of them,
     for removal in removals:
         if removal.is_whole_log and trace.last_ack < removal.restarted_at:
             return [removal.line]
+    # or their offsets lie in removed files. A slave's copies tell the offsets, which are the same on all replicas.
     for copies_of_slave in trace.copies.values():
         if _were_all_in_lost_files(copies_of_slave, trace.messages, removals):
             return [removal.line for removal in removals]
@@ -85,19 +85,21 @@ def _lost_files(trace: LossTrace, node: str) -> Iterator[_LostFiles]:
 
 
 def _files_lost_by(cut: TracedFault, trace: LossTrace, node: str) -> _LostFiles | None:
-    """Return the offset ranges of a node's commit log that a power cut has removed; None if there are none, or if the
-    node did not start again. Log files have one size, and are named by their first offset."""
+    """Return which part of a node's commit log a power cut has removed; None if none, or if the node did not
+    restart."""
     lost_paths = cut.lost_names.get(node, ())
+    # A log file is named by its first offset.
     lost_offsets = [int(match["file"]) for match in map(_LOG_FILE.fullmatch, lost_paths) if match]
     has_lost_whole_folder = _LOG_FOLDER in lost_paths
     if not lost_offsets and not has_lost_whole_folder:
         return None
-    recovery = _recovery_lines(trace, node, since=cut.begin)
-    if not recovery:
+    # A starting node logs each file that it loads, or that it has found none: then the whole log is gone.
+    startup_lines = _recovery_lines(trace, node, since=cut.begin)
+    if not startup_lines:
         return None
-    first = recovery[0]
+    first = startup_lines[0]
     has_found_no_file = first.file_offset is None
-    ranges = _offset_ranges(lost_offsets, recovery)
+    ranges = _offset_ranges(lost_offsets, startup_lines)  # the loaded files help to tell the file size
     return _LostFiles(ranges, is_whole_log=has_found_no_file, restarted_at=first.time, line=first.entry)
 
 

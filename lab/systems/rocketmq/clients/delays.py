@@ -16,12 +16,13 @@ def requested_delay_s(plan: Plan, delay_s: int) -> int:
 
 
 def timer_due_s(context: WorkerContext, delay_s: int) -> int:
-    """Return the wall clock time for the timer of a message that is sent now. The gRPC client takes whole seconds."""
+    """Return the Unix time at which a delayed message sent now is due, rounded up for the gRPC client's whole
+    seconds."""
     return math.ceil(context.journal.clock.time() + requested_delay_s(context.plan, delay_s))
 
 
 def levels_by_delay_s(plan: Plan) -> dict[int, int]:
-    """Return the number of each delay level of the plan's masters; nothing if their setting cannot be read."""
+    """Map each delay of the brokers' messageDelayLevel, in seconds, to its level from 1 on; {} if it is invalid."""
     given = values_of(plan).get("messageDelayLevel")
     try:
         levels_ms = DELAY_LEVELS_MS if given is None else delay_levels(given)

@@ -63,45 +63,48 @@ class LocalTransactions:
         self._loop = asyncio.get_running_loop()
 
     def decision_about(self, body: bytes) -> str:
-        """Record and return the answer to a check-back: commit, rollback, or unknown while the local transaction has
-        not ended. Any thread may call this."""
-        value = value_in(body) or ""
+        """Answer a broker that asks about a half message (check-back): "commit", "rollback", or "unknown" while the
+        local transaction is open. The answer is recorded in the history. Any thread may call this."""
+        message_id = value_in(body) or ""
         answer = "unknown"
-        if self._state.has(_COMMITTED, value):
+        if self._state.has(_COMMITTED, message_id):
             answer = "commit"
-        elif self._state.has(Mark.ROLLED_BACK, value):
+        elif self._state.has(Mark.ROLLED_BACK, message_id):
             answer = "rollback"
+        # A deliberate bug that tests the checks.
         if ClientFlaw.CONTRARY_CHECK_BACK in self._context.plan.client_flaws:  # planted: CONTRARY_CHECK_BACK
             answer = {"commit": "rollback", "rollback": "commit"}.get(answer, answer)
-        note = {"value": value, "answer": answer}
+        note = {"value": message_id, "answer": answer}
         self._loop.call_soon_threadsafe(self._context.journal.write, LAB, "info", "check-back", note)
         return answer
 
     async def send_loop(
         self, process: ClientProcess, calls: TransactionCalls, clocks: Clocks, schedule: Iterator[Op]
     ) -> None:
-        """Run and record a transaction for each send of the schedule, until it ends or the load is stopped.
+        """Run a transaction for each scheduled send, and record its beginning (`invoke`) and its end in the history.
 
-        At random, some are rolled back, and some do not tell the broker their end (``is_silent``).
+        At random, some are rolled back, and some do not tell the broker their decision (``is_silent``).
         """
         context = self._context
         rng = random_stream(context.seed, "transactions", process.thread)
         schedule = self._recover_from_kill(process.thread, clocks, schedule)
         async for op in due_operations(clocks.load, schedule, context.tally):
-            value = value_of(context.run, process.thread, op.counter)
+            message_id = value_of(context.run, process.thread, op.counter)
             commits = rng.random() >= ROLLBACK_SHARE
             is_silent = rng.random() < SILENT_SHARE
             operation_name = "send" if commits else "rollback"
-            process.invoke(operation_name, value, queue=str(op.queue), intended=clocks.zero_ns + op.at_ns)
+            process.invoke(operation_name, message_id, queue=str(op.queue), intended=clocks.zero_ns + op.at_ns)
             with calls.context():
-                completion = await self._transact(calls, op.queue, value, commits=commits, is_silent=is_silent)
-            process.complete(operation_name, value, completion, queue=str(op.queue), attempts=calls.attempts)
+                completion = await self._transact(calls, op.queue, message_id, commits=commits, is_silent=is_silent)
+            process.complete(operation_name, message_id, completion, queue=str(op.queue), attempts=calls.attempts)
             if commits:
                 count_send(context, completion, op.queue)
 
     def _recover_from_kill(self, thread: int, clocks: Clocks, schedule: Iterator[Op]) -> Iterator[Op]:
-        """Roll back the open transactions that were due before this worker joined the load in place of a killed one.
-        That reads from ``schedule``, so return an iterator over the whole of it."""
+        """If this worker replaces a killed one, roll back the transactions that the killed worker may have left open.
+
+        These are the sends scheduled before this worker joined. Return an unconsumed copy of ``schedule``.
+        """
         lookahead, whole_schedule = tee(schedule)
         earlier_ops = takewhile(lambda op: op.at_ns < clocks.load.joined_ns, lookahead)
         self._roll_back_abandoned(thread, earlier_ops)
@@ -119,8 +122,10 @@ class LocalTransactions:
     async def _transact(
         self, calls: TransactionCalls, queue: Queue, value: str, *, commits: bool, is_silent: bool
     ) -> Completion:
-        """Run one transaction, and return its outcome for the history: send the half message, wait, decide locally, and
-        tell the broker. With `is_silent` the broker is not told, and has to ask."""
+        """Run one transaction for the message with the id ``value``, and return its outcome for the history.
+
+        Send the half message, wait, store the local decision, and tell the broker, unless it shall ask (``is_silent``).
+        """
         body = body_of(value, self._load.message_bytes, noise=self._load.bodies == NOISE)
         transaction = await calls.begin(queue, body)
         if isinstance(transaction, Completion):  # the half message has failed, and this is the outcome

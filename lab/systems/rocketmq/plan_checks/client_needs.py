@@ -20,15 +20,18 @@ def unmet_needs(plan: Plan) -> dict[ClientNeed, str]:
 
 
 def _unmet_by_consumers(load: Load) -> dict[ClientNeed, str]:
-    """Return the features that consumers lack if they pop single messages, as the gRPC client always does."""
+    """Return the workload features that RocketMQ's POP consumers lack; {} for other consumers.
+
+    Each text is the reason in an error message, and follows a phrase such as "workload log reads by position".
+    """
     if not load.pops:
         return {}
     unmet = {}
-    if load.client != GRPC:
+    if load.client != GRPC:  # the gRPC client always pops, but can keep the order
         unmet[ClientNeed.ORDERING_KEYS] = f"that needs pull or push consumers, or --client {GRPC}"
-    client = f"client {GRPC}" if load.client == GRPC else f'consume = "{POP}"'
-    unmet[ClientNeed.POSITIONS] = f"{client} cannot read by offset"
-    unmet[ClientNeed.SUBSCRIPTIONS] = f"{client} has one of each in the lab"  # one topic and one consumer group
+    pop_option = f"client {GRPC}" if load.client == GRPC else f'consume = "{POP}"'  # what has turned POP on
+    unmet[ClientNeed.POSITIONS] = f"{pop_option} cannot read by offset"
+    unmet[ClientNeed.SUBSCRIPTIONS] = f"{pop_option} has one of each in the lab"  # one topic and one consumer group
     return unmet
 
 

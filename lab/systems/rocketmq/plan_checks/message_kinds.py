@@ -29,14 +29,17 @@ LOCK_EXPIRY: Final = Duration.seconds(90)
 
 
 def message_kind_mistakes(plan: Plan) -> Iterator[Mistake]:
-    """Yield a mistake for each option of a plan that does not fit its delayed, transactional or ordered messages."""
+    """Yield a mistake for each option of a plan that does not fit its delayed, transactional or ordered messages.
+
+    A `Mistake` takes its text, the path of the wrong key in the plan, and the paths of related keys.
+    """
     load = plan.load
     yield from _client_flaw_mistakes(plan)
     if load.late_clients and (load.traits.is_delayed or load.traits.in_transactions):
         text = f"late clients send plain messages, which workload {load.workload} has not"
         yield Mistake(text, ("load", "late_clients"), (WORKLOAD,))
-    is_pinned = load.traits.is_delayed or load.traits.in_transactions or load.traits.is_ordered
-    if load.retries != Load().retries and load.client == "java" and is_pinned:
+    names_queue = load.traits.is_delayed or load.traits.in_transactions or load.traits.is_ordered
+    if load.retries != Load().retries and load.client == "java" and names_queue:  # `Load()` has the defaults
         text = f"load.retries has no effect: workload {load.workload} names the queue, and client java then tries once"
         yield Mistake(text, ("load", "retries"), (WORKLOAD,))
     if load.traits.in_transactions:
@@ -55,13 +58,14 @@ def _client_flaw_mistakes(plan: Plan) -> Iterator[Mistake]:
 
 def _check_back_mistakes(plan: Plan) -> Iterator[Mistake]:
     """Yield a mistake if brokers could stop asking about an open transaction before the run is over."""
+    # The plan overrides the lab's defaults.
     settings = {key: str(value) for key, value in CHECK_BACKS.items()} | values_of(plan)
     interval_ms = settings["transactionCheckInterval"]
-    checks = settings["transactionCheckMax"]
+    max_checks = settings["transactionCheckMax"]
     needed_s = plan.time_limit.s + 2 * plan.drain.recover_within.s
-    if interval_ms.isdecimal() and checks.isdecimal() and int(interval_ms) * int(checks) < needed_s * 1000:
+    if interval_ms.isdecimal() and max_checks.isdecimal() and int(interval_ms) * int(max_checks) < needed_s * 1000:
         yield Mistake(
-            f"transactionCheckMax = {checks}: brokers could give a transaction up while its producer is cut off, "
+            f"transactionCheckMax = {max_checks}: brokers could give a transaction up while its producer is cut off, "
             "which cannot be told from a loss; leave it out",
             ("broker", "transactionCheckMax"),
         )

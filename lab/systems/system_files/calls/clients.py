@@ -34,7 +34,7 @@ class _Pauses:
     turns: int = 0  # left out since the client's last operation
 
     def remaining(self, schedule: Iterable[Op]) -> Iterator[Op]:
-        """Yield the scheduled turns that are not within a pause, and count the others."""
+        """Yield the scheduled operations (turns) that are due after the client's pause, and count the skipped ones."""
         for turn in schedule:
             if turn.at_ns < self.until_ns:
                 self.turns += 1
@@ -42,7 +42,7 @@ class _Pauses:
                 yield turn
 
     def begin(self, pause: Pause, now_ns: int) -> None:
-        """Leave out the present turn, and all further ones until the pause is over."""
+        """Begin a client's pause: its scheduled operations (`turns`) are skipped until the end, including this one."""
         self.until_ns = now_ns + int(pause.seconds * 1e9)
         self.turns += 1
 
@@ -91,8 +91,10 @@ class CallClients(Clients):
         return [self._call_loop(thread, clocks) for thread in self.threads if thread.kind is Kind.CALL]
 
     async def read_keys(self, reads: FinalReads) -> Unread:
-        """Make the final reads at each broker, if this host has the thread for them. Return how many no broker
-        answered."""
+        """Read the keys a last time at each broker, and return how many reads succeeded nowhere.
+
+        A host without the thread for final reads does nothing.
+        """
         for thread, process in self._processes.items():
             if thread.kind is Kind.FINAL_READ:
                 nodes = [node for node in present_brokers(self._nodes) if node.name not in reads.excluded]
@@ -100,31 +102,30 @@ class CallClients(Clients):
         return Unread()
 
     async def _call_loop(self, thread: Thread, clocks: Clocks) -> None:
-        """Run one client thread: at each scheduled turn, carry out the workload's next operation or pause.
-
-        After an unknown outcome, the workload's generator starts again as a new logical process.
-        """
+        """Run one client thread: at each time of its schedule (turn), make the next call that the workload
+        generates."""
         context = self.context
         process = self._processes[thread]
         unique_numbers = self._unique_numbers(thread, clocks)
         pauses = _Pauses()
         schedule = pauses.remaining(send_schedule(context.plan, context.seed, thread, self._overtime_ns))
-        operations: Operations | None = None
+        operations: Operations | None = None  # the workload's generator; None: start a new one
         broker_choice = _BrokerChoice(self._nodes, thread.number)
         async for turn in due_operations(clocks.load, schedule, context.tally):
             node = broker_choice.at(turn.at_ns)
             if operations is None:
                 operations = self._operations(process, clocks, unique_numbers)
             step = operations.next_step()
-            if step is None:
+            if step is None:  # the generator has ended
                 return
             if isinstance(step, Pause):
                 pauses.begin(step, clocks.load.now())  # the schedule now skips the turns within it
                 continue
+            # The history gets the scheduled time, and how many turns were skipped in pauses since the last call.
             reply = await process.call(node, step, intended=clocks.zero_ns + turn.at_ns, paused=pauses.turns or None)
             pauses.turns = 0
             operations.outcome = Outcome(reply.is_ok, reply.result)  # the generator gets it at its next step
-            if reply.completion.unknown:
+            if reply.completion.unknown:  # as in Jepsen, a new logical process takes over
                 operations = None
 
     def _unique_numbers(self, thread: Thread, clocks: Clocks) -> Iterator[int]:
@@ -140,7 +141,7 @@ class CallClients(Clients):
     def _operations(self, process: CallProcess, clocks: Clocks, numbers: Iterator[int]) -> Operations:
         """Start the workload's generator of operations for a new logical process. If the workload has reads, every
         second client of a broker only reads."""
-        rank_at_node = process.thread // len(present_brokers(self._nodes))
+        rank_at_node = process.thread // len(present_brokers(self._nodes))  # threads go to the brokers round-robin
         logical_process = LogicalProcess(
             number=process.number,
             random=random_stream(self.context.seed, "call", process.number),

@@ -42,6 +42,7 @@ class NodeConnection:
     """A client of one node, in a thread of its own. Close it after a reply that is not served."""
 
     def __init__(self, workload: FileWorkload, node: Node, enter: Callable[[], None] = lambda: None) -> None:
+        """Prepare a client that connects at its first call. ``enter`` moves its thread into a host's network."""
         self.node = node
         self._workload = workload
         self._file = workload.file
@@ -65,7 +66,7 @@ class NodeConnection:
             return self._reply_to_error(error, method, kind_after_error)
         try:
             return Reply(Completion("ok"), json_copy(result), is_served=True)
-        except ValueError as expected:
+        except ValueError as expected:  # the result is no valid JSON value; the text says what is expected
             wrong = self._file.wrong_result(method, result, str(expected))
             return _failed(kind_after_error, wrong.code, wrong, breaks_contract=True)
 
@@ -121,7 +122,8 @@ def _rejected(reason: str) -> Reply:
 
 
 def _not_applied(error: NotApplied, failure: CallFailedError) -> Reply:
-    """Return the reply for an operation that certainly had no effect. It is a refusal if a server sent the error."""
+    """Return the reply for an operation that certainly had no effect. Also marks ``failure`` as a refusal if a server
+    has sent the error."""
     original_error = error.__cause__ or error
     failure.is_refusal = is_answer(original_error)
     return _failed("fail", code="NOT_APPLIED", failure=failure)

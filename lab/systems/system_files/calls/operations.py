@@ -55,9 +55,10 @@ class Operations:
     """
 
     def __init__(self, workload: FileWorkload, process: LogicalProcess) -> None:
+        """Create the user's generator of operations for one client. Raises SetupError if that fails."""
         self._workload = workload
         self._only_reads = process.only_reads
-        self.outcome: Outcome | None = None
+        self.outcome: Outcome | None = None  # of the last operation; the caller sets it, and the generator gets it
         method = workload.instance.operations
         try:
             self._generator: Any = method(process)
@@ -67,13 +68,13 @@ class Operations:
             raise SetupError(str(workload.file.wrong_result(method, self._generator, "a generator")))
 
     def next_step(self) -> Operation | Pause | None:
-        """Return the client's next operation or pause; None if the generator has ended.
+        """Send the previous step's `outcome` to the user's generator, and return its next step; None at its end.
 
-        A client that only reads skips other operations, and gives up its turn after `SKIPS_MAX` of them.
+        A read-only client skips writes. After `SKIPS_MAX` writes in a row, it gets an empty pause.
         """
         for _ in range(SKIPS_MAX):
             step = self._resume(self.outcome)
-            # A pause cannot fail. An operation counts as failed until the caller has run it and stored its outcome.
+            # The default: a pause succeeds, and a skipped write fails. The caller overwrites it after an operation.
             self.outcome = Outcome(ok=isinstance(step, Pause))
             is_write = isinstance(step, Operation) and step.name not in self._workload.reads
             if not (is_write and self._only_reads):

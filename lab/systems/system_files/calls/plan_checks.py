@@ -14,12 +14,13 @@ from lab.workload_catalogue.lookup import WORKLOADS
 
 
 def with_default_workload(plan: Plan, file: SystemFile) -> Plan:
-    """If a plan asks for plain messages, and the system file cannot send any but has exactly one workload of its own,
-    return the plan with that workload. Return any other plan unchanged."""
+    """Return the plan with the system file's only workload if the system cannot send messages, as with a key-value
+    store. A plan that asks for anything but plain messages stays unchanged."""
     can_send_messages = file.has("client")
     if can_send_messages or not plan.load.declared.is_plain or len(file.workloads) != 1:
         return plan
     (name,) = file.workloads
+    # The number of clients gets another default, unless the plan has changed it.
     clients = DEFAULT_CLIENTS if plan.load.clients == Load().clients else plan.load.clients
     return replace(plan, load=replace(plan.load, workload=name, clients=clients))
 

@@ -44,22 +44,24 @@ class CallProcess(RecordedProcess):
     async def call(
         self, node: Node, operation: Operation, *, round_number: int | None = None, **schedule: int | None
     ) -> Reply:
-        """Carry out an operation through a node, and record it. ``schedule`` has further fields for its invocation.
-        Raises SetupError after a mistake in the workload, which ends the run."""
+        """Run an operation on a node, and write its beginning and its end to the history.
+
+        ``schedule`` has timing fields for the first event. Raises SetupError for a bug in the user's workload.
+        """
         connection = self._connection_to(node)
         fields = _event_fields(node, operation, round_number)
-        value = [operation.name, json_copy(operation.value)]
-        self.invoke(CALL, value, **fields, **schedule)
+        event_value = [operation.name, json_copy(operation.value)]
+        self.invoke(CALL, event_value, **fields, **schedule)  # only records the beginning
         try:
             reply = await connection.invoke(operation, self.context.plan.load.operation_timeout.s)
-        except asyncio.CancelledError:
+        except asyncio.CancelledError:  # recorded as "info": the outcome is unknown
             error = fault_text("CANCELLED", "lab", "the run was stopped")
-            self.complete(CALL, value, Completion("info", {"error": error}), **fields)
+            self.complete(CALL, event_value, Completion("info", {"error": error}), **fields)
             raise
         is_read = operation.name in self._workload.reads
         if reply.is_ok and (is_read or reply.result is not None):
-            value = [operation.name, reply.result]
-        self.complete(CALL, value, reply.completion, **fields)
+            event_value = [operation.name, reply.result]  # the result replaces the argument; a read may return None
+        self.complete(CALL, event_value, reply.completion, **fields)
         self._count(reply, is_read=is_read)
         self._check_reply(operation, reply)
         return reply
@@ -72,8 +74,11 @@ class CallProcess(RecordedProcess):
         return self._connection
 
     def _check_reply(self, operation: Operation, reply: Reply) -> None:
-        """After a failure, drop the connection, and raise SetupError if the workload's code is to blame: its result is
-        not allowed, or the error looks like a bug in an operation that has never worked."""
+        """Note that an operation works, or drop the connection after a failure.
+
+        Raises SetupError if the user's workload is to blame: it has returned an invalid result (`breaks_contract`), or
+        has raised an error such as NameError (`is_mistake`) in an operation that has never worked.
+        """
         if reply.failure is None:
             self._working_operations.add(operation.name)
             return
@@ -105,7 +110,10 @@ class CallProcess(RecordedProcess):
             self._count_successful_write()
 
     def _count_successful_write(self) -> None:
-        """Count a write like an acknowledged message, since the lab tells from these that the cluster is available."""
+        """Count a key-value write as an acknowledged send to each of the thread's queues (`_tally_keys`).
+
+        The lab tells from these counts whether the cluster is available.
+        """
         tally = self.context.tally
         tally.ok += 1
         for key in self._tally_keys:

@@ -26,18 +26,20 @@ class OperationsTrial:
         self._numbers = itertools.count(1)
 
     async def expect_change(self, nodes: Sequence[str]) -> None:
-        """Call some operations through each node. Raises CallFailedError unless one that is no read succeeds, and
-        SetupError for a mistake in the generator."""
-        changes = 0
+        """Run a few of the workload's operations on each node, and raise CallFailedError unless some write succeeds.
+
+        A bug in the user's client (`is_mistake`) is raised at once. A bug in its generator raises SetupError.
+        """
+        successful_writes = 0
         last_failure = CallFailedError("no operation but reads has succeeded", is_mistake=False)
         for node in nodes:
             try:
-                changes += await self._count_changes(node)
+                successful_writes += await self._count_changes(node)
             except CallFailedError as failure:
                 if failure.is_mistake:
                     raise
                 last_failure = failure
-        if not changes:
+        if not successful_writes:
             raise last_failure
 
     async def _count_changes(self, node: str) -> int:
@@ -46,21 +48,21 @@ class OperationsTrial:
         workload = self._calls.workload
         operations = Operations(workload, self._new_process())
         connection = self._calls.connection(node)
-        changes = 0
+        successful_writes = 0
         try:
             for _ in range(TURNS):
                 step = operations.next_step()
-                if not isinstance(step, Operation):
+                if not isinstance(step, Operation):  # a pause, or the generator has ended
                     continue
                 reply = await connection.invoke(step, TIMEOUT_S)
                 if reply.failure is not None:
                     raise reply.failure
-                operations.outcome = Outcome(reply.is_ok, reply.result)
+                operations.outcome = Outcome(reply.is_ok, reply.result)  # the generator gets it at its next step
                 if reply.is_ok and step.name not in workload.reads:
-                    changes += 1
+                    successful_writes += 1
         finally:
             await connection.close()
-        return changes
+        return successful_writes
 
     def _new_process(self) -> LogicalProcess:
         """Return a logical client that may read and write, with a new number that is also its random seed."""

@@ -9,7 +9,7 @@ BYTES_MAX: Final = 1_000_000
 
 
 def json_copy(value: object) -> Any:
-    """Return a value as a reader of the history will get it. Raises ValueError with what is expected instead.
+    """Return a copy of a value by a round trip through JSON. Raises ValueError with what is expected instead.
 
     The standard library encodes it, because msgspec would turn bytes, dates and NaN into other values.
     """

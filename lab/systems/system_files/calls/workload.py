@@ -28,7 +28,10 @@ class FileWorkload:
     """
 
     def __init__(self, file: FileSource, definition: Any) -> None:
-        """Instantiate the user's workload and its model if they are classes, and check them. Raises PlanError."""
+        """Instantiate the user's workload and its consistency model if they are classes, and validate them.
+
+        Raises PlanError, also for an exception in the user's code (`call_now`).
+        """
         self.file = file
         self.digest = digest_of(file.source)
         self.instance: Any = file.call_now("__init__", definition) if callable(definition) else definition
@@ -50,13 +53,14 @@ class FileWorkload:
         return callable(self._attribute(method, None))
 
     def traits(self, settings: Mapping[str, str]) -> ModelTraits:
-        """Return what the checks must know about a run with these settings. Raises PlanError."""
+        """Return what the checks must know about the workload: its consistency model, its read operations, and any
+        `disclaimer` that the vendor does not promise that model with these settings. Raises PlanError."""
         disclaimer = ""
         if self.has("disclaimer"):
             disclaimer = self.file.call_now("disclaimer", lambda: self.instance.disclaimer(settings)) or ""
         if not isinstance(disclaimer, str):
             raise PlanError(str(self.file.wrong_result(self.instance.disclaimer, disclaimer, "a string")))
-        is_own = self.own_model is not None
+        is_own = self.own_model is not None  # the user's own object, and not the name of a built-in model
         name = type(self.model).__name__ if is_own else self.model
         return ModelTraits(name=name, is_own=is_own, reads=self.reads, disclaimer=disclaimer)
 
@@ -106,9 +110,9 @@ def _is_setting(key: object, value: object) -> bool:
 
 
 def workload_in_file(plan: Plan) -> FileWorkload:
-    """Execute the plan's workload file, once for each content. Raises PlanError.
+    """Load the user's workload file, with a cache by path and content digest. Raises PlanError.
 
-    A checked plan has the digest of the file, and keeps that content although the file is edited during its run.
+    The digest from the plan's validation is tried first, so that editing the file does not affect a run under way.
     """
     path = Path(plan.load.workload).absolute()
     checked_digest = plan.versions.get(WORKLOAD_DIGEST_KEY, "")
