@@ -204,5 +204,6 @@ DLEDGER_DEFECTS: Final = (
         control=Control(ControlKind.NONE, reason="No release has a fix, and no plan waits for the topics."),
         found_by_search=True,
         category=Category.PITFALL,
+        frequency=Frequency(1, 1),
     ),
 )

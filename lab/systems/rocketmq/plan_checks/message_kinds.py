@@ -36,7 +36,7 @@ def message_kind_mistakes(plan: Plan) -> Iterator[Mistake]:
     load = plan.load
     yield from _client_flaw_mistakes(plan)
     if load.late_clients and (load.traits.is_delayed or load.traits.in_transactions):
-        text = f"late clients send plain messages, which workload {load.workload} has not"
+        text = f"late clients send plain messages, which workload {load.workload} does not use"
         yield Mistake(text, ("load", "late_clients"), (WORKLOAD,))
     names_queue = load.traits.is_delayed or load.traits.in_transactions or load.traits.is_ordered
     if load.retries != Load().retries and load.client == "java" and names_queue:  # `Load()` has the defaults
