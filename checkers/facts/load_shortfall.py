@@ -79,11 +79,11 @@ def shortfall_of(facts: Facts, until: int | None = None) -> Shortfall | None:
     meta = facts.history.meta
     if meta.rate is None or meta.rate <= 0 or meta.traits.from_programs:  # a user's programs set their own pace
         return None
-    managed, measured_until = _managed_rate(facts, until)
+    managed, measured_until = _achieved_rate_and_end(facts, until)
     if (
         managed is None
         or managed >= MIN_SHARE * meta.rate
-        or _is_slow_without_overload(facts, meta.rate, measured_until)
+        or _has_other_cause_than_overload(facts, meta.rate, measured_until)
     ):
         return None
     # CPU samples reach beyond the span that they cover, so a second is left out at both ends.
@@ -97,21 +97,25 @@ def _rate_unit(history: History) -> str:
     return "sends" if traits.sends_messages and not traits.senders_read else "operations"
 
 
-def _managed_rate(facts: Facts, until: int | None) -> tuple[float | None, int]:
-    """Return the operations a second of the undisturbed load (None if it was too short), and the end of that
-    measurement, which is `until` at the latest."""
+def _achieved_rate_and_end(facts: Facts, until: int | None) -> tuple[float | None, int]:
+    """Return (operations per second, end of the measurement).
+
+    The measurement runs from the start of the load to the first fault or pause, or to `until` if that is earlier. The
+    rate is None if this span is too short.
+    """
     start_times = _start_times(facts.history)
-    end = _undisturbed_until(facts, last_operation=int(start_times.max(initial=0)))
+    end = _first_fault_or_pause_at(facts, last_operation=int(start_times.max(initial=0)))
     if until is not None:
         end = min(end, until)
     return _rate_in_whole_seconds(start_times, begin=facts.idle.first_load, end=end), end
 
 
-def _is_slow_without_overload(facts: Facts, requested_rate: float, until: int) -> bool:
+def _has_other_cause_than_overload(facts: Facts, requested_rate: float, until: int) -> bool:
     """Tell whether a low rate has another reason than overload: clients waited for timeouts, or had nothing to do."""
     if _were_clients_blocked_by_timeouts(facts, until):
         return True
-    # A workload of calls may leave some clients without work. The calls that it does make are then on time.
+    # A workload without messages, such as calls to a register, may leave some clients without work. Overload would make
+    # its calls start late.
     return not facts.history.meta.traits.sends_messages and _are_calls_on_time(facts.history, requested_rate, until)
 
 
@@ -124,7 +128,7 @@ def _rate_in_whole_seconds(times: Int, begin: int, end: int) -> float | None:
     return float(np.count_nonzero((times >= begin) & (times < begin + seconds * SECOND)) / seconds)
 
 
-def _undisturbed_until(facts: Facts, last_operation: int) -> int:
+def _first_fault_or_pause_at(facts: Facts, last_operation: int) -> int:
     """Return the time of the first fault, of the first pause of the load, or of its last operation: the earliest."""
     first_load = facts.idle.first_load
     fault_begins = [window.disturbs_from for window in facts.windows]
@@ -168,8 +172,11 @@ def _start_times_of_senders(history: History, send_events: Int) -> Int:
 
 
 def _call_start_times(history: History) -> Int:
-    """Return when each call of a workload without messages began. Its time is repeated for each scheduled call that its
-    client skipped on purpose (`paused`), so that these do not lower the measured rate."""
+    """Return the start times of the client calls, from which the rate is measured.
+
+    `call.paused` counts the scheduled calls that the client skipped on purpose. They must not lower the rate, so a call
+    with paused=2 is listed three times. `PAUSED_MAX` bounds the memory.
+    """
     calls = calls_of_load(history)
     repeats = np.array([1 + min(call.paused or 0, PAUSED_MAX) for call in calls], dtype=np.int64)
     times: Int = np.repeat(np.array([call.time for call in calls], dtype=np.int64), repeats)
@@ -189,8 +196,11 @@ def _bottleneck(facts: Facts, begin: int, end: int) -> Bottleneck | None:
 
 
 def _main_cpu_user(cpu: _CpuUse) -> Bottleneck:
-    """Return who took the CPU time that the clients lacked. A process that uses `BUSY` CPUs is at its limit."""
-    if max(cpu.client_cpus, cpu.server_cpus) < BUSY:  # neither of them, so other programs did
+    """Return who is to blame for a CPU shortage: the clients, the servers, or other programs on the machine.
+
+    `BUSY` is the share of one CPU at which a single client process is saturated.
+    """
+    if max(cpu.client_cpus, cpu.server_cpus) < BUSY:  # both sides used little, so other programs took the CPUs
         return Bottleneck.MACHINE
     client_count = len(cpu.cpus_wanted_by_client)
     are_clients_at_limit = cpu.client_cpus >= BUSY * client_count
@@ -206,20 +216,21 @@ class _CpuUse(NamedTuple):
 
 
 def _cpu_use(history: History, begin: int, end: int) -> _CpuUse:
-    """Add up the CPUs that the sampled client and server processes used from `begin` to `end`."""
+    """Return the CPUs that all clients and all servers used from `begin` to `end`, and the CPUs that each client
+    wanted: its running time plus its time waiting for a CPU."""
     client_cpus = server_cpus = 0.0
     cpus_wanted_by_client = []
     samples_by_process, _ = all_samples(history)
     for samples in samples_by_process:
         if len(samples.time) < 2 or samples.time[0] > end:  # no rate is known for this span
             continue
-        cpus = samples.rate("cpu_s", begin, end) * SECOND  # `rate` is per nanosecond
+        cpus_used = samples.rate("cpu_s", begin, end) * SECOND  # `rate` gives CPU seconds per nanosecond
         if samples.node in history.meta.clients:
-            client_cpus += cpus
-            share_waiting_for_cpu = samples.rate("delayed_ns", begin, end)
-            cpus_wanted_by_client.append(cpus + share_waiting_for_cpu)
+            client_cpus += cpus_used
+            cpus_waited_for = samples.rate("delayed_ns", begin, end)  # nanoseconds per nanosecond: no scaling
+            cpus_wanted_by_client.append(cpus_used + cpus_waited_for)
         else:
-            server_cpus += cpus
+            server_cpus += cpus_used
     return _CpuUse(client_cpus, server_cpus, cpus_wanted_by_client)
 
 

@@ -59,11 +59,13 @@ class _Suspects:
     """The faults that may have caused the losses of one group. Commands are left to the explanation of a loss."""
 
     def __init__(self, facts: Facts, group: str, term_starts: Sequence[_TermStart]) -> None:
+        """Collect the faults that may have lost a broker group's messages: those that targeted its nodes (direct), or
+        without any, those that may affect it in another way, such as through a name server."""
         self._facts = facts
         self._group = group
         self._term_starts = term_starts
         self._direct_faults = _direct_faults(facts, group)
-        self._faults = self._direct_faults or _indirect_faults(facts, group)
+        self._faults = self._direct_faults or _faults_affecting_group(facts, group)
         self._causes_by_term: dict[int, Cause | None] = {}
 
     def cause_by_term(self, row: int) -> Cause | None:
@@ -74,10 +76,11 @@ class _Suspects:
         return self._causes_by_term[term]
 
     def cause_by_time(self, row: int) -> Cause:
-        """Return the earliest fault that was not over, including `GRACE_NS`, when a send was acknowledged."""
+        """Blame the lost send `row` on the earliest fault that was active at its acknowledgement or began later. A
+        fault counts as active until `GRACE_NS` after its healing."""
         history = self._facts.history
-        acknowledged = int(history.events.time[history.sends.returned[row]])
-        candidates = [fault for fault in self._faults if fault.heal_end + GRACE_NS >= acknowledged]
+        acknowledged_at = int(history.events.time[history.sends.returned[row]])
+        candidates = [fault for fault in self._faults if fault.heal_end + GRACE_NS >= acknowledged_at]
         if not candidates:
             return Cause(UNATTRIBUTED, self._group)
         first = min(candidates, key=lambda fault: fault.inject_begin)
@@ -95,11 +98,11 @@ def _direct_faults(facts: Facts, group: str) -> list[Window]:
     return without_promotions or faults
 
 
-def _indirect_faults(facts: Facts, group: str) -> list[Window]:
-    """Return the faults that may affect a group in any way, such as through a name server. For a group that the run
-    does not describe, none can be ruled out."""
+def _faults_affecting_group(facts: Facts, group: str) -> list[Window]:
+    """Return the faults that may affect a broker group, directly or for example through a name server. Operators'
+    commands are left out. For an unknown group, no fault can be ruled out."""
     meta = facts.history.meta
-    faults = [fault for fault in facts.cluster_windows if not fault.is_command]  # commands are blamed elsewhere
+    faults = [fault for fault in facts.cluster_windows if not fault.is_command]
     return [fault for fault in faults if group not in meta.groups or group in groups_hit(meta, fault)]
 
 
@@ -117,7 +120,8 @@ _TERM_STARTS_CACHE: Final[WeakKeyDictionary[Facts, dict[str, list[_TermStart]]]]
 
 
 def _term_starts(facts: Facts) -> dict[str, list[_TermStart]]:
-    """Return by broker group when each leader's term began, in the order of the terms."""
+    """Return by broker group when each leader's term began, in the order of the terms. Terms whose leader wrote nothing
+    are left out, since they cannot have overwritten a message."""
     # `claims` collects the evidence of who led (acknowledgements, statuses, logs); `timeline` groups it into terms.
     terms_by_group = timeline(evidence=claims(facts, acknowledgements(facts)))
     starts = {group: _starts_of_writing_terms(terms) for group, terms in terms_by_group.items()}
@@ -152,24 +156,31 @@ def _first_acks(facts: Facts) -> dict[str, list[tuple[int, int]]]:
     acknowledged_at = time[sends.returned[send_rows]]
     first_acks_by_group: dict[str, dict[int, int]] = {}
     # Queue and term are packed into one integer, so that np.unique finds the distinct pairs.
-    pairs = facts.send_queue[send_rows] * (2**31) + facts.send_term[send_rows]
-    for pair in np.unique(pairs).tolist():
-        queue, term = divmod(pair, 2**31)
-        first_in_queue = int(acknowledged_at[pairs == pair].min())
+    packed_pair_by_send = facts.send_queue[send_rows] * (2**31) + facts.send_term[send_rows]
+    for packed_pair in np.unique(packed_pair_by_send).tolist():
+        queue, term = divmod(packed_pair, 2**31)
+        first_in_queue = int(acknowledged_at[packed_pair_by_send == packed_pair].min())
         time_by_term = first_acks_by_group.setdefault(facts.group_of(queue), {})
         time_by_term[term] = min(first_in_queue, time_by_term.get(term, first_in_queue))  # over the group's queues
     return {group: sorted(times.items()) for group, times in first_acks_by_group.items()}
 
 
 def _cause_by_next_term(faults: Sequence[Window], term_starts: Sequence[_TermStart], term: int) -> Cause | None:
-    """Blame the messages lost from a leader's `term` on the fault under which the next term began; None if unknown."""
-    if term < 0:  # the acknowledgement named none
+    """Blame the messages lost from a leader's `term` on the fault under which the next term began; None if unknown.
+
+    `term_starts` has one group's terms in order. Each began between its times `earliest` and `latest`.
+    """
+    if term < 0:  # the term of the lost messages is unknown
         return None
-    start = next((later for later in term_starts if later.term > term), None)
-    if start is None or start.earliest < 0:  # no later term, or none with a known time
+    successor = next((later for later in term_starts if later.term > term), None)
+    if successor is None or successor.earliest < 0:  # no later term, or none with a known time
         return None
-    fault = _last_fault_at(faults, begin=start.earliest, end=start.latest)
-    return None if fault is None else Cause(fault.id, start.group, term=start.term, at=(start.earliest, start.latest))
+    fault = _last_fault_at(faults, begin=successor.earliest, end=successor.latest)
+    return (
+        None
+        if fault is None
+        else Cause(fault.id, successor.group, term=successor.term, at=(successor.earliest, successor.latest))
+    )
 
 
 def _last_fault_at(faults: Sequence[Window], begin: int, end: int) -> Window | None:

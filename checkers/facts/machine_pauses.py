@@ -36,18 +36,19 @@ class PollSchedule:
     pause: int
 
     def missed(self, span: Span) -> bool:
-        """Tell whether a regular poll of the node became overdue in this span of time, and was sent only after it."""
+        """Tell whether the lab failed to poll the node during a span: the first poll after the span's beginning became
+        overdue inside the span, and was sent only after its end."""
         begin, end = span
-        next_poll = int(np.searchsorted(self.asked_at, begin, side="right"))
+        next_poll = int(np.searchsorted(self.asked_at, begin, side="right"))  # an index into the request times
         if not 0 < next_poll < len(self.asked_at):  # polling had not begun, or was over
             return False
         return begin <= self._overdue_at(next_poll) <= end <= int(self.asked_at[next_poll])
 
     def _overdue_at(self, poll: int) -> int:
-        """Return the time at which poll number `poll` is late: the usual pause after the previous poll, plus a
-        tolerance."""
+        """Return the time from which poll number `poll` counts as late. It is due one polling interval (`pause`) after
+        the previous poll ended."""
         previous_ended_at = int(self.over[poll - 1])
-        tolerance = MIN_PAUSE_NS // 2  # processes do not all stop at the same instant
+        tolerance = MIN_PAUSE_NS // 2  # half of the shortest machine freeze that is detected
         return previous_ended_at + self.pause + tolerance
 
 

@@ -18,13 +18,13 @@ IN_FLIGHT_NS: Final = 1_000_000_000
 def first_of_later(history: History, queue: Int, rows: Int, others: Int, times: Int) -> Int:
     """Return for each send in `rows` when a later message of its queue first overtook it; NEVER if none did.
 
-    `others` are the sends that may overtake, and `times` says when each did, for example by being delivered. `queue`
-    has the queue number of every send of the history.
+    Later means sent after its answer, or stored at a higher offset. The candidates are the sends `others`, and
+    `others[i]` arrived (at a consumer, for example) at `times[i]`. `queue[send]` is a send's queue number.
     """
     overtaken_at = np.full(len(rows), NEVER, dtype=np.int64)
-    for number in np.unique(queue[rows]).tolist():
-        is_row_in_queue = queue[rows] == number
-        is_other_in_queue = queue[others] == number
+    for queue_number in np.unique(queue[rows]).tolist():
+        is_row_in_queue = queue[rows] == queue_number
+        is_other_in_queue = queue[others] == queue_number
         arrivals = _Arrivals(send=others[is_other_in_queue], time=times[is_other_in_queue])
         overtaken_at[is_row_in_queue] = _overtaken_at(history, rows[is_row_in_queue], arrivals)
     return overtaken_at
@@ -42,9 +42,9 @@ def _overtaken_at(history: History, send_rows: Int, arrivals: _Arrivals) -> Int:
     send's answer, or has a higher offset."""
     answered_at = history.events.time[history.sends.returned[send_rows]]
     arrivals_sent_at = history.events.time[history.sends.invoked[arrivals.send]]
-    # For each bound, `least_above` gives the smallest value among those with a greater key.
-    by_send_order = least_above(keys=arrivals_sent_at, values=arrivals.time, bounds=answered_at)
-    earliest: Int = np.minimum(by_send_order, _higher_offset_arrived_at(history, send_rows, arrivals))
+    # For each send: the earliest time among the arrivals that were sent after its answer.
+    later_send_arrived_at = least_above(keys=arrivals_sent_at, values=arrivals.time, bounds=answered_at)
+    earliest: Int = np.minimum(later_send_arrived_at, _higher_offset_arrived_at(history, send_rows, arrivals))
     return earliest
 
 
@@ -52,10 +52,11 @@ def _higher_offset_arrived_at(history: History, send_rows: Int, arrivals: _Arriv
     """Return for each send when a message with a higher offset first arrived. The time is NEVER if none did, or if the
     send's own offset is unknown (-1) or was reused."""
     offsets = history.sends.offset
-    # For each bound, `least_above` gives the smallest value among those with a greater key.
+    # For each send: the earliest time among the arrivals whose offset exceeds the send's.
     arrived_at = least_above(keys=offsets[arrivals.send], values=arrivals.time, bounds=offsets[send_rows])
     sent_at = history.events.time[history.sends.invoked[send_rows]]
-    is_reused = arrived_at < sent_at  # the log was already longer before this send, so it has been truncated
+    # If offset 9 arrived before the send that got offset 7 began, the log was truncated in between.
+    is_reused = arrived_at < sent_at
     return np.where((offsets[send_rows] < 0) | is_reused, NEVER, arrived_at)
 
 
@@ -91,9 +92,12 @@ def passed_by_consumers(history: History, queue: Int, rows: Int, group: str | No
     if group is not None or routes is None:
         return _later_received_at(history, queue, rows, group)
     earliest = np.full(len(rows), NEVER, dtype=np.int64)
-    for name in routes.groups:  # a group can pass only the messages that it subscribes to
-        is_subscribed = subscribed_sends(history, name)[rows]
-        earliest = np.minimum(earliest, np.where(is_subscribed, _later_received_at(history, queue, rows, name), NEVER))
+    # Take the earliest time over all groups. A group counts only for the messages that it subscribes to.
+    for group_name in routes.groups:
+        is_subscribed = subscribed_sends(history, group_name)[rows]
+        earliest = np.minimum(
+            earliest, np.where(is_subscribed, _later_received_at(history, queue, rows, group_name), NEVER)
+        )
     return earliest
 
 
@@ -110,25 +114,30 @@ def skipping_reads(history: History, queue: Int, rows: Int) -> Int:
     A read that returns the offsets 4 and 7 has skipped 5 and 6. The array `queue` has the queue number of every send.
     """
     gaps = _offset_gaps(history)
-    order = np.argsort(history.sends.offset[rows], kind="stable")  # indices into `rows`, sorted for bisection
-    queues_in_order = queue[rows[order]]
+    indices_by_offset = np.argsort(
+        history.sends.offset[rows], kind="stable"
+    )  # indices into `rows`, sorted for bisection
+    queues_in_order = queue[rows[indices_by_offset]]
     first_read = np.full(len(rows), -1, dtype=np.int64)
     for queue_number in np.unique(queues_in_order).tolist():
-        indices = order[queues_in_order == queue_number]  # still sorted by offset
-        first_read[indices] = _skipping_reads_in_queue(history, gaps, queue_number, send_rows=rows[indices])
+        indices_in_queue = indices_by_offset[queues_in_order == queue_number]  # still sorted by offset
+        first_read[indices_in_queue] = _skipping_reads_in_queue(
+            history, gaps, queue_number, send_rows=rows[indices_in_queue]
+        )
     return first_read
 
 
 def _skipping_reads_in_queue(history: History, gaps: _OffsetGaps, queue: int, send_rows: Int) -> Int:
     """Return for each send to one queue the first read that skipped its offset; -1 if none did.
 
-    `send_rows` must be sorted by offset. A read that ended before the send began does not count.
+    `send_rows` must be sorted by offset. A read that ended before the send began does not count. `gaps` has the ranges
+    of offsets that each read skipped.
     """
     send_events = history.sends.invoked[send_rows]
     first_read = np.full(len(send_rows), -1, dtype=np.int64)
     # The reads come in recorded order. `skipped` is a slice of `send_rows`.
     for read, skipped in _skipped_parts(history, gaps, queue, sorted_offsets=history.sends.offset[send_rows]):
-        was_already_sent = send_events[skipped] < history.reads.returned[read]
+        was_already_sent = send_events[skipped] < history.reads.returned[read]  # compares event indices
         is_first_skip = first_read[skipped] < 0
         first_read[skipped] = np.where(was_already_sent & is_first_skip, read, first_read[skipped])
     return first_read
@@ -153,14 +162,17 @@ class _OffsetGaps(NamedTuple):
 
 
 def _offset_gaps(history: History) -> _OffsetGaps:
-    """Return where reads under load skipped offsets, as one that returned 4 and then 7, or asked for 5 and got 7."""
+    """Return where reads skipped offsets although they must not: a read returned 4 and then 7, or asked for 5 and got
+    7."""
     entries = history.entries  # one for each message that a read returned
-    rows = np.flatnonzero(_must_be_gapless(history)[entries.read])
-    expected = _expected_offsets(history, rows)
-    is_gap = (expected >= 0) & (entries.offset[rows] > expected)
-    after_gap = rows[is_gap]
+    entry_rows = np.flatnonzero(_must_be_gapless(history)[entries.read])  # `read`: the row of an entry's read
+    expected = _expected_offsets(history, entry_rows)  # -1: unknown
+    is_gap = (expected >= 0) & (entries.offset[entry_rows] > expected)
+    entries_after_gap = entry_rows[is_gap]
     return _OffsetGaps(
-        entries.read[after_gap], offset_before=expected[is_gap] - 1, offset_after=entries.offset[after_gap]
+        entries.read[entries_after_gap],
+        offset_before=expected[is_gap] - 1,
+        offset_after=entries.offset[entries_after_gap],
     )
 
 

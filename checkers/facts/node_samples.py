@@ -69,13 +69,19 @@ def all_samples(history: History) -> tuple[list[NodeSamples], int]:
 
 
 def client_hosts(history: History, processes: Int) -> Int:
-    """Return for each client process a number that is the same for the clients of one host; -1 if not recorded."""
+    """Return for each client process an id of its host; -1 if not recorded.
+
+    Each host records one `node-samples` event (`EVENT`), which lists its client threads. The index of that event serves
+    as the host's id.
+    """
     thread_count = max(history.meta.threads, 1)
     host_by_thread = np.full(thread_count, -1, dtype=np.int64)
-    for host_samples in history.lab(EVENT):  # a host has one such event, so its index identifies the host
+    for host_samples in history.lab(EVENT):
         host_by_thread[_client_threads(host_samples.value, thread_count)] = host_samples.index
-    threads: Int = processes % thread_count  # as in Jepsen, each crash adds the thread count to a process number
-    return host_by_thread[threads]
+    thread_by_process: Int = (
+        processes % thread_count
+    )  # as in Jepsen, each crash adds the thread count to a process number
+    return host_by_thread[thread_by_process]
 
 
 def _client_threads(samples: Any, thread_count: int) -> list[int]:

@@ -106,10 +106,10 @@ class ScopeOperations:
         operation was unsuccessful between the same two successes."""
         is_unsuccessful = self.answer != PROMISED  # PROMISED is a full acknowledgement
         has_weak_status = self.answer == WEAKER
-        failed: Mask = is_unsuccessful & ~(has_weak_status & self._has_one_in_gap(is_unsuccessful))
+        failed: Mask = is_unsuccessful & ~(has_weak_status & self._exactly_one_between_successes(is_unsuccessful))
         return failed
 
-    def _has_one_in_gap(self, marked: Mask) -> Mask:
+    def _exactly_one_between_successes(self, marked: Mask) -> Mask:
         """Tell for each operation whether its gap contains exactly one `marked` operation, such as an isolated failure.
 
         A gap is the time between two consecutive successes. `gap_number` says in which gap each operation began.
@@ -199,14 +199,15 @@ def _fault_end(window: Window) -> int:
 
 
 def fault_periods(windows: Sequence[Window], load_end: int) -> list[FaultPeriod]:
-    """Return for each fault (window) the period whose outages are attributed to it. None goes beyond the load."""
+    """Return for each fault its `begin`, its `end`, and until when a later outage is still blamed on it (`next_event`).
+    The last two are capped at the end of the load."""
     event_times = _injection_and_healing_times(windows)
     just_after_load = load_end + 1  # `next_event` is exclusive
     return [
         FaultPeriod(
             begin=fault.inject_begin,
             end=min(_fault_end(fault), load_end),
-            next_event=min(_aftermath_end(fault, event_times), just_after_load),
+            next_event=min(_blamed_until(fault, event_times), just_after_load),
         )
         for fault in windows
     ]
@@ -220,7 +221,7 @@ def _injection_and_healing_times(windows: Sequence[Window]) -> list[int]:
     return sorted([*injections, *healings, int(NEVER)])
 
 
-def _aftermath_end(fault: Window, event_times: Sequence[int]) -> int:
+def _blamed_until(fault: Window, event_times: Sequence[int]) -> int:
     """Return until when a new outage is still blamed on a fault that has ended: the next injection or healing in the
     sorted `event_times`. For an operator's command, that is at most `AFTERMATH_NS` after its end."""
     end = _fault_end(fault)
@@ -232,12 +233,16 @@ def outages(scope: ScopeOperations, windows: Sequence[Window], load: Span) -> li
     """Return the outages that some operations (`scope`) show, in the order of time.
 
     If a fault came between the last success and the first unserved operation, the outage counts from that fault. `load`
-    has the beginning and the end of the load.
+    has the beginning and the end of the load. Delays that the lab caused on purpose, as by blocking fsync, are no
+    outages.
     """
-    faults = _FaultTimeline(disruptions(windows))
-    operations = _without_lab_delays(scope, faults.faults)
-    unserved = _unserved_operations(operations, faults, load)
-    return [_backdated(outage, operations, faults) for outage in _observed_outages(unserved, faults.injection_times)]
+    timeline = _FaultTimeline(disruptions(windows))  # all faults except promotions
+    operations = _without_lab_delays(scope, timeline.faults)
+    unserved = _unserved_operations(operations, timeline, load)
+    return [
+        _with_begin_at_faults(outage, operations, timeline)
+        for outage in _observed_outages(unserved, timeline.injection_times)
+    ]
 
 
 class _FaultTimeline:
@@ -248,7 +253,7 @@ class _FaultTimeline:
         self.faults = faults
         self.injection_times: Int = np.array([fault.inject_begin for fault in faults], dtype=np.int64)
         end_times = [_fault_end(fault) for fault in faults]
-        self._all_over_by_count = list(accumulate(end_times, max, initial=-1))
+        self._latest_end_of_first_n = list(accumulate(end_times, max, initial=-1))
 
     def injected_between(self, begin: int, end: int) -> Sequence[Window]:
         """Return the faults that were injected from `begin` to `end`, both included."""
@@ -259,13 +264,14 @@ class _FaultTimeline:
     def are_earlier_over(self, time: int) -> bool:
         """Tell whether all faults that were injected before a time had ended before it."""
         earlier_count = int(np.searchsorted(self.injection_times, time))
-        return self._all_over_by_count[earlier_count] < time
+        return self._latest_end_of_first_n[earlier_count] < time
 
 
-def _backdated(outage: Outage, operations: ScopeOperations, faults: _FaultTimeline) -> Outage:
-    """Move an outage's beginning back to the faults that were injected between the last success and the first failure.
+def _with_begin_at_faults(outage: Outage, operations: ScopeOperations, faults: _FaultTimeline) -> Outage:
+    """Return the outage with its beginning set by the faults between the last success and the first failure.
 
-    The service was possibly down from the first of these faults on, and certainly once the last was in place.
+    Example: success at 8 s, fault at 10 s, failure at 11 s. The outage began between 8 s (`possible_begin`) and 11 s
+    (`certain_begin`); both become 10 s. With several faults, the first and the last set these two bounds.
     """
     last_success = outage.possible_begin
     injected = faults.injected_between(last_success, outage.certain_begin)
@@ -274,7 +280,7 @@ def _backdated(outage: Outage, operations: ScopeOperations, faults: _FaultTimeli
         return outage
     if faults.are_earlier_over(last_success):  # otherwise an older fault may have begun the outage sooner
         outage = replace(outage, possible_span=(causes[0].inject_begin, outage.possible_end))
-    return _certain_since(outage, operations, causes[-1].inject_end)
+    return _extended_back_to_injection(outage, operations, causes[-1].inject_end)
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -289,15 +295,15 @@ class _Unserved:
     next_success: Int
 
 
-def _unserved_operations(operations: ScopeOperations, faults: _FaultTimeline, load: Span) -> _Unserved:
+def _unserved_operations(operations: ScopeOperations, timeline: _FaultTimeline, load: Span) -> _Unserved:
     """Return the operations that show an outage, by start time: they failed, or waited long while nothing succeeded."""
     load_begin, load_end = load
     next_success = _next_successes(operations)
     long_wait_ns = _long_waits_ns(operations, until=np.minimum(next_success, load_end))  # 0 for a short wait
     # An operation that was cut off by a fault or by the end of the load may have begun while the service was up.
-    failed = operations.failed & ~_is_interrupted(operations, faults.injection_times, load_end)
+    failed = operations.failed & ~_is_interrupted(operations, timeline.injection_times, load_end)
     # A single failure at the very end of the run is too little evidence.
-    is_unserved = (failed | (long_wait_ns > 0)) & ~_is_lone_final_failure(operations, faults.faults)
+    is_unserved = (failed | (long_wait_ns > 0)) & ~_is_lone_final_failure(operations, timeline.faults)
     rows = _rows_by_time(is_unserved, operations.begin)
     return _Unserved(
         begin=operations.begin[rows],
@@ -341,8 +347,8 @@ def _previous_successes(operations: ScopeOperations, load_begin: int) -> Int:
 def _next_successes(operations: ScopeOperations) -> Int:
     """Return for each operation the time of the first success after it began, or NEVER."""
     success_times = operations.done
-    next_by_success_count: Int = np.append(success_times, NEVER)
-    return next_by_success_count[operations.gap_number]  # `gap_number`: how many successes preceded an operation
+    times_then_never: Int = np.append(success_times, NEVER)  # element n follows the first n successes
+    return times_then_never[operations.gap_number]  # `gap_number`: how many successes preceded an operation
 
 
 def _observed_outages(unserved: _Unserved, injection_times: Int) -> list[Outage]:
@@ -354,10 +360,10 @@ def _observed_outages(unserved: _Unserved, injection_times: Int) -> list[Outage]
 
 
 def _outage_shown_by(unserved: _Unserved, rows: slice) -> Outage:
-    """Return the outage that some consecutive failed or waiting operations show.
+    """Return the outage that some consecutive failed or waiting operations (`unserved`) show.
 
-    It certainly lasted from the first of them to the last, and possibly from the success before to the success after. A
-    failure is noticed at once, and a wait after `MIN_OUTAGE_NS`.
+    It certainly lasted from the first one's start to the end of the last wait, and possibly from the success before to
+    the success after. A client notices a failure at once, and a wait after `MIN_OUTAGE_NS`.
     """
     begins = unserved.begin[rows]
     noticed_at = np.where(unserved.failed[rows], begins, begins + MIN_OUTAGE_NS)
@@ -368,12 +374,13 @@ def _outage_shown_by(unserved: _Unserved, rows: slice) -> Outage:
     )
 
 
-def _certain_since(outage: Outage, operations: ScopeOperations, injected_at: int) -> Outage:
+def _extended_back_to_injection(outage: Outage, operations: ScopeOperations, injected_at: int) -> Outage:
     """Return the outage with the beginning of its proven part (`certain_span`) moved back to a fault's injection.
 
     If a fault struck at 10 s and the next send failed at 11 s, the service counts as down from 10 s.
     """
-    if operations.is_complete:  # they record all demand, so nobody waited for the service before them
+    # With `is_complete`, the service is needed only during these operations, so no outage begins before them.
+    if operations.is_complete:
         return outage
     # If the load was paused at the injection, `next_load` is the end of that pause.
     begin = min(outage.certain_begin, operations.idle.next_load(injected_at))
@@ -412,19 +419,20 @@ def _blocked_spans(faults: Sequence[Window]) -> list[Span]:
     return spans
 
 
-def _is_lone_final_failure(scope: ScopeOperations, faults: Sequence[Window]) -> Mask:
-    """Return a mask that marks a single failure at the very end of the run, which is too little evidence of an outage.
+def _is_lone_final_failure(operations: ScopeOperations, faults: Sequence[Window]) -> Mask:
+    """Mark the operation, if any, that alone follows the run's last success. One failure is too little evidence of an
+    outage, provided that all faults had ended before that success.
 
-    It must be the only operation in `scope` after the last success, and all faults must have ended before that success.
+    Nothing is marked if the operations are all the requests for the service (`is_complete`) rather than spot checks.
     """
-    success_times = scope.done
-    are_spot_checks = not scope.is_complete  # in a complete record of the demand, each operation counts
+    success_times = operations.done
+    are_spot_checks = not operations.is_complete
     has_recovered = len(success_times) > 0 and all(_fault_end(fault) < success_times[-1] for fault in faults)
     if are_spot_checks and has_recovered:
-        is_after_last_success: Mask = scope.begin >= success_times[-1]
-        if _is_one_operation(scope, is_after_last_success):
+        is_after_last_success: Mask = operations.begin >= success_times[-1]
+        if _is_one_operation(operations, is_after_last_success):
             return is_after_last_success
-    return np.zeros(len(scope), dtype=bool)
+    return np.zeros(len(operations), dtype=bool)
 
 
 def _is_one_operation(scope: ScopeOperations, marked: Mask) -> bool:
@@ -445,9 +453,12 @@ def _any_within(instants: Int, after: Int, until: Int) -> Mask:
 
 
 def _outage_start_rows(unserved: _Unserved, injection_times: Int) -> Int:
-    """Return the rows of the failed or waiting operations that begin a new outage. That is the first one after a
-    success, unless the recovery was so brief that the previous outage continues."""
-    follows_success = np.diff(unserved.gap_number, prepend=-1) > 0  # `gap_number` counts the earlier successes
+    """Return the rows of the failed or waiting operations that begin a new outage: the first one after each success.
+
+    If the recovery was brief and no new fault was injected (`injection_times`), the previous outage continues instead.
+    """
+    # `gap_number` counts the successes before an operation. Prepending -1 marks the first row too.
+    follows_success = np.diff(unserved.gap_number, prepend=-1) > 0
     return np.flatnonzero(follows_success & ~_continues_outage(unserved, injection_times))
 
 
@@ -455,14 +466,17 @@ def _continues_outage(unserved: _Unserved, injection_times: Int) -> Mask:
     """Mark the failed or waiting operations that belong to the previous outage, because the recovery did not last.
 
     A relapse is a failure soon after a recovery, with no new fault injected in between. If row 2 failed and the next
-    failure, in row 5, is a relapse, then rows 3 to 5 are marked.
+    failure, in row 5, is a relapse, then rows 3 to 5 are marked. Rows 3 and 4 only waited, but lie inside the same
+    outage.
     """
     failed_rows = np.flatnonzero(unserved.failed)
-    earlier, later = failed_rows[:-1], failed_rows[1:]  # each pair of consecutive failures
+    earlier_rows, later_rows = failed_rows[:-1], failed_rows[1:]  # each pair of consecutive failures
     is_relapse = _is_relapse(
-        injection_times, recovered_at=unserved.next_success[earlier], failed_at=unserved.begin[later]
+        injection_times, recovered_at=unserved.next_success[earlier_rows], failed_at=unserved.begin[later_rows]
     )
-    return _mask_of_ranges(starts=earlier[is_relapse] + 1, stops=later[is_relapse] + 1, length=len(unserved.begin))
+    return _mask_of_ranges(
+        starts=earlier_rows[is_relapse] + 1, stops=later_rows[is_relapse] + 1, length=len(unserved.begin)
+    )
 
 
 def _is_relapse(injection_times: Int, recovered_at: Int, failed_at: Int) -> Mask:
@@ -481,10 +495,10 @@ def _mask_of_ranges(starts: Int, stops: Int, length: int) -> Mask:
 
 
 def outages_of(period: FaultPeriod, found: Sequence[Outage]) -> list[Outage]:
-    """Return the outages that are blamed on one fault. `found` has all outages in time order.
+    """Return those of the outages `found` (in time order) that are blamed on the fault of this `period`.
 
-    The fault lasts from `period.begin` to `period.end`. An outage that begins later counts only if clients noticed it
-    before the next injection or healing (`period.next_event`); a hanging send is noticed only after a while.
+    An outage counts if it overlaps the fault. One that begins after the fault counts if clients noticed it before
+    another fault was injected or healed (`next_event`).
     """
     candidates = _overlapping(found, begin=period.begin, end=period.next_event)
     return [outage for outage in candidates if outage.certain_begin <= period.end or outage.noticed < period.next_event]

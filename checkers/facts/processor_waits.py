@@ -38,11 +38,11 @@ def starved(facts: Facts, group: str, begin: int, end: int) -> dict[str, float]:
 
 
 def longest_processor_wait(facts: Facts, begin: int, end: int) -> tuple[str, float]:
-    """Return the busy node that waited longest for a CPU within a span, and the seconds; ("", 0.0) if none waited."""
-    waited_ns = {"": 0}
-    for (node, _), samples in _samples(facts).items():
+    """Return (node, seconds) for the node that waited longest for a CPU within a span; ("", 0.0) if none waited."""
+    waited_ns = {"": 0}  # by node; "" wins if no node waited
+    for (node, _incarnation), samples in _samples(facts).items():
         within = sorted((sample for sample in samples if begin <= sample.time <= end), key=lambda sample: sample.time)
-        waited_ns[node] = waited_ns.get(node, 0) + sum(_delay_ns(*pair) for pair in pairwise(within))
+        waited_ns[node] = waited_ns.get(node, 0) + sum(_cpu_wait_while_busy_ns(*pair) for pair in pairwise(within))
     node = max(waited_ns, key=waited_ns.__getitem__)
     return node, waited_ns[node] / 1e9
 
@@ -55,7 +55,7 @@ def processor_wait_text(wait: Mapping[str, Any]) -> str:
     )
 
 
-def _delay_ns(first: Sample, second: Sample) -> int:
+def _cpu_wait_while_busy_ns(first: Sample, second: Sample) -> int:
     """Return how long a node waited for a CPU between two samples; 0 if it was not busy.
 
     A mostly idle node still finishes its work, so its many short waits delay nothing. An idle JVM of RocketMQ waits for

@@ -139,10 +139,10 @@ def _differs_from_previous(*columns: Int) -> Mask:
 def _distinct(queue: Int, offset: Int, value: Int) -> tuple[Int, Int]:
     """Deduplicate the rows (queue, offset, value), like `np.unique`. Return the index of each distinct row in sorted
     order, and for each given row its position among the distinct ones."""
-    order, is_new = _sort_rows(queue, offset, value)
+    order, differs_from_previous = _sort_rows(queue, offset, value)  # the mask is in sorted order
     distinct_number_by_row = np.empty(len(queue), dtype=np.int64)
-    distinct_number_by_row[order] = np.cumsum(is_new) - 1
-    return order[is_new], distinct_number_by_row
+    distinct_number_by_row[order] = np.cumsum(differs_from_previous) - 1  # sorted a, a, b get 0, 0, 1
+    return order[differs_from_previous], distinct_number_by_row
 
 
 def _sort_rows(queue: Int, offset: Int, value: Int) -> tuple[Int, Mask]:
@@ -180,9 +180,10 @@ def _truncatable_groups(history: History, faults: tuple[Window, ...], queue_grou
     meta = history.meta
     if meta.abilities.reads_committed:
         # Readers see only committed records, and these vanish only if too many replicas lose their disks.
-        return {group for group in meta.groups if _quorum_lost(history, faults, group)}
+        return {group for group in meta.groups if _may_lose_committed_records(history, faults, group)}
     if meta.abilities.acknowledgements_name_node:
         # Each acknowledgement (promise) names the master that gave it, so a change of master is visible.
+        # By a promotion or data loss.
         replaced = {group for group in meta.groups if _has_fault_replaced_log(history, faults, group)}
         return replaced | _groups_with_several_masters(history, queue_groups, is_acknowledged=promises(history))
     # Otherwise any fault may have changed the leader. Without faults, two nodes must have reported that they lead.
@@ -190,8 +191,9 @@ def _truncatable_groups(history: History, faults: tuple[Window, ...], queue_grou
 
 
 def _has_fault_replaced_log(history: History, faults: tuple[Window, ...], group: str) -> bool:
-    """Tell whether a fault has promoted a member of a group, or has taken data from one of its masters."""
-    members = {*history.meta.groups[group].nodes, group}
+    """Tell whether a fault may have replaced the log that a group serves: it promoted another member to master, or took
+    data from a master."""
+    members = {*history.meta.groups[group].nodes, group}  # a fault may also target the group by its name
     masters = _masters(history, group) or members  # if the masters are unknown, any member may be one
     for fault in faults:
         if fault.has(Effect.PROMOTES) and fault.touches(members):
@@ -244,9 +246,12 @@ def _destroys_records(window: Window, group: GroupMeta) -> bool:
     return window.has(Effect.LOSES_STORE) or (window.has(Effect.LOSES_UNSYNCED) and not group.is_synced)
 
 
-def _quorum_lost(history: History, faults: tuple[Window, ...], name: str) -> bool:
-    """Tell whether so many replicas of the group `name` lost data that its next leader may lack committed records. If
-    leaders are not elected by a majority, one damaged replica is enough."""
+def _may_lose_committed_records(history: History, faults: tuple[Window, ...], name: str) -> bool:
+    """Tell whether so many replicas of the group `name` lost data that its next leader may lack committed records.
+
+    With 4 voters (`electors`) and a quorum (`votes`) of 3, any two quorums share 2 nodes, so one damaged node is safe.
+    Without majority elections, none is.
+    """
     group = history.meta.groups[name]
     damaged: set[str] = set()
     for fault in faults:
@@ -281,18 +286,18 @@ def _last_disk_losses(history: History, faults: tuple[Window, ...]) -> Int:
     return last_loss_by_queue
 
 
-def _dense_ranks(queue: Int, offset: Int, settled: Mask) -> Int:
+def _dense_ranks(queue: Int, offset: Int, included: Mask) -> Int:
     """Number the distinct offsets of each queue from 0 upwards: 5, 5, 9 become 0, 0, 1.
 
-    The rows are sorted by queue and offset. Only those in the mask `settled` count, and the others get -1.
+    The rows are sorted by queue and offset. Only those in the mask `included` count, and the others get -1.
     """
-    begins_offset = _differs_from_previous(queue[settled], offset[settled])
-    begins_queue = _differs_from_previous(queue[settled])
-    running_count = np.cumsum(begins_offset)  # of distinct offsets, across all queues
+    is_new_offset = _differs_from_previous(queue[included], offset[included])
+    is_new_queue = _differs_from_previous(queue[included])
+    running_count = np.cumsum(is_new_offset)  # of distinct offsets, across all queues
     # Carry the count at each queue's first row forward; subtracting it restarts the numbering for that queue.
-    count_at_queue_begin = np.maximum.accumulate(np.where(begins_queue, running_count, 0))
+    count_at_queue_begin = np.maximum.accumulate(np.where(is_new_queue, running_count, 0))
     rank = np.full(len(queue), -1, dtype=np.int64)
-    rank[settled] = running_count - count_at_queue_begin
+    rank[included] = running_count - count_at_queue_begin
     return rank
 
 
@@ -339,14 +344,14 @@ def _merged_rows(history: History, entry_queue: Int, entry_mask: Mask, send_mask
     queue = np.concatenate([entry_queue[entry_mask], history.sends.queue[send_mask]], dtype=np.int64)
     offset = np.concatenate([history.entries.offset[entry_mask], history.sends.offset[send_mask]])
     value = np.concatenate([history.entries.value[entry_mask], history.sends.value[send_mask]], dtype=np.int64)
-    kept, row_numbers = _distinct(queue, offset, value)
-    entry_count = int(np.count_nonzero(entry_mask))
+    distinct_indices, table_row_by_input = _distinct(queue, offset, value)
+    entry_count = int(np.count_nonzero(entry_mask))  # the inputs are the entries, followed by the sends
     return _Rows(
-        queue[kept],
-        offset[kept],
-        value[kept],
-        of_entry=_spread(row_numbers[:entry_count], entry_mask),
-        of_send=_spread(row_numbers[entry_count:], send_mask),
+        queue[distinct_indices],
+        offset[distinct_indices],
+        value[distinct_indices],
+        of_entry=_spread(table_row_by_input[:entry_count], entry_mask),
+        of_send=_spread(table_row_by_input[entry_count:], send_mask),
     )
 
 
@@ -357,7 +362,7 @@ def _spread(numbers: Int, mask: Mask) -> Int:
     return spread
 
 
-def _first_senders(history: History) -> npt.NDArray[np.int32]:
+def _first_send_row_by_value(history: History) -> npt.NDArray[np.int32]:
     """Return for each message (by value number) the row of its first send in `history.sends`, or -1."""
     send_by_value = np.full(len(history.values), -1, dtype=np.int32)
     send_rows = np.arange(len(history.sends), dtype=np.int32)
@@ -389,7 +394,7 @@ class _Reports:
         self._queue_by_entry = history.reads.queue[history.entries.read].astype(np.int64)
         self._is_final_by_entry = drain.is_final_by_read[history.entries.read]
         self.rows = _reported_rows(history, self._queue_by_entry, self.is_copy_queue)
-        self.send_by_value = _first_senders(history)  # for each message, the row of its first send
+        self.send_by_value = _first_send_row_by_value(history)  # for each message, the row of its first send
 
     @cached_property
     def is_acknowledged_by_value(self) -> Mask:
@@ -419,10 +424,10 @@ class _Reports:
         must_stay: Mask = is_acknowledged & ~_left_by_other_attempts(self.history, self.rows)
         # A delayed message, for example, is acknowledged without an offset, and a new leader may give it another.
         if self.history.meta.brokers_enqueue_later:
-            must_stay &= ~self._rightly_moved_rows()
+            must_stay &= ~self._legitimately_moved_rows()
         return must_stay
 
-    def _rightly_moved_rows(self) -> Mask:
+    def _legitimately_moved_rows(self) -> Mask:
         """Mark the rows (queue, offset, value) whose message has legitimately moved to another offset.
 
         It has moved if the final read found the message, but not in this row. That is legitimate if the producer was
@@ -431,14 +436,15 @@ class _Reports:
         sends = self.history.sends
         was_told_offset_by_value = _mask_at(sends.value[sends.offset >= 0], len(self.history.values))
         has_moved_by_row = self.in_final_read_by_value[self.rows.value] & ~self.in_final_read_by_row
-        is_rightly_moved: Mask = has_moved_by_row & ~was_told_offset_by_value[self.rows.value]
-        return is_rightly_moved
+        is_legitimate: Mask = has_moved_by_row & ~was_told_offset_by_value[self.rows.value]
+        return is_legitimate
 
     def truncatable_rows(self, faults: tuple[Window, ...], is_truncatable_queue: Mask) -> Mask:
         """Mark the rows (queue, offset, value) that a legitimate log truncation, as after a failover, may have removed.
 
         If readers see only committed messages, only the loss of disks can remove one. Messages that were sent after the
-        last such loss are then not marked.
+        last such loss are then not marked. `is_truncatable_queue` marks the queues in which a truncation was possible
+        at all.
         """
         is_truncatable: Mask = is_truncatable_queue[self.rows.queue]
         if self.history.meta.abilities.reads_committed:
@@ -456,11 +462,14 @@ class _Guarantees:
     is_truncatable_by_queue: Mask
 
     def revoke(self, recreation: Recreation, rows: _Rows) -> None:
-        """Drop the guarantees for the messages that a queue had before it was deleted and created again."""
+        """Drop the guarantees for the messages that a queue had before it was deleted and created again.
+
+        They are treated as unacknowledged, and as allowed to vanish (truncatable).
+        """
         predates_deletion = np.isin(rows.value, recreation.former_values)
         self.is_acknowledged_by_row[predates_deletion] = False
         self.is_truncatable_by_row[predates_deletion] = True
-        self.is_truncatable_by_queue[recreation.queue] = True
+        self.is_truncatable_by_queue[recreation.queue] = True  # its offsets start again, as after a truncation
 
 
 def _guarantees(reports: _Reports, faults: tuple[Window, ...], recreations: Sequence[Recreation]) -> _Guarantees:
@@ -477,7 +486,7 @@ def _guarantees(reports: _Reports, faults: tuple[Window, ...], recreations: Sequ
     return guarantees
 
 
-def _settled_rows(reports: _Reports, guarantees: _Guarantees) -> Mask:
+def _unskippable_rows(reports: _Reports, guarantees: _Guarantees) -> Mask:
     """Mark the rows (queue, offset, message) that no reader may skip: they were acknowledged, are in the final read, or
     cannot have been removed by a log truncation or an aborted transaction."""
     run_has_transactions = bool(reports.history.lab("transaction"))
@@ -517,11 +526,13 @@ def _clashing_rows(rows: _Rows) -> Int:
 def queue_logs(
     history: History, windows: tuple[Window, ...], drain: Drain, recreations: Sequence[Recreation] | None = None
 ) -> QueueLogs:
-    """Reconstruct the queues' logs from all reads and acknowledgements, as one table of (queue, offset, value).
+    """Reconstruct the queues' logs from all reads and acknowledgements, as one table of (queue, offset, message). The
+    table also says which rows must survive (guarantees).
 
-    The `recreations` of deleted queues follow from the faults (`windows`), unless they are given.
+    `drain` is the run's final read. `recreations` lists the queues that were deleted and created again; by default they
+    are derived from the faults (`windows`).
     """
-    reports = _Reports(history, drain)
+    reports = _Reports(history, drain)  # what the brokers told the clients
     if recreations is None:
         recreations = find_recreations(history, windows, reports.in_final_read_by_value)
     return _as_queue_logs(reports, _guarantees(reports, windows, recreations), recreations)
@@ -532,7 +543,7 @@ def _as_queue_logs(reports: _Reports, guarantees: _Guarantees, recreations: Sequ
     rows = reports.rows
     sends = reports.history.sends
     value_count = len(reports.history.values)
-    settled = _settled_rows(reports, guarantees)
+    settled = _unskippable_rows(reports, guarantees)
     return QueueLogs(
         # By row:
         queue=rows.queue.astype(np.int32),

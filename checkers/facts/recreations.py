@@ -44,21 +44,24 @@ class _RecreationSearch:
     """Compares the offsets of each queue's sends with the commands that may have deleted it."""
 
     def __init__(self, history: History, faults: Sequence[Window], in_final_read_by_value: Mask) -> None:
+        """Prepare the search for queues that a command deleted and that were then created again.
+        `in_final_read_by_value` marks the messages that the run's final read found."""
         self._history = history
         self._faults = faults
         self._in_final_read_by_value = in_final_read_by_value
         self._snapshots_by_queue = extents_by_queue(history)
+        # The queue that the broker's answer named, or without one (-1) the queue that the client asked for.
         self._queue_by_send = np.where(history.sends.queue >= 0, history.sends.queue, history.sends.requested_queue)
 
     def of_queue(self, queue: int) -> Iterator[Recreation]:
         """Yield each time that a command deleted a queue and its offsets started again."""
         send_rows = np.flatnonzero(self._queue_by_send == queue)
         for command in removing_commands(self._faults):
-            reset = _offset_reset_at(self._history, send_rows, command)
+            reset = _find_offset_reset(self._history, send_rows, command)
             if reset is None:
                 continue
             recreation = self._as_recreation(queue, command, reset)
-            if recreation is not None:
+            if recreation is not None:  # None: an old message survived, or a fault may have reset the offsets
                 yield recreation
                 send_rows = np.setdiff1d(send_rows, reset.old_sends)  # the next command sees only the new queue
 
@@ -97,7 +100,7 @@ class _OffsetReset:
     old_sends: Int  # the rows of the sends before the restart
 
 
-def _offset_reset_at(history: History, rows: Int, command: Window) -> _OffsetReset | None:
+def _find_offset_reset(history: History, rows: Int, command: Window) -> _OffsetReset | None:
     """Detect that a command deleted a queue: a send to it (`rows`) was acknowledged with an offset already used.
 
     Return the first such acknowledgement with the sends that went to the old queue, or None.
@@ -115,8 +118,11 @@ def _offset_reset_at(history: History, rows: Int, command: Window) -> _OffsetRes
 
 
 def _sends_until_deletion(history: History, send_rows: Int, command: Window) -> Int | None:
-    """Return the sends to an old queue that began by a command's end. Return None if a later one was acknowledged,
-    since the command has then not deleted the queue."""
+    """Return those of the sends that began by the end of a deleting command.
+
+    All `send_rows` went to the original queue, not to a re-created one. So if a later one was acknowledged, the command
+    did not delete that queue, and the result is None.
+    """
     is_later = history.events.time[history.sends.invoked[send_rows]] > command.inject_end
     if (is_later & (history.sends.type[send_rows] == OK)).any():
         return None
@@ -125,8 +131,12 @@ def _sends_until_deletion(history: History, send_rows: Int, command: Window) -> 
 
 
 def _sends_reusing_offsets(history: History, rows: Int, since: int) -> tuple[Int, Int]:
-    """Return those of one queue's sends (`rows`) that were acknowledged from the time `since` on with an offset that
-    the queue had already reached, in the order of their answers. Also return the highest offset before each."""
+    """Find the sends to one queue (`rows`) that were acknowledged, from the time `since` on, with an offset already
+    used.
+
+    Return two parallel arrays in the order of the answers: these sends, and the highest offset that was acknowledged
+    before each began.
+    """
     sends = history.sends
     acknowledged = rows[(sends.type[rows] == OK) & (sends.offset[rows] >= 0)]
     acknowledged = acknowledged[np.argsort(sends.returned[acknowledged], kind="stable")]
@@ -140,8 +150,9 @@ def _highest_earlier_offsets(history: History, rows: Int) -> Int:
     """Return for each send the highest offset that was acknowledged before it began; -1 if none was. `rows` are the
     acknowledged sends to one queue, in the order of their answers."""
     sends = history.sends
+    # Element n is the highest offset among the first n answers.
     highest_by_answer_count = np.append(-1, np.maximum.accumulate(sends.offset[rows]))
-    earlier_answer_count = np.searchsorted(sends.returned[rows], sends.invoked[rows])
+    earlier_answer_count = np.searchsorted(sends.returned[rows], sends.invoked[rows])  # both are event indices
     highest: Int = highest_by_answer_count[earlier_answer_count]
     return highest
 

@@ -23,7 +23,11 @@ def registered_at(facts: Facts, node: str, started: int, ready: int) -> int:
 
 
 def _is_registration_observable(facts: Facts, node: str, started: int, until: int) -> bool:
-    """Tell whether the run recorded routes, and the node is a broker that answered a poll up to the time `until`."""
+    """Tell whether the history can show when a restarted broker registered with the name servers.
+
+    A registration shows in their routes, so routes must have been recorded. The node must also be a broker, and must
+    have answered a status request between the times `started` and `until`.
+    """
     if not facts.observed.routes or facts.history.meta.group_of_node(node) is None:
         return False
     return bool(facts.answers.statuses(node, started, until + 1))  # the end is exclusive

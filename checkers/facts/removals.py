@@ -36,14 +36,15 @@ class Removals:
 
     @classmethod
     def none(cls, count: int) -> Removals:
-        """Return the removals of a run with `count` values in which no command may remove any."""
+        """Return the result for a run with `count` messages in which no command may delete any. Arrays are by
+        message."""
         return cls(
-            allowed_from=np.full(count, NEVER, dtype=np.int64),
-            command=np.full(count, -1, dtype=np.int64),
-            excused=np.zeros(count, dtype=bool),
-            unowed=np.zeros(count, dtype=bool),
-            unverified=np.zeros(count, dtype=bool),
-            hidden={},
+            allowed_from=np.full(count, NEVER, dtype=np.int64),  # when a command may first delete it
+            command=np.full(count, -1, dtype=np.int64),  # the index of the command that deleted it
+            excused=np.zeros(count, dtype=bool),  # not counted as lost
+            unowed=np.zeros(count, dtype=bool),  # consumers need not get it
+            unverified=np.zeros(count, dtype=bool),  # deleted without ever being consumed
+            hidden={},  # by fault: possible losses that a deletion covers up
         )
 
 
@@ -70,14 +71,15 @@ class QueueRemovals:
     """The commands that may have removed the messages of one queue. The arrays have the rows of `queue`."""
 
     def __init__(self, queue: StoredMessages, sightings: Sightings) -> None:
-        """Find for each message when a command was first allowed to delete it, and which command may have done so."""
+        """Find for each message when a command was first allowed to delete it, and which command may have done so.
+        `sightings` says when each message was last seen in the queue, and first seen to be missing."""
         self._queue = queue
         self._sightings = sightings
         self._commands = removing_commands(queue.windows)
         self.allowed_from = _first_removable_at(queue, self._commands)
-        self._command_by_message, self._command_end_by_message = self._deleting_commands()
+        self._command_by_message, self._command_end_by_message = self._suspected_commands_and_ends()
 
-    def _deleting_commands(self) -> tuple[Int, Int]:
+    def _suspected_commands_and_ends(self) -> tuple[Int, Int]:
         """Return two arrays by message: the index of the operator's command that may have deleted it, and that
         command's end time. If the message was still seen after one command, a later command takes over as the
         suspect."""
@@ -91,8 +93,9 @@ class QueueRemovals:
         return suspect_by_message, suspect_end_by_message
 
     def _may_have_deleted(self, command: Window) -> Mask:
-        """Mark the messages that a command was allowed to delete, and that were not gone before it could act."""
-        acts_from = command.inject_begin + MIN_PROGRAM_START_NS
+        """Mark the messages that a command was allowed to delete, and that were not gone before it could act. `gone_by`
+        is when each message was first seen to be missing."""
+        acts_from = command.inject_begin + MIN_PROGRAM_START_NS  # its process needs time to start
         return removable_by(self._queue, command) & (acts_from <= self._sightings.gone_by)
 
     def explained(self, expired: Mask) -> Mask:
@@ -100,7 +103,7 @@ class QueueRemovals:
         retention limit explains, which is one of the other possible causes."""
         has_command = self._command_by_message >= 0  # -1: no command can have deleted it
         # A message that a reader skipped before the command began was already gone.
-        is_ruled_out = self._is_before_command(self._skipped_at()) | self._has_other_cause(expired)
+        is_ruled_out = self._precedes_deleting_command(self._skipped_at()) | self._has_other_cause(expired)
         return self._is_missing() & has_command & ~is_ruled_out
 
     def _is_missing(self) -> Mask:
@@ -117,7 +120,7 @@ class QueueRemovals:
             skipped_at = np.minimum(skipped_at, self._queue.skipped_by_consumers_at())
         return skipped_at
 
-    def _is_before_command(self, skipped_at: Int) -> Mask:
+    def _precedes_deleting_command(self, skipped_at: Int) -> Mask:
         """Mark the messages that were skipped clearly before any command was allowed to delete them. The margin is for
         deliveries that overtake each other."""
         return skipped_at < self.allowed_from - OVERTAKING_NS
@@ -130,15 +133,17 @@ class QueueRemovals:
         """
         outlived_command = self._was_present_after_command()
         vanished_after_or_before = outlived_command | self.count_fell_before_commands()
-        # A broker may carry out a deletion late, but it then deletes the oldest messages first.
-        vanished_out_of_order = vanished_after_or_before & self._has_older_survivor()
+        # The timing alone is not enough, since a broker may delete late. But it deletes the oldest messages first.
+        vanished_out_of_order = vanished_after_or_before & self._has_older_survivor_if_counted()
         return vanished_out_of_order | (outlived_command & expired)
 
     def count_fell_before_commands(self) -> Mask:
-        """Mark the messages that may have been lost before the first deleting command began, since the queue's message
-        count was already too low."""
+        """Mark the messages that may have been lost before any deleting command could act.
+
+        `count_fell_at` has for each message when a snapshot that should have included it counted too few messages.
+        """
         first_command_begin = min(command.inject_begin for command in self._commands)
-        earliest_deletion = first_command_begin + MIN_PROGRAM_START_NS
+        earliest_deletion = first_command_begin + MIN_PROGRAM_START_NS  # its process needs time to start
         return self._sightings.count_fell_at < earliest_deletion
 
     def possible_losses(self) -> Iterator[tuple[Window, Mask]]:
@@ -146,20 +151,20 @@ class QueueRemovals:
         were in the queue at the time (exposed) count."""
         for step in self._queue.windows:
             if hits_only_clients(self._queue.history, step):  # the queue is intact, but a consumer may drop messages
-                yield step, self._was_exposed_to(step) & self._may_have_been_dropped(step)
+                yield step, self._was_exposed_to(step) & self._may_be_dropped_by_consumer(step)
             elif self._queue.is_hit_by(step):  # it hit the queue's brokers: a suspect unless evidence clears it
-                yield step, self._was_exposed_to(step) & ~self._is_no_loss_by(step)
+                yield step, self._was_exposed_to(step) & ~self._cannot_be_blamed_on(step)
 
     def _was_exposed_to(self, step: Window) -> Mask:
         """Mark the messages that may have been in the queue while a fault or command had an effect."""
         effect_end = end_of(step) + MAX_EFFECT_DELAY_NS
         return (step.inject_begin <= self._sightings.gone_by) & (self._queue.sent_at <= effect_end)
 
-    def _is_no_loss_by(self, step: Window) -> Mask:
+    def _cannot_be_blamed_on(self, step: Window) -> Mask:
         """Mark the messages whose absence cannot be blamed on this fault or command (`step`)."""
         has_survived = self._sightings.known_present_until >= end_of(step)
         # The message vanished just when a deleting command ran, and while this step was changing nothing.
-        is_deleted_by_other = self._vanished_at_command() & self._vanished_while_inactive(step)
+        is_deleted_by_other = self._vanished_at_command() & self._vanished_in_steady_state(step)
         # The step itself was allowed to delete the message, or it interrupted a command that was deleting it anyway.
         was_meant_to_go = removable_by(self._queue, step) | self._is_deletion_interrupted_by(step)
         return has_survived | is_deleted_by_other | was_meant_to_go
@@ -172,7 +177,7 @@ class QueueRemovals:
         """
         values = self._queue.values  # the messages' numbers in the run
         is_rightly_deleted = explained & ~contested
-        was_skipped_earlier = self._is_before_command(self._queue.skipped_by_consumers_at())
+        was_skipped_earlier = self._precedes_deleting_command(self._queue.skipped_by_consumers_at())
         removals.allowed_from[values] = self.allowed_from  # the time from which a command may delete it
         removals.command[values] = np.where(explained, self._command_by_message, -1)
         removals.excused[values] = is_rightly_deleted  # not counted as lost
@@ -186,7 +191,7 @@ class QueueRemovals:
         Messages without such a command are marked too."""
         return self._sightings.known_present_until >= self._command_end_by_message
 
-    def _has_older_survivor(self) -> Mask:
+    def _has_older_survivor_if_counted(self) -> Mask:
         """Mark the messages for which an older message of the queue survived until the final read.
 
         Nothing is marked unless a snapshot of the queue (`extents`) has a message count. The first and last offset
@@ -196,23 +201,29 @@ class QueueRemovals:
             return np.zeros(len(self._queue.values), dtype=bool)
         return self._queue.follows_survivor
 
-    def _may_have_been_dropped(self, fault: Window) -> Mask:
-        """Mark the unhandled messages that a consumer may have dropped because a fault hit it before the deleting
-        command ended. The queue does not show such a loss."""
+    def _may_be_dropped_by_consumer(self, fault: Window) -> Mask:
+        """Mark the never-consumed messages that a consumer may have dropped when this fault hit it.
+
+        An operator's command may have deleted such a message, which hides the drop. A fault that began after that
+        command's end came too late to affect the message.
+        """
         is_unhandled: Mask = self._queue.consumed_at == NEVER
         began_before_deletion = fault.inject_begin <= self._command_end_by_message
         return is_unhandled & began_before_deletion & hits_consumer(self._queue.history, fault)
 
     def _vanished_at_command(self) -> Mask:
-        """Mark the messages whose disappearance coincides with the command that may have deleted them. They were last
-        seen before that command ended, and were gone within `MAX_EFFECT_DELAY_NS` of being last seen."""
+        """Mark the messages that vanished just when the command suspected of deleting them ran.
+
+        A message vanished between `known_present_until` and `gone_by`. That span must be short, and must begin before
+        the command ended.
+        """
         was_gone_soon = self._sightings.gone_by <= self._sightings.known_present_until + MAX_EFFECT_DELAY_NS
         return was_gone_soon & ~self._was_present_after_command()
 
-    def _vanished_while_inactive(self, step: Window) -> Mask:
-        """Mark the messages that vanished while a step changed nothing: a command's process was idle, or a fault was
-        fully injected and not yet being healed."""
-        sightings = self._sightings
+    def _vanished_in_steady_state(self, step: Window) -> Mask:
+        """Mark the messages that vanished while a command or fault (`step`) was taking no action: the command's process
+        slept, or the fault was between its injection and its healing."""
+        sightings = self._sightings  # a message vanished between `known_present_until` and `gone_by`
         if step.is_command:
             return sightings.vanished_while_idle(step)
         return (step.inject_end <= sightings.known_present_until) & (sightings.gone_by <= step.heal_begin)
@@ -220,7 +231,8 @@ class QueueRemovals:
     def _is_deletion_interrupted_by(self, fault: Window) -> Mask:
         """Mark the messages that an operator's command was deleting when this fault struck and the command failed.
 
-        Only messages that were already consumed count, since nobody misses them, whichever of the two removed them.
+        A message counts only if it was not seen after the command, and was already consumed. Its loss is then harmless,
+        even if the fault caused it.
         """
         # `_command_by_message` has for each message the index of the command that may have deleted it.
         has_failed_command = np.isin(self._command_by_message, self._commands_failed_during(fault))
@@ -237,8 +249,11 @@ class QueueRemovals:
 
 
 def losses_hidden_by_limits(queue: StoredMessages, sightings: Sightings, due: Int) -> Iterator[tuple[Window, Mask]]:
-    """Yield each fault or command after which nobody looked at the queue, with a mask of the messages that it may have
-    lost unnoticed. `due` is the time from which a retention limit may delete each message."""
+    """Yield (fault or command, mask of the messages that it may have lost unnoticed).
+
+    If nobody looked at the queue after such a step, a lost message cannot be told from one that expired later. `due`
+    has for each message the time from which a retention limit may delete it.
+    """
     for step in queue.windows:
         hits_queue = not hits_only_clients(queue.history, step) and queue.is_hit_by(step)
         if hits_queue and not _was_inspected_after(queue, sightings, step):
@@ -251,8 +266,8 @@ def losses_hidden_by_limits(queue: StoredMessages, sightings: Sightings, due: In
 def _was_inspected_after(queue: StoredMessages, sightings: Sightings, step: Window) -> bool:
     """Tell whether the queue was looked at after a fault or command (`step`), so that a loss would have been noticed.
 
-    A snapshot of the queue soon after the step suffices. After a fault, so does any sight of an old message: one that
-    was acknowledged before the fault.
+    Old messages are those acknowledged before the step. A snapshot of the queue counts if it was taken soon after the
+    step, or while old messages were still there. After a fault, any sight of an old message counts too.
     """
     is_old = queue.acknowledged_at <= step.inject_begin
     old_seen_until = int(sightings.known_present_until[is_old].max(initial=-1))
@@ -264,6 +279,10 @@ def _was_inspected_after(queue: StoredMessages, sightings: Sightings, step: Wind
 
 
 def _has_timely_snapshot(sightings: Sightings, step_end: int, old_seen_until: int) -> bool:
-    """Tell whether a snapshot of the queue was requested soon after a step, or while older messages were still seen."""
+    """Tell whether a snapshot of the queue (`extents`) was requested in time to show what a fault or command did.
+
+    That is soon after its end (`step_end`), or at the latest when messages from before it were last seen
+    (`old_seen_until`).
+    """
     deadline = max(step_end + MAX_EFFECT_DELAY_NS, old_seen_until)
     return any(step_end <= snapshot.t_asked <= deadline for snapshot in sightings.extents)

@@ -173,8 +173,8 @@ class _Records:
         """Append the records of a file of JSON lines, which must lie inside `folder`. If a damaged file raises
         `HistoryError`, `OSError` or `OverflowError`, the records before the damage are kept."""
         # The optional compiled `_reader` appends the lines that it can parse; `read_lines` decodes and yields the rest.
-        fast_path = self._append_compiled if self._reader is not None else None
-        for decoded_lines in read_lines(path, decoder=_LINE, take=fast_path, folder=folder):
+        append_natively = self._append_compiled if self._reader is not None else None
+        for decoded_lines in read_lines(path, decoder=_LINE, take=append_natively, folder=folder):
             try:
                 self._append_decoded(decoded_lines)
             except OverflowError:  # a number exceeds 64 bits: append line by line, until the bad line raises again
@@ -182,12 +182,14 @@ class _Records:
                     self._append_decoded([line])
 
     def _append_compiled(self, block: bytes, at: int) -> tuple[int, int]:
-        """Append records with the compiled reader, from the position `at`. Return their count, and where it stopped."""
-        before = len(self.buffer)
+        """Parse the lines of `block` from the byte `at` on with the native extension (`_reader`), which appends them to
+        `buffer`. Return (number of records, byte at which it stopped)."""
+        size_before = len(self.buffer)
         assert self._reader is not None
+        # The last three arguments are the tables that turn queue names and messages into numbers.
         end = self._reader.take_records(block, at, self.buffer, self._queues, self._queues.names, self._values)
         record_bytes = 8 * len(_COLUMNS)  # each column is a 64-bit number
-        return (len(self.buffer) - before) // record_bytes, end
+        return (len(self.buffer) - size_before) // record_bytes, end
 
     def _append_decoded(self, lines: Sequence[DumpLine]) -> None:
         """Append each line to the buffer as a row of numbers. Converting a whole column at a time is faster."""
@@ -200,15 +202,15 @@ class _Records:
 
     def _as_numbers(self, key: str, column: Sequence[Any]) -> Iterable[int]:
         """Convert the values of one JSON key of a dump's lines to integers. Null and unknown messages become -1."""
-        if key == "d":
+        if key == "d":  # the record's digest, in hex
             return map(_digest, column)
-        if key == "q":  # queue name
+        if key == "q":  # queue name, replaced by its number
             return map(self._queues.__getitem__, column)
         if key == "v":  # message value
             return [-1 if value is None else self._values.get(value, -1) for value in column]
         if key in ("o", "s", "t"):  # log offset, size and term, which are never null
             return column
-        return [-1 if entry is None else entry for entry in column]
+        return [-1 if entry is None else entry for entry in column]  # the queue offset and flags
 
     def columns(self) -> dict[str, Int]:
         """Return the records as one array for each one-letter JSON key of the dump file, such as "o" for the offset."""

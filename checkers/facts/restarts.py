@@ -58,8 +58,8 @@ class FailedStart(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
 
     @property
     def quotation(self) -> str:
-        """A sentence on why the node did not start: the line of its log, or advice if it waited for other nodes."""
-        if self.awaited:
+        """The sentence that follows the report of a failed start: a line of the node's log, or advice."""
+        if self.awaited:  # it waited for other nodes, which an ordered start (as in a StatefulSet) starts only later
             return "A start in order is therefore deadlocked; start the nodes together (podManagementPolicy: Parallel)."
         return f"Its log says: {self.line}" if self.line else f"Its log tells no reason: nodes/{self.node}."
 

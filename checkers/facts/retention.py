@@ -69,8 +69,8 @@ class Retention:
         """Return the event indices of the queue snapshots which show when some messages left their queues. `covered`
         marks these messages among all of the run."""
         events = []
-        for queue_values, queue_sightings in self.sightings:
-            is_wanted_in_queue = covered[queue_values]
+        for message_indices, queue_sightings in self.sightings:  # one pair for each queue
+            is_wanted_in_queue = covered[message_indices]
             events += queue_sightings.events_showing(is_wanted_in_queue)
         return sorted(events)
 
@@ -115,45 +115,50 @@ def judge_retention(history: History, windows: Sequence[Window], drain: Drain, l
 def _judge_queue(result: Retention, queue: _Queue, sightings: Sightings) -> None:
     """Record in `result` what retention limits and operators' commands deleted from one queue. `sightings` says when
     each of its messages was there."""
-    result.sightings.append((queue.values, sightings))
+    result.sightings.append((queue.values, sightings))  # kept to cite snapshots as evidence later
     if queue.history.meta.claims.limits:  # the topic has retention limits
         queue.judge_limits(result, sightings)
     if removing_commands(queue.windows):
-        _judge_commands(result, queue, sightings)
-    _doubt_expired(result, queue, sightings)  # an expiry may hide an earlier loss by a fault
+        _record_deletions_by_commands(result, queue, sightings)
+    _mark_expiries_that_may_hide_losses(result, queue, sightings)  # an expiry may hide an earlier loss by a fault
 
 
-def _losses_hidden_by_commands(result: Retention) -> dict[str, Mask]:
-    """Return by the id of each fault or command the messages that it may have lost, but that an allowed deletion
-    explains just as well."""
-    has_deleting_command = result.by_commands.command >= 0  # -1 stands for none
+def _losses_hidden_by_commands(retention: Retention) -> dict[str, Mask]:
+    """Return {id of a fault or command: mask of the messages that it may have lost}. Of its possible losses (`rivals`),
+    only those are kept that an operator's allowed deletion explains just as well."""
+    has_deleting_command = retention.by_commands.command >= 0  # -1 stands for none
     return {
         step_id: mask_of(possibly_lost, len(has_deleting_command)) & has_deleting_command
-        for step_id, possibly_lost in result.rivals.items()
+        for step_id, possibly_lost in retention.rivals.items()
     }
 
 
 def _empty_retention(count: int) -> Retention:
-    """Return the result for a run with `count` messages of which no limit and no command has deleted any."""
+    """Return the result for a run with `count` messages of which no limit and no command has deleted any. Arrays are by
+    message."""
     return Retention(
-        due=np.full(count, NEVER, dtype=np.int64),
-        limit=np.full(count, -1, dtype=np.int64),
-        perhaps_gone=np.full(count, NEVER, dtype=np.int64),
+        due=np.full(count, NEVER, dtype=np.int64),  # when its deletion is certainly allowed
+        limit=np.full(count, -1, dtype=np.int64),  # the index of the limit that allows it
+        perhaps_gone=np.full(count, NEVER, dtype=np.int64),  # when its deletion is possibly allowed
         removed=np.zeros(count, dtype=bool),
-        doubtful=np.zeros(count, dtype=bool),
-        too_late=np.zeros(count, dtype=bool),
+        doubtful=np.zeros(count, dtype=bool),  # either deleted or lost
+        too_late=np.zeros(count, dtype=bool),  # deleted before consumers could get it
         perhaps_too_late=np.zeros(count, dtype=bool),
         by_commands=Removals.none(count),
-        contested=np.zeros(count, dtype=bool),
-        rivals={},
-        sightings=[],
+        contested=np.zeros(count, dtype=bool),  # deleted, unless a fault or another command lost it first
+        rivals={},  # the contested messages, by the id of that fault or command
+        sightings=[],  # by queue: when each message was seen
     )
 
 
 def _queues_to_judge(history: History, windows: Sequence[Window], drain: Drain, logs: QueueLogs) -> Iterable[_Queue]:
-    """Return the queues that stored messages, except retry queues and the like; none if nothing may delete any."""
+    """Return the non-empty queues to examine for deletions by retention limits or by commands (among `windows`).
+
+    Queues in which the broker keeps copies, such as retry queues, are left out. Runs of a user's own program are not
+    examined.
+    """
     if history.meta.traits.from_programs:
-        return []  # the topic of a user's own program is read whole or not at all
+        return []
     retention_limits = history.meta.claims.limits
     if not retention_limits and not removing_commands(windows):
         return []
@@ -162,7 +167,7 @@ def _queues_to_judge(history: History, windows: Sequence[Window], drain: Drain, 
     return (queue for queue in queues if len(queue.values))  # one at a time, since each caches large arrays
 
 
-def _doubt_expired(result: Retention, queue: StoredMessages, sightings: Sightings) -> None:
+def _mark_expiries_that_may_hide_losses(result: Retention, queue: StoredMessages, sightings: Sightings) -> None:
     """Change expired messages in `result` to undecided if a fault may have lost them before they expired.
 
     That is possible if nobody looked at the queue after the fault. `result.due` has the time at which a retention limit
@@ -177,7 +182,7 @@ def _doubt_expired(result: Retention, queue: StoredMessages, sightings: Sighting
         _record_possible_loss(result, fault, queue.values[is_expired & was_consumed & may_have_lost])
 
 
-def _judge_commands(result: Retention, queue: StoredMessages, sightings: Sightings) -> None:
+def _record_deletions_by_commands(result: Retention, queue: StoredMessages, sightings: Sightings) -> None:
     """Record in `result` which missing messages of a queue an operator's command has deleted."""
     removals = QueueRemovals(queue, sightings)
     is_deleted = removals.explained(expired=result.removed[queue.values])  # so far, `removed` means by retention
@@ -191,10 +196,11 @@ def _judge_commands(result: Retention, queue: StoredMessages, sightings: Sightin
 
 
 def _mark_deleted(result: Retention, values: Int, since: Int) -> None:
-    """Record that these messages were rightly deleted, and may have been gone `since` the given times."""
-    result.perhaps_gone[values] = np.minimum(result.perhaps_gone[values], since)
+    """Record that these messages (`values` has their indices) were legitimately deleted, not before the times
+    `since`."""
+    result.perhaps_gone[values] = np.minimum(result.perhaps_gone[values], since)  # the earliest time of deletion
     result.removed[values] = True
-    result.doubtful[values] = False
+    result.doubtful[values] = False  # no longer undecided between deleted and lost
 
 
 def _record_possible_loss(result: Retention, step: Window, values: Int) -> None:
@@ -224,7 +230,10 @@ def _has_disputed_offset(logs: QueueLogs, rows: Int) -> Mask:
 
 
 def _shares_offset(offsets: Int, with_rows: Mask) -> Mask:
-    """Mark the rows that have the same offset as another row, which is marked in `with_rows`."""
+    """Mark the rows that share their offset with another row that is marked in `with_rows`.
+
+    The offsets [5, 5, 6] with [True, False, True] give [False, True, False].
+    """
     _, offset_number = np.unique(offsets, return_inverse=True)
     marked_count_by_offset = np.bincount(offset_number, weights=with_rows)
     other_count = marked_count_by_offset[offset_number] - with_rows  # a row does not count itself
@@ -254,7 +263,8 @@ class _Queue(StoredMessages):
     """The messages of one queue, compared with the limits of its topic."""
 
     def judge_limits(self, result: Retention, sightings: Sightings) -> None:
-        """Record in `result` when retention limits may delete each message of this queue, and which ones they did."""
+        """Record in `result` when retention limits may delete each message of this queue, and which ones they did.
+        `sightings` says when each message was seen in the queue."""
         self._record_expiry(result)
         run_end = self.history.events.time[-1]
         may_have_expired = self._expiry.possibly_at <= run_end
@@ -262,7 +272,7 @@ class _Queue(StoredMessages):
             return
         if len(self._complete_final_reads):
             self._judge_missing(result, sightings)
-        else:  # a partial read cannot show that a message was deleted
+        else:  # a partial read cannot show a deletion, so unread messages stay undecided (`doubtful`)
             result.doubtful[self.values] = may_have_expired & ~self.is_in_final_read
 
     @cached_property
@@ -285,10 +295,11 @@ class _Queue(StoredMessages):
         return self._earliest_among_newer(self.received_at)
 
     def _record_expiry(self, result: Retention) -> None:
-        """Record in the run's `result` when each message of this queue expires, and under which retention limit."""
-        result.due[self.values] = self._expiry.certainly_at
-        result.perhaps_gone[self.values] = self._expiry.possibly_at
-        result.limit[self.values] = self._expiry_by_limit.first_limit()
+        """Record in the run's `result` when each message of this queue expires, and under which retention limit.
+        `self.values` has the messages' indices in the run's arrays."""
+        result.due[self.values] = self._expiry.certainly_at  # the latest time of expiry
+        result.perhaps_gone[self.values] = self._expiry.possibly_at  # the earliest time of expiry
+        result.limit[self.values] = self._expiry_by_limit.first_limit()  # the index of the limit reached first
 
     @cached_property
     def _complete_final_reads(self) -> Int:
@@ -304,7 +315,7 @@ class _Queue(StoredMessages):
         result.removed[self.values] = is_deleted
         result.doubtful[self.values] = may_be_deleted & ~is_deleted
         survivors = self.values[self._is_in_last_read]
-        result.perhaps_gone[survivors] = NEVER  # the time from which a message may have been deleted
+        result.perhaps_gone[survivors] = NEVER  # resets the earliest time of deletion, since these are still there
         result.too_late[self.values] = self._expired_before_delivery(is_deleted)
         result.perhaps_too_late[self.values] = self._perhaps_expired_before_delivery(is_deleted)
 
@@ -312,12 +323,12 @@ class _Queue(StoredMessages):
         """Return two masks of the missing messages: certainly deleted by a retention limit, and possibly deleted by
         one."""
         is_missing = self._is_missing()
-        has_expired, may_have_expired = self._expired_before_gone(sightings)
-        precedes_survivors = ~self.is_newer_than_any(self._is_in_last_read)  # a limit deletes the oldest first
+        has_expired, may_have_expired = self._expired_before_vanishing(sightings)
+        has_no_older_survivor = ~self.is_newer_than_any(self._is_in_last_read)  # a limit deletes the oldest first
         # If another message got the same offset, this one may have been overwritten instead.
-        certainly = precedes_survivors & has_expired & ~self._may_be_overwritten()
+        certainly = has_no_older_survivor & has_expired & ~self._may_be_overwritten()
         # A message that a consumer returned to a work queue may be dropped out of order.
-        possibly = (precedes_survivors & may_have_expired) | self._may_be_dropped_after_requeue
+        possibly = (has_no_older_survivor & may_have_expired) | self._may_be_dropped_after_requeue
         return is_missing & certainly, is_missing & possibly
 
     def _is_missing(self) -> Mask:
@@ -327,11 +338,11 @@ class _Queue(StoredMessages):
             is_missing &= self.received_at == NEVER
         return is_missing
 
-    def _missed_by_final_read_at(self) -> Int:
-        """Return for each message when the final reads showed it to be gone, assuming that the last of them lacks it.
+    def _found_missing_at(self) -> Int:
+        """Return for each message when it was found missing, assuming that it is gone at the very end of the run.
 
-        A queue may be read several times at the end of a run. If an earlier read still found the message
-        (`is_in_final_read`), the end of the last read counts; otherwise the end of the first.
+        The queue may be read several times after the load. If any of these reads had the message (`is_in_final_read`),
+        the time is the end of the last read; otherwise it is the end of the first.
         """
         completions = self.history.reads.returned[self._complete_final_reads]
         read_ends = self.history.events.time[completions]
@@ -341,23 +352,27 @@ class _Queue(StoredMessages):
     def _missed_by_clients_at(self) -> Int:
         """Return for each missing message when a client first found it absent: a final read lacked it, a sequential
         reader skipped it, or a work queue delivered a newer message (`_overtaken_at`)."""
-        missed_at: Int = np.minimum(self._missed_by_final_read_at(), self.skipped_by_readers_at())
+        missed_at: Int = np.minimum(self._found_missing_at(), self.skipped_by_readers_at())
         if self.history.meta.claims.consuming_removes:  # a work queue, which delivers the oldest message first
             missed_at = np.minimum(missed_at, self._overtaken_at)
         return missed_at
 
-    def _expired_before_gone(self, sightings: Sightings) -> tuple[Mask, Mask]:
+    def _expired_before_vanishing(self, sightings: Sightings) -> tuple[Mask, Mask]:
         """Return two masks: the messages that had certainly expired by the time they were gone, and those that possibly
         had."""
         must_stay_until = earliest_expiry(self)  # before this time, no retention limit may delete the message
-        # If a snapshot of the queue lacked a message before then, that time counts; otherwise when clients missed it.
+        # A snapshot that lacked the message (`gone_by`) before it could expire shows a loss, so that time is used.
+        # Otherwise use the time at which clients found it missing.
         gone_at = np.where(sightings.gone_by < must_stay_until, sightings.gone_by, self._missed_by_clients_at())
         # A message count that fell too early hints at a loss, so expiry is then not certain.
-        certainly = (self._expiry.certainly_at <= gone_at) & ~self._count_fell_early(sightings, must_stay_until)
+        certainly = (self._expiry.certainly_at <= gone_at) & ~self._was_undercounted_early(sightings, must_stay_until)
         return certainly, self._expiry.possibly_at <= gone_at
 
-    def _count_fell_early(self, sightings: Sightings, expires_at: Int) -> Mask:
-        """Mark the messages for which the queue's count was too low before a limit or a command could delete them."""
+    def _was_undercounted_early(self, sightings: Sightings, expires_at: Int) -> Mask:
+        """Mark the messages that may have vanished before a retention limit or a command could delete them.
+
+        `count_fell_at` has for each message when a snapshot that should have included it counted too few messages.
+        """
         first_command_at = min((command.inject_begin for command in removing_commands(self.windows)), default=NEVER)
         fell_early: Mask = sightings.count_fell_at < np.minimum(expires_at, first_command_at)
         return fell_early
@@ -375,16 +390,16 @@ class _Queue(StoredMessages):
         are not to blame for missing these."""
         was_received = self.received_at < NEVER
         # `_overtaken_at` is when a consumer first got a newer message. One that had expired by then was not skipped.
-        is_too_late = is_deleted & ~was_received & (self._expiry.certainly_at <= self._overtaken_at)
-        if self.is_acknowledged_on_delivery:  # then nothing is delivered again
-            return is_too_late
-        return is_too_late | (was_received & self._expired_before_redelivery(is_deleted))
+        expired_undelivered = is_deleted & ~was_received & (self._expiry.certainly_at <= self._overtaken_at)
+        if self.is_acknowledged_on_delivery:  # with auto-ack, nothing is redelivered
+            return expired_undelivered
+        return expired_undelivered | (was_received & self._expired_before_redelivery(is_deleted))
 
     def _expired_before_redelivery(self, is_deleted: Mask) -> Mask:
-        """Mark the messages that a retention limit may have deleted before the broker could deliver them again. That
-        includes messages which a consumer returned to a work queue that was at its limit."""
+        """Mark the deleted messages that may have expired before the broker had to deliver them again. Also mark those
+        that a consumer returned to a work queue that was at its limit."""
         # A redelivery is overdue only once a consumer has got a newer message and the redelivery timeout has passed.
-        overdue_at: Int = np.maximum(self._overtaken_at, self._redelivered_by())
+        overdue_at: Int = np.maximum(self._overtaken_at, self._redelivery_deadline())
         return (is_deleted & (self._expiry.possibly_at <= overdue_at)) | self._may_be_dropped_after_requeue
 
     def _perhaps_expired_before_delivery(self, is_deleted: Mask) -> Mask:
@@ -397,7 +412,7 @@ class _Queue(StoredMessages):
         seems_skipped = is_undelivered & (self._overtaken_at < self._expiry.certainly_at)
         is_undecided: Mask = seems_skipped & (self._expiry.possibly_at <= self._overtaken_at)
         # A fault may also have interrupted the delivery, and the message then expired while it awaited redelivery.
-        if not self.is_acknowledged_on_delivery:
+        if not self.is_acknowledged_on_delivery:  # with auto-ack, nothing is redelivered
             is_undecided[seems_skipped] |= self._in_delivery_during_fault(self.send_rows[seems_skipped])
         return is_undecided
 
@@ -421,12 +436,13 @@ class _Queue(StoredMessages):
     def _may_have_reached_limit(self) -> Mask:
         """Mark the messages of a work queue that may have hit a retention limit by the final read. A limit of N
         messages counts only if the queue's backlog reached N after the send."""
-        gone_at = self._missed_by_final_read_at()
-        backlog = self._longest_later_backlog()
+        gone_at_by_message = self._found_missing_at()
+        backlog_by_message = self._longest_later_backlog()
         is_reached = np.zeros(len(self.values), dtype=bool)
+        # `possibly_at` has one array for each retention limit, with each message's earliest expiry under it.
         for limit, expires_at in zip(self.history.meta.claims.limits, self._expiry_by_limit.possibly_at, strict=True):
-            needed_backlog = min(limit.messages or 0, MAX_LIMIT)  # an age limit needs none
-            is_reached |= (expires_at <= gone_at) & (backlog >= needed_backlog)
+            needed_backlog = min(limit.messages or 0, MAX_LIMIT)  # 0 for an age limit; the cap avoids overflow
+            is_reached |= (expires_at <= gone_at_by_message) & (backlog_by_message >= needed_backlog)
         return is_reached
 
     def _longest_later_backlog(self) -> Int:
@@ -445,7 +461,8 @@ class _Queue(StoredMessages):
         return send_times, sent_so_far - received_so_far
 
     def _in_delivery_during_fault(self, rows: Int) -> Mask:
-        """Mark the sends whose messages a fault may have caught on their way to a consumer."""
+        """Mark the sends whose messages a fault may have caught on their way to a consumer. Faults of the cluster or of
+        a consumer count, but not those that hit only other clients."""
         history = self.history
         caught = np.zeros(len(rows), dtype=bool)
         if not len(rows):
@@ -453,11 +470,11 @@ class _Queue(StoredMessages):
         faults = [
             fault for fault in self.windows if hits_consumer(history, fault) or not hits_only_clients(history, fault)
         ]
-        for caught_by_fault in under_way(history, faults, self.send_queue, rows):
+        for caught_by_fault in under_way(history, faults, self.send_queue, rows):  # masks over `rows`
             caught |= caught_by_fault
         return caught
 
-    def _redelivered_by(self) -> Int:
+    def _redelivery_deadline(self) -> Int:
         """Return for each message the deadline for its redelivery after faults of clients: the last healing plus the
         system's redelivery timeout. It is 0 if no such fault ended after the send."""
         meta = self.history.meta

@@ -145,7 +145,8 @@ class Facts:
         That is normally 0. If the log's beginning is gone and the final read (`drain`) cannot prove a loss, retention
         may have trimmed the log, so only the offsets from the first one read are required.
         """
-        has_kept_beginning = self.step(DrainRule.RETAINED, queue)  # True, False, or None if the lab did not check
+        # The outcome of the lab's check that the log still has its beginning: True, False, or None if not checked.
+        has_kept_beginning = self.step(DrainRule.RETAINED, queue)
         if has_kept_beginning is not False or self.drain.is_conclusive_by_queue[queue]:
             return 0
         final_read_offsets = self.history.entries.offset[self.drain.entries[queue]]

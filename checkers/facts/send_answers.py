@@ -26,12 +26,14 @@ def answers_of(outcome: Int) -> Int:
 
 
 def send_answers(facts: Facts) -> Int:
-    """Classify the answer to each send as PROMISED (full service), WEAKER, REFUSED or UNANSWERED."""
+    """Classify the answer to each send: PROMISED (a full acknowledgement), WEAKER, REFUSED or UNANSWERED. The writes of
+    a workload without messages count as sends."""
     has_weak_status = facts.weak  # ok, but not SEND_OK: SLAVE_NOT_AVAILABLE, for example
     answers = answers_of(facts.history.sends.type)
     answers[served_writes(facts)] = PROMISED  # a compare-and-set that did not match was served too
     answers[has_weak_status] = WEAKER
-    for group in groups_without_promises(facts):  # a weak status is the best that these can answer
+    # Some groups can never answer SEND_OK, such as a SYNC_MASTER without a slave. Their weak status counts as full.
+    for group in groups_without_promises(facts):
         answers[has_weak_status & sends_to(facts, group)] = PROMISED
     return answers
 

@@ -59,12 +59,14 @@ def _agreed_terms(terms_by_replica: Iterable[Int], message_count: int, lowest_va
 
 
 def _terms_at_offsets(history: History, replicas: Replicas, rows: Int) -> Int:
-    """Return the term of the record at the acknowledged offset of each send in `rows`; -1 if unknown or disputed."""
+    """Return for each send in `rows` the leader's term under which the replicas' final logs hold its message at the
+    acknowledged offset; -1 if no replica has it there, or the replicas disagree."""
     sends = history.sends
+    # (queue, offset) as one integer.
     positions = _packed_positions(sends.queue[rows].astype(np.int64), sends.offset[rows])
-    values = sends.value[rows].astype(np.int64)
+    messages = sends.value[rows].astype(np.int64)
     dumps = chain.from_iterable(replicas.final.values())
-    terms_by_replica = (_terms_in_dump(dump, positions, values) for dump in dumps)
+    terms_by_replica = (_terms_in_dump(dump, positions, messages) for dump in dumps)
     return _agreed_terms(terms_by_replica, len(rows), _lowest_valid_term(history))
 
 
@@ -100,12 +102,13 @@ def _search_unsorted(keys: Int, wanted: Int) -> Int:
 
 
 def _terms_of_first_records(history: History, replicas: Replicas) -> Int:
-    """Return for each message (by value number) the term of its first record in the logs; -1 if unknown or disputed.
+    """Return for each message the term of its first record in the replicas' final logs; -1 if no replica has a valid
+    term for it, or the replicas disagree.
 
     A delayed or transactional message has several records, and the first was acknowledged.
     """
     dumps = chain.from_iterable(replicas.final.values())
-    untrimmed = [dump for dump in dumps if dump.begin == 0]  # the others may lack the first record
+    untrimmed = [dump for dump in dumps if dump.begin == 0]  # a log that begins later may lack the first record
     terms_by_replica = (_first_term_by_value(dump, len(history.values)) for dump in untrimmed)
     return _agreed_terms(terms_by_replica, len(history.values), _lowest_valid_term(history))
 

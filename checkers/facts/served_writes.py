@@ -30,10 +30,11 @@ def rejected_writes(history: History) -> Mask:
 
 
 def served_writes(facts: Facts) -> Mask:
-    """Mark the writes that show a working cluster: successes, and regular rejections such as a failed compare-and-set.
+    """Mark the writes that show a working cluster: successes, and regular rejections such as a compare-and-set
+    mismatch.
 
-    An isolated node may reject from stale state. So a rejection does not count if the same node's previous and next
-    write, other rejections aside, both failed.
+    An isolated node may reject from stale state. So on one node, the rejections in "timeout, rejected, rejected,
+    timeout" do not count, while the one in "ok, rejected, timeout" does.
     """
     served = facts.is_acknowledged_by_send.copy()
     is_rejected = rejected_writes(facts.history)
@@ -46,9 +47,11 @@ def served_writes(facts: Facts) -> Mask:
 
 
 def _has_successful_neighbour(rejections: Int, other_writes: Int, has_succeeded: Mask) -> Mask:
-    """Mark the rejections for which the previous or the next of the other writes succeeded; all if there are no others.
-    Both arrays hold sorted indices into `has_succeeded`."""
-    if not len(other_writes):
+    """Mark each rejected write, such as a failed compare-and-set, whose previous or next non-rejected write succeeded.
+
+    `rejections` and `other_writes` hold sorted indices into `has_succeeded`.
+    """
+    if not len(other_writes):  # no failure suggests that the node was broken
         return np.ones(len(rejections), dtype=bool)
     earlier_count = np.searchsorted(other_writes, rejections)
     # At either end, the only neighbour stands for both.
@@ -87,8 +90,11 @@ class FaultSuccesses:
         self._answered_at = np.sort(ended_at[facts.is_acknowledged_by_send | rejected_writes(facts.history)])
 
     def during(self, fault: Window) -> int:
-        """Return how many writes succeeded during a fault. If nodes answered for at most `ANSWERING_NS` of it, because
-        it was brief or kept the cluster down, the first `RECOVERY_NS` of service after it count too."""
+        """Return how many writes succeeded during a fault.
+
+        A brief fault, or one that keeps the cluster down, leaves hardly any time to write (at most `ANSWERING_NS`). The
+        writes during the recovery after it then count too.
+        """
         was_hardly_serving = self._serving_ns(fault) <= ANSWERING_NS
         end = self._recovery_end(fault) if was_hardly_serving else fault.heal_begin
         successes_before, successes_by_end = np.searchsorted(self._succeeded_at, [fault.inject_end, end]).tolist()

@@ -93,7 +93,7 @@ def _surely_down_until(facts: Facts, node: str, fault: Window, healing_times: Se
     """
     later_healings = [time for time in healing_times if time >= fault.inject_end]
     healed_at = min([fault.heal_begin, *later_healings])
-    if not facts.observed.statuses:  # empty unless the nodes report Raft terms; other nodes' polls are not used
+    if not facts.observed.statuses:  # polls are used only in systems whose nodes report Raft terms
         return healed_at
     answered_polls = facts.answers.statuses(node, fault.inject_end, healed_at)
     return answered_polls[0].asked_at if answered_polls else healed_at
@@ -121,7 +121,7 @@ def last_effect(window: Window) -> int:
     action such as a promotion. Any other fault lasts for ever (`NEVER`)."""
     if window.heal_seen:  # a healing was recorded
         return window.heal_end
-    needs_no_healing = window.permanent
+    needs_no_healing = window.permanent  # `permanent`: the lab never undoes it
     is_one_time_action = needs_no_healing and not is_process_fault(window)  # a destroyed node stays down
     return window.inject_end if is_one_time_action else int(NEVER)
 
@@ -207,10 +207,11 @@ def _nodes_started_by_healing(fault: Window) -> Sequence[str]:
 
 def _restart_ready_at(facts: Facts, fault: Window, polls: Sequence[Status]) -> int | None:
     """Return when a node that a fault's healing started was ready, by its status `polls`; None if nothing tells."""
-    # Unless the fault had stopped the old process, that may still answer during the healing.
+    # Ignore answers of the old process. If the fault did not stop it, it may answer until the healing ends.
     old_process_gone_at = fault.heal_begin if is_process_fault(fault) else fault.heal_end
+    # Once it is able to rejoin, a node is given `start_s` seconds to become ready.
     deadline = _earliest_join_time(facts, fault.heal_end) + round(facts.history.meta.start_s * 1e9)
-    return _ready_after_healing(facts, fault, polls, since=old_process_gone_at, latest=deadline)
+    return _ready_time_from_polls(facts, fault, polls, since=old_process_gone_at, latest=deadline)
 
 
 def _polls_by_node(facts: Facts) -> dict[str, list[Status]]:
@@ -221,14 +222,14 @@ def _polls_by_node(facts: Facts) -> dict[str, list[Status]]:
     return polls
 
 
-def _ready_after_healing(facts: Facts, fault: Window, polls: Sequence[Status], since: int, latest: int) -> int | None:
-    """Return when a node's `polls` after `since` first showed it ready, but no later than `latest`.
+def _ready_time_from_polls(facts: Facts, fault: Window, polls: Sequence[Status], since: int, latest: int) -> int | None:
+    """Return when a node's status `polls` after `since` first showed it ready, capped at `latest`.
 
-    A node that was not polled any more is ready when the fault's healing is proven; without that proof, return None.
+    Without such polls, use the time of the fault's healing if the lab verified it (`Proof.TRUE`), or else None.
     """
-    first = bisect_right(polls, since, key=_REQUEST_TIME)
-    if first < len(polls):
-        return _ready_at(polls[first : bisect_right(polls, latest, key=_REQUEST_TIME)], latest)
+    first_poll = bisect_right(polls, since, key=_REQUEST_TIME)
+    if first_poll < len(polls):
+        return _ready_at(polls[first_poll : bisect_right(polls, latest, key=_REQUEST_TIME)], latest)
     if fault.healed is Proof.TRUE:
         healing_event = fault.ops[-1]
         return min(latest, facts.history.time_of(healing_event))
@@ -265,14 +266,16 @@ def fault_states(facts: Facts, names: Sequence[str], begin: int, end: int) -> li
     them may be down, degraded or cut off."""
     wanted = set(names) | {facts.history.meta.host_of(name) for name in names}
     faults = [fault for fault in facts.windows if _may_disturb(fault, wanted)]
-    absences = _node_absences(facts, wanted)
+    absences = _node_absences(facts, wanted)  # (node, exited at, ready again at)
     states = []
     for since, until in pairwise(_instants_of_change(faults, absences, begin, end)):
         active = [fault for fault in faults if fault.inject_begin < until and last_effect(fault) > since]
-        exited_nodes = {node for node, exited, ready in absences if exited < until and ready > since}
+        exited_nodes = {node for node, exited_at, ready_at in absences if exited_at < until and ready_at > since}
         down = _stopped_nodes(active) | exited_nodes
         degraded = _degraded_names(facts, active, wanted) - down
-        states.append(FaultState(since, until, down, _cut_pairs(active), _unclear_faults(active), degraded))
+        states.append(
+            FaultState(since, until, down, _cut_pairs(active), _faults_with_unknown_targets(active), degraded)
+        )
     return states
 
 
@@ -289,11 +292,12 @@ def _node_absences(facts: Facts, nodes: set[str]) -> list[tuple[str, int, int]]:
 
 def _may_disturb(fault: Window, names: set[str]) -> bool:
     """Tell whether a fault may keep some of these nodes and hosts from working or from reaching each other."""
+    # These three effects are administrative changes, which stop no node and cut no link.
     if not fault.may_disturb_service(ignoring=[Effect.PROMOTES, Effect.ADDS_PARTITIONS, Effect.CHANGES_CONSUMERS]):
         return False
-    cuts_them_apart = any(names.issuperset(link) for link in fault.cut or ())
+    cuts_them_apart = any(names.issuperset(link) for link in fault.cut or ())  # `cut`: the disconnected pairs
     if _only_cuts_links(fault):
-        return cuts_them_apart or has_unknown_cut(fault)
+        return cuts_them_apart or has_unknown_cut(fault)  # unknown links may be theirs
     return cuts_them_apart or fault.touches(names)
 
 
@@ -331,7 +335,7 @@ def _cut_pairs(windows: Iterable[Window]) -> frozenset[tuple[str, str]]:
     return frozenset(pair for window in windows for pair in window.cut or ())
 
 
-def _unclear_faults(windows: Iterable[Window]) -> tuple[str, ...]:
+def _faults_with_unknown_targets(windows: Iterable[Window]) -> tuple[str, ...]:
     """Return the ids of those faults of which it is not known which nodes they keep from working."""
     return tuple(window.id for window in windows if _has_unknown_targets(window))
 
@@ -381,15 +385,17 @@ def _reachable_from(facts: Facts, state: FaultState, name: str, among: Iterable[
 
 
 def possible_leaders(facts: Facts, state: FaultState, participants: Participants) -> list[str]:
-    """Return the healthy voters that reach a quorum, themselves included, in both directions. Any of them may lead.
+    """Return the voters that may be the leader under the faults in `state`.
 
-    The result is empty if there is no quorum whose voters all reach each other and the other roles that sends need.
+    A voter is usable if it is healthy and reaches the other needed services, such as controllers. Some quorum of usable
+    voters must be fully connected, or the result is empty. Any usable voter that reaches a quorum may then be elected.
     """
     host = facts.history.meta.host_of
     healthy = [voter for voter in participants.voters if voter not in state.down | state.degraded]
     usable = [voter for voter in healthy if _reaches_needed_roles(facts, state, participants, voter)]
     if not any(_connected_sets(facts, state, usable, participants.quorum)):
         return []
+    # A voter counts itself too.
     votes = {voter: sum(state.connected(host(voter), host(peer)) for peer in usable) for voter in usable}
     return [voter for voter in usable if votes[voter] >= participants.quorum]
 
@@ -410,7 +416,8 @@ def stuck_voters(facts: Facts, state: FaultState, participants: Participants, el
 def _reaches_controller(facts: Facts, state: FaultState, participants: Participants, node: str) -> bool:
     """Tell whether a node reaches at least one running controller, and so still counts as alive.
 
-    `needed_roles` lists the services besides the brokers that sends depend on. Each is treated as a set of controllers.
+    `needed_roles` has (nodes, quorum size) for each service that sends need besides the brokers. All count as
+    controllers here.
     """
     for controllers, _quorum_size in participants.needed_roles:
         if _reachable_from(facts, state, node, among=set(controllers) - state.down):
@@ -419,10 +426,10 @@ def _reaches_controller(facts: Facts, state: FaultState, participants: Participa
 
 
 def must_serve(facts: Facts, state: FaultState, participants: Participants, *, every_client: bool = False) -> bool:
-    """Tell whether a broker group is expected to serve despite the faults in `state`.
+    """Tell whether a broker group is expected to serve despite the faults in `state`; False if that cannot be judged.
 
-    It is if one client (with `every_client`, each client) can reach a healthy quorum through any possible leader.
-    Whether a broken leader would be replaced is not checked here; see `stuck_voters`.
+    It needs a healthy quorum, and one client (with `every_client`, each client) must reach every node that may be the
+    leader. Whether a broken leader would be replaced is left to `stuck_voters`.
     """
     if not _can_be_judged(state, participants):  # unknown fault effects or quorum, or too many nodes
         return False
@@ -453,15 +460,15 @@ def _servable_clients(facts: Facts, state: FaultState, participants: Participant
     def reaches_leaders(source: str) -> bool:
         return all(state.connected(source, leader) for leader in leader_hosts)
 
-    unhealthy = state.down | state.degraded
-    healthy_servers = [host_of(name) for name in participants.name_servers if name not in unhealthy]
+    unhealthy = state.down | state.degraded  # names of both nodes and hosts
+    name_server_hosts = [host_of(name) for name in participants.name_servers if name not in unhealthy]
     # A name server knows the route only if the leader can register with it.
-    usable_servers = [server for server in healthy_servers if reaches_leaders(server)]
+    hosts_with_route = [server for server in name_server_hosts if reaches_leaders(server)]
     clients = []
     for client in participants.clients:
         if client in unhealthy or not reaches_leaders(client):
             continue
-        gets_routes = any(state.connected(client, server) for server in usable_servers)
+        gets_routes = any(state.connected(client, server) for server in hosts_with_route)
         if gets_routes and _reaches_needed_roles(facts, state, participants, client):
             clients.append(client)
     return clients
@@ -483,10 +490,10 @@ def after_restarts(
     begin = state.begin
     for next_ready_at in sorted({ready_at for _, ready_at in unready}):
         still_starting = {node for node, ready_at in unready if ready_at > begin}
-        # Could the group serve at `begin`, with the nodes that are still starting counted as down?
+        # Are enough nodes up at `begin`, if those that are still starting count as down?
         if must_serve(facts, replace(state, down=state.down | still_starting), participants, every_client=every_client):
             break
-        begin = next_ready_at  # no: wait for the next node
+        begin = next_ready_at  # no: try again when the next node is ready
     return replace(state, begin=min(begin, state.end))
 
 

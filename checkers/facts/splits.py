@@ -55,7 +55,8 @@ def _split_span(facts: Facts, group: str, fault: Window) -> tuple[int, int] | No
 
 
 def _separates(fault: Window, nodes: set[str]) -> bool:
-    """Tell whether a fault of these nodes cuts a link between two of them, or freezes a process."""
+    """Tell whether a fault keeps some of these nodes from hearing each other: it cuts a link between two of them, or
+    freezes a process. The caller passes only faults of these nodes. `fault.cut` has the disconnected pairs."""
     return any(nodes.issuperset(link) for link in fault.cut or ()) or fault.has(Effect.FREEZES_PROCESS)
 
 
@@ -65,9 +66,10 @@ def _ends_of_overlaps(facts: Facts, group: str, since: int, until: int) -> list[
 
 
 def leader_overlaps(facts: Facts, group: str) -> Iterator[Overlap]:
-    """Yield the times in which two nodes both reported that they led a group.
+    """Yield the spans in which two nodes both reported that they led a group.
 
-    Each said so from the time `first` to the time `last`, and had stopped leading by the time `before`.
+    A leadership was reported from the time `first` to `last`; an overlap of these reports proves two leaders. It may
+    have lasted beyond the last report, up to the time `before`.
     """
     for earlier, later in combinations(leaderships(facts, group), 2):
         if earlier.node != later.node and later.first <= earlier.last:

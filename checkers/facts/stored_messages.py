@@ -29,14 +29,14 @@ class StoredMessages:
     def __init__(self, history: History, windows: Sequence[Window], drain: Drain, logs: QueueLogs, number: int) -> None:
         """Select the sends that the queue with this `number` is known to have stored."""
         self.history = history
-        self.windows = windows
-        self.drain = drain
+        self.windows = windows  # the faults and commands
+        self.drain = drain  # the run's final read
         self.logs = logs
         self.queue_number = number
-        self.has_positions = history.meta.abilities.has_positions
-        self.send_queue = named_queues(history)
-        self.send_rows, self._unconfirmed_count = self._stored_sends()
-        self.values = history.sends.value[self.send_rows].astype(np.int64)
+        self.has_positions = history.meta.abilities.has_positions  # whether the system has offsets
+        self.send_queue = named_queues(history)  # the queue number of every send
+        self.send_rows, self._unconfirmed_count = self._stored_sends()  # the count is of sends only possibly stored
+        self.values = history.sends.value[self.send_rows].astype(np.int64)  # the messages' indices in the run
 
     def _stored_sends(self) -> tuple[Int, int]:
         """Return the rows of the sends that this queue certainly stored, and how many others it may have stored."""
@@ -111,10 +111,13 @@ class StoredMessages:
         return offsets
 
     def _duplicate_count(self) -> int:
-        """Count the second and later copies of messages in this queue. Without offsets, only a single read of the
-        whole queue can tell a copy from a message that was read twice."""
-        listings = [self.logs.value[self.log_rows]] if self.has_positions else self._values_by_final_read()
-        return max((len(values) - len(np.unique(values)) for values in listings), default=0)
+        """Count the second and later copies of messages in this queue.
+
+        With offsets (`has_positions`), they are counted in the reconstructed log. Otherwise each final read of the
+        whole queue is counted separately, since all see the same messages, and the highest count is taken.
+        """
+        queue_contents = [self.logs.value[self.log_rows]] if self.has_positions else self._values_by_final_read()
+        return max((len(messages) - len(np.unique(messages)) for messages in queue_contents), default=0)
 
     def _values_by_final_read(self) -> list[Int]:
         """Return for each read of this queue at the end of the run the messages that it returned."""
@@ -122,12 +125,12 @@ class StoredMessages:
         final_reads = np.flatnonzero(self.drain.is_final_by_read & (reads.queue == self.queue_number)).tolist()
         return [self.history.entries.value[reads.start[read] : reads.stop[read]] for read in final_reads]
 
-    def _first_reads(self, reads: Mask) -> Int:
-        """Return when one of these rows of `Reads` first returned each message; NEVER if none did. A delivery to a
-        consumer need not name its queue."""
-        is_by_consumer = self.history.reads.group >= 0
+    def _first_reads(self, is_wanted_read: Mask) -> Int:
+        """Return for each message of this queue when a wanted read first returned it; NEVER if none did. All reads of
+        consumer groups are searched, since a delivery need not name its queue."""
+        is_by_consumer = self.history.reads.group >= 0  # -1: no consumer group
         is_of_this_queue = self.history.reads.queue == self.queue_number
-        return _first_read_times(self.history, reads & (is_of_this_queue | is_by_consumer))[self.values]
+        return _first_read_times(self.history, is_wanted_read & (is_of_this_queue | is_by_consumer))[self.values]
 
     def _earliest_among_newer(self, times: Int) -> Int:
         """Given a time for each message, such as that of its delivery, return for each the earliest time among the
@@ -156,11 +159,12 @@ class StoredMessages:
         They skipped it if they got an older and a newer message, and nobody ever read the message itself.
         """
         read_at = self._first_reads(_is_sequential_read(self.history))
-        was_older_read = self.is_newer_than_any(read_at < NEVER)
+        follows_read_message = self.is_newer_than_any(read_at < NEVER)
         is_never_read = ~self.logs.was_read_by_value[self.values]
         newer_read_at = self._earliest_among_newer(read_at)
-        was_sent_by_then = newer_read_at > self.sent_at  # not always so, since a new leader may reuse offsets
-        return np.where(is_never_read & was_older_read & was_sent_by_then, newer_read_at, NEVER)
+        # After a truncation, a higher offset may have been read before this message was even sent. That is no skip.
+        was_sent_by_then = newer_read_at > self.sent_at
+        return np.where(is_never_read & follows_read_message & was_sent_by_then, newer_read_at, NEVER)
 
     def is_hit_by(self, fault: Window) -> bool:
         """Tell whether a fault can have disturbed this queue's broker group. Any fault may hit an unknown group."""
@@ -169,38 +173,42 @@ class StoredMessages:
         return group not in meta.groups or group in groups_hit(meta, fault)
 
     def last_reads(self, *, with_consumers: bool) -> Int:
-        """Return for each message when the last read began that returned it; -1 if none did."""
+        """Return for each message of this queue the start time of its last read; -1 if it was never read. The lab's own
+        readers always count, and consumer groups only `with_consumers`."""
         reads = self.history.reads
-        is_wanted_read = (reads.group < 0) | with_consumers  # the lab's own readers have no consumer group
+        is_wanted_read = (reads.group < 0) | with_consumers  # -1: no consumer group
         return _last_read_times(self.history, is_wanted_read, reads.invoked)[self.values]
 
     def overwritten_at(self) -> Int:
-        """Return for each message when the next send began that was given the same offset (position); NEVER if none
-        was."""
+        """Return for each message the start time of the next send that got the same offset (`min_position`), or
+        NEVER."""
         order = np.argsort(self.min_position, kind="stable")  # equal offsets stay in the order of their sends
         shares_position_with_next = np.diff(self.min_position[order]) == 0
-        overwritten = order[:-1][shares_position_with_next]
-        successors = order[1:][shares_position_with_next]
+        earlier_rows = order[:-1][shares_position_with_next]
+        later_rows = order[1:][shares_position_with_next]
         overwritten_at = np.full_like(self.sent_at, NEVER)
-        overwritten_at[overwritten] = self.sent_at[successors]
+        overwritten_at[earlier_rows] = self.sent_at[later_rows]
         return overwritten_at
 
     def truncated_at(self) -> Int:
-        """Return for each message when the log was seen to be truncated below it; NEVER if it was not.
+        """Return for each message when a later send showed that a log truncation had removed it; NEVER if none did.
 
-        That is the beginning of the first send after its acknowledgement that got the same or a lower position.
+        If a message is acknowledged at offset 7 (`min_position`) and a later send gets 7 or less, the result is the
+        start of that send.
         """
         truncated_at = np.full(len(self.values), NEVER, dtype=np.int64)
-        next_send = np.searchsorted(self.sent_at, self.acknowledged_at, side="right")  # messages are in send order
-        for message, later_message in _next_at_or_below(self.min_position, search_from=next_send):
+        first_send_after_ack = np.searchsorted(
+            self.sent_at, self.acknowledged_at, side="right"
+        )  # messages are in send order
+        for message, later_message in _next_at_or_below(self.min_position, search_from=first_send_after_ack):
             truncated_at[message] = self.sent_at[later_message]
         return truncated_at
 
     def jumped_at(self, faults: Sequence[Window]) -> Int:
-        """Return for each message when the first fault began during which the offsets after it jumped; NEVER if none.
+        """Return for each message the time of the earliest offset jump after it in the queue; NEVER if there is none.
 
-        A jump is an unusually large step between the offsets (positions) of neighbouring messages. Where offsets are
-        never reused, as with timestamps, it is the only sign of a loss.
+        A jump is an unusually large step between neighbouring offsets (`min_position`) across a fault, and is dated to
+        that fault's beginning. Where offsets are never reused, it is the only sign of a loss.
         """
         oldest_first = np.argsort(self.min_position, kind="stable")
         jumped_at = np.empty(len(self.values), dtype=np.int64)
@@ -210,18 +218,22 @@ class StoredMessages:
         return jumped_at
 
     def _jump_times(self, oldest_first: Int, faults: Sequence[Window]) -> Int:
-        """Return for each pair of neighbouring messages when the fault began at which their offsets jumped, or NEVER.
+        """Return a time for each pair of neighbouring messages: the beginning of the fault between them if their
+        offsets (`min_position`) jump, and otherwise NEVER.
 
-        If offsets (positions) grow by at most 2 without faults, a step of 50 across a fault is a jump: a hint of loss.
+        A jump is a step larger than any step without a fault. It hints at a loss.
         """
         offset_steps = np.diff(self.min_position[oldest_first])
-        fault_begin = self._first_fault_between(oldest_first[:-1], oldest_first[1:], faults)  # NEVER: no fault
+        fault_begin = self._first_fault_begin_between(oldest_first[:-1], oldest_first[1:], faults)  # NEVER: no fault
         largest_fault_free_step = offset_steps[fault_begin == NEVER].max(initial=1)
         return np.where(offset_steps > largest_fault_free_step, fault_begin, NEVER)
 
-    def _first_fault_between(self, older_rows: Int, newer_rows: Int, faults: Sequence[Window]) -> Int:
-        """Return for each pair of messages when the first fault began that was active between the send of the older
-        and the acknowledgement of the newer one; NEVER if none was. Operators' commands do not count."""
+    def _first_fault_begin_between(self, older_rows: Int, newer_rows: Int, faults: Sequence[Window]) -> Int:
+        """Return for each pair of messages the beginning of the first fault in the pair's time span; NEVER if none.
+
+        The span runs from the older message's send to the newer one's acknowledgement (`stored_at`). Operators'
+        commands do not count.
+        """
         since = self.sent_at[older_rows] - MAX_EFFECT_DELAY_NS  # a fault may act shortly after its end
         until = self.stored_at[newer_rows]
         first_begin = np.full(len(older_rows), NEVER, dtype=np.int64)
@@ -266,10 +278,10 @@ class StoredMessages:
     def _delivery_span(self) -> tuple[Int, Int]:
         """Return two arrays by message: the earliest and the latest time at which the broker may have handed it to a
         consumer. Both are NEVER if no consumer got it."""
-        is_by_consumer = self.history.reads.group >= 0
+        is_by_consumer = self.history.reads.group >= 0  # -1: a reader without a consumer group
         first_received_at = self._first_reads(is_by_consumer)
         earliest = np.where(first_received_at < NEVER, self.sent_at, NEVER)  # the client may have prefetched it at once
-        # A redelivery moves the latest time. Only a POLL receives a message; a HANDLE record is its later processing.
+        # The latest time is that of the last receipt (POLL). The maximum keeps NEVER for a message that nobody got.
         return earliest, np.maximum(first_received_at, self._last_deliveries(kind=POLL))
 
     def _last_deliveries(self, kind: int | None = None) -> Int:
@@ -350,7 +362,7 @@ def _next_at_or_below(positions: Int, search_from: Int) -> Iterator[tuple[int, i
 
     All rows are served in one sweep: a row waits in a heap from its start index until a candidate is low enough.
     """
-    rows_by_start = _successful_searches(positions, search_from)  # {start index: rows that have a match}
+    rows_by_start = _matchable_rows_by_start(positions, search_from)  # {start index: rows that have a match}
     if not rows_by_start:
         return
     waiting: list[tuple[int, int]] = []  # a heap of (-position, row): the highest position is on top
@@ -362,10 +374,11 @@ def _next_at_or_below(positions: Int, search_from: Int) -> Iterator[tuple[int, i
             yield row, candidate
 
 
-def _successful_searches(positions: Int, search_from: Int) -> dict[int, list[int]]:
-    """Return the rows whose position is reached or undercut again later, grouped as {`search_from[row]`: rows}.
+def _matchable_rows_by_start(positions: Int, search_from: Int) -> dict[int, list[int]]:
+    """Return {start index: rows}, so that a sweep over `positions` can pick up each row at its start,
+    `search_from[row]`.
 
-    "Later" means in `positions[search_from[row]:]`. The positions [5, 6, 6] with `search_from` [1, 2, 3] give {2: [1]}.
+    Only rows with a match are included: a position from their start on that is at most their own.
     """
     lowest_ahead = suffix_minima(positions)[search_from]  # by row: min(positions[search_from[row]:])
     rows_by_start: dict[int, list[int]] = {}

@@ -33,29 +33,29 @@ def named_queues(history: History) -> Int:
 def unsubscribed_values(history: History, group: str) -> Mask:
     """Mark the messages (by value number) that a consumer group need not get: it does not subscribe to their topic, or
     at least one of its filters since the send rejects them. Nothing is marked in a run without subscriptions."""
-    return _rejected_values(history, group, np.any)
+    return _filtered_out_messages(history, group, np.any)
 
 
 def forbidden_values(history: History, group: str) -> Mask:
     """Mark the messages that a consumer group must not get: they were sent to another topic than its own, or every
     filter that it has had since their sends rejects them."""
-    return _rejected_values(history, group, np.all)
+    return _filtered_out_messages(history, group, np.all)
 
 
-def _rejected_values(history: History, group: str, combine: Callable[..., Mask]) -> Mask:
-    """Mark the messages that a consumer group has not subscribed to, by their topic or their label.
+def _filtered_out_messages(history: History, group: str, combine: Callable[..., Mask]) -> Mask:
+    """Mark the messages that a consumer group's subscriptions filter out, by topic or by label.
 
-    Its filter may change during the run. `combine` is `np.any` if one filter since the send must reject the message,
-    and `np.all` if all must.
+    A filter may change during the run. With `combine=np.any`, a message is marked if any version since its send
+    excludes it; with `np.all`, only if every version does.
     """
-    is_rejected = np.zeros(len(history.values), dtype=bool)
+    is_filtered_out = np.zeros(len(history.values), dtype=bool)
     routes = history.meta.traits.routes
     if routes is None or group not in routes.groups:
-        return is_rejected
+        return is_filtered_out
     for topic in routes.topics:
-        for values, decision in _TopicMessages(history, routes, topic).rejections(group, combine):
-            is_rejected[values] = decision
-    return is_rejected
+        for message_indices, is_excluded in _TopicMessages(history, routes, topic).rejections(group, combine):
+            is_filtered_out[message_indices] = is_excluded
+    return is_filtered_out
 
 
 class _TopicMessages:
@@ -69,10 +69,10 @@ class _TopicMessages:
         self.values: Int = history.sends.value[self._send_rows]
 
     def rejections(self, group: str, combine: Callable[..., Mask]) -> Iterator[_Decision]:
-        """Yield pairs (messages, is rejected) that say which of this topic's messages a consumer group does not want.
+        """Yield pairs (message indices, is filtered out) for a consumer group and this topic. The second part is a
+        mask, or one bool for all. Later pairs override earlier ones.
 
-        The group's filter may change during the run. `combine` is `np.any` if one rejecting filter suffices, and
-        `np.all` if all must reject.
+        The filter may change during the run. `combine` (`np.any` or `np.all`) merges the results of its versions.
         """
         subscription = self._routes.subscription_for(group, self._topic.name)
         if subscription is None:
@@ -89,20 +89,23 @@ class _TopicMessages:
         filters = _filters_over_time(self._history, self._routes, self._topic, subscription)
         rejects = _rejections_by_filter(self._history, self._topic, self.values, filters)  # [filter, message]
         yield self.values, combine(rejects, axis=0, where=self._sent_before_end_of(filters))
-        if self._topic.name in self._routes.bound:  # a queue behind an exchange, as in RabbitMQ, has exceptions
-            yield from self._exchange_overrides(subscription, first_filter_rejects=rejects[0])
+        # Behind an exchange, as in RabbitMQ, a message routed before any change is subject only to the first filter.
+        if self._topic.name in self._routes.bound:
+            yield from self._routed_and_marker_overrides(subscription, first_filter_rejects=rejects[0])
 
     def _sent_before_end_of(self, filters: list[FilterPeriod]) -> Mask:
         """Return a matrix, indexed by [filter, message], that is set where the send came before the filter's end."""
         sent_at = self._history.events.time[self._history.sends.invoked[self._send_rows]]
         return np.array([sent_at < period.until for period in filters])
 
-    def _exchange_overrides(self, subscription: Subscription, first_filter_rejects: Mask) -> Iterator[_Decision]:
+    def _routed_and_marker_overrides(
+        self, subscription: Subscription, first_filter_rejects: Mask
+    ) -> Iterator[_Decision]:
         """Yield (messages, is rejected) for two exceptions to label filtering in a queue behind a RabbitMQ-style
-        exchange."""
+        exchange. The second part is a mask, or one bool for all."""
         # An exchange filters when it routes, so a later change of the filter does not affect a routed message.
         changed_at = first_filter_change(self._history, subscription.group, subscription.labels)
-        was_routed_before = _routed_by(self._history)[self._send_rows] < changed_at  # compares times
+        was_routed_before = _latest_routing_times(self._history)[self._send_rows] < changed_at
         yield self.values[was_routed_before], first_filter_rejects[was_routed_before]
         # The lab's end markers have no label, and reach only the subscribers of the topic that they were sent to.
         is_end_marker = self._history.sends.is_end_marker[self._send_rows]
@@ -125,8 +128,11 @@ def _rejections_by_filter(history: History, topic: LoadTopic, values: Int, filte
     return np.array([~np.isin(labels, list(period.labels)) for period in filters])
 
 
-def _routed_by(history: History) -> Int:
-    """Return for each send by when an exchange had routed its message; NEVER if it was not acknowledged."""
+def _latest_routing_times(history: History) -> Int:
+    """Return for each send the latest time at which an exchange routed its message; NEVER if the send did not succeed.
+
+    A producer may not wait for a confirmation, so routing can take until `ROUTING_NS` after the send returns.
+    """
     sends = history.sends
     return np.where(sends.type == OK, history.events.time[sends.returned] + ROUTING_NS, NEVER)
 
@@ -138,9 +144,9 @@ def subscribed_sends(history: History, group: str) -> Mask:
 
 
 def are_between_filters(history: History, rows: Int) -> bool:
-    """Tell whether these sends fell into a gap between subscriptions: no consumer group had to get them, although
-    each of their labels is in some group's filter at the end."""
-    routes = history.meta.traits.routes
+    """Tell whether these sends fell into a gap between subscriptions: no consumer group had to get them, although each
+    of their labels is in some group's filter at the end. A label is a message's tag or routing key."""
+    routes = history.meta.traits.routes  # the workload's topics and subscriptions
     if routes is None or any(subscribed_sends(history, group)[rows].any() for group in routes.groups):
         return False
     topic = routes.topics[0]  # the one whose filters can change
@@ -181,8 +187,11 @@ def is_nearly_idle(meta: Meta, name: str) -> bool:
 
 
 def required_sends(meta: Meta, replica_group: str, gate: float) -> float:
-    """Return how many sends a replica group needs for the run to count. That is the usual number, `gate`, scaled down
-    if the group gets fewer sends than an average topic."""
+    """Return how many sends a replica group needs for the run to count.
+
+    The usual minimum, `gate`, is scaled down if the group's topics together get less of the load than one average
+    topic. A group that is planned to be nearly idle needs none.
+    """
     topic_plan = meta.traits.routes
     if topic_plan is None:
         return gate

@@ -156,8 +156,8 @@ def _group_by(rows: Int, columns: Sequence[Int]) -> list[Int]:
 def _ack_claim(facts: Facts, acks: Acks, rows: Int) -> Claim:
     """Return the evidence that a node led a term, from the sends that it acknowledged in that term. `rows` are their
     positions in `acks`, sorted by the time of the answer."""
-    first_row = int(rows[0])
-    last_begun_row = int(rows[np.argmax(acks.begin[rows])])
+    first_row = int(rows[0])  # the node had begun to lead by the earliest answer
+    last_begun_row = int(rows[np.argmax(acks.begin[rows])])  # and still led after the latest request
     group, term, node = acks.leader(first_row)
     return Claim(
         group,
@@ -167,7 +167,7 @@ def _ack_claim(facts: Facts, acks: Acks, rows: Int) -> Claim:
         first=acks.interval(first_row),
         last=acks.interval(last_begun_row),
         count=len(rows),
-        ops=acks.events(facts.history, first_row),
+        ops=acks.events(facts.history, first_row),  # one send is cited as an example
     )
 
 
@@ -221,7 +221,7 @@ def _statuses_as_evidence(facts: Facts, acks: Acks) -> tuple[Status, ...]:
     can_acks_name_terms = facts.history.meta.abilities.acknowledgements_name_term
     if can_acks_name_terms and (acks.term >= 0).any():
         return tuple(facts.observed.statuses)  # of Raft members
-    return facts.observed.all_statuses
+    return facts.observed.all_statuses  # also of masters and slaves
 
 
 def _election_claims(facts: Facts) -> Iterator[Claim]:
@@ -242,14 +242,15 @@ def _election_claims(facts: Facts) -> Iterator[Claim]:
 
 
 def _replica_log_claims(facts: Facts) -> Iterator[Claim]:
-    """Yield evidence of leadership (a claim) for each term in the dumped logs of Raft replicas. It has no times."""
+    """Yield evidence of who led (a `Claim`) for each term (epoch) in the dumped logs of Raft replicas. A log tells no
+    times (`first`, `last`), and `ops` cites the event of the dump."""
     meta = facts.history.meta
     if not meta.abilities.commits_by_majority:
         return
     for dump in facts.replicas.dumps:
         for term in dump.epochs:
             leader = term.id  # a Raft log identifies a term by its leader's name
-            if meta.group_of_node(leader) == dump.group:
+            if meta.group_of_node(leader) == dump.group:  # the id names a member of this group
                 yield Claim(
                     dump.group, term.number, leader, kind=LOG, first=None, last=None, count=1, ops=(dump.index,)
                 )
@@ -293,8 +294,8 @@ def _term(group: str, number: int, evidence: Sequence[Claim]) -> Term:
     leaders = sorted({claim.node for claim in evidence})
     kinds = sorted({claim.kind for claim in evidence})
     ack_count = sum(claim.count for claim in evidence if claim.kind == ACK)
-    timed = [claim for claim in evidence if claim.first and claim.last]
-    serving = [claim for claim in timed if claim.kind in (ACK, SERVING)]
+    timed = [claim for claim in evidence if claim.first and claim.last]  # intervals of time; None in evidence from logs
+    serving = [claim for claim in timed if claim.kind in (ACK, SERVING)]  # it acknowledged, or reported that it serves
     return Term(
         group=group,
         number=number,
@@ -328,16 +329,16 @@ def _certainly_until(evidence: Sequence[Claim]) -> int | None:
 
 
 def prefix_maximum(end: Int, key: Int, begin: Int) -> tuple[Int, Int]:
-    """For each query time in `begin`, find the row with the largest `key` among those whose `end` is earlier.
+    """For each query time in `begin`, find the row with the largest key among the rows that ended earlier.
 
-    Return (keys, rows) by query, with -NEVER and -1 where no row has ended yet. Two rows with end=[1, 4] and key=[7, 9]
-    give ([7, 9], [0, 1]) for begin=[2, 5].
+    `end` and `key` are by row. Return (keys, rows) by query, with -NEVER and -1 where no row has ended yet. With
+    end=[1, 4] and key=[7, 9], a query at 2 finds key 7 in row 0, and one at 5 finds key 9 in row 1.
     """
     if not len(end):
         return np.full(len(begin), -NEVER), np.full(len(begin), -1)
-    by_end = np.argsort(end, kind="stable")
-    best_row_so_far = by_end[_running_argmax(key[by_end])]  # element i: the best of the first i + 1 to end
-    ended_count = np.searchsorted(end[by_end], begin, side="left")  # by query
+    rows_by_end = np.argsort(end, kind="stable")
+    best_row_so_far = rows_by_end[_running_argmax(key[rows_by_end])]  # element i: the best of the first i + 1 to end
+    ended_count = np.searchsorted(end[rows_by_end], begin, side="left")  # by query
     row_by_query = np.where(ended_count > 0, best_row_so_far[ended_count - 1], -1)
     return np.where(row_by_query >= 0, key[row_by_query], -NEVER), row_by_query
 

@@ -74,10 +74,10 @@ def _answer_text(history: History, row: int) -> str:
 
 
 def _outcome_text(history: History, row: int) -> str:
-    """Return the outcome of a send for a report, in the vocabulary (`words`) of the system under test.
+    """Return the recorded outcome of a send, for a report.
 
-    A history may record a success as SEND_OK even if the system has no such status. A plain phrase
-    (`an_acknowledgement`) is shown then.
+    A success is recorded as SEND_OK or "ok". If the system under test has no status for success, a plain phrase
+    (`an_acknowledgement`) is shown instead.
     """
     outcome = _recorded_outcome(history, row)
     words = history.meta.words

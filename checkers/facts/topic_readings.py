@@ -16,11 +16,14 @@ from checkers.history.columns import DRAIN, OK, History, Int
 
 
 def judge_readings(history: History) -> Drain:
-    """Return for each queue of a user's program what the lab read from it, and whether a message that is missing there
-    is proven lost. If not, `doubts` says why. The result has the form of a run's final read."""
+    """Build the final read (`Drain`) for a run in which a user's application made the load.
+
+    The lab reads whole topics there, so each queue is given the reads of its topic.
+    """
     topic_by_queue = [split_queue(name).topic for name in history.queues]
     reads_by_topic = _complete_reads_by_topic(history, topic_by_queue)
     reads_by_queue = [reads_by_topic.get(topic, []) for topic in topic_by_queue]
+    # By queue, the reasons why a missing message is not proven lost.
     doubts = _doubts_by_queue(history, topic_by_queue, read_topics=set(reads_by_topic))
     return _as_final_read(history, reads_by_queue, doubts)
 
@@ -41,7 +44,7 @@ def _doubts_by_queue(
 
 
 def _as_final_read(history: History, reads_by_queue: list[list[int]], doubts: dict[int, tuple[Doubt, ...]]) -> Drain:
-    """Build a `Drain`, the result of a run's final read, from the reads of a user's own topics.
+    """Present the lab's reads of an application's topics as a `Drain`, the result of a run's final read.
 
     `doubts` says by queue why a missing message is not proven lost. A queue without doubts is `decided`.
     """
@@ -50,9 +53,9 @@ def _as_final_read(history: History, reads_by_queue: list[list[int]], doubts: di
         steps=read_steps(history),  # the conditions that the lab checked for these reads
         decided=np.array([queue not in doubts for queue in queues], dtype=bool),
         doubts=doubts,
-        # By queue: the messages read, the offset of the end marker, and the event with which reading began.
         entries={queue: _entries_read_from(history, queue, reads_by_queue[queue]) for queue in queues},
-        sentinel=np.full(len(queues), -1, dtype=np.int64),  # no end markers were sent
+        sentinel=np.full(len(queues), -1, dtype=np.int64),  # offsets of end markers; none were sent
+        # By queue, the event with which reading began.
         asked=np.array([_first_invocation(history, rows) for rows in reads_by_queue], dtype=np.int64),
         unstable=(),
         excluded=frozenset(),

@@ -63,16 +63,20 @@ def _transaction(facts: Facts, event: Event, is_missing_send: Mask) -> Transacti
 def _sent_parts(
     facts: Facts, values: Sequence[str], input_positions: Sequence[int | None], is_missing_send: Mask
 ) -> list[Part]:
-    """Return each message of a transaction that has a recorded send, with whether it is in the topic or missing."""
+    """Return a `Part` for each of a transaction's messages (`values`) that has a recorded send.
+
+    A message is there, certainly missing, or neither if that is unknown. In a consume-transform-produce pipeline,
+    `input_positions` has the offset of the input from which each message was made.
+    """
     parts = []
     for value, input_position in zip(values, input_positions, strict=True):
-        number = facts.history.value_numbers.get(value)
-        if number is None:
+        message_index = facts.history.value_numbers.get(value)
+        if message_index is None:
             continue
-        send_row = int(facts.logs.send_by_value[number])
+        send_row = int(facts.logs.send_by_value[message_index])
         if send_row >= 0:
             is_missing = bool(is_missing_send[send_row])
-            is_there = bool(facts.logs.was_read_by_value[number]) and not is_missing
+            is_there = bool(facts.logs.was_read_by_value[message_index]) and not is_missing
             parts.append(Part(value, send_row, input_position, is_there, is_missing))
     return parts
 

@@ -13,12 +13,18 @@ from checkers.summary import WeakerPromise
 def weaker_promises(facts: Facts) -> list[WeakerPromise]:
     """Return the weakest promise of each group whose acknowledgements came to guarantee fewer copies than at the start
     of the run. The fewest copies come first, and then the earliest."""
-    found = (_single_copy(facts, group) or _smallest_majority(facts, group) for group in facts.history.meta.groups)
+    found = (
+        _find_drop_to_single_copy(facts, group) or _smallest_majority(facts, group)
+        for group in facts.history.meta.groups
+    )
     return sorted(filter(None, found), key=lambda promise: (promise.copies, promise.since_s))
 
 
-def _single_copy(facts: Facts, group: str) -> WeakerPromise | None:
-    """Return since when, and after which step, a replicated group acknowledged with one copy; None if it never did."""
+def _find_drop_to_single_copy(facts: Facts, group: str) -> WeakerPromise | None:
+    """Return since when a replicated group acknowledged messages with only one copy; None if it never did.
+
+    The last promotion or member removal before then is named as the cause (`fault`; "" if there was none).
+    """
     since = _first_single_copy_ack(facts, group) if facts.history.meta.groups[group].copies > 1 else None
     if since is None:
         return None

@@ -156,20 +156,26 @@ class FeatureFinder:
                 self._features_by_event.setdefault(name, []).append(feature)
 
     def add(self, event: Mapping[str, Any]) -> None:
-        """Add to `found` the features of the history format that the next event uses. All events of the fault injector
-        (nemesis) go by the name `FAULT`, and the others by their field `f`."""
+        """Add to `found` the optional features of the file format that this event uses, such as operators' commands.
+
+        The header ("meta") and the names of past events are remembered, since `_can_occur` needs them.
+        """
         process = event.get("process")
+        # All events of the fault injector (nemesis) share one name.
         name = FAULT if isinstance(process, str) and process.startswith(NEMESIS) else event.get("f", "")
         if name == "meta":
             self._meta = event
         for feature in self._features_by_event.get(name, ()):
-            if self._can_occur(feature) and feature.when(event):
+            if self._can_occur(feature) and feature.when(event):  # `when` tests the event's content
                 self.found.add(feature.name)
         self._seen_events.add(name)
 
     def _can_occur(self, feature: Feature) -> bool:
-        """Return whether the optional preconditions of a format feature hold: an event named `feature.after` has
-        occurred, and the meta event lists `feature.claim` among the system's declared properties ("claims")."""
+        """Tell whether this history can use an optional feature of the file format at this point.
+
+        A feature may require an earlier event (named by `after`), and a property of the system (`claim`) that the
+        history's header (`_meta`) declares.
+        """
         if feature.after and feature.after not in self._seen_events:
             return False
         return not feature.claim or value_at(self._meta, "claims", feature.claim) is not None

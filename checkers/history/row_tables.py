@@ -108,19 +108,20 @@ def send_columns(table: RowTable, events: Events, key_of_invocation: Mapping[int
         status=get("status", np.int16),
         ack=get("ack", np.int16),
         flushed=get("flushed", np.int8),
-        sentinel=get("sentinel", np.int8),
+        sentinel=get("sentinel", np.int8),  # set for an end marker
         node=get("node", np.int16),
         epoch=get("epoch"),
         attempts=get("attempts", np.int32),
-        intended=get("intended"),
+        intended=get("intended"),  # the time for which it was scheduled
         error=get("error", np.int16),
-        batch=get("batch", np.int32),
+        batch=get("batch", np.int32),  # its place in its batch
         key=key_by_event[invoked],
     )
 
 
 def read_columns(table: RowTable, events: Events, orderly_completions: list[int]) -> Reads:
-    """Return the columns of the reads; `orderly_completions` has the event indices of those that promise order."""
+    """Convert the table of reads to one array for each column. `orderly_completions` has the completion events of the
+    reads by consumers that guarantee order."""
     get = table.get
     invoked = get("invoked", np.int32)
     returned = get("returned", np.int32)
@@ -133,7 +134,7 @@ def read_columns(table: RowTable, events: Events, orderly_completions: list[int]
         begin=events.position[invoked],
         end=np.where(outcome == INFO, NEVER, events.position[returned]),
         type=outcome,
-        kind=get("kind", np.int8),
+        kind=get("kind", np.int8),  # poll, read, drain (final read) or handle
         process=get("process", np.int32),
         queue=get("queue", np.int32),
         start=get("start"),  # its messages are the rows start:stop of `Entries`

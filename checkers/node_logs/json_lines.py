@@ -38,8 +38,11 @@ _SECONDS_LIMIT: Final = 10**11
 
 
 def readable_line(line: str) -> str:
-    """Return ``TIME LEVEL message: error {other fields}`` for a JSON object with a message, and any other line as it
-    is. So are the lines of our own nodes, which have a reader of their own."""
+    """Rewrite a JSON log line as ``TIME LEVEL message: error {other fields}``.
+
+    A line stays unchanged if it is not a JSON object with a message, or is too long. Lines with the field "t_ns" also
+    stay: they come from the lab's own nodes, and are parsed elsewhere.
+    """
     if not line.startswith("{") or len(line) > LONGEST_LINE or '"t_ns"' in line:
         return line
     try:

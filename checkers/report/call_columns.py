@@ -52,26 +52,27 @@ class _CallTable:
     """The calls that the page shows. `nodes` and `errors` number the names that `as_send_columns` has met."""
 
     def __init__(self, calls: list[Operation], outcomes: Int, number_by_event: Int) -> None:
-        """Keep the calls whose invocation has a number on the page (not -1), with their outcomes."""
+        """Keep the calls that the HTML report shows, each with the code of its outcome. `number_by_event` maps an
+        event's index to its operation number in the report, or to -1 if it is not shown."""
         numbers = number_by_event[[call.invoked.index for call in calls]]
         visible_rows = np.flatnonzero(numbers >= 0)
         self.calls: list[Operation] = [calls[row] for row in visible_rows.tolist()]
         self._numbers = numbers[visible_rows]
         self._outcomes = outcomes[visible_rows]
-        self.nodes = NameTable()
+        self.nodes = NameTable()  # both tables give names a number when the columns are built
         self.errors = NameTable()
 
     def as_send_columns(self, delay_unit_ns: int) -> dict[str, Any]:
-        """Return the calls in the columns that the page has for sends. Those that calls lack are filled with -1."""
-        absent = [-1] * len(self.calls)
+        """Return the calls in the HTML report's columns for sends, so that the same code can draw them."""
+        absent = [-1] * len(self.calls)  # for the columns that apply only to sends
         return {
             "operation": _delta_encoded(self._numbers),
             "value": _delta_encoded(np.arange(len(self.calls))),  # the index of the call's text
             "offset": _delta_encoded(absent),
             "node": [self.nodes[call.field("node")] for call in self.calls],
             "error": [self.errors[_error_code(call)] for call in self.calls],
-            "late": [_lateness_ns(call) // delay_unit_ns for call in self.calls],
-            "fate": self._outcomes.tolist(),
+            "late": [_lateness_ns(call) // delay_unit_ns for call in self.calls],  # start behind schedule
+            "fate": self._outcomes.tolist(),  # the category that colours the call
             **dict.fromkeys(("queue", "status", "term", "attempts", "cause", "held"), absent),
             "replicas": [],
         }

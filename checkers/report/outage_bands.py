@@ -37,7 +37,11 @@ def outage_bands(verdict: Verdict) -> list[OutageBand]:
 
 
 def _bands_of(recovery_figures: Mapping[str, Any]) -> Iterator[OutageBand]:
-    """Yield the bands of one fault: the outage that producers noticed, and those of groups that they routed around."""
+    """Yield the bands that mark one fault's outages on the report's timeline.
+
+    First comes the outage that producers noticed, if any. Then come those of broker groups that producers routed
+    around. `recovery_figures` has the fault's measurements.
+    """
     downtime = downtime_of(recovery_figures)
     if downtime:
         length_text = outage_text(time_away(recovery_figures)) + idle_suffix(recovery_figures)

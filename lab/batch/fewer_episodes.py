@@ -52,7 +52,11 @@ def _without_one_step(episodes: Sequence[Steps]) -> Iterator[list[Steps]]:
 
 
 def _depends_on(step: FaultStep, other_id: str) -> bool:
-    """Return whether a fault step would lack its start or its end without the other step."""
+    """Tell whether a fault step would lack its start or its end if the other step were removed from the plan.
+
+    `after`, `during`, `until` and `outlasts` hold ids of steps. A step that outlasts the other still has an end if it
+    also outlasts a third step, or has a duration.
+    """
     starts_by_other = other_id in (step.after, step.during)
     has_own_duration = step.lasting is not None
     ends_by_other = step.until == other_id or (step.outlasts == (other_id,) and not has_own_duration)

@@ -89,16 +89,19 @@ def _add_reads(answer: Answer, result: Mapping[str, Any]) -> None:
 
 
 def _add_transaction(answer: Answer, request: Mapping[str, Any], response: Mapping[str, Any]) -> None:
-    """Add to `answer` the revisions that an etcd transaction compared, and the keys that it put, deleted and read."""
+    """Add to the summary `answer` what an etcd transaction compared, put, deleted and read, from its raw JSON."""
     has_failed = response.get("Failure")
     conditions = request.get("Conditions") or ()
-    expected = [
-        (str(one["Key"]), one["ExpectedRevision"]) for one in conditions if (one.get("ExpectedRevision") or 0) > 0
+    # (key, revision) for the conditions that name a real revision; those begin at 1.
+    revision_conditions = [
+        (str(condition["Key"]), condition["ExpectedRevision"])
+        for condition in conditions
+        if (condition.get("ExpectedRevision") or 0) > 0
     ]
     if not has_failed:
-        answer.met_conditions = expected
-    elif len(expected) == len(conditions):  # otherwise a condition of another kind may have failed
-        answer.failed_conditions = expected
+        answer.met_conditions = revision_conditions
+    elif len(revision_conditions) == len(conditions):  # otherwise a condition of another kind may have failed
+        answer.failed_conditions = revision_conditions
     executed = request.get("OperationsOnFailure" if has_failed else "OperationsOnSuccess") or ()
     _add_operations(answer, executed, iter(response.get("Results") or ()))
 
@@ -129,19 +132,22 @@ def revision_anomalies(answers: Sequence[Answer]) -> list[FileAnomaly]:
 
     The revisions of keys are judged only if those of the store are in order, since they have no meaning otherwise.
     """
-    by_call = sorted(answers, key=lambda answer: answer.called)
-    changes = _Changes(by_call)
-    anomalies = list(_against_real_time(by_call)) or list(changes.shared_revisions(by_call))
+    in_call_order = sorted(answers, key=lambda answer: answer.called)
+    changes = _Changes(in_call_order)
+    # The store's revision must not go back. If it never does, no two changes may share a revision.
+    anomalies = list(_stale_store_revisions(in_call_order)) or list(changes.shared_revisions(in_call_order))
     if not anomalies:
-        for answer in by_call:
-            anomalies += changes.contradictions(answer)
+        for answer in in_call_order:
+            anomalies += changes.contradictions(answer)  # the revisions of keys
     return anomalies
 
 
-def _against_real_time(by_call: Sequence[Answer]) -> Iterator[FileAnomaly]:
-    """Yield an anomaly for each request whose revision is below one that was returned before its call, or equals it
-    although the request changed the store. The answers are sorted by the times of their calls."""
-    for answer, highest in _with_highest_earlier(by_call):
+def _stale_store_revisions(in_call_order: Sequence[Answer]) -> Iterator[FileAnomaly]:
+    """Yield an anomaly for each request that found the store at a lower revision than one returned before its call.
+
+    `revision_before` is the revision that a request found: that of its answer, minus one if it changed the store.
+    """
+    for answer, highest in _with_highest_earlier(in_call_order):
         if highest is not None and answer.revision_before < highest.revision:
             yield _stale_revision(answer, earlier=highest)
 
@@ -198,19 +204,24 @@ class _Changes:
                 yield _anomaly(REUSED, answer, text, first)
 
     def contradictions(self, answer: Answer) -> Iterator[FileAnomaly]:
-        """Yield an anomaly for each key that a request read or successfully compared with a revision that it cannot
-        have had, and one if the request's comparisons failed although all of them were true."""
+        """Yield the anomalies in the key revisions that one etcd request saw.
+
+        Each revision that it read, or compared successfully, must be possible. If its comparisons failed, at least one
+        must have been false; otherwise the transaction took the wrong branch.
+        """
         for key, revision in answer.read:
-            yield from self._refutation(WRONG_MOD_REVISION, answer, "read", key, revision)
+            yield from self._anomaly_if_impossible(WRONG_MOD_REVISION, answer, "read", key, revision)
         for key, revision in answer.met_conditions:
-            yield from self._refutation(WRONG_BRANCH, answer, "passed a comparison of", key, revision)
+            yield from self._anomaly_if_impossible(WRONG_BRANCH, answer, "passed a comparison of", key, revision)
         failed = answer.failed_conditions
         if failed and all(self._is_unchanged(key, revision, answer.revision_before) for key, revision in failed):
             key, revision = failed[0]
             text = f"failed a comparison of {value_text(key)} with revision {revision}, which that key still had"
             yield _anomaly(WRONG_BRANCH, answer, text, self._by_revision[revision])
 
-    def _refutation(self, name: str, answer: Answer, verb: str, key: str, revision: int) -> Iterator[FileAnomaly]:
+    def _anomaly_if_impossible(
+        self, name: str, answer: Answer, verb: str, key: str, revision: int
+    ) -> Iterator[FileAnomaly]:
         """Yield an anomaly of the kind `name` if a request saw a key with an impossible ModRevision (`revision`).
 
         `verb` says how it saw the key, such as "read". `answer.revision_before` was the store's revision then.
@@ -222,7 +233,7 @@ class _Changes:
         elif latest_key_revision > revision:  # stale
             reason = f"revision {latest_key_revision} had changed it"
             cited_write = self._by_revision[latest_key_revision]
-        elif cited_write is not None and key not in cited_write.put:
+        elif cited_write is not None and key not in cited_write.put:  # `put`: the keys that it wrote
             reason = "that revision did not put it"
         else:
             return

@@ -82,9 +82,10 @@ def name_in_model(name: str, model: str) -> str:
 
 
 def model_operations(calls: Sequence[Call], model: str | None, path: str = "the history") -> ModelOperations:
-    """Return calls as the operations of a built-in model, or of a user's own (None).
+    """Convert calls to operations for the linearizability checker, with the importer's warnings (`doubts`).
 
-    Raises `FormatError` for a call that the model does not have, or whose values do not fit it.
+    `model` names a built-in model; None stands for a user-defined one. Raises `FormatError` for a call that the model
+    does not have, or whose values do not fit it.
     """
     # The importer of history files does the work, so present the calls as a file with real times and ordered events.
     as_file = RawHistory(path, list(calls), clock=True, indexed=True)
@@ -125,7 +126,11 @@ class _ModelByKey:
 
 
 def model_of_run(history: History, given: Any) -> Any:
-    """Return the model for a run's calls: the `given` one, or else the name of the run's built-in model, or None."""
+    """Return the model against which a run's calls are checked for linearizability.
+
+    A `given` model object is adapted to apply to each key. Otherwise the result is the name of the built-in model that
+    the history records, or None if it records none.
+    """
     recorded = history.meta.traits.model  # what the history says about its model
     if given is not None:
         return model_by_key(given, reads=recorded.reads if recorded else ())

@@ -37,7 +37,11 @@ WHOLE_VIEW: Final = "lab check --model with --report writes a page with all keys
 
 
 def example_of_run(verdict: Verdict) -> ExamplePicture | None:
-    """Return the picture of a run's counter-example, with the node, the time and the faults of each operation."""
+    """Return the picture of a run's linearizability counter-example; None unless the run is invalid and has one.
+
+    The check has stored the picture. Each row gains its node, and shows its time and faults in place of line numbers
+    (`lines`).
+    """
     record = verdict.record(CheckCode.OPERATIONS_LINEARIZABLE)
     result = call_result_of(record)
     if record is None or result is None or not result.example or verdict.valid is not Validity.INVALID:
@@ -63,8 +67,9 @@ def call_section(verdict: Verdict, facts: Facts) -> QueueSection:
 
 
 def _summary_entry(record: Record, result: CallResult, example: ExamplePicture | None) -> QueueResult:
-    """Return the report's entry for the linearizability check: its verdict, and the anomaly or else the reasons."""
-    validity = record.valid.word
+    """Return the report's entry for the linearizability check: its verdict, and the anomaly or else the reasons. It
+    reuses the entry type of a queue, with the model's name as its title."""
+    validity = record.valid.word  # such as "valid" or "invalid"
     return QueueResult(
         name=result.model,
         verdict=validity,
@@ -72,7 +77,7 @@ def _summary_entry(record: Record, result: CallResult, example: ExamplePicture |
         headline=result.anomaly or HEADLINES[validity],
         sentence=record.anomalies[0].text if result.anomaly else "; ".join(record.reasons),
         example=example,
-        scope=WHOLE_VIEW,
+        scope=WHOLE_VIEW,  # a hint on how to get a page with all keys
     )
 
 
@@ -83,11 +88,12 @@ def _with_interactive_view(entry: QueueResult, result: CallResult, facts: Facts)
     run's verdict, the entry is returned unchanged.
     """
     calls = _calls_to_show(result, facts)
-    checked = _check_again(calls, model_of_run(facts.history, facts.model))
-    if checked is None or checked.decision.verdict != ("invalid" if result.anomaly else "valid"):
+    recheck = _check_again(calls, model_of_run(facts.history, facts.model))
+    if recheck is None or recheck.decision.verdict != ("invalid" if result.anomaly else "valid"):
         return entry  # as when the check runs out of time, or the user's model relates several keys
-    example = _counter_example(result, entry.sentence, checked.history.operations)  # None for a valid run
-    viewer = ViewerData(checked, example, faults_of_run(facts), tries=TRIES)
+    example = _counter_example(result, entry.sentence, recheck.history.operations)  # None for a valid run
+    # `tries` bounds the search for other orders.
+    viewer = ViewerData(recheck, example, faults_of_run(facts), tries=TRIES)
     view_data = viewer.excerpt(OPERATIONS_IN_VIEWS).data  # limits the number of operations on the page
     return replace(entry, scope=_scope_text(view_data, calls[0].key), data=pack_data(view_data))
 
@@ -119,8 +125,8 @@ def _calls_to_show(result: CallResult, facts: Facts) -> list[Call]:
     else:
         since = facts.windows[0].inject_end if facts.windows else 0
         candidates = (event for event in events if event.time >= since)
-    chosen = next(candidates, None)
-    return [] if chosen is None else recorded_calls(facts.history, [chosen.key])
+    event_with_key = next(candidates, None)
+    return [] if event_with_key is None else recorded_calls(facts.history, [event_with_key.key])
 
 
 def _counter_example(result: CallResult, sentence: str, operations: Sequence[Operation]) -> CounterExample | None:

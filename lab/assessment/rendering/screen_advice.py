@@ -30,13 +30,17 @@ def brief_advice_lines(candidate: Candidate, width: int) -> Iterator[str]:
 
 
 def _how_to_apply_lines(advice: AdviceStep, width: int) -> Iterator[str]:
-    """Yield the terminal lines that say how to apply a piece of advice: by its patch, or else as a diff."""
+    """Yield the terminal lines that say how to apply a piece of advice.
+
+    If it has a ready-made patch, list what to do by hand and then how to apply the patch. Otherwise show the changed
+    settings.
+    """
     patch = advice.patch
     if patch is not None and (patch.path or patch.steps):  # it has a file to apply, or steps to follow
         yield from _manual_edit_lines(advice, width)
         yield from instruction_lines(patch, width)
     else:
-        yield from _change_lines(advice, width)
+        yield from _settings_diff_lines(advice, width)
 
 
 def _manual_edit_lines(advice: AdviceStep, width: int) -> Iterator[str]:
@@ -68,14 +72,14 @@ def advice_lines(candidate: Candidate, width: int) -> Iterator[str]:
     yield "What to change:"
     for step in advice_steps(candidate):
         yield from wrapped(f"{steps.step_title(candidate, step)}:", width)
-        yield from _change_lines(step, width)
+        yield from _settings_diff_lines(step, width)
         for text in (*steps.effect_texts(candidate, step), *steps.step_remarks(candidate, step)):
             yield from wrapped(text, width, INDENT, first="  * ")
     for text in steps.closing_remarks(candidate):
         yield from wrapped(text, width)
 
 
-def _change_lines(step: AdviceStep, width: int) -> Iterator[str]:
+def _settings_diff_lines(step: AdviceStep, width: int) -> Iterator[str]:
     """Yield the changes in a step of the advice as a diff for a terminal: first those of the cluster, and then those of
     the application below a heading."""
     yield from _diff_lines(differences.cluster_changes(step), width)

@@ -15,20 +15,25 @@ from lab.settings.restart_hazards import hazards_between
 
 
 def unsafe_restart_findings(new: Subject, old: Subject) -> Iterator[Finding]:
-    """Yield a warning for each setting that changes, from the `old` to the `new` configuration, to a value that loses
-    messages if a restart deploys it."""
+    """Yield a warning for each setting whose new value loses messages if it is deployed by a restart. `old` and `new`
+    are the two configurations."""
     for setting in new.values.declared:
         hazard = setting.restart_hazard
         if hazard is None:
             continue
-        located = _locate_change(setting, hazard.value, new, old)
-        if located is not None:
-            with_harm_and_advice = replace(located, cost=hazard.harm, change=hazard.first_step)
+        match = _locate_change(setting, hazard.value, new, old)
+        if match is not None:
+            # In a finding, `cost` describes the harm and `change` is the recommended fix.
+            with_harm_and_advice = replace(match, cost=hazard.harm, change=hazard.first_step)
             yield UNSAFE_RESTART.finding(with_harm_and_advice)
 
 
 def _locate_change(setting: Setting, unsafe_value: str, new: Subject, old: Subject) -> Match | None:
-    """Return where the `new` configuration changes a setting to its unsafe value; None if it does not."""
+    """Return where the `new` configuration changes a setting to its unsafe value; None if it does not.
+
+    Lines in the files of single nodes are preferred. Without any, `hazards_between` looks for the same change in the
+    cluster-wide values.
+    """
     problem = f"{setting.name}={unsafe_value} is new, and a restart must not deploy it"
     lines_of_single_nodes = list(_places_changed_to(unsafe_value, setting, new, old))
     if lines_of_single_nodes:
@@ -38,7 +43,8 @@ def _locate_change(setting: Setting, unsafe_value: str, new: Subject, old: Subje
 
 
 def _places_changed_to(value: str, setting: Setting, new: Subject, old: Subject) -> Iterator[Place]:
-    """Yield each place in a node's configuration file where a setting changes to `value` from `old` to `new`.
+    """Yield each place in the nodes' files where the `new` configuration has `value` for a setting and the `old` one
+    had another value.
 
     Nothing is yielded if the `old` configuration has no effective value (`in_force`) for the setting.
     """

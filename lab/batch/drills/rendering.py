@@ -17,12 +17,13 @@ INDENT: Final = "  "
 
 
 def render_figures(figures: Figures | None, language: str = ENGLISH) -> str:
-    """Return the measured answer of a drill in one line. Any verdict but valid comes first."""
+    """Return the results of a failure drill in one line: the verdict unless it is valid, the time to an alert or else
+    the outage, lost and duplicated messages, and known defects."""
     phrases = catalogue().phrases[language]
     if figures is None:
         return phrases.not_run
     parts = [] if figures.verdict == VALID else [figures.verdict]
-    if figures.noticed_after_s:
+    if figures.noticed_after_s:  # a drill of the monitoring: how soon an alert came for each fault
         parts += _monitoring_parts(figures.noticed_after_s, phrases)
     elif figures.sends:
         parts += _outage_parts(figures, phrases)
