@@ -22,8 +22,10 @@ class ActiveFaults:
     """Cuts, impairments and affected nodes by fault id. ``generation`` grows with every change of the network."""
 
     def __init__(self) -> None:
-        # By fault id:
-        """Create the empty record of what the active faults have done to the cluster. All faults share it."""
+        """Create the empty record of what the active faults have done to the cluster. All faults share it.
+
+        The dicts are keyed by fault id, unless noted. The faults also coordinate through its locks and events.
+        """
         self._cuts: dict[str, frozenset[_Link]] = {}  # the links that drop all packets
         self._nodes_of_fault: dict[str, list[str]] = {}
         self._impairments: dict[str, Mapping[_Link, Impairment]] = {}  # delay, loss etc.

@@ -41,15 +41,16 @@ class Alter:
     async def inject(self, world: World, fault_id: str) -> Done:
         """Change the topic through admin requests, and store in `_proof` whether the brokers then report the change.
 
-        Raises MissedError if no leader answers, or if there is nothing to change.
+        Raises MissedError if no leader answers, or if there is nothing to change. Raises UnsupportedError if the
+        system's topics cannot be changed.
         """
         del fault_id
         admin = world.topics
         if admin is None:
             raise UnsupportedError(f"{ALTER}: the topics of this system cannot be changed")
         async with admin.lock:
-            brokers = await _await_brokers(world, admin)
-            requests = await admin.requests(self._change)
+            brokers = await _await_brokers(world, admin)  # waits for leaders
+            requests = await admin.requests(self._change)  # only builds them
             begun_ns = world.now_ns()
             other_faults = InterferenceWatch(world)  # another fault excuses a missing confirmation
             last_attempt = await _send_and_read_back(world, admin, requests, brokers, other_faults)
@@ -129,15 +130,16 @@ class _Attempt:
         longest_change_s = max(timeouts.member_s, timeouts.start_s)  # the change may add a replica
         self.deadline = asyncio.get_running_loop().time() + longest_change_s
         self.failure = await self._send()  # the error text; empty if it was accepted
-        while not await self._is_confirmed_or_overdue(interference):
+        while not await self._poll_and_check_if_finished(interference):
             await asyncio.sleep(PAUSE_POLLS * timeouts.poll_s)
             if self.failure and not interference.has_seen():
                 self.failure = await self._send()
 
-    async def _is_confirmed_or_overdue(self, interference: InterferenceWatch) -> bool:
+    async def _poll_and_check_if_finished(self, interference: InterferenceWatch) -> bool:
         """Poll the brokers once and update `is_confirmed`. Return whether they confirm the change or the time is up.
 
-        If another fault has interfered, the confirmation may never come, so the deadline is shortened.
+        If another fault is seen or a node exits (`interference`), some brokers may never answer. The others can then
+        confirm an accepted request alone, and `deadline` is shortened.
         """
         await self._read_back()
         is_disturbed = interference.has_seen()

@@ -110,7 +110,11 @@ class RemoveGroup(_GroupChange):
         return Done(targets=tuple(nodes), what="; ".join(steps), t_begun_ns=begun_ns, t_done_ns=world.now_ns())
 
     def _removable_nodes(self, world: World) -> Sequence[str]:
-        """Return the nodes of the broker group. Raises FaultError if it cannot be removed now."""
+        """Return the nodes of the broker group that is to be removed.
+
+        Raises FaultError if the group does not serve the topic, if its nodes cannot be sent SIGTERM (`world.endings`),
+        or if another membership change is half done. The first two cases share one message.
+        """
         groups = self._groups(world)
         can_shut_down = world.endings is not None
         if not (groups.is_used(self._group_name) and can_shut_down):

@@ -63,10 +63,10 @@ ELECTED_KINDS = tuple(kind.word for kind in all_kinds() if kind.elected)
 """Kinds that need groups which elect their leader."""
 _WAITING_KINDS = tuple(kind.word for kind in all_kinds() if kind.waits)
 """Kinds whose target may be `voter` or `elected`, for which they wait."""
-_TIMING_OPTIONS = tuple(option.word for option in vocabulary.EVERY_KIND)
+_TRIGGER_OPTIONS = tuple(option.word for option in vocabulary.EVERY_KIND)
 """Options of every kind: at which moment, and how long after it."""
 _BLANKS = re.compile(r"\s*[\s=]\s*")
-_ROLE_WORD = re.compile(r"leader|follower|master|slave|elected|voter")
+_LEADERSHIP_KEYWORD = re.compile(r"leader|follower|master|slave|elected|voter")
 """Finds the targets that depend on who leads."""
 
 
@@ -75,14 +75,15 @@ def parse(
 ) -> FaultSpec:
     """Return the checked `FaultSpec` for a text such as ``kill:leader,when=elected``. Raises CatalogueError.
 
-    ``mask`` hides the secrets among the settings of a rolling restart; the default hides none. ``command`` is the
-    program that a step of the kind ``command`` runs.
+    The option ``when`` is a trigger: an event that the fault waits for. Two arguments serve one kind of fault each:
+    `mask` hides secrets in the settings of a rolling restart; the default, `dict`, only copies them.
+    `command` is the program of a ``command`` step.
     """
     request, trigger_options = _split_text(text)
     request = dataclasses.replace(request, mask=mask, command=command)
     if "when" in trigger_options:
         return _parse_triggered(request, trigger_options)
-    _check_needs_no_trigger(text, trigger_options)
+    _reject_trigger_only_syntax(text, trigger_options)
     return _parse_kind(request)
 
 
@@ -95,9 +96,9 @@ def _split_text(text: str) -> tuple[Request, dict[str, str]]:
     kind, target_and_options = _split_kind(text)
     target, options = _parse_options(text, kind, target_and_options)
     _reject_misspelt_deploy(text, kind, target, options)  # such as roll:consumers for deploy:roll
-    trigger_options = {key: options.pop(key) for key in _TIMING_OPTIONS if key in options}
+    trigger_options = {key: options.pop(key) for key in _TRIGGER_OPTIONS if key in options}
     trigger_text = ",".join(f"{key}={value}" for key, value in trigger_options.items())
-    request = Request(
+    request = Request(  # `parse_after` gets the target, since a target such as "elected" is a trigger, too
         text, kind, target, options, after_s=parse_after(text, target, trigger_options), after_text=trigger_text
     )
     return request, trigger_options
@@ -124,28 +125,29 @@ def _split_kind(text: str) -> tuple[str, str]:
     return kind, rest
 
 
-def _check_needs_no_trigger(text: str, timing: Mapping[str, str]) -> None:
+def _reject_trigger_only_syntax(text: str, trigger_options: Mapping[str, str]) -> None:
     """Raise CatalogueError if the fault `text`, which has no trigger (``when=``), uses an option or target that needs
     one."""
     for option in ("of", "within", "nth"):
-        if option in timing:
+        if option in trigger_options:
             raise CatalogueError(f"{text}: {option} belongs to a moment; add one, such as when=elected")
     if THAT_NODE in text:
         raise CatalogueError(f"{text}: {THAT_NODE} is the node of a moment; add one, such as when=catching-up")
 
 
-def _parse_triggered(request: Request, timing: Mapping[str, str]) -> FaultSpec:
+def _parse_triggered(request: Request, trigger_options: Mapping[str, str]) -> FaultSpec:
     """Return the spec of a fault that waits for an event, such as ``kill:leader,when=catching-up,of=broker-a``.
 
-    The fault is parsed without its trigger options (`timing`), and then wrapped so that it waits.
+    `request.options` no longer has the `trigger_options`, so it gives an immediate fault, which is then wrapped to
+    wait. The option ``of`` names the nodes to watch for the event.
     """
     _check_can_have_trigger(request)
     target = _target_of_triggered(request)
     immediate_spec = _parse_kind(Request(request.text, request.kind, target, request.options))
-    trigger = _parse_trigger(request.text, timing, request.after_s)
-    spec = _with_trigger(immediate_spec, trigger, request, target)
-    watched_nodes = names_in(request.text, timing["of"]) if "of" in timing else ()
-    return dataclasses.replace(spec, watched=watched_nodes)
+    trigger = _parse_trigger(request.text, trigger_options, request.after_s)
+    waiting_spec = _with_trigger(immediate_spec, trigger, request, target)
+    watched_nodes = names_in(request.text, trigger_options["of"]) if "of" in trigger_options else ()
+    return dataclasses.replace(waiting_spec, watched=watched_nodes)
 
 
 def _with_trigger(spec: FaultSpec, trigger: Trigger, request: Request, target: str) -> FaultSpec:
@@ -163,16 +165,20 @@ def _with_trigger(spec: FaultSpec, trigger: Trigger, request: Request, target: s
 
 def _depends_on_leader(spec: FaultSpec, target: str) -> bool:
     """Return whether a fault must know the current leaders in order to choose its nodes."""
-    if spec.kind in ELECTED_KINDS or spec.effects.has(Effect.PROMOTES):  # transfer, add, remove, promote
+    # Leadership transfers, membership changes and promotions.
+    if spec.kind in ELECTED_KINDS or spec.effects.has(Effect.PROMOTES):
         return True
-    if target in TARGETED_SHAPES:  # a bare partition:one-way-in, for example, hits the leader
+    if target in TARGETED_SHAPES:  # a partition such as "one-way-in" that names no node hits the leader
         return True
     target_and_options = spec.asked  # such as "client-1,to=follower"
-    return bool(_ROLE_WORD.search(target_and_options))
+    return bool(_LEADERSHIP_KEYWORD.search(target_and_options))
 
 
 def _check_can_have_trigger(request: Request) -> None:
-    """Raise CatalogueError if the fault cannot wait for the event in its option ``when=``."""
+    """Raise CatalogueError if the fault does not support its trigger: the event ("moment") in its option ``when=``.
+
+    Rolling restarts and ``add:that-node`` support no trigger. Only crashes can be triggered by a file operation.
+    """
     text = request.text
     effects = effects_of(text)
     is_rolling_restart = effects.has(Effect.RESTARTS_PROCESS)
@@ -203,21 +209,24 @@ def _fault_on_node(request: Request, written_target: str, node: str) -> Fault:
 
 
 def _suggested_deploy_step(kind: str, options: Mapping[str, str]) -> str:
-    """Return the correct spelling of a fault that was aimed at consumers, or "" if there is none.
+    """Return the ``deploy:`` step that does to consumers what this fault does to nodes; "" if there is none.
 
-    ``roll:consumers`` gives ``deploy:roll``; likewise add and remove. ``kill:consumers,signal=TERM`` asks for a clean
-    shutdown, and so gives ``deploy:stop``.
+    The kind "roll" gives "deploy:roll"; likewise "add" and "remove". The option ``signal=TERM`` gives "deploy:stop".
     """
-    change = ConsumerChange.STOP if options.get("signal", "").upper().endswith("TERM") else kind
-    return f"{DEPLOY}:{change}" if change in tuple(ConsumerChange) else ""  # its members are strings, such as "roll"
+    # `ConsumerChange` is a string enum, so its members compare equal to names such as "roll".
+    change_name = ConsumerChange.STOP if options.get("signal", "").upper().endswith("TERM") else kind
+    return f"{DEPLOY}:{change_name}" if change_name in tuple(ConsumerChange) else ""
 
 
 def _check_can_await_file_operation(text: str, options: Mapping[str, str]) -> None:
-    """Raise CatalogueError unless a file operation (``when=file:``) may trigger the fault `text`."""
+    """Raise CatalogueError unless a file operation (``when=file:``) may trigger the fault `text`.
+
+    The fault must end the process and keep its data directory, as a kill and a power cut do.
+    """
     effects = effects_of(text)
     if effects.has(Effect.LOSES_STORE) or not effects.has(Effect.ENDS_PROCESS):  # anything but kill and power
         raise CatalogueError(f"{text}: only kill and power can wait for a file operation")
-    # window= stops replication while sends go on, but the node is blocked at its file operation.
+    # The option window= observes sends before the crash, but the node is blocked ("held") at its file operation.
     if "window" in options:
         raise CatalogueError(f"{text}: a node that is held takes no sends; leave out window")
 
@@ -228,20 +237,21 @@ def _parse_trigger(text: str, options: Mapping[str, str], after_s: float) -> Tri
     ``when`` is ``file:…``, ``log:…`` or a node state such as ``elected`` or ``behind``. `after_s` is the delay from the
     event to the fault. Raises CatalogueError, which quotes `text`, the whole fault.
     """
-    event, _, pattern = options["when"].partition(":")
+    event_type, _, pattern = options["when"].partition(":")
+    # `Moment` has the election events, and `Lag` the states of a lagging replica.
     node_states: dict[str, Moment | Lag] = {state.value: state for state in (*Moment, *Lag)}
-    if event not in (LOG, FILE) and options["when"] not in node_states:
-        raise CatalogueError(f"{text}: when={options['when']}{render_nearest(event, list(vocabulary.MOMENTS))}")
+    if event_type not in (LOG, FILE) and options["when"] not in node_states:
+        raise CatalogueError(f"{text}: when={options['when']}{render_nearest(event_type, list(vocabulary.MOMENTS))}")
     watched_nodes = _parse_watched(text, options)
     within_s = _parse_within(text, options)
-    if "nth" in options and event != FILE:
+    if "nth" in options and event_type != FILE:
         raise CatalogueError(f"{text}: nth counts file operations, as in when={FILE}:rename:*.json")
     try:
-        if event == FILE:
+        if event_type == FILE:
             return Trigger(FileMoment.parse(pattern, options.get("nth", "1")), watched_nodes, within_s, after_s)
-        if event == LOG:
+        if event_type == LOG:
             return Trigger(LogPattern.parse(pattern), watched_nodes, within_s, after_s)
-        return Trigger(node_states[event], watched_nodes, within_s, after_s)
+        return Trigger(node_states[event_type], watched_nodes, within_s, after_s)
     except ValueError as error:  # a malformed pattern or nth
         raise CatalogueError(f"{text}: {error}") from None
 
@@ -326,7 +336,7 @@ def _parse_options(text: str, kind: str, after_kind: str) -> tuple[str, dict[str
     Commas inside brackets, as in ``[[a],[b]]``, belong to the target. Raises CatalogueError for an unknown option.
     """
     target, option_texts = _split_off_target(after_kind)
-    known_keys = (*(option.word for option in declared_kind(kind).options), *_TIMING_OPTIONS)
+    known_keys = (*(option.word for option in declared_kind(kind).options), *_TRIGGER_OPTIONS)
     options: dict[str, str] = {}
     for option_text in option_texts:
         key, equals, value = option_text.strip().partition("=")
@@ -340,8 +350,12 @@ def _parse_options(text: str, kind: str, after_kind: str) -> tuple[str, dict[str
 
 
 def _split_off_target(text: str) -> tuple[str, list[str]]:
-    """Split at the commas after any brackets: ``[[a],[b]],x=1`` gives the target ``[[a],[b]]`` and ``["x=1"]``."""
-    before_pattern = IN_SPEC.split(text)[0]  # the pattern of when=log: or when=file: may have brackets, too
+    """Split ``leader,x=1`` into the target "leader" and the options ["x=1"].
+
+    Commas inside brackets belong to the target, as in ``[[a],[b]],x=1``.
+    """
+    # Ignore all from ``when=log:`` or ``when=file:`` on (`IN_SPEC`), since their patterns may have brackets, too.
+    before_pattern = IN_SPEC.split(text)[0]
     brackets_end = before_pattern.rfind("]") + 1  # 0 without brackets
-    target_tail, *option_texts = text[brackets_end:].split(",")
-    return (text[:brackets_end] + target_tail).strip(), option_texts
+    rest_of_target, *option_texts = text[brackets_end:].split(",")
+    return (text[:brackets_end] + rest_of_target).strip(), option_texts

@@ -45,18 +45,18 @@ class Clock(ResourceFault):
         return description
 
     async def _heal_one(self, world: World, target: TargetNode) -> str:
-        """Remove this fault's clock skew from the target, and return a description of what was done.
+        """Remove this fault's clock skew from the target, and return a description.
 
-        If other clock faults remain on the node, the newest one applies. Otherwise the clock is corrected.
+        The clock is set (`go_wrong`) to the skew of the newest remaining clock fault, or else to zero skew.
         """
-        skews_before = world.ledger.conditions(target.node, WrongTime)  # of all active faults, oldest first
+        skews_including_own = world.ledger.conditions(target.node, WrongTime)  # of all active faults, oldest first
         world.ledger.clear_condition(self._fault_id, target.node)
         remaining_skews = world.ledger.conditions(target.node, WrongTime)
         if not remaining_skews:
             zero_skew = WrongTime()
             return await _clocks(world).go_wrong(target.node, zero_skew)
         newest_skew = remaining_skews[-1]
-        if newest_skew is skews_before[-1]:  # it is in force, and setting it again would restart a drift
+        if newest_skew is skews_including_own[-1]:  # it is in force, and setting it again would restart a drift
             return f"left the clock of {target.node} to a newer fault"
         return await _clocks(world).go_wrong(target.node, newest_skew)
 

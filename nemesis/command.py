@@ -100,7 +100,7 @@ class CommandStep:
         ended_ns = world.now_ns()
         if topic_recorder is not None:
             await topic_recorder.after_removal()
-        self._failure = result.failure(self._command)  # empty on success
+        self._failure = result.failure(self._command)  # for `prove_injected`; empty on success
         record = _command_record(self._command, result)
         outcome = self._failure or f"ended with {result.ending}"
         description = f"{' '.join(result.argv)} on {result.host} {outcome}"
@@ -137,11 +137,14 @@ def _command_record(command: Command, result: CommandResult) -> dict[str, object
 
 
 def _parse_command(request: Request) -> FaultSpec:
-    """Return the step for a text such as ``command:leader``, with the command that the plan gives it."""
+    """Parse a step such as ``command:leader``, which runs an operator's program for an optional target node.
+
+    Raises CatalogueError for the targets "elected" and "voter". Write ``command:that-node,when=elected`` instead.
+    """
     target = request.target_selector
     if awaits_election(target):
         raise CatalogueError(f"{request.text}: to wait for an election, add when=elected, and name {THAT_NODE}")
-    node_names = names_in(request.text, target) if target else ()
+    node_names = names_in(request.text, target) if target else ()  # checked later against the cluster
     build_step = partial(CommandStep, command=request.command, word=target)
     return request.spec(build_step, names=node_names)
 

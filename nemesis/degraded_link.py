@@ -84,9 +84,10 @@ class DegradedLink:
         way: Direction = Direction.BOTH,
         after_s: float = 0.0,
     ) -> None:
-        """Prepare to put delay, loss etc. on the links between the hosts `word` and the hosts `to` ("" for all).
+        """Prepare to put delay, loss etc. (`impairment`) on the network links between the targets and their peers.
 
-        For ``line:leader,to=follower``, `word` is "leader". `asked` is the fault's text for the history.
+        `word` selects the targets, such as "leader", and `to` the peers ("" for all hosts). `asked` is the fault's text
+        for the history.
         """
         self.asked = asked
         self._impairment = impairment
@@ -97,7 +98,7 @@ class DegradedLink:
         self._fault_id = ""
         self._pairs: tuple[Pair, ...] = ()  # the impaired (source, destination) hosts
         self._was_injection_proven = False
-        self._deviations_at_healing: list[str] = []  # signs that the impairment had ended too early
+        self._early_end_signs: list[str] = []  # signs that the impairment had ended too early
 
     async def inject(self, world: World, fault_id: str) -> Done:
         """Choose the targets' links, apply the delay, loss etc. to them, and record that among the active faults.
@@ -120,13 +121,13 @@ class DegradedLink:
         The target "elected" waits for the next election; `_target_selector` then becomes the winner's name.
         """
         both_ends = "+".join(filter(None, (self._target_selector, self._peer_selector)))  # such as "client+leader"
-        # This waits for a leader if either end needs one. It is slow, so it precedes the awaited election.
+        # Fetching the roles may wait for a leader. Do it first, so that it cannot delay the fault after the election.
         roles = await roles_for(both_ends, world)
-        self._target_selector, evidence = await await_election_target(
+        self._target_selector, election_details = await await_election_target(
             self._target_selector, world, self._delay_after_election_s
         )
         targets, self._pairs = self.links_among(list(world.network.hosts()), roles, world.rng)
-        return targets, evidence
+        return targets, election_details
 
     async def _impair_links(self, world: World, network: Links) -> str:
         """Apply the delay, loss etc. to the chosen links, and return a description of that.
@@ -154,7 +155,7 @@ class DegradedLink:
         """
         if self._was_injection_proven:
             fault = _LinkFault(self._fault_id, self._pairs, self._impairment)
-            self._deviations_at_healing = await _signs_of_early_end(world, fault)
+            self._early_end_signs = await _signs_of_early_end(world, fault)
         async with world.ledger.network_lock:
             what = await _link_control(world).mend(self._fault_id)
             world.ledger.mend(self._fault_id)
@@ -166,10 +167,11 @@ class DegradedLink:
 
         If other faults cut all its links, they are probed only when those faults are healed.
         """
+        # This fault is no longer active, so `prove_links` expects the links to be free of its impairment.
         proof = await prove_links(world, self._pairs, self._impairment, self._fault_id, may_defer=True)
-        if not self._deviations_at_healing:
+        if not self._early_end_signs:  # `heal` looked for them just before it removed the impairment
             return proof
-        evidence = {**proof.evidence, "reason": "it had not lasted", "lapsed": self._deviations_at_healing}
+        evidence = {**proof.evidence, "reason": "it had not lasted", "lapsed": self._early_end_signs}
         return Proof.of(False, **evidence)
 
     def links_among(
@@ -209,7 +211,8 @@ class _Measurement(NamedTuple):
 async def _signs_of_early_end(world: World, fault: _LinkFault) -> list[str]:
     """Check that a fault's delay, loss etc. is still in force. Return [] if so, and else the deviating figures as text.
 
-    A measurement can miss the impairment, so this gives up only after `LAST_LOOKS` tries and a minimum time.
+    One measurement can miss the impairment. Probing therefore goes on until it has made `LAST_LOOKS` undisturbed
+    measurements and has also reached `retry_until`.
     """
     loop = asyncio.get_running_loop()
     retry_until = loop.time() + min(LAST_S, world.patience.line_s)
@@ -231,16 +234,16 @@ async def prove_deferred_links(world: World, proof: Proof) -> Proof:
     gone. The first failed check fails the result.
     """
     while proof.verified is Verified.TRUE:
-        fault = _pop_measurable_fault(world)
+        fault = _pop_fault_with_reconnected_links(world)
         if fault is None:
             break
-        # It is deferred again only if a new partition has just cut its links.
+        # The queue shrinks: a check returns to it only if a new partition has just cut its links.
         links_proof = await prove_links(world, fault.links, fault.impairment, fault.id, may_defer=True)
         proof = Proof(links_proof.verified, {**proof.evidence, f"links of {fault.id}": links_proof.evidence})
     return proof
 
 
-def _pop_measurable_fault(world: World) -> _LinkFault | None:
+def _pop_fault_with_reconnected_links(world: World) -> _LinkFault | None:
     """Dequeue the first healed link fault (delay, loss etc.) that can be verified now; None if there is none.
 
     Faults wait in `unmeasured_lines` while partitions cut all their links, since no probe gets through.
@@ -258,11 +261,11 @@ async def prove_links(
 ) -> Proof:
     """Verify with probe packets that the links `pairs` have the combined delay, loss etc. of all active faults.
 
-    `impairment` is what the fault `fault_id` has just added or removed. With `may_defer`, the check is postponed if
-    partitions cut all these links.
+    `impairment` is what the fault `fault_id` has just added or removed; the probes must be able to detect that change.
+    With `may_defer`, links that are all cut by partitions pass for now, and `prove_deferred_links` checks them later.
     """
     begin_ns = world.now_ns()
-    measurement = await _await_intended_links(world, _LinkFault(fault_id, pairs, impairment), may_defer=may_defer)
+    measurement = await _probe_until_as_intended(world, _LinkFault(fault_id, pairs, impairment), may_defer=may_defer)
     if measurement is None:
         return Proof.of(False, reason="other faults changed the links during every measurement")
     took_ms = round((world.now_ns() - begin_ns) / 1e6, 1)
@@ -270,7 +273,7 @@ async def prove_links(
     return Proof.of(not deviations, **evidence, proof_ms=took_ms, mismatches=deviations)
 
 
-async def _await_intended_links(world: World, fault: _LinkFault, *, may_defer: bool) -> _Measurement | None:
+async def _probe_until_as_intended(world: World, fault: _LinkFault, *, may_defer: bool) -> _Measurement | None:
     """Probe a fault's links until they show the expected delay, loss etc., or until a timeout.
 
     Return the last measurement during which no network fault began or ended; None if there was none. With `may_defer`,
@@ -279,17 +282,17 @@ async def _await_intended_links(world: World, fault: _LinkFault, *, may_defer: b
     last_valid: _Measurement | None = None
     async for _ in RepeatUntilTimeout(world, timeout_s=world.patience.line_s):
         if may_defer and fault.links and world.ledger.cut_links().issuperset(fault.links):
-            return _defer_measurement(world, fault)
-        generation_before = world.ledger.generation
+            return _postpone_until_reconnected(world, fault)  # a placeholder without deviations
+        network_version = world.ledger.generation
         measurement = await _probe_once(world, fault)
-        if world.ledger.generation == generation_before:  # no fault began or ended meanwhile
+        if world.ledger.generation == network_version:  # no fault began or ended meanwhile
             last_valid = measurement
             if not measurement.deviations:
                 break
     return last_valid
 
 
-def _defer_measurement(world: World, fault: _LinkFault) -> _Measurement:
+def _postpone_until_reconnected(world: World, fault: _LinkFault) -> _Measurement:
     """Note that a fault's links must be probed once they are no longer cut, and return a result that says so."""
     world.ledger.unmeasured_lines[fault.id] = (fault.links, fault.impairment)
     return _Measurement(
@@ -303,12 +306,12 @@ async def _probe_once(world: World, fault: _LinkFault, *, may_be_worse: bool = F
     With `may_be_worse`, a link may be worse than intended, or even cut by a partition.
     """
     intended_by_link = _links_to_probe(world, fault)  # without the links that are cut
-    if intended_by_link.keys().isdisjoint(fault.links):
+    if intended_by_link.keys().isdisjoint(fault.links):  # partitions cut all the fault's links
         return _Measurement(deviations=[] if may_be_worse else ["other faults cut all these links"], evidence={})
     result_by_link = await _link_control(world).cross(intended_by_link, fault.impairment)  # sends the probes
-    samples = _results_by_kind(world, fault, result_by_link, intended_by_link)  # pools similar links
-    own_results = [result for link, result in result_by_link.items() if link in fault.links]
-    return _Measurement(_deviations(samples, may_be_worse=may_be_worse), probe_statistics(own_results))
+    samples = _pool_similar_links(world, fault, result_by_link, intended_by_link)  # each pool is judged as one sample
+    results_without_controls = [result for link, result in result_by_link.items() if link in fault.links]
+    return _Measurement(_deviations(samples, may_be_worse=may_be_worse), probe_statistics(results_without_controls))
 
 
 def _links_to_probe(world: World, fault: _LinkFault) -> dict[Pair, Impairment]:
@@ -318,47 +321,50 @@ def _links_to_probe(world: World, fault: _LinkFault) -> dict[Pair, Impairment]:
     return {link: world.ledger.impairment_on(link) for link in links if link not in cut_links}
 
 
-def _deviations(samples: Mapping[_LinkKind, Sequence[ProbeResult]], *, may_be_worse: bool) -> list[str]:
+def _deviations(samples: Mapping[_LinkExpectation, Sequence[ProbeResult]], *, may_be_worse: bool) -> list[str]:
     """Return a text for each measured figure (delay, loss etc.) that differs from the intended one.
 
     `samples` pools the probe results of links that should behave alike. `may_be_worse` accepts links that are worse
     than intended.
     """
     deviations = []
-    for kind, results in samples.items():
+    for expectation, results in samples.items():
         # `ruled_out` is what the links would show if the injection or the healing had failed.
-        deviations += render_deviations(kind.intended, results, kind.ruled_out, at_least=may_be_worse)
+        deviations += render_deviations(expectation.intended, results, expectation.ruled_out, at_least=may_be_worse)
     return deviations
 
 
-def _results_by_kind(
+def _pool_similar_links(
     world: World, fault: _LinkFault, results: Mapping[Pair, ProbeResult], intended: Mapping[Pair, Impairment]
-) -> dict[_LinkKind, list[ProbeResult]]:
-    """Group the probe results of links that should behave alike, so that each group is judged as one sample."""
-    results_by_kind: dict[_LinkKind, list[ProbeResult]] = {}
+) -> dict[_LinkExpectation, list[ProbeResult]]:
+    """Group the probe results of links that should behave alike, so that each group is judged as one sample.
+
+    Such links agree in what they should show (`intended`), and in what a failed injection or healing would show.
+    """
+    samples: dict[_LinkExpectation, list[ProbeResult]] = {}
     for link, result in results.items():
         source, destination = link
-        kind = _LinkKind(
+        expectation = _LinkExpectation(
             intended=intended[link],
-            ruled_out=_impairment_to_rule_out(world, fault, link, intended[link]),
-            is_forward=source < destination,  # keeps the two directions apart, since only one may be wrong
+            ruled_out=_impairment_if_step_failed(world, fault, link, intended[link]),
+            is_forward=source < destination,  # an arbitrary order, which keeps a->b apart from b->a
             is_target=link in fault.links,
         )
-        results_by_kind.setdefault(kind, []).append(result)
-    return results_by_kind
+        samples.setdefault(expectation, []).append(result)
+    return samples
 
 
-def _impairment_to_rule_out(world: World, fault: _LinkFault, link: Pair, intended: Impairment) -> Impairment:
-    """Return the delay, loss etc. that a link would show if the fault had been injected or healed incorrectly.
+def _impairment_if_step_failed(world: World, fault: _LinkFault, link: Pair, intended: Impairment) -> Impairment:
+    """Return the delay, loss etc. that a link would show if injecting or healing the fault had gone wrong.
 
-    If the fault should add 40 ms, that is the link without them. If it should add nothing, that is the link with them.
+    A link is either with the fault or without it. `intended` is the correct one of the two; this returns the other.
     """
     without_fault = world.ledger.impairment_on(link, without=fault.id)
     with_fault = without_fault.then(fault.impairment)  # both combined
     return with_fault if intended == without_fault else without_fault
 
 
-class _LinkKind(NamedTuple):
+class _LinkExpectation(NamedTuple):
     """What links must have in common for their probes to be judged together."""
 
     intended: Impairment
@@ -413,11 +419,14 @@ def _parse_rate(text: str) -> float:
 
 
 def _parse_degraded_link(request: Request) -> FaultSpec:
-    """Return the fault for a text such as ``line:leader,to=follower,way=out,loss=30%``."""
+    """Parse a fault that adds delay, loss etc. to network links, such as ``line:leader,to=follower,way=out,loss=30%``.
+
+    The returned spec has a factory for the fault, and the `names` of the nodes and groups that the cluster must have.
+    """
     text = request.text
     target = request.target_selector
     options = request.options
-    peers = options.get("to", "")
+    peers = options.get("to", "")  # the other end of the links; "" for all hosts
     way = options.get("way", Direction.BOTH.value)
     if way not in [known.value for known in Direction]:
         raise CatalogueError(f"{text}: way={way}{render_nearest(way, [known.value for known in Direction])}")

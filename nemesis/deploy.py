@@ -20,7 +20,7 @@ from nemesis.world import NodeState, World
 CHANGE_S: Final = 60.0
 """How long a member may take to leave or to join. Kafka waits 45 s for a member that has vanished."""
 
-_Consumer = list[Member]
+_ConsumerThreads = list[Member]
 """One consumer application: its threads, each a member of a consumer group. They share a host."""
 
 
@@ -44,15 +44,16 @@ class Deploy:
     def chosen_consumers(self, world: World) -> list[list[Member]]:
         """Return the consumers that this step would change now, each as the list of its threads (members).
 
-        A roll takes all, and any other change the first suitable one. Raises MissedError if the step is impossible.
+        A rolling restart (`ROLL`) takes all candidates, and any other change the first suitable one. Raises MissedError
+        if there is none, or if the brokers would refuse the step's new subscription filter.
         """
         change = self.deployment.change
-        self._check_filter_allowed(_consumers(world))
+        self._check_new_subscription_allowed(_consumers(world))
         members = self._members_in_scope(world)
         candidates = _candidates_for(change, members)
         if change is ConsumerChange.ROLL and candidates:
             return candidates
-        return [_first_changeable(world, change, candidates, all_members=members)]
+        return [_first_changeable_or_raise(world, change, candidates, all_members=members)]
 
     def _members_in_scope(self, world: World) -> list[Member]:
         """Return the members of the consumer group that the step names, or of all groups if it names none."""
@@ -60,14 +61,17 @@ class Deploy:
         return [member for member in _consumers(world).members() if not group or member.group == group]
 
     async def inject(self, world: World, fault_id: str) -> Done:
-        """Stop, add, remove or restart consumers, one at a time. Raises MissedError if no consumer can be changed."""
+        """Stop, add, remove or restart consumers, one at a time. Raises MissedError if no consumer can be changed.
+
+        If a rolling restart brings a new subscription filter, consumers that are not running get it, too.
+        """
         del fault_id
-        consumers = _consumers(world)
+        consumer_control = _consumers(world)
         await self._await_changeable_consumer(world)
-        async with consumers.lock:
-            chosen_consumers = self.chosen_consumers(world)
+        async with consumer_control.lock:
+            chosen_consumers = self.chosen_consumers(world)  # raises if there are none
             begun_ns = world.now_ns()
-            self._update_filter_of_absent_members(consumers)
+            self._update_subscription_of_inactive_consumers(consumer_control)
             for consumer in chosen_consumers:
                 await self._change(world, consumer)
         return self._summary(begun_ns, done_ns=world.now_ns())
@@ -82,7 +86,7 @@ class Deploy:
             timeout_s = world.patience.moment_s
             await poll(world, lambda: self._can_change_a_consumer(world), timeout_s)
 
-    def _update_filter_of_absent_members(self, consumers: Consumers) -> None:
+    def _update_subscription_of_inactive_consumers(self, consumers: Consumers) -> None:
         """If this step rolls out a new subscription filter, also give it to the consumer threads that are not running.
 
         The rolling restart does not reach them, but they may join their groups later.
@@ -106,10 +110,10 @@ class Deploy:
 
     async def heal(self, world: World) -> Done:
         """Restart the consumer that this step has stopped. Other changes (add, remove, roll) are `permanent`."""
-        self._proof = Proof.of(True)  # reset; it fails if the consumer does not confirm its return
+        self._proof = Proof.of(True)  # the result for `prove_healed`, unless the restart below replaces it
         if self.permanent or not self._changed_members:
             return Done((), "nothing to heal", world.now_ns())
-        await self._restart_stopped_members(world)
+        await self._restart_stopped_members(world)  # clears `_all_answered` if a thread does not confirm
         description = f"started {self._consumers_text()} again"
         return Done(self._hosts(), description, world.now_ns(), evidence={"all_answered": self._all_answered})
 
@@ -120,14 +124,14 @@ class Deploy:
         async with consumers.lock:
             # They are looked up again, since another step may have changed their filters.
             stopped_members = [member for member in consumers.members() if member.thread in threads]
-            await self._order_and_await(world, stopped_members, Duty.CONSUMING)
+            await self._join_or_leave_groups(world, stopped_members, Duty.CONSUMING)
 
     async def prove_healed(self, world: World) -> Proof:
         """Return the result that `heal` stored: whether the stopped consumer confirmed that it rejoined its groups."""
         del world
         return self._proof
 
-    def _check_filter_allowed(self, consumers: Consumers) -> None:
+    def _check_new_subscription_allowed(self, consumers: Consumers) -> None:
         """Raise MissedError if the brokers would refuse the new subscription filter, a set of message labels.
 
         Some brokers do not let two consumer groups subscribe to the same label.
@@ -153,14 +157,16 @@ class Deploy:
 
     async def _change(self, world: World, members: Sequence[Member]) -> None:
         """Stop, remove, add or restart (roll) one consumer, whose threads are `members`."""
-        self._changed_members += members
+        self._changed_members += members  # for the history and the healing
         change = self.deployment.change
         # Stop, remove and roll: leave the groups. A STOPPED consumer will return; a SPARE one only if it is added.
         if change is not ConsumerChange.ADD:
-            await self._order_and_await(world, members, Duty.SPARE if change is ConsumerChange.REMOVE else Duty.STOPPED)
+            await self._join_or_leave_groups(
+                world, members, Duty.SPARE if change is ConsumerChange.REMOVE else Duty.STOPPED
+            )
         # Add and roll: join the groups, with the step's new subscription filter if it has one.
         if change in (ConsumerChange.ADD, ConsumerChange.ROLL):
-            await self._order_and_await(world, self._with_filter(_consumers(world), members), Duty.CONSUMING)
+            await self._join_or_leave_groups(world, self._with_filter(_consumers(world), members), Duty.CONSUMING)
 
     def _with_filter(self, consumers: Consumers, members: Sequence[Member]) -> list[Member]:
         """Return the members, with the step's new subscription filter (`labels`) set on those of the chosen group."""
@@ -173,30 +179,32 @@ class Deploy:
             updated_members.append(replace(member, labels=labels) if gets_filter else member)
         return updated_members
 
-    async def _order_and_await(self, world: World, members: Sequence[Member], duty: Duty) -> None:
+    async def _join_or_leave_groups(self, world: World, members: Sequence[Member], duty: Duty) -> None:
         """Tell a consumer's threads (`members`) to join their groups (`Duty.CONSUMING`) or to leave, and wait for that.
 
-        Clear `_all_answered` unless every thread confirms it. A missing confirmation is also recorded for verification.
+        Each wait returns the thread states that pass verification. `_all_answered` is stricter: it is also cleared if
+        threads that have started, but not yet joined, had to be accepted.
         """
         consumers = _consumers(world)
         interference = InterferenceWatch(world)  # notices other faults from now on
         consumers.order([replace(member, duty=duty) for member in members])
         if duty is Duty.CONSUMING:
-            sufficient_states = await _await_joining(world, members, interference)
+            accepted_states = await _await_joining(world, members, interference)
         else:
-            sufficient_states = await _await_leaving(world, members)
-        if not _all_report(consumers, members, sufficient_states):
+            accepted_states = await _await_leaving(world, members)
+        if not _all_report(consumers, members, accepted_states):
             self._all_answered = False
             self._record_missing_report(members[0], duty, is_host_up=_are_hosts_running(world, members))
-        elif Presence.STARTING in sufficient_states:  # another fault was active, so starting without joining sufficed
+        elif Presence.STARTING in accepted_states:  # another fault was active, so starting without joining sufficed
             self._all_answered = False
 
     def _record_missing_report(self, member: Member, duty: Duty, *, is_host_up: bool) -> None:
         """Record in the step's verification result (`_proof`) that a consumer did not confirm joining or leaving.
 
-        That is a failure if its host is up. Otherwise the outcome is only marked as unknown.
+        If its host is up, the verification fails. If another fault has stopped the host, the step is not to blame: it
+        passes with a note that the outcome is unknown.
         """
-        has_earlier_problem = bool(self._proof.evidence)  # which a success must not overwrite
+        has_earlier_problem = bool(self._proof.evidence)  # only failures and unknown outcomes add evidence
         if is_host_up:
             verb = "join" if duty is Duty.CONSUMING else "leave"
             reason = f"consumer {member.consumer} did not {verb} its group within {CHANGE_S:g} s"
@@ -261,16 +269,19 @@ async def _await_leaving(world: World, members: Sequence[Member]) -> set[Presenc
     return accepted_states
 
 
-def _candidates_for(change: ConsumerChange, members: Sequence[Member]) -> list[_Consumer]:
+def _candidates_for(change: ConsumerChange, members: Sequence[Member]) -> list[_ConsumerThreads]:
     """Return the spare consumers if one is to be added, and the consuming ones for any other change."""
     duty = Duty.SPARE if change is ConsumerChange.ADD else Duty.CONSUMING
     return _grouped_by_consumer([member for member in members if member.duty is duty])
 
 
-def _first_changeable(
-    world: World, change: ConsumerChange, candidates: Sequence[_Consumer], all_members: Sequence[Member]
-) -> _Consumer:
-    """Return the first candidate whose host runs and whose change leaves no group empty. Raises MissedError."""
+def _first_changeable_or_raise(
+    world: World, change: ConsumerChange, candidates: Sequence[_ConsumerThreads], all_members: Sequence[Member]
+) -> _ConsumerThreads:
+    """Return the first candidate consumer that is on a running host, and whose change leaves no consumer group empty.
+
+    A consumer is a list of threads, each a group member. Raises MissedError (no suitable target) if none qualifies.
+    """
     for consumer in candidates:
         must_stay = change is ConsumerChange.REMOVE and _would_empty_a_group(consumer, all_members)
         if _are_hosts_running(world, consumer) and not must_stay:

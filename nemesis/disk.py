@@ -23,7 +23,7 @@ TROUBLES: Final = tuple(member.value for member in DiskFailure)
 """Ways in which a disk fails."""
 DEFAULT_TROUBLE: Final = DiskFailure.FAIL_SYNCS
 
-_ERRORS: Final = {
+_ERRNO_AND_STEP_BY_FAILURE: Final = {
     DiskFailure.FAIL_WRITES: ("EIO", "write"),
     DiskFailure.FAIL_SYNCS: ("EIO", "sync"),
     DiskFailure.FULL: ("ENOSPC", ""),
@@ -40,7 +40,10 @@ class DiskBehaviour:
     delay_s: float = DELAY_S  # of a slow one
 
     def shows(self, look: DiskProbe) -> bool:
-        """Return whether the write and fsync of a test file (`look`) ran into this kind of disk failure."""
+        """Return whether `look`, the result of writing and syncing a test file, shows this disk failure (`trouble`).
+
+        A hung disk must not answer, a slow disk must succeed late, and any other must return its error code.
+        """
         if self.trouble is DiskFailure.HUNG:
             return not look.answered
         if self.trouble is DiskFailure.SLOW:
@@ -56,11 +59,14 @@ class DiskBehaviour:
 
 
 def _has_expected_error(probe: DiskProbe, failure: DiskFailure) -> bool:
-    """Return whether a test file got the errno of this disk failure, at the expected step (write or sync)."""
+    """Return whether a test file got the errno of this disk failure, at the expected step (write or sync).
+
+    A file system that was really filled (`FULL_NO_FUSE`) must not accept a write through mmap either.
+    """
     mmap_write_succeeded = probe.refuses_mapped_write is False  # None if it was not tried
     if failure is DiskFailure.FULL_NO_FUSE and mmap_write_succeeded:  # so the disk is not really full
         return False
-    expected_errno, expected_step = _ERRORS[failure]  # a step of "" matches both
+    expected_errno, expected_step = _ERRNO_AND_STEP_BY_FAILURE[failure]  # a step of "" matches both
     return probe.answered and probe.error == expected_errno and probe.step.startswith(expected_step)
 
 
@@ -100,9 +106,10 @@ class Disk(ResourceFault):
 
     async def _check_injected(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
         """Write and sync a test file on the target's disk. Return whether that fails as requested, and the evidence."""
+        # Runs at least once; only a full disk is retried.
         async for _ in RepeatUntilTimeout(world, self._retry_period_s(world)):
-            probe: DiskProbe = await _disks(world).look(target.node, self._probe_timeout_s(world))
-            evidence = probe.told()
+            probe: DiskProbe = await _disks(world).look(target.node, self._probe_timeout_s(world))  # the test write
+            evidence = probe.told()  # as a dict
             if self._failure.shows(probe):
                 return True, evidence
         return False, evidence
@@ -122,7 +129,8 @@ class Disk(ResourceFault):
     async def _check_healed(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
         """Return whether the target's disk works again and its node answers, and the evidence.
 
-        A node that another fault still affects need not answer.
+        A node that another fault still affects need not answer. If the disk counts ENOSPC errors, the evidence also has
+        their number since the injection.
         """
         is_repaired, probe = await self._await_repair(world, target.node)
         evidence = probe.told()  # the result of a test write, as a dict
@@ -138,17 +146,18 @@ class Disk(ResourceFault):
 
         If other disk faults are still active on the node, the write must show one of their failures instead of success.
         """
+        # The healing has removed this fault from the record of active faults (`ledger`), so only others are listed.
         longest_delay_s = max((other.delay_s for other in world.ledger.conditions(node, DiskBehaviour)), default=0.0)
         async for _ in RepeatUntilTimeout(world, world.patience.resume_s):  # a busy machine may be slow for a moment
-            probe = await _disks(world).look(node, world.patience.resume_s + longest_delay_s)
+            test_write = await _disks(world).look(node, world.patience.resume_s + longest_delay_s)
             other_failures = world.ledger.conditions(node, DiskBehaviour)
             if other_failures:
-                is_repaired = any(failure.shows(probe) for failure in other_failures)
+                is_repaired = any(failure.shows(test_write) for failure in other_failures)
             else:
-                is_repaired = self._failure.is_over(probe)
+                is_repaired = self._failure.is_over(test_write)
             if is_repaired:
-                return True, probe
-        return False, probe
+                return True, test_write
+        return False, test_write
 
     async def _refused_write_count(self, world: World, node: str) -> int | None:
         """Return the node's number of ENOSPC errors so far, which shows whether it has run into its full disk.

@@ -245,7 +245,7 @@ class FaultRun:
 
         Errors are not raised; they leave the record unverified.
         """
-        if self.injected is not None:
+        if self.injected is not None:  # the record of an earlier call
             return self._unattempted_record(Action.INJECT, "was injected before")
         self._may_need_healing = True  # even if the injection is cancelled halfway
         self.injected = await self._act_and_prove(
@@ -253,8 +253,8 @@ class FaultRun:
             act=lambda: self.fault.inject(self.world, self.id),
             prove=lambda: self.fault.prove_injected(self.world),
         )
-        self._may_need_healing = not self.injected.skipped
-        self._remember_trigger(self.injected)
+        self._may_need_healing = not self.injected.skipped  # skipped: it found no target or trigger, and did nothing
+        self._remember_trigger(self.injected)  # the healing may report which event set the fault off
         return self.injected
 
     def _remember_trigger(self, injection: Record) -> None:
@@ -287,7 +287,7 @@ class FaultRun:
         the test plan may have it marked as skipped.
         """
         done = Done(targets=(), what="nothing", t_done_ns=self.world.now_ns())  # stays if `act` fails outright
-        has_acted = False
+        has_acted = False  # tells an error of `act` from an error of `prove`
         is_skipped = False
         try:
             done = await act()
@@ -362,9 +362,9 @@ def _failed_proof(error: Exception) -> Proof:
     """Return the verification result for an injection or a healing that raised `error`: unsupported, or else failed."""
     if isinstance(error, UnsupportedError):
         return Proof(Verified.UNSUPPORTED, {"reason": str(error)})
-    if isinstance(error, HalfDoneError):
+    if isinstance(error, HalfDoneError):  # it wraps another error, whose message is passed on unchanged
         return Proof.of(False, reason=str(error), error=type(error).__name__)
-    return Proof.of(False, reason=str(error) or repr(error), error=type(error).__name__)
+    return Proof.of(False, reason=str(error) or repr(error), error=type(error).__name__)  # some errors have no message
 
 
 Incident = FaultRun

@@ -18,8 +18,8 @@ FILE: Final = "file"
 NEW: Final = "new"
 """The value of the option ``nth`` that waits for a kind of operation at which no node has crashed yet."""
 NTH_MOST: Final = 1_000_000
-_READABLE_NAME: Final = re.compile(r"(?:[A-Z]?[a-z]{2,}(?:[A-Z][a-z]{2,})*|[A-Z]+)?\d*")
-_LONG_NAME: Final = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|[A-Za-z0-9]{8,}")
+_HUMAN_READABLE_WORDS: Final = re.compile(r"(?:[A-Z]?[a-z]{2,}(?:[A-Z][a-z]{2,})*|[A-Z]+)?\d*")
+_UUID_OR_LONG_WORD: Final = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|[A-Za-z0-9]{8,}")
 _RESERVED_CHARACTER: Final = re.compile(r"[^ -~]|[][,|#\s]")  # in the notation of faults
 
 
@@ -198,10 +198,11 @@ def calls_in(when: str) -> frozenset[str]:
 def pattern_for(path: str) -> str:
     """Return the pattern that a path shares with similar ones: ``log/0042.idx`` gives ``/log/#.idx``.
 
-    Each number becomes ``#``, and each generated name, such as a UUID, becomes ``*``.
+    Each number becomes ``#``, and each generated name, such as a UUID, becomes ``*``. Ordinary words, such as
+    "consumerOffset", stay. A result longer than `PATTERN_MOST` is cut and ends in ``*``.
     """
     pattern = _RESERVED_CHARACTER.sub("*", path)  # such as "," and "|", which a fault's text cannot quote
-    pattern = _LONG_NAME.sub(lambda name: name[0] if _READABLE_NAME.fullmatch(name[0]) else "*", pattern)
+    pattern = _UUID_OR_LONG_WORD.sub(lambda name: name[0] if _HUMAN_READABLE_WORDS.fullmatch(name[0]) else "*", pattern)
     pattern = re.sub(r"\d+", "#", f"/{pattern}")
     pattern = re.sub(r"\*+", "*", pattern)
     return pattern if len(pattern) <= PATTERN_MOST else f"{pattern[: PATTERN_MOST - 1]}*"

@@ -273,11 +273,13 @@ class _FlawedLimits(_FlawedLever):
 
 class _FlawedMembers(_FlawedLever):
     async def transfer(self, node: str) -> str:
+        """Transfer the leadership to `node`. With `NO_TRANSFER`, only pretend to, to test that the lab notices."""
         if LeverFlaw.NO_TRANSFER in self._flaws:
             return f"handed over to {node}"
         return str(await self._real.transfer(node))
 
     async def join(self, node: str) -> str:
+        """Add `node` to its replica group. With `NO_ADD`, only pretend to, to test that the lab notices."""
         if LeverFlaw.NO_ADD in self._flaws:
             return f"added {node}"
         return str(await self._real.join(node))
@@ -291,6 +293,7 @@ class _FlawedMembers(_FlawedLever):
 
 class _FlawedRoles(_FlawedLever):
     async def promote(self, node: str) -> str:
+        """Make `node` the master. With `NO_PROMOTE`, only pretend to, to test that the lab notices."""
         if LeverFlaw.NO_PROMOTE in self._flaws:
             return f"promoted {node}"
         return str(await self._real.promote(node))

@@ -34,7 +34,7 @@ class FullRestart(Roll):
 
     async def _start_all(self, restarts: Restarts, roles: Mapping[str, RoleReport]) -> None:
         """Start all stopped nodes, and wait for them. Raises RollStoppedError if the requested order was not kept."""
-        sequences = self._start_sequences(roles)  # lists of nodes to start one by one; the lists run in parallel
+        sequences = self._group_into_start_sequences(roles)  # they run in parallel; each starts its nodes one by one
         order_errors = await asyncio.gather(*(self._start_in_order(sequence, restarts) for sequence in sequences))
         start_records = await asyncio.gather(*self._start_tasks)  # `_start_in_order` has added these tasks
         if all(record.verified is Verified.TRUE for record in start_records):
@@ -56,7 +56,7 @@ class FullRestart(Roll):
         """Return whether a slow start is excused: another fault is active, or some node has not been started yet."""
         return super()._is_start_hindered() or not all(step.restart.is_started for step in self._node_restarts)
 
-    def _start_sequences(self, roles: Mapping[str, RoleReport]) -> list[list[Step]]:
+    def _group_into_start_sequences(self, roles: Mapping[str, RoleReport]) -> list[list[Step]]:
         """Group the stopped nodes into sequences. Sequences run in parallel, and each starts its nodes one by one.
 
         With ``start=ordered`` there is one sequence per role, such as "broker". Otherwise each node has its own.
@@ -64,6 +64,7 @@ class FullRestart(Roll):
         sequences: dict[object, list[Step]] = {}
         for step in self._node_restarts:
             report = roles[step.restart.node]
+            # A role is identified by its start stage (before, with or after the brokers) and its name (`kind`).
             key = (stage_of(report), report.kind) if self._pace.starts_in_order else report.node
             sequences.setdefault(key, []).append(step)
         return [*sequences.values()]
@@ -76,8 +77,8 @@ class FullRestart(Roll):
         remaining = list(steps)
         while remaining:
             step = remaining.pop(0)
-            start = self._start_in_background(step, restarts)
-            if remaining and await _is_start_stalled(step, timeout_s=ALONE_S):
+            start = self._start_in_background(step, restarts)  # the caller awaits all starts, through `_start_tasks`
+            if remaining and await _wait_for_port_times_out(step, timeout_s=ALONE_S):
                 other_starts = [self._start_in_background(other, restarts) for other in remaining]
                 return await _diagnose_stalled_start(step, remaining, [start, *other_starts], restarts)
         return ""
@@ -94,8 +95,9 @@ async def _diagnose_stalled_start(
 ) -> str:
     """Decide whether a node that opened no port for `ALONE_S` seconds was waiting for the nodes queued after it.
 
-    These have now been started, too. If all `starts` finish quickly, it was: report that dependency, and return "".
-    Otherwise the node may only be slow: return an error text.
+    These have now been started, too. If all `starts` finish quickly, the node needed them. That is reported as a
+    finding about the cluster, and the result is "" (the restart itself has no error). Otherwise the cause is unknown,
+    and the result is an error text.
     """
     node = stalled.restart.node
     quick_start_s = ALONE_S / USUAL_START_FACTOR  # clearly shorter than the stall
@@ -107,7 +109,7 @@ async def _diagnose_stalled_start(
     return ""
 
 
-async def _is_start_stalled(step: Step, timeout_s: float) -> bool:
+async def _wait_for_port_times_out(step: Step, timeout_s: float) -> bool:
     """Return whether a starting node neither opens its port nor fails within the timeout."""
     try:
         async with asyncio.timeout(timeout_s):

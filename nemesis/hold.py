@@ -69,7 +69,7 @@ class Hold:
         Test connections (`_probes`) are opened first, so that they stall too and can verify the fault. Raises
         MissedError if none opens.
         """
-        connections = _holds(world)
+        stall_control = _holds(world)
         # The selector of both ends, such as "client+leader", decides whether to wait for a leader.
         roles = await roles_for("+".join(filter(None, (self._target_selector, self._peer_selector))), world)
         targets, pairs = self.pairs_among(world.network.hosts(), roles, world.rng)
@@ -78,18 +78,22 @@ class Hold:
             raise MissedError(f"other faults cut all links of {', '.join(targets)}")
         self._fault_id = fault_id
         begun_ns = world.now_ns()
-        count = await connections.hold(fault_id, frozenset(pairs))
+        count = await stall_control.hold(fault_id, frozenset(pairs))
         what = f"{count} open connection{'' if count == 1 else 's'} of {', '.join(targets)} deliver nothing"
-        evidence: dict[str, object] = {"connections": count, "holds_producers": _involves_producer(pairs, roles)}
+        evidence: dict[str, object] = {
+            "connections": count,
+            "holds_producers": _involves_producer(pairs, roles),
+        }
         return Done(targets, what, world.now_ns(), evidence, t_begun_ns=begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:
         """Verify that only existing connections are stalled: test bytes must arrive over new ones, and not over old."""
         for probe in self._probes.values():
             probe.send()  # over its old connection and over a new one
-        lost_on_new = await self._await_probes(world, on_held_connections=False)
-        arrived_on_old = self._delivered_on_held_connections()
+        lost_on_new = await self._undelivered_after_wait(world, on_old_connections=False)
+        arrived_on_old = self._delivered_on_stalled_connections()
         arrived_on_new = [pair for pair, probe in self._probes.items() if probe.arrivals().new]
+        # `lost_on_new` ignores partitioned hosts, so at least one arrival is required, too.
         is_proven = bool(arrived_on_new) and not lost_on_new and not arrived_on_old
         return Proof.of(
             is_proven,
@@ -101,12 +105,13 @@ class Hold:
     async def heal(self, world: World) -> Done:
         """Let the stalled TCP connections deliver again.
 
-        Before that, note for `prove_healed` how many of them clients have closed, and which test connections leaked.
+        First save for `prove_healed` how many of them clients have given up and closed (`abandoned`), and which test
+        connections have delivered too early.
         """
-        connections = _holds(world)
-        self._abandoned_count = await connections.abandoned(self._fault_id)
-        self._delivered_too_early = self._delivered_on_held_connections()
-        network_report = await connections.release(self._fault_id)
+        stall_control = _holds(world)
+        self._abandoned_count = await stall_control.abandoned(self._fault_id)
+        self._delivered_too_early = self._delivered_on_stalled_connections()
+        network_report = await stall_control.release(self._fault_id)
         what = (
             f"the held connections deliver again; clients had given up {self._abandoned_count} with a request in them"
         )
@@ -114,55 +119,60 @@ class Hold:
         return Done(targets=(), what=what, t_done_ns=world.now_ns(), evidence=evidence)
 
     async def prove_healed(self, world: World) -> Proof:
-        """Verify that the test bytes in the stalled ("held") connections arrive now, and had not arrived before."""
+        """Verify that the test bytes in the stalled ("held") connections arrive now, and had not arrived before.
+
+        `heal` has stored the connections that leaked before it in `_delivered_too_early`.
+        """
         try:
-            still_held = await self._await_probes(world, on_held_connections=True)
-            delivered_late = set(self._delivered_on_held_connections()) - set(self._delivered_too_early)
+            still_stalled = await self._undelivered_after_wait(world, on_old_connections=True)
+            delivered_after_healing = set(self._delivered_on_stalled_connections()) - set(self._delivered_too_early)
         finally:
             await _holds(world).end(self._fault_id)  # closes the test connections
-        return self._healing_proof(still_held, late_count=len(delivered_late))
+        return self._healing_proof(still_stalled, late_count=len(delivered_after_healing))
 
-    def _healing_proof(self, still_held: Sequence[Pair], late_count: int) -> Proof:
+    def _healing_proof(self, still_stalled: Sequence[Pair], late_count: int) -> Proof:
         """Return the verification result: it passes if no test connection is still stalled or has delivered too early.
 
         `late_count` test connections have delivered after the healing, as they should.
         """
-        is_proven = not still_held and not self._delivered_too_early
-        note = self._no_effect_note(late_count) if is_proven else {}  # says if the fault has tested nothing
+        is_proven = not still_stalled and not self._delivered_too_early
+        # A stall that worked can still be useless, as when no client timed out. The note says so.
+        note = self._no_effect_note(late_count) if is_proven else {}
         return Proof.of(
             is_proven,
             late=late_count,
             not_held=_render_pairs(self._delivered_too_early),
-            still_held=_render_pairs(still_held),
+            still_held=_render_pairs(still_stalled),
             **note,
         )
 
     def _no_effect_note(self, late_count: int) -> dict[str, str]:
         """Return a note on why stalling the connections has tested nothing, or {} if it was a real test.
 
-        The aim is that a request arrives after its client has given up on it. So a client must have given up, and
-        stalled bytes must have arrived after the healing, as they did on `late_count` test connections.
+        The fault aims to deliver a request after its client has given up on it. `late_count` is the number of the lab's
+        test connections that delivered after the healing.
         """
-        if not late_count:  # the caller saw none still stalled, so other faults must have cut them all
+        if not late_count:  # no late delivery was seen, since partitions cut all the probed links
             return {NO_EFFECT: ALL_CUT}
         if not self._abandoned_count:  # no client has timed out and closed its connection
             return {NO_EFFECT: NOT_ABANDONED}
         return {}
 
-    def _delivered_on_held_connections(self) -> list[Pair]:
+    def _delivered_on_stalled_connections(self) -> list[Pair]:
         """Return the pairs of hosts whose test connection from before the hold has delivered its bytes."""
         return [pair for pair, probe in self._probes.items() if probe.arrivals().old]
 
-    async def _await_probes(self, world: World, *, on_held_connections: bool) -> list[Pair]:
-        """Wait for test bytes on the stalled (`old`) connections if `on_held_connections`, and else on the `new` ones.
+    async def _undelivered_after_wait(self, world: World, *, on_old_connections: bool) -> list[Pair]:
+        """Wait for the test bytes, and return the pairs of hosts whose bytes have not arrived by the timeout.
 
-        Return the pairs of hosts whose bytes have not arrived in time, except those that a partition separates.
+        Each pair has an `old` connection, opened before the fault and stalled by it, and a `new` one. Only one is
+        checked.
         """
         timeout_s = world.patience.line_s + _holds(world).retransmission_s(self._fault_id)
-        async for _ in RepeatUntilTimeout(world, timeout_s):
-            arrivals = {pair: self._probes[pair].arrivals() for pair in _uncut(world, list(self._probes))}
+        async for _ in RepeatUntilTimeout(world, timeout_s):  # runs at least once
+            arrivals = {pair: self._probes[pair].arrivals() for pair in _unpartitioned_pairs(world, list(self._probes))}
             missing = [
-                pair for pair, arrived in arrivals.items() if not (arrived.old if on_held_connections else arrived.new)
+                pair for pair, arrived in arrivals.items() if not (arrived.old if on_old_connections else arrived.new)
             ]
             if not missing:
                 break
@@ -171,7 +181,7 @@ class Hold:
 
 async def _open_probes(world: World, fault_id: str, pairs: Sequence[Pair]) -> dict[Pair, HoldProbe]:
     """Open test connections between a few pairs of hosts that no fault cuts, and return those that have opened."""
-    probed_pairs = _uncut(world, pairs)[:PROBES_MAX]
+    probed_pairs = _unpartitioned_pairs(world, pairs)[:PROBES_MAX]
     probes = await asyncio.gather(*(_holds(world).probe(fault_id, pair) for pair in probed_pairs))
     return {pair: probe for pair, probe in zip(probed_pairs, probes, strict=True) if probe is not None}
 
@@ -182,7 +192,7 @@ def _involves_producer(pairs: Sequence[Pair], roles: Mapping[str, RoleReport]) -
     return any(producer_hosts.intersection(pair) for pair in pairs)
 
 
-def _uncut(world: World, pairs: Sequence[Pair]) -> list[Pair]:
+def _unpartitioned_pairs(world: World, pairs: Sequence[Pair]) -> list[Pair]:
     """Return the pairs of hosts that no active fault cuts in either direction."""
     cut = world.ledger.cut_links()
     return [(a, b) for a, b in pairs if (a, b) not in cut and (b, a) not in cut]
@@ -199,9 +209,12 @@ def _holds(world: World) -> HeldConnections:
 
 
 def _parse_hold(request: Request) -> FaultSpec:
-    """Return the fault for a text such as ``hold:leader,to=followers``."""
+    """Parse a fault such as ``hold:leader,to=followers``, which stalls the open TCP connections between these hosts.
+
+    The returned spec has a factory for the fault, and the `names` of the nodes and groups that the cluster must have.
+    """
     target = request.target_selector
-    peers = _parse_peers(request)
+    peers = _parse_peers(request)  # None for all other hosts
     both_ends = target if peers is None else f"{target}+{peers}"
     build_fault = partial(Hold, word=target, to=peers or "")
     return request.spec(build_fault, names=names_in(request.text, both_ends))

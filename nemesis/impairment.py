@@ -247,11 +247,15 @@ class _Expectation:
                 yield f"{median_ms:.2f} ms where {self.intended.delay_s * 1000:g} ms are meant"
 
     def _accepts_delay(self, median_ms: float) -> bool:
-        """Return whether a measured delay is close to the intended one, and closer to it than to the previous one."""
+        """Return whether a measured delay is close to the intended one, and closer to it than to the previous one.
+
+        With `allows_worse_link`, any longer delay passes, too.
+        """
         intended_ms = self.intended.delay_s * 1000
         if self.allows_worse_link and median_ms >= intended_ms:
             return True
         shortest_ms = _shortest_delay_ms(self.intended) - EARLY_MS  # a kernel timer may fire early
+        # The upper bound allows for a busy machine.
         is_in_range = shortest_ms <= median_ms <= _longest_median_ms(self.intended)
         return is_in_range and not _looks_unchanged(median_ms, intended_ms, previous=self.previous.delay_s * 1000)
 

@@ -122,17 +122,17 @@ class Add:
         Raises FaultError if no spare node is left.
         """
         del fault_id
-        members = _members(world)
+        membership_api = _members(world)
         roles = await world.roles.roles()
         groups = list(dict.fromkeys(report.group for report in roles.values() if report.group))
-        # Partitions on the same nodes all get the new replica, so any of them can name the spare.
+        # Groups on the same nodes, such as Kafka's partitions, all get the new node.
         self._groups = _groups_sharing_nodes(roles, self.asked or world.rng.choice(groups))
-        node = await members.spare(self._groups[0])
+        node = await membership_api.spare(self._groups[0])  # they share their spare nodes, too
         if node is None:
             raise FaultError(f"{self._groups[0]} has no spare node left to add")
         self._node = node
-        what = await members.join(node)
-        return Done((node,), what, world.now_ns())
+        description = await membership_api.join(node)
+        return Done((node,), description, world.now_ns())
 
     async def prove_injected(self, world: World) -> Proof:
         """Verify that the added node and the other members report a committed configuration in which it is a voter."""
@@ -186,21 +186,23 @@ class Remove:
         Raises FaultError unless the target is a single voter, and if an earlier change of members is half done.
         """
         del fault_id
-        members = _members(world)
-        await self._choose_voter(world, members)
+        membership_api = _members(world)
+        await self._choose_node_and_groups(world, membership_api)
         new_leader = ""  # the node to ask first; empty for no preference
         evidence: dict[str, object] = {}
         if self._by_elected:
+            # Waits for the next election in the first group.
             election = await moment_of(world, Moment.ELECTED, self._groups[0])
             new_leader = election.node
             evidence = election_evidence(election)
         check_removal_allowed(world, self._node)
         begun_ns = world.now_ns()
-        self._was_requested = True
-        description = await members.leave(self._node, stop=self._stop, by=new_leader)
+        self._was_requested = True  # from now on, the healing may have to add the node again
+        # With `stop`, the node's process is ended after the removal.
+        description = await membership_api.leave(self._node, stop=self._stop, by=new_leader)
         return Done((self._node,), description, world.now_ns(), evidence, t_begun_ns=begun_ns)
 
-    async def _choose_voter(self, world: World, members: Members) -> None:
+    async def _choose_node_and_groups(self, world: World, members: Members) -> None:
         """Store the node to remove in `_node`, and the replica groups (or partitions) that it must leave in `_groups`.
 
         Raises FaultError unless the target is exactly one node, and a voter.
@@ -289,26 +291,30 @@ def _followed_groups(report: RoleReport) -> list[str]:
     return [replica.group for replica in in_each_group([report]) if replica.role is Role.SLAVE]
 
 
-def _groups_sharing_nodes(roles: Mapping[str, RoleReport], name: str) -> list[str]:
-    """Return the names of all replica groups that run on the same nodes as `name`, and so change members together.
+def _groups_sharing_nodes(roles: Mapping[str, RoleReport], group_name: str) -> list[str]:
+    """Return the replica groups that run on the same nodes as `group_name`, and so change members together.
 
-    In Kafka, a partition's name gives all partitions. A RocketMQ group has its own nodes, and gives only itself.
+    Kafka's partitions share the brokers, so all are returned. A RocketMQ group has its own nodes, so only it is.
     """
-    replicas = in_each_group(_nodes_hosting(roles, name))  # one report for each node and each group that it is in
+    replicas = in_each_group(_nodes_hosting(roles, group_name))  # one report for each node and each group that it is in
     groups = {replica.group for replica in replicas if replica.role is not Role.UNKNOWN}  # leaders and followers
-    return sorted(groups) or [name]  # `name` alone if no replica is known
+    return sorted(groups) or [group_name]  # `group_name` alone if no replica is known
 
 
-def _nodes_hosting(roles: Mapping[str, RoleReport], name: str) -> list[RoleReport]:
-    """Return the reports of all nodes in the node group `name`.
+def _nodes_hosting(report_by_node: Mapping[str, RoleReport], partition_or_group: str) -> list[RoleReport]:
+    """Return the reports of all nodes in the node groups that host a partition, or in the node group of that name.
 
-    If `name` is a partition, use the node groups of its replicas instead. A node's `parts` are its partitions, and a
-    partition's `group` is its name.
+    `node.group` is a node group, such as "broker-a". `partition.group` is the name of a partition.
     """
-    node_groups = {node.group for node in roles.values() for partition in node.parts if partition.group == name}
-    if not node_groups:
-        node_groups = {name}
-    return [node for node in roles.values() if node.group in node_groups]
+    node_groups = {
+        node.group
+        for node in report_by_node.values()
+        for partition in node.parts
+        if partition.group == partition_or_group
+    }
+    if not node_groups:  # no partition has that name
+        node_groups = {partition_or_group}
+    return [node for node in report_by_node.values() if node.group in node_groups]
 
 
 async def _prove_membership_in_all(world: World, groups: Sequence[str], node: str, *, votes: bool) -> Proof:
@@ -360,8 +366,7 @@ def _voters_agree(reported: Mapping[str, Configuration], node: str, *, votes: bo
 def _agreed_voters(answers: Mapping[str, Configuration]) -> frozenset[str] | None:
     """Return the voter set on which a replica group agrees, given each node's reported configuration; else None.
 
-    All nodes that list themselves as voters must report the same committed set. They must be a majority of it, and no
-    other node of that set may have answered.
+    The nodes that list themselves as voters must all report the same committed set, and be a majority of it.
     """
     self_declared_voters = {node for node, answer in answers.items() if node in answer.voters}
     voters = _common_committed_voters([answers[node] for node in self_declared_voters])
@@ -369,6 +374,7 @@ def _agreed_voters(answers: Mapping[str, Configuration]) -> frozenset[str] | Non
         return None
     answering_voters = voters.intersection(answers)
     has_majority = len(answering_voters) > len(voters) // 2
+    # The two sets differ if a node of `voters` has answered that it is no voter, which is a disagreement.
     return voters if has_majority and answering_voters == self_declared_voters else None
 
 
@@ -419,10 +425,11 @@ TRANSFER: Final = Kind(
 
 
 def _parse_add(request: Request) -> FaultSpec:
-    """Return the step for a text such as ``add:broker-a,back=yes``. The history shows it without its options."""
+    """Parse a step such as ``add:broker-a,back=yes``, which adds a spare node to a replica group."""
     group = request.stated_target  # empty for a random group
     build_step = partial(Add, group, back=request.switch("back"))  # back=yes: the healing removes the node again
     required_groups = (group,) if group else ()
+    # `Add` takes the group in place of a description. ``shown={}`` keeps the options out of the history.
     return request.spec(make=lambda _description: build_step(), shown={}, names=required_groups)
 
 
@@ -443,13 +450,13 @@ ADD: Final = Kind(
 
 
 def _parse_remove(request: Request) -> FaultSpec:
-    """Return the step for a text such as ``remove:follower,back=yes,stop=no,by=elected``."""
+    """Parse a step such as ``remove:follower,back=yes``, which removes a node from its replica group."""
     build_step = partial(
         Remove,
-        word=request.target_selector,
-        back=request.switch("back"),
-        stop=request.switch("stop", default="yes"),
-        by_elected=_asks_next_leader(request),
+        word=request.target_selector,  # the node to remove
+        back=request.switch("back"),  # yes or no: the healing adds it again
+        stop=request.switch("stop", default="yes"),  # yes or no: its process is ended, too
+        by_elected=_asks_next_leader(request),  # send the request to the winner of the next election
     )
     return request.spec(build_step)
 

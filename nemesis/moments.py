@@ -47,13 +47,15 @@ class AtMoment:
         """Wrap a fault that waits for `trigger`. `asked` is its text for the history.
 
         `make` builds the real fault for the node at which the trigger occurs. Until then `inner` is a placeholder.
+        `needs_roles` says that its targets depend on who leads at that time.
         """
         self.inner = inner
         self._fault_for_node = make
         self._trigger = trigger
         self._needs_current_roles = needs_roles
         self._was_triggered = False
-        self._blocked_operation: tuple[FileTrap, FileOperation] | None = None
+        # Set if the trigger is a file operation: the trap blocks the node just before that operation.
+        self._trap_and_operation: tuple[FileTrap, FileOperation] | None = None
         self._was_node_restarted = False  # by another fault, while its file operation was blocked
         self.kind = inner.kind
         self.asked = asked
@@ -64,17 +66,17 @@ class AtMoment:
 
         Return what it did, with the trigger as further evidence. Raises what the fault raises, and MomentMissedError.
         """
-        with contextlib.ExitStack() as cleanup:
+        with contextlib.ExitStack() as cleanup:  # on exit, also releases a node blocked at a file operation
             # Fetch the nodes' roles during the wait, so that the fault can follow its trigger without delay.
             prefetched_roles = asyncio.ensure_future(world.roles.roles())
             cleanup.callback(prefetched_roles.cancel)
             node, trigger_evidence = await self._await_trigger(world, prefetched_roles, cleanup)
             triggered_ns = world.now_ns()
-            await asyncio.sleep(self._trigger.after_s)
+            await asyncio.sleep(self._trigger.after_s)  # the optional delay after the trigger
             world = await self._with_cached_roles_if_possible(world, prefetched_roles)
             done = await self._inject_for_node(world, fault_id, node)
         # If the trigger was a file operation, its node has been blocked there until now.
-        done = self._account_for_blocked_operation(world, done, blocked_since_ns=triggered_ns)
+        done = self._record_file_trigger(world, done, blocked_since_ns=triggered_ns)
         return dataclasses.replace(done, evidence={**trigger_evidence, **done.evidence})
 
     async def _with_cached_roles_if_possible(self, world: World, roles: Awaitable[Mapping[str, RoleReport]]) -> World:
@@ -84,21 +86,21 @@ class AtMoment:
         """
         if self._needs_current_roles:
             return world
-        return dataclasses.replace(world, roles=_EarlierRoles(world, await roles))
+        return dataclasses.replace(world, roles=_PrefetchedRoles(world, await roles))
 
     async def _inject_for_node(self, world: World, fault_id: str, node: str) -> Done:
         """Build the fault for the node at which the trigger occurred, and inject it. The result has a start time."""
-        self.inner = self._fault_for_node(node)
+        self.inner = self._fault_for_node(node)  # replaces the placeholder
         self._was_triggered = True
-        self._unblock_for_clean_shutdown()
+        self._release_file_operation_for_sigterm()  # a node that its trigger has blocked could not shut down
         begun_ns = world.now_ns()
         done = await self.inner.inject(world, fault_id)
         return dataclasses.replace(done, t_begun_ns=begun_ns) if done.t_begun_ns is None else done
 
-    def _unblock_for_clean_shutdown(self) -> None:
+    def _release_file_operation_for_sigterm(self) -> None:
         """If the fault is a SIGTERM, release the node that is blocked at a file operation: it must run to shut down."""
-        if self._blocked_operation is not None and isinstance(self.inner, Terminate):
-            trap, _operation = self._blocked_operation
+        if self._trap_and_operation is not None and isinstance(self.inner, Terminate):
+            trap, _operation = self._trap_and_operation
             trap.release()
 
     async def prove_injected(self, world: World) -> Proof:
@@ -115,18 +117,19 @@ class AtMoment:
         """Return the wrapped fault's proof of healing; one that holds if its trigger never occurred."""
         return await self.inner.prove_healed(world) if self._was_triggered else Proof.of(True)
 
-    def _account_for_blocked_operation(self, world: World, done: Done, *, blocked_since_ns: int) -> Done:
+    def _record_file_trigger(self, world: World, done: Done, *, blocked_since_ns: int) -> Done:
         """If a file operation triggered the fault, return the result `done` with that operation and an earlier start.
 
         The node was blocked at the operation and may have answered nobody, so the fault counts from `blocked_since_ns`.
+        Also note whether the node has crashed there, or was restarted first.
         """
-        if self._blocked_operation is None:
+        if self._trap_and_operation is None:
             return done
-        file_watch, operation = self._blocked_operation
+        trap, operation = self._trap_and_operation
         # After a restart the fault has hit the wrong process, which `prove_injected` reports.
         self._was_node_restarted = world.processes.incarnation(operation.node) != operation.incarnation
         if self._has_crashed_at(operation, done):
-            file_watch.note_crash(operation)  # later faults with nth=new skip this kind of operation
+            trap.note_crash(operation)  # so that later faults can choose an untested kind of operation
         what = f"{done.what}, when {operation.node} was about to {operation.action}"
         return dataclasses.replace(done, what=what, t_begun_ns=blocked_since_ns)
 
@@ -137,14 +140,15 @@ class AtMoment:
         return hit_blocked_process and not was_clean_shutdown
 
     async def _await_trigger(
-        self, world: World, roles: Awaitable[Mapping[str, RoleReport]], cleanup: contextlib.ExitStack
+        self, world: World, pending_roles: Awaitable[Mapping[str, RoleReport]], cleanup: contextlib.ExitStack
     ) -> tuple[str, dict[str, object]]:
         """Wait for the event of the option ``when=``. Return the node at which it occurred, and the evidence.
 
-        A node that comes to an awaited file operation stays blocked there until ``cleanup`` is closed.
+        The event is an election, a file operation, a log line or a lagging replica. At a file operation, the node stays
+        blocked until `cleanup` is closed.
         """
         event = self._trigger.state
-        nodes = await self._watched_nodes(world, roles)
+        nodes = await self._watched_nodes(world, pending_roles)
         if isinstance(event, Moment):  # "elected" or "voter"
             return await _await_election(world, event, nodes, self._trigger.within_s)
         if isinstance(event, FileMoment):
@@ -161,28 +165,29 @@ class AtMoment:
         trap = await world.files.arm(awaited, nodes)
         cleanup.callback(trap.release)
         operation = await in_time(world, trap.operation(), _missed_text(awaited), nodes, self._trigger.within_s)
-        self._blocked_operation = trap, operation
+        self._trap_and_operation = trap, operation
         return operation
 
-    async def _watched_nodes(self, world: World, roles: Awaitable[Mapping[str, RoleReport]]) -> tuple[str, ...]:
+    async def _watched_nodes(self, world: World, pending_roles: Awaitable[Mapping[str, RoleReport]]) -> tuple[str, ...]:
         """Return the nodes whose events can trigger the fault, from an option such as ``of=leader+broker-b``.
 
         The name of a group stands for all its nodes. An empty result means all nodes of the cluster.
         """
-        words = [word.strip() for word in self._trigger.of.split("+") if word]
-        if set(words) <= set(world.processes.nodes()):  # only node names, so there is no need to await the roles
-            return tuple(words)
-        reports = await roles
+        selectors = [selector.strip() for selector in self._trigger.of.split("+") if selector]
+        if set(selectors) <= set(world.processes.nodes()):  # none, or only node names: no roles are needed
+            return tuple(selectors)
+        reports = await pending_roles
         groups = _group_names(reports)
-        targets = [f"{word}/all" if word in groups else word for word in words]
-        return resolve("+".join(targets), reports, world.rng)
+        targets = [f"{selector}/all" if selector in groups else selector for selector in selectors]
+        return resolve("+".join(targets), reports, world.rng)  # a selector such as "follower" draws a random node
 
 
 async def _await_election(
     world: World, event: Moment, nodes: tuple[str, ...], within_s: float | None
 ) -> tuple[str, dict[str, object]]:
     """Wait until one of the nodes votes or is elected, as `event` says. Return that node and the history's evidence."""
-    election = await moment_of(world, event, nodes=nodes, within_s=within_s)
+    election = await moment_of(world, event, nodes=nodes, within_s=within_s)  # waits for it
+    # Every trigger ("moment") is recorded with its type ("word"), its node and the observation ("saw").
     trigger_evidence = {"word": event.value, "node": election.node, "saw": f"term {election.term}"}
     return election.node, {**election_evidence(election), "moment": trigger_evidence}
 
@@ -195,13 +200,14 @@ async def _await_log_or_lag(
         raise UnsupportedError("when: the nodes of this cluster cannot be watched")
     if isinstance(awaited, LogPattern):
         event_name = LOG
-        description = f"logged a line with {awaited.text!r}"
+        timeout_text = f"logged a line with {awaited.text!r}"
         watching = world.watch.logged(awaited, nodes)
     else:
-        event_name = awaited.value
-        description = f"was {awaited.value.replace('-', ' ')}"
+        event_name = awaited.value  # "behind" or "catching-up"
+        timeout_text = f"was {awaited.value.replace('-', ' ')}"
         watching = world.watch.lagging(awaited, nodes)
-    sighting = await in_time(world, watching, description, nodes, within_s)
+    sighting = await in_time(world, watching, timeout_text, nodes, within_s)
+    # The history calls a trigger "moment", its type "word", and the observation "saw".
     return sighting.node, {"moment": {"word": event_name, "node": sighting.node, "saw": sighting.saw}}
 
 
@@ -224,15 +230,15 @@ def _missed_text(moment: FileMoment) -> str:
     return f"came to the file operation {moment.text}{repetitions}"
 
 
-class _EarlierRoles:
+class _PrefetchedRoles:
     """The roles from before a wait, with the present states of the processes. Implements `Roles`."""
 
     def __init__(self, world: World, reports: Mapping[str, RoleReport]) -> None:
-        """Cache earlier role `reports` for one use, after which the cache is None.
+        """Cache the role `reports` from before a fault's trigger, so that choosing its targets causes no delay.
 
-        Nodes may have died or been paused since, so each report gets the current state of its process.
+        Nodes may have died or been paused since, so each node that the lab runs gets its current process state.
         """
-        self._live_roles: Roles = world.roles
+        self._live_roles: Roles = world.roles  # answers every request but the first
         self._cached_reports: Mapping[str, RoleReport] | None = {
             node: _with_state(report, world.processes.state(node)) if node in world.processes.nodes() else report
             for node, report in reports.items()

@@ -42,7 +42,10 @@ def awaits_election(target: str) -> bool:
 def parse_after(text: str, asked: str, when: Mapping[str, str]) -> float:
     """Return the delay between a fault's trigger and its injection: 0.2 for ``kill:elected,after=200ms``; by default 0.
 
-    `asked` is the fault's target, and `when` has its timing options. Raises CatalogueError if it has no trigger.
+    `text`: the whole fault, for error messages.
+    `asked`: its target, such as "elected".
+    `when`: its trigger options, such as {"after": "200ms"}.
+    Raises CatalogueError for a delay without a trigger ("moment").
     """
     if "after" not in when:
         return 0.0

@@ -62,8 +62,9 @@ class Partition:
     ) -> None:
         """`asked` is the fault's text for the history, and `word` its target, such as "leader".
 
-        `components` are sides that are written out, as in ``[[a,b],[c]]``. `clients` and `name_servers` say on which
-        side these hosts are. `places_clients` is False if `clients` is only a default.
+        `components`: explicitly listed sides, as in ``[[a,b],[c]]``.
+        `clients`, `name_servers`: where these hosts are placed; `Stand.MEMBER` treats them like any other host.
+        `places_clients`: False if `clients` is only a default.
         """
         self.kind = kind
         self.asked = asked
@@ -143,7 +144,10 @@ class Partition:
         return Done((), description, done_ns, {"lever": network_report})
 
     async def prove_healed(self, world: World) -> Proof:
-        """Verify that the partition is gone now, and that no packets leaked through it just before its healing."""
+        """Verify that the partition is gone now, and that no packets leaked through it just before its healing.
+
+        `heal` has stored the leaking links in `_leaks_at_healing`. The history lists them as "lapsed".
+        """
         # Probe all pairs of hosts, then run other faults' link checks that this partition had prevented.
         proof = await prove_deferred_links(world, await prove_matrix(world))
         if self._leaks_at_healing is None:  # the measurement failed
@@ -202,13 +206,16 @@ class Partition:
         should_spare_clients = world.clients_stay_connected and not self._is_client_side_explicit
         if should_spare_clients:
             with contextlib.suppress(FaultError):  # without the clients, there may be too few hosts for this shape
-                return self._cut_sparing_clients(hosts, roles, world.rng)
+                return self._exempt_clients_and_plan_cut(hosts, roles, world.rng)
         return self.cut_among(hosts, roles, world.rng)
 
-    def _cut_sparing_clients(self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random) -> Cut:
-        """Return the links to cut if the clients stay connected to all hosts (`Stand.FREE`).
+    def _exempt_clients_and_plan_cut(
+        self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random
+    ) -> Cut:
+        """Exempt the clients from this partition (`Stand.FREE`), and return the links to cut among the other hosts.
 
-        `_client_side` keeps that setting, unless no such cut exists and FaultError is raised.
+        The exemption stays, since the partition's description reads it. On FaultError it is undone, so that the caller
+        can try again with the clients.
         """
         previous_side = self._client_side
         self._client_side = Stand.FREE
@@ -227,20 +234,22 @@ class Partition:
 
     def _cut_for_shape(self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random) -> Cut:
         """Return the links to cut for this partition's shape, such as halves or a ring. There may be none."""
-        if self._shape is Shape.NAMED:
-            return self._cut_between_components(hosts, roles, rng)
-        if self._shape is Shape.NAME_SERVERS:
+        if self._shape is Shape.NAMED:  # as in [[a,b],[c]]
+            return self._cut_between_listed_sides(hosts, roles, rng)
+        if self._shape is Shape.NAME_SERVERS:  # each is a target, loses all its links, and forms its own side
             name_servers = _hosts_of(roles, Role.NAME_SERVER)
             return Cut(
                 tuple(name_servers), grudge.isolate_each(hosts, name_servers), tuple((host,) for host in name_servers)
             )
         if self._shape is Shape.REPLICATION:
             return self._cut_within_groups(roles)
-        if self._shape in _RANDOM_SHAPES:
+        if self._shape in _RANDOM_SHAPES:  # halves, ring, bridge
             return self._random_cut(hosts, roles, rng)
-        return self._cut_around_targets(hosts, roles, rng)
+        return self._cut_around_targets(hosts, roles, rng)  # isolation, in one direction or both
 
-    def _cut_between_components(self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random) -> Cut:
+    def _cut_between_listed_sides(
+        self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random
+    ) -> Cut:
         """Return the links to cut between explicitly listed sides, as in ``[[client-1],[leader]]``.
 
         The first side is recorded as the fault's targets.
@@ -479,55 +488,65 @@ def _parse_side(text: str, key: str, value: str) -> Stand:
 
 
 def _parse_sides(text: str, options: Mapping[str, str], shape: Shape) -> tuple[Stand, Stand]:
-    """Return on which side of a partition the clients and the name servers are, from options such as ``clients=split``.
+    """Return how a network partition places (clients, name servers), from options such as ``clients=split``.
 
-    Raises CatalogueError if the partition's shape does not allow that.
+    `Stand.FREE` keeps all their links, and `Stand.MEMBER` treats them like any other host. Raises CatalogueError if the
+    partition's shape does not allow the placement.
     """
-    default = Stand.FREE if shape in (Shape.RING, Shape.BRIDGE) else Stand.MEMBER  # exempt, or like any other host
+    default = Stand.FREE if shape in (Shape.RING, Shape.BRIDGE) else Stand.MEMBER
     sides = {key: _parse_side(text, key, options.get(key, default.value)) for key in ("clients", "namesrvs")}
     if options and shape in _SHAPES_WITHOUT_OPTIONS:
         raise CatalogueError(f"{text}: {shape.value} partitions have no options")
-    if shape in _RANDOM_SHAPES:
-        _check_sides_need_no_target(text, sides)
+    if shape in _RANDOM_SHAPES:  # these have no target
+        _reject_sides_relative_to_target(text, sides)
     return sides["clients"], sides["namesrvs"]
 
 
-def _check_sides_need_no_target(text: str, side_by_option: Mapping[str, Stand]) -> None:
+def _reject_sides_relative_to_target(text: str, side_by_option: Mapping[str, Stand]) -> None:
     """Raise CatalogueError for an option such as ``clients=with``, which places hosts relative to a target."""
     for option, side in side_by_option.items():
         if side in (Stand.WITH, Stand.AGAINST, Stand.SPLIT):
             raise CatalogueError(f"{text}: {option}={side.value} needs a partition around a target")
 
 
-def _names_in_shape(text: str, shape: Shape, target: str, components: Sequence[Sequence[str]]) -> tuple[str, ...]:
-    """Return the names of nodes, hosts and groups that a partition mentions. `text` only serves error messages."""
-    if components:
-        members = [name for component in components for name in component]
-        return names_in(text, "+".join(members))
+def _names_in_shape(
+    text_for_errors: str, shape: Shape, target: str, listed_sides: Sequence[Sequence[str]]
+) -> tuple[str, ...]:
+    """Return the node, host and group names in a partition's sides or target, without keywords such as "leader".
+
+    The sides ``[[client-1],[leader]]`` give ("client-1",), as does the target ``client-1+leader``.
+    """
+    if listed_sides:
+        members = [name for side in listed_sides for name in side]
+        return names_in(text_for_errors, "+".join(members))
     if not target:
         return ()
     if shape is Shape.REPLICATION:  # its target is always the name of a group, and never a role
         return (target,)
-    return names_in(text, target)
+    return names_in(text_for_errors, target)
 
 
 def _parse_partition(request: Request) -> FaultSpec:
-    """Return the fault for a text such as ``partition:isolate-leader,clients=split``."""
+    """Return the fault for a text such as ``partition:isolate-leader,clients=split``.
+
+    The returned spec has a factory for the fault, and the `names` of the nodes and groups that the cluster must have.
+    """
     text = request.text
-    shape, target, components = parse_shape(text, request.stated_target)
+    shape, target, listed_sides = parse_shape(text, request.stated_target)
     client_side, name_server_side = _parse_sides(text, request.options, shape)
+    # Unless the text mentions the clients, the workload may exempt them from the partition.
     mentions_clients = "clients" in request.options or names_clients(text)
     build_fault = partial(
         Partition,
         shape=shape,
         word=target,
-        components=components,
+        components=listed_sides,
         clients=client_side,
         name_servers=name_server_side,
         after_s=request.after_s,
         places_clients=mentions_clients,
     )
-    return request.spec(build_fault, names=_names_in_shape(text, shape, target, components))
+    return request.spec(build_fault, names=_names_in_shape(text, shape, target, listed_sides))
 
 
 PARTITION: Final = Kind(

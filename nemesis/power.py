@@ -42,7 +42,7 @@ STATES: Final = 2 * FIRST_JOURNALED_STATE
 DRAWN_STATES: Final = {"any": range(FIRST_JOURNALED_STATE), "journaled": range(FIRST_JOURNALED_STATE, STATES)}
 """The words for a crash state that is drawn, each with the numbers from which it draws."""
 _NOT_DRAWN_YET: Final = CrashState(0)
-_STATE: Final = re.compile(r"1?[0-9]{1,6}")
+_STATE_NUMBER: Final = re.compile(r"1?[0-9]{1,6}")
 
 
 class Power(Kill):
@@ -89,9 +89,10 @@ class Power(Kill):
         if candidates is not None:
             self._unsynced_outcome = CrashState(world.rng.randrange(candidates.start, candidates.stop))
         done = await super().inject(world, fault_id)
-        if not isinstance(self._unsynced_outcome, CrashState):
+        if not isinstance(self._unsynced_outcome, CrashState):  # a named outcome, such as "torn"
             return done
         number = self._unsynced_outcome.number
+        # "replay" has the option that repeats this outcome, such as state=17.
         state_evidence = {"crash_state": number, "replay": {"state": str(number)}}
         return dataclasses.replace(done, evidence={**done.evidence, **state_evidence})
 
@@ -110,7 +111,7 @@ class Power(Kill):
 
     async def prove_healed(self, world: World) -> Proof:
         """Verify that the hosts are reachable again, and if so, that their restarted nodes answer."""
-        # Probe all pairs of hosts, then run other faults' link checks that the power cut had prevented.
+        # `prove_matrix` probes all pairs of hosts. `prove_deferred_links` adds other faults' postponed link checks.
         network_proof = await prove_deferred_links(world, await prove_matrix(world))
         return await super().prove_healed(world) if network_proof.verified is Verified.TRUE else network_proof
 
@@ -174,13 +175,14 @@ class Power(Kill):
     async def _check_injected(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
         """Return whether the target is dead and its disk has lost power, and the evidence.
 
-        Of two test files that were written before the cut, only the synced one must be left.
+        Of two test files that were written before the cut, only the synced one must be left. If the fault was to damage
+        unsynced data, as with ``tail=torn``, the node must have had some.
         """
         is_dead, evidence = await super()._check_injected(world, target)
-        survivors = await _disks(world).canaries(target.node)
-        has_lost_power = survivors.synced and not survivors.unsynced
-        holds = is_dead and has_lost_power and self._could_damage_as_requested(survivors.unsynced_bytes)
-        return holds, {**evidence, **_disk_evidence(survivors, with_damage=self.damages)}
+        disk_report = await _disks(world).canaries(target.node)
+        has_lost_power = disk_report.synced and not disk_report.unsynced
+        is_verified = is_dead and has_lost_power and self._could_damage_as_requested(disk_report.unsynced_bytes)
+        return is_verified, {**evidence, **_disk_evidence(disk_report, with_damage=self.damages)}
 
     def _could_damage_as_requested(self, unsynced_bytes: int) -> bool:
         """Return False if an option such as ``tail=torn`` was to damage unsynced data, and the node had none."""
@@ -189,14 +191,14 @@ class Power(Kill):
         return unsynced_bytes > 0 if needs_unsynced_data else True
 
 
-def _states_to_draw(tail: Tail | CrashState | range | None) -> range | None:
-    """Return the range from which to draw a power cut's crash state, a number that decides which unsynced data stays.
+def _states_to_draw(requested_outcome: Tail | CrashState | range | None) -> range | None:
+    """Return the numbers from which a power cut draws its crash state, which decides what unsynced data survives.
 
-    Return None if `tail` already fixes that outcome.
+    A range gives itself, and None the default range. A fixed outcome (`Tail`, `CrashState`) needs no draw: return None.
     """
-    if tail is None:  # stands for the option state=any
+    if requested_outcome is None:  # stands for the option state=any
         return DRAWN_STATES["any"]
-    return tail if isinstance(tail, range) else None
+    return requested_outcome if isinstance(requested_outcome, range) else None
 
 
 def _disk_evidence(kept: Canaries, *, with_damage: bool) -> dict[str, object]:
@@ -229,20 +231,21 @@ def _disks(world: World) -> Disks:
 def _parse_tail(text: str, options: Mapping[str, str]) -> Tail | CrashState | range:
     """Parse the option that says what a power cut leaves of unsynced data. Raises CatalogueError.
 
-    ``tail=torn`` gives a `Tail`, ``state=17`` a `CrashState`, and ``state=any`` the range of state numbers to draw
-    from.
+    ``tail=torn``: a named outcome (`Tail`). Without an option, all unsynced data is lost.
+    ``state=17``: a numbered, repeatable outcome (`CrashState`).
+    ``state=any``, or ``state=journaled`` for what ext4 or XFS can leave: a range of such numbers to draw from.
     """
     if "tail" not in options and "state" not in options:
         return Tail.GONE
     if "tail" in options and "state" in options:
         raise CatalogueError(f"{text}: tail and state both say what is left of unsynced data; leave one out")
-    if (state := options.get("state")) is None:
+    if (state := options.get("state")) is None:  # only tail= is given
         if options["tail"] not in TAILS:
             raise CatalogueError(f"{text}: tail={options['tail']}{render_nearest(options['tail'], TAILS)}")
         return Tail(options["tail"])
     if state in DRAWN_STATES:
         return DRAWN_STATES[state]
-    if not _STATE.fullmatch(state):
+    if not _STATE_NUMBER.fullmatch(state):
         raise CatalogueError(f"{text}: state={state} is neither any, journaled nor a number below {STATES}")
     return CrashState(int(state))
 

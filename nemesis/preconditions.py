@@ -37,18 +37,18 @@ class NoClientProcessError(FaultError):
 async def check_preconditions(spec: FaultSpec, world: World) -> None:
     """Raise FaultError if the fault has no suitable target in the cluster's current state. Nothing is injected."""
     fault = spec.fault()
-    if _has_no_target_yet(spec, fault):
+    if _is_target_chosen_later_or_unneeded(spec, fault):  # as for kill:elected; nothing can be checked yet
         return
     target, _, _options = spec.asked.partition(",")  # as in "leader,signal=TERM"
-    if isinstance(fault, Deploy):
+    if isinstance(fault, Deploy):  # it acts on consumers, not on nodes
         fault.chosen_consumers(world)  # raises if there are none
     elif world.broker_groups is not None and spec.effects.has(Effect.ADDS_GROUP, Effect.REMOVES_GROUP):
         _check_group_change(spec, target, await world.roles.roles(), world)
     else:
-        await _check_targets_with_retry(spec, fault, target, world)
+        await _check_targets_now_or_after_election(spec, fault, target, world)
 
 
-def _has_no_target_yet(spec: FaultSpec, fault: Fault) -> bool:
+def _is_target_chosen_later_or_unneeded(spec: FaultSpec, fault: Fault) -> bool:
     """Return whether a later event chooses the fault's target, or it needs none."""
     return (
         isinstance(fault, AtMoment)  # kill:leader,when=catching-up
@@ -57,7 +57,7 @@ def _has_no_target_yet(spec: FaultSpec, fault: Fault) -> bool:
     )
 
 
-async def _check_targets_with_retry(spec: FaultSpec, fault: Fault, target: str, world: World) -> None:
+async def _check_targets_now_or_after_election(spec: FaultSpec, fault: Fault, target: str, world: World) -> None:
     """Raise FaultError if the fault can act on its target neither now nor after a pending leader election."""
     roles = await world.roles.roles()
     try:
@@ -84,21 +84,24 @@ def _check_targets(spec: FaultSpec, fault: Fault, selector: str, roles: Mapping[
     `fault` is an instance of `spec` for this dry run. The random generator is copied, so that the injection later draws
     the same nodes.
     """
-    # transfer:restarted also accepts a node that leads already, so the node only has to exist.
+    # ``transfer:restarted`` accepts a node that leads already, which the general checks below would reject.
     if selector.endswith(RESTARTED) and spec.effects.has(Effect.TRANSFERS_LEADERSHIP):
         resolve(selector, roles, copy.copy(world.rng))  # raises if no node was restarted
         return
-    _check_targets_exist(fault, roles, world)
+    _check_targets_suit_fault(fault, roles, world)
     allowed_states = _allowed_process_states(spec, fault)
     if allowed_states is not None:
         _check_process_states(selector, allowed_states, roles, world)
 
 
-def _check_targets_exist(fault: Fault, roles: Mapping[str, RoleReport], world: World) -> None:
-    """Let the fault choose its targets as a dry run, which raises FaultError if it finds no suitable ones."""
-    has_disk_per_node = world.disks is not None
+def _check_targets_suit_fault(fault: Fault, roles: Mapping[str, RoleReport], world: World) -> None:
+    """Let the fault choose its targets as a dry run, which raises FaultError if it finds no suitable ones.
+
+    The random generator is copied, so that the real injection draws the same nodes.
+    """
+    has_disk_per_node = world.disks is not None  # then even a proxy has a data directory (store) to lose
     check_reach(fault, world.network.hosts(), roles, copy.copy(world.rng), all_have_stores=has_disk_per_node)
-    if isinstance(fault, Block):
+    if isinstance(fault, Block):  # blocking a port also needs two hosts, and a listener on that port
         fault.hosts_among(world, roles, copy.copy(world.rng))
 
 
@@ -114,11 +117,14 @@ def _allowed_process_states(spec: FaultSpec, fault: Fault) -> tuple[NodeState, .
 def _check_process_states(
     selector: str, allowed: tuple[NodeState, ...], roles: Mapping[str, RoleReport], world: World
 ) -> None:
-    """Raise FaultError unless each node that `selector` selects has a process in one of the `allowed` states."""
+    """Raise FaultError unless each node that `selector` selects has a process in one of the `allowed` states.
+
+    The random generator is copied, so that the real injection draws the same nodes.
+    """
     for node in resolve(selector, roles, copy.copy(world.rng)):
         if roles[node].role is Role.CLIENT and roles[node].site in selector.split("+"):
-            continue  # the fault of a whole zone leaves its clients running
-        if node not in world.processes.nodes():
+            continue  # selected through its zone, as in "site-a+site-b"; such a fault leaves clients running
+        if node not in world.processes.nodes():  # a client host without a client process
             raise NoClientProcessError(f"none of the lab's clients run on {node}")
         if (state := world.processes.state(node)) not in allowed:
             raise TargetDownError(node, state)

@@ -40,9 +40,10 @@ class Kill(ProcessFault):
         return await world.processes.start(target.node)
 
     def _report_crash(self, world: World, restarts: Restarts, node: str) -> None:
-        """Report that this fault has crashed the node.
+        """Tell the restart manager (`restarts`) that this fault has crashed the node, before it is started again.
 
-        If a file operation of that node triggered the fault, include its `call` (such as "rename") and `path`.
+        If a file operation of that node triggered the fault, include its `call` (such as "rename") and `path`. The
+        manager may inspect the node's files only if no other fault is active on the node.
         """
         trigger = world.ledger.moments.get(self._fault_id, {})  # the event of the option when=, if any
         operation = trigger if trigger.get("node") == node else {}
@@ -80,8 +81,9 @@ class Kill(ProcessFault):
         if other_faults := _faults_on_dead_node(world, node):  # their healing will start it
             return True, {"ended_again": f"left to {', '.join(other_faults)}"}
         if was_restarted and world.restarts is not None:
+            # This records the failure, and returns its text.
             return False, {"reason": world.restarts.report_failed_start(node, self._fault_id)}
-        return False, {}
+        return False, {}  # it was never restarted, or this cluster takes no reports of failed starts
 
     def _reason_to_skip(self, world: World, target: TargetNode) -> str | None:
         """Return why the healing need not start the target, or None if it must."""
@@ -134,8 +136,8 @@ class Destroy(Kill):
         return await super().heal(world)
 
     async def prove_healed(self, world: World) -> Proof:
-        """Return the proof that the targets are still destroyed, or with ``rejoin=yes`` that they answer again."""
-        if self.permanent:
+        """Verify that the targets answer again or, if the fault is permanent, that they are still destroyed."""
+        if self.permanent:  # nothing was healed, so repeat the injection's check, with no failed nodes (`refused`)
             return await self._prove(world, self._targets, self._check_injected, refused={})
         return await super().prove_healed(world)
 
@@ -297,8 +299,9 @@ def _parse_destroy(request: Request) -> FaultSpec:
 
     `spec_after_window` handles the optional ``window=``, a short stop of replication before the kill.
     """
-    # The history shows the options only with a window. `rejoin` alone follows from the event's field `permanent`.
+    # The history need not show `rejoin`: it already records whether a fault is permanent.
     shown_options = request.options if "window" in request.options else {}
+    # With rejoin=yes, the healing starts the node again, empty.
     return spec_after_window(request, Destroy, shown=shown_options, rejoin=request.switch("rejoin"))
 
 

@@ -35,15 +35,16 @@ class ProcessFault(ABC):
     def __init__(
         self, asked: str, *, word: str = "", after_s: float = 0.0, window: WindowRequest | None = None
     ) -> None:
-        """For ``kill:leader,signal=TERM``, `word` is the target "leader", and `asked` is all that follows the colon.
+        """Prepare a fault on the processes of the nodes that `word` selects, such as "leader".
 
+        `asked` is the fault's text for the history, such as "leader,signal=TERM", and the default for `word`.
         `window` asks for a short stop of the targets' replication or fsyncs just before the fault.
         """
         self.asked = asked
         self._target_selector = word or asked
-        self._delay_after_election_s = after_s  # for a target such as "elected"
+        self._delay_after_election_s = after_s  # for the target "elected", the next election's winner
         self._window_request = window
-        self._window: RiskWindow | None = None
+        self._window: RiskWindow | None = None  # carries out that stop; set by `inject`
         self._fault_id = ""
         self._targets: list[TargetNode] = []
         self._error_by_node: dict[str, str] = {}
@@ -58,11 +59,14 @@ class ProcessFault(ABC):
         """
         self._fault_id = fault_id
         roles = await roles_for(self._target_selector, world)
-        nodes, election_evidence = await self._await_targets(world, roles)
+        nodes, election_evidence = await self._await_targets(world, roles)  # "elected" waits for an election
+        # For the history: also record which nodes coordinate consumer groups.
         evidence = election_evidence | _coordinator_evidence(roles)
         if self._window_request is None:
             return await self._inject_on_nodes(world, nodes, evidence)
-        self._window = RiskWindow(self._window_request, world, fault_id, nodes=_run_by_lab(world, nodes), roles=roles)
+        self._window = RiskWindow(
+            self._window_request, world, fault_id, nodes=_lab_managed_nodes(world, nodes), roles=roles
+        )
         return await self._inject_after_window(self._window, world, nodes, evidence)
 
     async def _await_targets(
@@ -73,16 +77,17 @@ class ProcessFault(ABC):
         The targets "elected" and "voter" first wait for the next election; for all others the details are empty. If the
         test plan allows it, nodes in an unsuitable state, such as dead, are left out.
         """
-        selector, election_evidence = await await_election_target(
+        # This replaces "elected" or "voter" with a node's name, and returns any other selector at once.
+        selector, election_details = await await_election_target(
             self._target_selector, world, self._delay_after_election_s
         )
         nodes = self._select_nodes(world, selector, roles)
-        if not election_evidence:  # after an election, the node serves already and must be hit now
-            await asyncio.gather(*(self._wait_until_serving(world, node) for node in _run_by_lab(world, nodes)))
+        if not election_details:  # after an election, the node serves already and must be hit now
+            await asyncio.gather(*(self._wait_until_serving(world, node) for node in _lab_managed_nodes(world, nodes)))
         may_skip_down_nodes = world.ledger.skips_missed
         if may_skip_down_nodes:
             nodes = self._hittable_nodes(world, nodes)
-        return nodes, election_evidence
+        return nodes, election_details
 
     def _select_nodes(self, world: World, selector: str, roles: Mapping[str, RoleReport]) -> tuple[str, ...]:
         """Return the nodes that a target such as "leader" or the zone "site-b" selects.
@@ -102,27 +107,30 @@ class ProcessFault(ABC):
         The links that the window has cut are restored, unless this kind of fault keeps them cut until its healing.
         """
         try:
-            await window.run()
+            await window.run()  # returns with replication or fsyncs still stopped
             done = await self._inject_on_nodes(world, nodes, {**evidence, "window": window.evidence()})
         except (Exception, asyncio.CancelledError):
             await window.abandon()  # resumes replication and fsyncs
             raise
         done = replace(done, what=f"{done.what}, {window.text()}")
         if self.keeps_window_cut:
-            return replace(done, cut=done.cut | window.pairs)
-        await window.end_cut()
+            return replace(done, cut=done.cut | window.pairs)  # record the window's links as cut by this fault
+        await window.end_cut()  # restores the links; fsyncs are stopped only before a power cut
         return done
 
     async def _inject_on_nodes(self, world: World, nodes: Sequence[str], evidence: Mapping[str, object]) -> Done:
-        """Inject the fault on all nodes at once. Return what was done, with `evidence` added."""
-        targets = [snapshot_target(world, node) for node in _run_by_lab(world, nodes)]
+        """Inject the fault on all nodes at once. Return what was done, with `evidence` added.
+
+        Nodes that fail, or that the lab does not run, are stored in `_error_by_node`. Raises FaultError if all fail.
+        """
+        targets = [snapshot_target(world, node) for node in _lab_managed_nodes(world, nodes)]
         unknown_node_errors = _errors_for_unknown_nodes(world, nodes)
         begun_ns = world.now_ns()
-        cut_links = await self._reserve_and_prepare(world, targets)
+        cut_links = await self._reserve_and_prepare(world, targets)  # only a power cut disconnects its targets
         descriptions, errors = await on_all_targets(targets, lambda target: self._inject_one(world, target))
         done_ns = world.now_ns()
         self._error_by_node = unknown_node_errors | errors
-        self._keep_hit_targets_or_raise(world, targets)
+        self._keep_hit_targets_or_raise(world, targets)  # sets `_targets` to those without an error
         return Done(
             targets=self._target_names(),
             what=render_outcome(descriptions, self._error_by_node),
@@ -140,7 +148,7 @@ class ProcessFault(ABC):
         """
         world.ledger.add_nodes(self._fault_id, [target.node for target in targets])
         try:
-            return await self._apply_to_all(world, targets)
+            return await self._apply_to_all(world, targets)  # the preparation hook, which precedes the injection
         except Exception:
             world.ledger.remove_nodes(self._fault_id)
             raise
@@ -172,6 +180,7 @@ class ProcessFault(ABC):
         """Heal all targets at once, except those that a later fault affects too: its healing restores them."""
         if self._window is not None:  # the option window= may have cut their replication links before the fault
             await self._window.end_cut()
+        # The next line and `prove_healed` leave out these nodes.
         self._held_by_other_faults = self._targets_of_later_faults(world)
         return await self._heal_targets(world, self._targets_free_of_other_faults())
 
@@ -186,9 +195,10 @@ class ProcessFault(ABC):
         to_heal = [target for target in targets if skip_reasons[target.node] is None]
         healed_texts, self._error_by_node = await on_all_targets(to_heal, lambda target: self._heal_one(world, target))
         done_ns = world.now_ns()
-        world.ledger.remove_nodes(self._fault_id)
+        world.ledger.remove_nodes(self._fault_id)  # from the record of active faults
         skipped_texts = [f"{node} {reason}" for node, reason in skip_reasons.items() if reason is not None]
         description = render_outcome(healed_texts + skipped_texts, self._error_by_node) or "nothing to heal"
+        # The evidence lists the nodes that `heal` has left for other faults to heal.
         return Done(tuple(target.node for target in targets), description, done_ns, dict(self._held_by_other_faults))
 
     async def prove_healed(self, world: World) -> Proof:
@@ -235,7 +245,7 @@ class ProcessFault(ABC):
         A node that the lab does not run stays, so that the injection reports it as an error.
         """
         allowed_states = self.hits
-        states = {node: world.processes.state(node) for node in _run_by_lab(world, nodes)}
+        states = {node: world.processes.state(node) for node in _lab_managed_nodes(world, nodes)}
         in_wrong_state = {node for node, state in states.items() if state not in allowed_states}
         if nodes and in_wrong_state.issuperset(nodes):
             raise TargetError(", ".join(f"{node} is {state.value}" for node, state in states.items()))
@@ -273,7 +283,7 @@ class ProcessFault(ABC):
         return {"pids": {target.node: target.pid for target in self._targets}}
 
 
-def _run_by_lab(world: World, nodes: Sequence[str]) -> list[str]:
+def _lab_managed_nodes(world: World, nodes: Sequence[str]) -> list[str]:
     """Return those of the nodes whose processes the lab controls."""
     return [node for node in nodes if node in world.processes.nodes()]
 

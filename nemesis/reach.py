@@ -36,7 +36,9 @@ WITHOUT_TARGET: Final = (
 )
 """The effects of the faults that name no node."""
 _VERBS: Final[Mapping[type, str]] = {Terminate: "send SIGTERM to", Destroy: "destroy"}
-_NO_PROCESS: Final = "the lab cannot {} clients; it can kill them with SIGKILL, pause them, or break their network"
+_UNSUPPORTED_ON_CLIENTS: Final = (
+    "the lab cannot {} clients; it can kill them with SIGKILL, pause them, or break their network"
+)
 _MOMENT_TARGET: Final = re.compile(rf"(?<!when=)(?<!by=)\b({'|'.join((*MOMENT_WORDS, THAT_NODE))})\b")
 
 
@@ -57,7 +59,7 @@ def check_reach(
     unwrapped = fault.inner if isinstance(fault, AtMoment) else fault  # `AtMoment` only adds the wait for a trigger
     if isinstance(unwrapped, Partition | DegradedLink | Hold | CommandStep):  # these have their own target selection
         _dry_run_target_choice(unwrapped, hosts, roles, rng)
-    elif not effects.has(*WITHOUT_TARGET):
+    elif not effects.has(*WITHOUT_TARGET):  # it acts on nodes, unlike a change of the topic, for example
         targets = [roles[node] for node in resolve(target_selector, roles, rng)]
         _check_targets(unwrapped, effects, target_selector, targets)
         if _needs_stored_data(unwrapped, effects, all_have_stores=all_have_stores):
@@ -82,14 +84,15 @@ def _dry_run_target_choice(
 
 
 def _needs_stored_data(fault: Fault, effects: Effects, *, all_have_stores: bool) -> bool:
-    """Return whether a fault is pointless on a node that writes no data, such as a proxy.
+    """Return whether a fault needs a target that stores data, and so cannot act on a proxy or a name server.
 
-    `all_have_stores` says that even such nodes have a data directory (store).
+    Corrupting unsynced writes always needs one. Deleting the data directory (store) does too, unless every node has
+    such a directory (`all_have_stores`).
     """
     if isinstance(fault, Power) and fault.damages:  # it corrupts unsynced writes
         return True
     deletes_store = effects.has(Effect.LOSES_STORE)
-    return deletes_store and not all_have_stores  # an empty store can be deleted, too
+    return deletes_store and not all_have_stores
 
 
 def _reject_stateless_targets(targets: Sequence[RoleReport]) -> None:
@@ -137,15 +140,19 @@ def _check_process_fault_on_clients(fault: Fault, targets: Sequence[RoleReport])
     has_client = any(target.role is Role.CLIENT for target in targets)
     if has_client and type(fault) not in (Kill, Pause):
         verb = _VERBS.get(type(fault), f"apply {fault.kind} to")
-        raise FaultError(_NO_PROCESS.format(verb))
+        raise FaultError(_UNSUPPORTED_ON_CLIENTS.format(verb))
 
 
 def _check_role(fault: Fault, effects: Effects, selector: str, target: RoleReport) -> None:
-    """Raise FaultError if the fault cannot act on a node with the target's role."""
+    """Raise FaultError if the fault cannot act on a node with the target's role.
+
+    A rolling restart cannot act on a client. Faults on replicas (`FOR_BROKERS`) need a broker. Faults that make their
+    target the leader (`FOR_FOLLOWERS`) need one that does not yet lead all its replica groups.
+    """
     if effects.has(Effect.RESTARTS_PROCESS) and target.role is Role.CLIENT:
-        raise FaultError(_NO_PROCESS.format(fault.kind))
+        raise FaultError(_UNSUPPORTED_ON_CLIENTS.format(fault.kind))
     if effects.has(*FOR_BROKERS) and target.role not in BROKER_ROLES:
         raise FaultError(f"{fault.kind} acts on brokers, and {target.node} is none")
-    leads_all_its_groups = all(part.role is Role.MASTER for part in in_each_group([target]))
+    leads_all_its_groups = all(replica.role is Role.MASTER for replica in in_each_group([target]))
     if effects.has(*FOR_FOLLOWERS) and leads_all_its_groups:  # a promotion or a leadership transfer
         raise FaultError(f"{selector} includes the leader; name the follower that is to lead")

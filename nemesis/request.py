@@ -40,14 +40,14 @@ class FaultSpec:
     def check_names(self, nodes: Iterable[str], groups: Iterable[str]) -> None:
         """Raise CatalogueError if the fault names a node or group that the cluster does not have.
 
-        `names` come from its target, and `watched` from its trigger. The error may also suggest keywords such as
-        "leader" (`WORDS`).
+        It checks the names that its trigger watches (`watched`) and those in its target (`names`). Only `valid`
+        decides; `groups` and keywords such as "leader" (`WORDS`) are hints for the error message.
         """
         groups = list(groups)
         nodes_and_groups = [*nodes, *groups]
         self._check_known(self.watched, valid=nodes_and_groups, also_suggest=WORDS, groups=groups)
         targets_a_group = self.effects.has(Effect.ADDS_MEMBER, Effect.ADDS_GROUP, Effect.REMOVES_GROUP)
-        if targets_a_group:
+        if targets_a_group:  # as in add:broker-a, where a node's name is wrong
             self._check_known(self.names, valid=groups, also_suggest=(), groups=groups)
         else:
             self._check_known(self.names, valid=nodes_and_groups, also_suggest=WORDS, groups=groups)

@@ -52,6 +52,7 @@ class Restart:
         """Prepare the restart of `node` with a new version or settings (`change`).
 
         `successors` should take over its leadership; None means no handover. After `grace_s` it gets SIGKILL.
+        `has_other_faults` tells whether a slow start is excused. `options` and a subclass's `mark` only label the step.
         """
         self.node = node
         self.asked = ",".join(filter(None, (node, options, self.mark)))  # for the history, such as "broker-1,down=5s"
@@ -108,10 +109,13 @@ class Restart:
         return _Shutdown(text, ended_ns, was_drained=bool(drain_text))
 
     def _shutdown_evidence(self, world: World, handover: Handover) -> dict[str, object]:
-        """Return what the history records about the node's shutdown in a rolling restart."""
-        roll_id, _, _step_number = self._fault_id.rpartition(".")  # such as "up.2"
+        """Return what the history records about the node's shutdown in a rolling restart.
+
+        `handover` is the outcome of moving its leadership to other nodes.
+        """
+        roll_id, _, _step_number = self._fault_id.rpartition(".")  # "f1.2" is step 2 of the rolling restart "f1"
         evidence: dict[str, object] = {"roll": roll_id, "pids": {self.node: self._old_pid}, "handover": handover.value}
-        if self._successors is None:  # no handover was asked for
+        if self._successors is None:  # only a "patient" restart tries to hand over the leadership first
             evidence["patient"] = False
         if self._exceeded_grace and _terminator(world).ending(self.node) == "SIGKILL":
             evidence["overran"] = True  # it was killed at the end of its grace period
@@ -128,12 +132,13 @@ class Restart:
         return Handover.DONE if description else Handover.NONE, description
 
     async def _drain(self, world: World) -> str:
-        """Shut the node down with its vendor's signal for planned restarts, and return what was done.
+        """Shut the node down with its vendor's drain signal, on which it hands over its leadership and exits.
 
-        The result is empty, and the node still runs, if there is no such signal or no handover was asked for.
+        Return a description, or "" if the node was left running.
         """
-        if self._successors is None:
+        if self._successors is None:  # no handover was asked for
             return ""
+        # This gives "" if the system has no such signal.
         return await _restarts(world).drain(self.node, self._grace_s, self._fault_id)
 
     async def prove_injected(self, world: World) -> Proof:
@@ -190,45 +195,49 @@ class Restart:
     async def _prove_start_or_roll_back(self, world: World) -> Proof:
         """Wait for the started node, and check its version and settings. If it never answers, undo their change."""
         answer = await self._await_answer(world, self._change)
-        process = _process_evidence(world, self.node)
-        if answer is None:
-            return await self._handle_failed_start(world, _restarts(world), process)
-        if isinstance(answer, LeverError):
-            evidence = {self.node: process}
+        process_evidence = _process_evidence(world, self.node)
+        if answer is None:  # it has exited or stays silent
+            return await self._report_failure_and_roll_back(world, _restarts(world), process_evidence)
+        if isinstance(answer, LeverError):  # it is up, but the request failed
+            evidence = {self.node: process_evidence}
             return Proof.of(False, **evidence, reason=f"it does not report its version and settings: {answer}")
-        return self._prove_change(answer, process)
+        return self._proof_from_report(answer, process_evidence)
 
-    async def _handle_failed_start(self, world: World, restarts: Restarts, observed: dict[str, object]) -> Proof:
+    async def _report_failure_and_roll_back(
+        self, world: World, restarts: Restarts, process_evidence: dict[str, object]
+    ) -> Proof:
         """Report that the node did not come up, and roll back its new version or settings, if any.
 
-        The returned verification passes only if the node comes up after that rollback.
+        The verification passes if the node runs again after the rollback, since its shutdown is then healed. The failed
+        start is still kept in `failure`, which stops the rolling restart.
         """
-        # Without another fault to explain it, the failure is final: further starts will not help.
+        # Without another fault to explain it, the failure is final: retrying the same start will not help.
         self.failure = restarts.report_failed_start(self.node, self._fault_id, is_final=not self._has_other_faults())
-        evidence = {self.node: observed}
+        evidence = {self.node: process_evidence}
         if self._is_change_applied and await self._roll_back_and_start(world):
             return Proof.of(True, **evidence, undone=True)
         return Proof.of(False, **evidence, reason=self.failure)
 
-    def _prove_change(self, reported: Reported, observed: dict[str, object]) -> Proof:
-        """Verify that the restarted node reports the version and settings that it was started with.
+    def _proof_from_report(self, reported: Reported, node_evidence: dict[str, object]) -> Proof:
+        """Turn a restarted node's report of its version and settings into a verification result.
 
-        What it cannot report (`untold`) is only recorded. `observed` describes its process, and is extended in place.
+        It fails if the report lists `differences` from the requested values. The version, and the settings that the
+        node cannot report (`untold`), are added to `node_evidence` in place.
         """
-        self.untold = reported.untold
+        self.untold = reported.untold  # for the summary of the whole rolling restart
         if reported.version:
-            observed["version"] = reported.version
+            node_evidence["version"] = reported.version
         if reported.untold:
-            observed["untold"] = reported.untold
+            node_evidence["untold"] = reported.untold
         if reported.differences:
-            return Proof.of(False, **{self.node: observed}, reason="; ".join(reported.differences))
-        return Proof.of(True, **{self.node: observed})
+            return Proof.of(False, **{self.node: node_evidence}, reason="; ".join(reported.differences))
+        return Proof.of(True, **{self.node: node_evidence})
 
     async def _await_answer(self, world: World, change: Change) -> Reported | LeverError | None:
-        """Poll the started node until it reports its version and settings, and return that report.
+        """Poll the started node until it reports the version and settings that `change` sets. Return that report.
 
-        Return None as soon as it has exited for good. At the deadline, return the last request's error if the node is
-        up, and otherwise None.
+        Return None if the node is not up: it has exited for good, or is dead or silent at the deadline.
+        Return the last error if it is up, but requests still fail at the deadline. Other faults extend the deadline.
         """
         deadline = _StartDeadline(world.patience.start_s)
         while True:
@@ -271,11 +280,11 @@ class Restart:
 
     async def _roll_back_and_start(self, world: World) -> bool:
         """Restart the node with its previous version and settings. Return whether it answers, and report it if not."""
-        world.ledger.add_nodes(self._fault_id, [self.node])  # so that no supervisor starts it meanwhile
+        world.ledger.add_nodes(self._fault_id, [self.node])  # marks it as under a fault, so no supervisor starts it
         try:
             if world.processes.state(self.node) is not NodeState.DEAD:
                 await world.processes.kill(self.node, self._fault_id)
-            _restarts(world).undo(self.node)
+            _restarts(world).undo(self.node)  # restores the previous version and settings
             await world.processes.start(self.node)
         finally:
             world.ledger.remove_nodes(self._fault_id)

@@ -68,13 +68,14 @@ class RiskWindow:
         self._cut_id = f"{fault_id}/window"
         self._nodes = nodes
         self._led_groups = _groups_led_by(nodes, roles)
-        self.pairs = _links_to_cut(request, nodes, roles)  # (source, destination) hosts
+        # The (source, destination) links that stop replication when cut.
+        self.pairs = _links_to_cut(request, nodes, roles)
         self._is_cut = False
         self._nodes_with_blocked_fsync: list[str] = []
         self._leak_probe: asyncio.Future[Matrix] | None = None  # checks in the background that no packet passes the cut
 
-        # The stop may be attempted several times. The flags describe the last attempt.
-        self._may_be_blocked_by_older_send = False  # new sends may have queued behind an earlier message's fsync
+        # The stop is repeated if it does not show whether sends still succeed. The flags describe the last attempt.
+        self._may_be_queued_behind_older_send = False  # new sends may have queued behind an earlier message's fsync
         self._was_nothing_acknowledged = False
         self._attempt_spans_ns: list[tuple[int, int]] = []  # (begin, end) of each attempt
 
@@ -85,15 +86,15 @@ class RiskWindow:
         LeverError, the caller must call `abandon`.
         """
         self._check_has_followers()
-        is_conclusive = await self._attempt_until_conclusive()
+        is_conclusive = await self._stop_with_retries()
         if is_conclusive and self._needs_confirmation():  # no send was acknowledged, which may have been chance
             await self._let_cluster_recover()
-            await self._attempt_until_conclusive()  # the fault follows, whatever this shows
+            await self._stop_with_retries()  # the fault follows, whatever this shows
 
     def _check_has_followers(self) -> None:
         """Raise TargetError if replication is to stop, but the targets have no replication links (`pairs`)."""
         what_to_stop = self._request.stopped
-        if what_to_stop is not Stopped.FSYNC and not self.pairs:
+        if what_to_stop is not Stopped.FSYNC and not self.pairs:  # all values but FSYNC stop replication
             raise TargetError(f"window={what_to_stop}: no other node copies from {', '.join(self._nodes)}")
 
     def _needs_confirmation(self) -> bool:
@@ -107,7 +108,8 @@ class RiskWindow:
         """Return the (source, destination) replication links that were cut, but let a probe packet through."""
         if self._leak_probe is None:  # no links were cut
             return []
-        reachability = await self._leak_probe
+        reachability = await self._leak_probe  # a background task, started when the links (`pairs`) were cut
+        # `datagrams` has the links that passed new traffic, and `flows` those that passed established traffic.
         return sorted(self.pairs & (reachability.datagrams | reachability.flows))
 
     async def end_cut(self) -> None:
@@ -142,10 +144,10 @@ class RiskWindow:
             "groups": self._led_groups,  # the replica groups that the targets lead
             "cut": sorted(self.pairs),
             "earlier": earlier_attempts,
-            "may_be_stuck": self._may_be_blocked_by_older_send,  # sends may have queued behind an earlier fsync
+            "may_be_stuck": self._may_be_queued_behind_older_send,  # sends may have queued behind an earlier fsync
         }
 
-    async def _attempt_until_conclusive(self) -> bool:
+    async def _stop_with_retries(self) -> bool:
         """Stop replication or fsyncs up to `ATTEMPTS` times, until it is clear whether sends still succeed.
 
         Return whether it became clear. Both resume between the attempts, and stay stopped after the last one.
@@ -159,15 +161,15 @@ class RiskWindow:
     async def _let_cluster_recover(self) -> None:
         """Resume replication and fsyncs, and let the cluster recover before they are stopped again.
 
-        If the last stop may have caught a message in mid-fsync and so blocked all later sends, also wait for a moment
-        with no send in flight.
+        A message in flight at a stop can hang in its fsync, and all later sends queue behind it. If that may have
+        spoiled the last attempt, also wait until no send is in flight.
         """
         await self.abandon()  # resumes both
         recovery_s = 2 * self._request.longest_s  # TCP has backed off during the stop, and must retransmit
-        if self._world.sends is not None and self._may_be_blocked_by_older_send:
-            read_sends = self._world.sends.watch(self._led_groups)  # tracks all sends from now on
+        if self._world.sends is not None and self._may_be_queued_behind_older_send:
+            get_sends_so_far = self._world.sends.watch(self._led_groups)  # tracks all sends from now on
             await asyncio.sleep(recovery_s)
-            await _await_no_send_in_flight(read_sends, timeout_s=GAP_WAIT_WINDOWS * self._request.longest_s)
+            await _await_no_send_in_flight(get_sends_so_far, timeout_s=GAP_WAIT_WINDOWS * self._request.longest_s)
         else:
             await asyncio.sleep(recovery_s)
 
@@ -184,39 +186,40 @@ class RiskWindow:
     async def _attempt_under_load(self, sends: Sends) -> bool:
         """Stop replication or fsyncs, observe a few sends, and store the outcome and the time span of this attempt.
 
-        Return whether it is conclusive: a send was acknowledged, or one waited and was not just queued behind an older
-        message. `sends.watch` returns a function that reports the sends since that call.
+        Return whether the sends show if the broker still acknowledges during the stop. Each `sends.watch` returns a
+        function that reports the sends since that call.
         """
         read_all_sends = sends.watch(self._led_groups)  # includes the sends made while the stop takes effect
         await self._stop_replication_or_fsyncs()
         begin_ns = self._world.now_ns()
         sends_after_stop = await self._await_sends(sends.watch(self._led_groups))
-        self._may_be_blocked_by_older_send = self._may_older_send_block(read_all_sends())
-        self._was_nothing_acknowledged = not sends_after_stop.acknowledged
+        self._may_be_queued_behind_older_send = self._may_older_send_block(read_all_sends())
+        self._was_nothing_acknowledged = not sends_after_stop.acknowledged  # `run` may then repeat the stop
         is_conclusive = self._is_conclusive(sends_after_stop)
         self._attempt_spans_ns.append((begin_ns, self._world.now_ns()))
         return is_conclusive
 
-    def _may_older_send_block(self, since_stopping_began: SendsSeen) -> bool:
-        """Return whether new sends may be stuck behind a message that was in flight when fsyncs were blocked.
+    def _may_older_send_block(self, recent_sends: SendsSeen) -> bool:
+        """Return whether new sends may be queued behind a message that was in flight when fsyncs were stopped.
 
-        The sign is any acknowledgement since then: one node has synced that message, while another may hang in its
-        fsync and accept no further ones.
+        Example: node A syncs a message just before the stop, so it is acknowledged. Node B hangs in the fsync of the
+        same message, and takes no more. With several stopped nodes, any acknowledgement may therefore mean such a
+        queue.
         """
-        # Of the sends that began after the blocking started, and of those that began before it.
-        acknowledgements = since_stopping_began.acknowledged + since_stopping_began.acknowledged_older
+        # All acknowledgements since the stop began; `acknowledged_older` counts those of sends from before it.
+        acknowledgements = recent_sends.acknowledged + recent_sends.acknowledged_older
         return acknowledgements > 0 and len(self._nodes_with_blocked_fsync) > 1
 
     def _is_conclusive(self, sends: SendsSeen) -> bool:
         """Return whether the sends show if the broker acknowledges while its replication or fsyncs are stopped.
 
-        An acknowledged send shows that it does. An overdue send shows that it does not, unless that send may only be
-        queued behind an older message.
+        An acknowledged send shows that it does. A send that has waited long enough (overdue) shows that it does not,
+        unless it may only be queued behind an older message.
         """
         if sends.acknowledged > 0:
             return True
-        has_overdue_send = self._conclusive_sends(sends) > 0
-        return has_overdue_send and not self._may_be_blocked_by_older_send
+        has_overdue_send = self._count_acknowledged_or_overdue(sends) > 0  # none is acknowledged here
+        return has_overdue_send and not self._may_be_queued_behind_older_send
 
     async def _stop_replication_or_fsyncs(self) -> None:
         """Stop the targets' replication, their fsyncs, or both, as requested."""
@@ -255,18 +258,19 @@ class RiskWindow:
         while True:
             await asyncio.sleep(POLL_S)
             seen = read_sends()
-            if self._conclusive_sends(seen) >= SENDS or loop.time() + POLL_S > deadline:
+            if self._count_acknowledged_or_overdue(seen) >= SENDS or loop.time() + POLL_S > deadline:
                 return seen
 
-    def _conclusive_sends(self, seen: SendsSeen) -> int:
-        """Count the sends with a clear outcome: the acknowledged ones or, if more, those that had time to be answered.
+    def _count_acknowledged_or_overdue(self, seen: SendsSeen) -> int:
+        """Return a lower bound on the number of sends that are acknowledged or overdue.
 
-        That time is the fraction `ANSWER_SHARE` of the longest stop of replication or fsyncs (`longest_s`).
+        An unacknowledged send is overdue after the fraction `ANSWER_SHARE` of the longest stop of replication or fsyncs
+        (`longest_s`). The broker is then taken to be withholding its acknowledgement.
         """
         time_to_answer_ns = int(ANSWER_SHARE * self._request.longest_s * 1e9)
         cutoff_ns = self._world.now_ns() - time_to_answer_ns
         old_enough = sum(begun_ns <= cutoff_ns for begun_ns in seen.begun_ns)
-        return max(seen.acknowledged, old_enough)
+        return max(seen.acknowledged, old_enough)  # not the sum, since a send may be in both counts
 
     def _disks(self) -> SyncHoldingDisks:
         disks: object = self._world.disks
@@ -306,7 +310,10 @@ def _groups_led_by(nodes: Collection[str], roles: Mapping[str, RoleReport]) -> l
 
 
 def _links_to_cut(request: WindowRequest, nodes: Collection[str], roles: Mapping[str, RoleReport]) -> frozenset[Pair]:
-    """Return the (source, destination) links to cut in order to stop replication from `nodes`, as `request` asks."""
+    """Return the (source, destination) links to cut just before a fault on the target `nodes`.
+
+    `request` stops their replication to non-targets (`cuts_outside`), all their replication, or only their fsyncs.
+    """
     links = _links_to_peers(nodes, roles)
     if request.cuts_outside:  # the targets still replicate to each other
         target_hosts = {roles[node].host for node in nodes}

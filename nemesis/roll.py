@@ -79,9 +79,14 @@ class Roll:
     permanent = True
 
     def __init__(self, asked: str, *, word: str, change: Change, pace: Pace) -> None:
-        """For ``roll:brokers,version=9.1.0``, `word` is the target "brokers", and `asked` is all after the colon."""
+        """Prepare a rolling restart of the nodes that `word` selects, such as "brokers".
+
+        `change` has their new version and settings, and `pace` the waits between them. `asked` is the fault's text for
+        the history.
+        """
         self.asked = asked
-        self.surroundings = Surroundings()  # callbacks, which the scheduler of faults replaces
+        # Callbacks that record steps and report other faults. The fault scheduler replaces these defaults.
+        self.surroundings = Surroundings()
         self._target_selector = word
         self._change = change
         self._pace = pace
@@ -189,7 +194,11 @@ class Roll:
             await self._await_open_port(step, restarts, is_last=not remaining)
 
     def _next_node(self, remaining: Sequence[str], roles: Mapping[str, RoleReport], restarts: Restarts) -> str:
-        """Return the remaining node that comes first in the restart order; among equals, the one listed last."""
+        """Return the node to restart next: controllers and name servers first, then brokers, then proxies.
+
+        A careful (`is_patient`) restart takes leaders last. Ties go from the last node to the first, as in a Kubernetes
+        StatefulSet.
+        """
         return min(
             reversed(remaining),
             key=lambda node: _restart_order(roles.get(node), restarts, leaders_last=self._pace.is_patient),
@@ -198,8 +207,8 @@ class Roll:
     async def _stop_node(self, world: World, restarts: Restarts, fault_id: str, node: str) -> Step:
         """Shut one node down, and return its step of the rolling restart.
 
-        With ``wait=caught-up`` (`is_patient`), the node first hands its leadership to the nodes that are restarted
-        already. ``successors=None`` skips that handover.
+        A careful (`is_patient`) rolling restart passes the already restarted nodes as `successors`. The shutdown then
+        first hands the node's leadership to them.
         """
         restarted_nodes = [step.restart.node for step in self._node_restarts]
         step = self._new_step(
@@ -228,13 +237,14 @@ class Roll:
         if self._pace.settle_s and not is_last:
             await self._let_replicas_catch_up(restarts)
 
-    def _is_replication_blocked(self, restarts: Restarts, remaining: Sequence[str]) -> bool:
-        """Return whether a fixed leader has restarted with an empty store, while followers still have their old logs.
+    def _is_replication_blocked(self, restarts: Restarts, not_yet_restarted: Sequence[str]) -> bool:
+        """Return whether replication cannot resume until more nodes are restarted.
 
-        They cannot follow it until their own restart deletes their ephemeral stores.
+        A statically configured leader with ephemeral storage (`leads_when_empty`) restarts with an empty log. Its
+        followers are then ahead of it, and cannot follow until their own restart wipes their ephemeral storage.
         """
         has_empty_leader = any(restarts.leads_when_empty(step.restart.node) for step in self._node_restarts)
-        return has_empty_leader and any(restarts.is_ephemeral(node) for node in remaining)
+        return has_empty_leader and any(restarts.is_ephemeral(node) for node in not_yet_restarted)
 
     async def _choose_nodes(self, world: World, restarts: Restarts) -> tuple[tuple[str, ...], Mapping[str, RoleReport]]:
         """Return the nodes to restart, and each node's role. With ``wait=caught-up``, first await a healthy cluster."""
@@ -251,11 +261,12 @@ class Roll:
 
         `successors` are the nodes that should take over its leadership; None asks for no handover.
         """
+        # A `Replacement` also deletes the node's data, as when a pod is replaced.
         restart_class = Replacement if restarts.is_ephemeral(node) else Restart
-        _target, _, options = self.asked.partition(",")
+        _target, _, options = self.asked.partition(",")  # as in "brokers,down=5s"; they label the step
         restart = restart_class(node, options, self._change, successors, self._is_start_hindered, self._pace.grace_s)
         step_id = f"{fault_id}.{len(self._node_restarts) + 1}"
-        step = Step(restart, FaultRun(step_id, restart, world))
+        step = Step(restart, FaultRun(step_id, restart, world))  # `FaultRun` runs and verifies the restart
         self._node_restarts.append(step)
         return step
 
@@ -276,13 +287,20 @@ class Roll:
         return start
 
     async def _let_replicas_catch_up(self, restarts: Restarts) -> None:
-        """Wait until all replicas have caught up, at most for the time of the option ``settle``."""
+        """Wait until a health check has found no silent node or lagging replica ("obstacle") for `steady_s` seconds.
+
+        Give up silently after the option ``settle`` or the cluster's recovery timeout, whichever is shorter.
+        """
         limit_s = min(self._pace.settle_s, restarts.recover_s)
         await self._await_no_obstacles(limit_s, _new_health_check(restarts), steady_s=min(STEADY_S, limit_s))
 
-    async def _start_node(self, step: FaultRun, restarts: Restarts, node: str) -> Record:
-        """Start a stopped node, and return the record of that. A leader that returns empty gets its topic again."""
-        start_record = await self.surroundings.run_and_record(step, Action.HEAL)  # the start heals the shutdown
+    async def _start_node(self, shutdown: FaultRun, restarts: Restarts, node: str) -> Record:
+        """Start a stopped node, and return the record of that.
+
+        A statically configured leader with ephemeral storage (`leads_when_empty`) has lost the topic by its restart, so
+        the topic is created again.
+        """
+        start_record = await self.surroundings.run_and_record(shutdown, Action.HEAL)  # the start heals the shutdown
         is_back_as_empty_leader = start_record.verified is Verified.TRUE and restarts.leads_when_empty(node)
         if is_back_as_empty_leader:
             await restarts.restore_topic(node)
@@ -315,26 +333,26 @@ class Roll:
             raise RollStoppedError(found[0])
 
     async def _await_no_obstacles(
-        self, limit_s: float, obstacles: Callable[[], Awaitable[Sequence[str]]], steady_s: float
+        self, limit_s: float, list_problems: Callable[[], Awaitable[Sequence[str]]], steady_s: float
     ) -> Sequence[str]:
-        """Poll `obstacles` for problems, such as lagging replicas. Return () once there have been none for `steady_s`.
+        """Poll `list_problems` for problems, such as lagging replicas. Return () once there have been none for
+        `steady_s`.
 
-        At the timeout, `limit_s`, return the remaining problems. The timeout restarts while other faults are active,
-        but grows by at most `HELD_MOST_S`. Raises RollStoppedError if the load is stopped.
+        If there are still problems after `limit_s`, return them. Raises RollStoppedError if the test's load is stopped.
         """
         now = asyncio.get_running_loop().time
         deadline = now() + limit_s
-        hard_deadline = deadline + HELD_MOST_S
+        hard_deadline = deadline + HELD_MOST_S  # other faults cannot extend the wait beyond this
         healthy_since = None
         while not self.surroundings.is_stopped():
-            problems = await obstacles()
+            problems = await list_problems()
             if not problems:
                 healthy_since = now() if healthy_since is None else healthy_since
                 if now() - healthy_since >= steady_s:
                     return ()
             else:
                 healthy_since = None
-                if self.surroundings.has_other_faults():
+                if self.surroundings.has_other_faults():  # they may be the cause, so restart the timeout
                     deadline = min(now() + limit_s, hard_deadline)
                 if now() >= deadline:
                     return problems
@@ -359,8 +377,8 @@ class Roll:
             new_version = step.restart.version
             if new_version and new_version != old_version:
                 return {
-                    "unsupported": restarts.why_unsupported(old_version, new_version),
-                    "final_step": restarts.final_step,
+                    "unsupported": restarts.why_unsupported(old_version, new_version),  # a reason, if there is one
+                    "final_step": restarts.final_step,  # the system's step that finalizes an upgrade, if any
                     "previous": old_version,
                     "version": new_version,
                 }
@@ -425,8 +443,8 @@ def _restart_order(report: RoleReport | None, restarts: Restarts, *, leaders_las
 def _leadership_rank(report: RoleReport, restarts: Restarts) -> int:
     """Return a node's sort key in a rolling restart, lowest first: the number of partitions that it leads.
 
-    A statically configured leader that loses its data at a restart gets -1. It must restart before its followers, which
-    could not follow it with their longer logs.
+    Exception: a statically configured leader that loses its data at a restart (`leads_when_empty`) goes first. Its
+    followers are then ahead of its empty log, and can follow it only after their own restart.
     """
     if restarts.leads_when_empty(report.node):
         return -1

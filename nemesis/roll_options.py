@@ -37,12 +37,13 @@ def _parse_change(text: str, options: Mapping[str, str]) -> Change:
 
 
 def _check_pace_options(text: str, options: Mapping[str, str]) -> None:
-    """Raise CatalogueError if ``wait``, ``stop`` or ``start`` has an unknown value, or if options do not combine."""
+    """Raise CatalogueError if a rolling restart's timing option has an unknown value, or lacks an option it needs."""
+    # The allowed values of each option; the first is its default.
     choices = {"wait": ROLL_WAITS, "stop": ("one", "all"), "start": ("together", "ordered")}
     for key, values in choices.items():
         if key in options and options[key] not in values:
             raise CatalogueError(f"{text}: {key}={options[key]}{render_nearest(options[key], values)}")
-    # For example, the option `start` is valid only with stop=all.
+    # Option -> (other option, its required value): `start` is valid only with stop=all.
     requirements = {"start": ("stop", "all"), "wait": ("stop", "one"), "settle": ("wait", "port")}
     for key, (other_key, required_value) in requirements.items():
         default = choices[other_key][0]
@@ -65,9 +66,9 @@ def _parse_pace(text: str, options: Mapping[str, str]) -> Pace:
 
 def _parse_roll(request: Request) -> FaultSpec:
     """Return the rolling restart for a text such as ``roll:brokers,version=9.1.0``; with ``stop=all`` a full one."""
-    change = _parse_change(request.text, request.options)
-    pace = _parse_pace(request.text, request.options)
-    change, masked_options = _mask_secrets(change, request)
+    change = _parse_change(request.text, request.options)  # the new version and settings
+    pace = _parse_pace(request.text, request.options)  # the waits between the nodes
+    change, masked_options = _mask_secrets(change, request)  # only for display; the nodes get the real values
     fault_class = FullRestart if request.options.get("stop") == "all" else Roll
     build_fault = partial(fault_class, word=request.target_selector, change=change, pace=pace)
     spec = request.spec(build_fault, shown=masked_options)

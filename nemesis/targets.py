@@ -182,8 +182,11 @@ def has_leader(word: str, roles: Mapping[str, RoleReport]) -> bool:
 
 
 def _scopes_with_leader(reports: list[RoleReport]) -> set[str]:
-    """Return the groups (such as "broker-a") and the kinds of nodes (such as "controller") with a living leader."""
-    replicas = in_each_group(reports + _embedded_role_reports(reports))  # one for each node and group
+    """Return each prefix X for which the target ``X/leader`` has a living node.
+
+    A prefix is a replica group, such as "broker-a", or a kind of node, such as "controller".
+    """
+    replicas = in_each_group(reports + _second_roles_of_brokers(reports))  # one for each node and group
     leaders = [replica for replica in replicas if replica.role is Role.MASTER and replica.alive]
     return {leader.group for leader in leaders} | {leader.kind for leader in leaders}
 
@@ -211,7 +214,7 @@ def in_each_group(reports: Iterable[RoleReport]) -> list[RoleReport]:
     return replicas
 
 
-def _embedded_role_reports(reports: Iterable[RoleReport]) -> list[RoleReport]:
+def _second_roles_of_brokers(reports: Iterable[RoleReport]) -> list[RoleReport]:
     """Return an extra report for each broker with a second role (`hosted`), such as Kafka's controller.
 
     The extra report shows the broker as a member of only that role's group, such as "controller".
@@ -266,7 +269,7 @@ def _redirect_embedded_role(selector: str, reports: Sequence[RoleReport]) -> str
     "controller" becomes "controller/leader", the broker that is the active controller.
     """
     for role in _roles_inside_name_servers(reports):
-        selector = re.sub(rf"^{role}(?=s?$|/)", "namesrv", selector)  # also before a plural "s" or a slash
+        selector = re.sub(rf"^{role}(?=s?$|/)", "namesrv", selector)  # matches ROLE, ROLEs and ROLE/...
     return f"{selector}/leader" if _runs_only_inside_brokers(selector, reports) else selector
 
 
@@ -279,17 +282,21 @@ def _roles_inside_name_servers(reports: Sequence[RoleReport]) -> set[str]:
     return {membership.group for report in name_servers for membership in report.parts}
 
 
-def _runs_only_inside_brokers(role: str, reports: Sequence[RoleReport]) -> bool:
-    """Return whether a role has no nodes of its own, as Kafka's controllers have none in combined mode."""
-    embedded_roles = {report.group for report in _embedded_role_reports(reports)}
+def _runs_only_inside_brokers(role_name: str, reports: Sequence[RoleReport]) -> bool:
+    """Return whether a role has no nodes of its own, as Kafka's controllers have none in combined mode.
+
+    A node's main role is named by its `kind`. A broker's second role is reported as a `group` with that role's name.
+    """
+    embedded_roles = {report.group for report in _second_roles_of_brokers(reports)}
     standalone_roles = {report.kind for report in reports}
-    return role in embedded_roles - standalone_roles
+    return role_name in embedded_roles - standalone_roles
 
 
 def _candidates_in_scope(scope: str, keyword: str, reports: Sequence[RoleReport]) -> list[RoleReport]:
     """Return the nodes that the prefix (`scope`) of a target such as ``broker-a/leader`` stands for.
 
-    The prefix is a role, a site or a replica group. `keyword` follows the slash. Raises TargetError if nothing matches.
+    The first reading that matches wins: a non-broker role, any other role (`kind`) or a data centre (`site`), or a
+    replica group. `keyword` is the part after the slash. Raises TargetError if nothing matches.
     """
     candidates = (
         _relabelled_as_brokers(scope, keyword, reports)  # controller/majority
@@ -309,17 +316,20 @@ def _relabelled_as_brokers(kind: str, keyword: str, reports: Sequence[RoleReport
     """
     # A controller that runs inside a broker can be selected only as ``controller/leader``.
     wants_leader = ROLE_WORDS.get(keyword) is Role.MASTER
-    members = _helper_nodes(kind, reports, include_embedded=wants_leader)
-    generic_broker = Role.UNKNOWN  # counts as a broker; each report's `parts` still say who leads
+    members = _non_broker_nodes_of_kind(kind, reports, include_embedded=wants_leader)
+    generic_broker = Role.UNKNOWN  # the role of a broker that is not known to lead or follow
     return [replace(member, role=generic_broker, group=kind) for member in members]
 
 
-def _helper_nodes(kind: str, reports: Sequence[RoleReport], *, include_embedded: bool) -> list[RoleReport]:
-    """Return the non-brokers of a kind such as "controller", and optionally the brokers that run one inside."""
+def _non_broker_nodes_of_kind(kind: str, reports: Sequence[RoleReport], *, include_embedded: bool) -> list[RoleReport]:
+    """Return the dedicated nodes of a `kind` such as "controller". Their `role` is OTHER or NAME_SERVER.
+
+    With `include_embedded`, add the brokers that run it as a second role, which they report as a `group` of that name.
+    """
     standalone = [report for report in reports if report.kind == kind and report.role in (Role.OTHER, Role.NAME_SERVER)]
     if not include_embedded:
         return standalone
-    return standalone + [report for report in _embedded_role_reports(reports) if report.group == kind]
+    return standalone + [report for report in _second_roles_of_brokers(reports) if report.group == kind]
 
 
 def _by_word(word: str, reports: Sequence[RoleReport], rng: random.Random) -> Sequence[RoleReport]:
@@ -384,17 +394,18 @@ def _by_declared_role(word: str, reports: Sequence[RoleReport], rng: random.Rand
 
 
 def _candidates_for_role_word(word: str, reports: Sequence[RoleReport]) -> list[RoleReport]:
-    """Return all nodes with the role that `word` names, such as "leader" or "clients". Raises UnknownTargetError.
+    """Return the nodes from which a role word such as "leader" or "clients" selects. Raises UnknownTargetError.
 
-    Except for "broker", nodes that answer are preferred. A leader with an outdated epoch is left out.
+    "broker" gives all brokers, even dead ones. Other words give the nodes that answer, if any do. A leader (`MASTER`)
+    with an outdated epoch is left out.
     """
     singular = PLURALS.get(word, word)
     if singular == "broker":
         return _brokers(reports)
     if singular not in ROLE_WORDS:
         raise UnknownTargetError(word)
-    means_all = word.endswith("s")  # a plural must also include the nodes that are only slow to answer
-    members = _prefer_living(_nodes_acting_as(singular, reports), keep_slow=means_all)
+    is_plural = word.endswith("s")  # a plural must also include the nodes that are only slow to answer
+    members = _prefer_living(_nodes_acting_as(singular, reports), keep_slow=is_plural)
     if ROLE_WORDS[singular] is Role.MASTER:
         return [report for report in members if _has_newest_epoch(report, members)]
     return members
@@ -409,7 +420,11 @@ def _nodes_acting_as(role_name: str, reports: Sequence[RoleReport]) -> list[Role
 
 
 def _with_role(role: Role, reports: Sequence[RoleReport]) -> list[RoleReport]:
-    """Return the nodes with a role. A leader is listed once for each group (or partition) that it leads."""
+    """Return the nodes with a role. A leader is listed once for each group (or partition) that it leads.
+
+    A node's own `role` is MASTER if it leads any group. If that leaves no follower (SLAVE), followers are listed per
+    group, too.
+    """
     if role is Role.MASTER:
         return _replicas_with_role(Role.MASTER, reports)
     nodes = [report for report in reports if report.role is role]
@@ -436,7 +451,10 @@ def _with_longest_log(brokers: Sequence[RoleReport]) -> Sequence[RoleReport]:
 
 
 def _non_leader(brokers: Sequence[RoleReport], rng: random.Random) -> Sequence[RoleReport]:
-    """Draw a living broker that leads nothing, or else one that follows somewhere. Prefer the group coordinator."""
+    """Return a list with one random living broker for the target "non-leader"; empty if there is no candidate.
+
+    The consumer group's coordinator is preferred, since a fault on it also affects the consumers.
+    """
     candidates = _non_leader_candidates([broker for broker in brokers if broker.alive])
     coordinators = [broker for broker in candidates if broker.coordinates]
     return _draw_one(coordinators or candidates, rng)
@@ -468,14 +486,14 @@ def _singular_and_plurals(noun: str) -> tuple[str, ...]:
 def _has_system_specific_kind(report: RoleReport) -> bool:
     """Return whether a node's role name (`kind`) is special to its system, such as "controller".
 
-    Names that all systems share, such as "broker" or "proxy", are not, unless the system has declared its own role with
-    that name. Such a node has `Role.OTHER`.
+    That holds if the system has declared the role itself (`Role.OTHER`), or if the name is none of the built-in ones,
+    such as "broker", "proxy" or "leader".
     """
     if not report.kind:
         return False
-    shared_names = {*ROLE_WORDS, "broker"} - {PRODUCER, CONSUMER}  # a system may reuse these two
+    built_in_names = {*ROLE_WORDS, "broker"} - {PRODUCER, CONSUMER}  # a system may reuse these two
     is_declared_by_system = report.role is Role.OTHER
-    return is_declared_by_system or report.kind not in shared_names
+    return is_declared_by_system or report.kind not in built_in_names
 
 
 def _prefer_living(members: list[RoleReport], *, keep_slow: bool) -> list[RoleReport]:

@@ -51,8 +51,12 @@ class Unplug:
         )
 
     async def _choose_hosts(self, world: World) -> tuple[tuple[str, ...], dict[str, object]]:
-        """Return the targets' hosts. A target such as "elected" waits for an election, whose evidence is returned."""
-        roles = await roles_for(self._target_selector, world)
+        """Return (the targets' hosts, election details for the history).
+
+        The targets "elected" and "voter" wait for the next election, and become a node's name. Any other target stays
+        as it is, and its details are empty.
+        """
+        roles = await roles_for(self._target_selector, world)  # first, so that it adds no delay after the election
         selector, evidence = await await_election_target(self._target_selector, world, self._delay_after_election_s)
         hosts = dict.fromkeys(roles[node].host for node in resolve(selector, roles, world.rng))
         return tuple(hosts), evidence
@@ -79,12 +83,14 @@ class Unplug:
 
     @staticmethod
     async def _has_spare(world: World, host: str) -> bool:
-        """Whether a second interface has a carrier. The kernel reports a new carrier only after up to a second, so this
-        waits."""
+        """Return whether a host has at least two connected network interfaces.
+
+        This polls, since the kernel takes up to a second to report a new link signal (carrier).
+        """
         cables = _cables(world)
 
         async def has_two_carriers() -> bool:
-            return sum(cables.plugged(host)) > 1
+            return sum(cables.plugged(host)) > 1  # `plugged` has one bool per interface
 
         interface_count = len(cables.plugged(host))
         return interface_count > 1 and await poll(world, has_two_carriers, world.patience.matrix_s)

@@ -90,10 +90,11 @@ async def await_election_target(word: str, world: World, after_s: float = 0.0) -
     is returned at once, with {}. Raises FaultError if no election comes, and UnsupportedError if the system has none.
     """
     targets = [target.strip() for target in word.split("+")]
-    parsed_targets = [_election_target(target) for target in targets]
-    awaited = dict.fromkeys(target for target in parsed_targets if target is not None)
+    parsed_targets = [_election_target(target) for target in targets]  # None for an ordinary target
+    awaited = dict.fromkeys(target for target in parsed_targets if target is not None)  # an ordered set
     if not awaited:
         return word, {}
+    # `moment_of` waits for the next win or vote in a group.
     elections = await asyncio.gather(*(moment_of(world, target.event, target.group) for target in awaited))
     await asyncio.sleep(after_s)
     election_by_target = dict(zip(awaited, elections, strict=True))
@@ -137,7 +138,8 @@ async def in_time(
     within_s = world.patience.moment_s if within_s is None else within_s
     trigger = asyncio.ensure_future(coming)
     load_end = asyncio.ensure_future(world.ledger.waiting_ended.wait())
-    world.ledger.note_wait()  # announces that the fault now waits; the `trigger` task must be created before this
+    # Wake those who wait for this fault to be armed. `trigger` was scheduled first, so it starts before they do.
+    world.ledger.note_wait()
     try:
         await asyncio.wait((trigger, load_end), timeout=within_s, return_when=asyncio.FIRST_COMPLETED)
         if trigger.done() and not load_end.done():

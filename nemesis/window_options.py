@@ -68,11 +68,14 @@ def _parse_what_to_stop(text: str, value: str) -> Stopped:
 
 
 def _check_window_fits_fault(text: str, what_to_stop: Stopped) -> None:
-    """Raise CatalogueError if the fault `text` cannot follow a short stop of fsyncs or replication (window)."""
+    """Raise CatalogueError if the fault `text` does not support its option ``window=``.
+
+    That option stops fsyncs, or cuts replication links, just before the fault.
+    """
     effects = effects_of(text)
     if what_to_stop is Stopped.FSYNC and not effects.has(Effect.LOSES_UNSYNCED):
         raise CatalogueError(f"{text}: an fsync matters only to a power cut; write window=replication, or use power")
-    # Only destroy without rejoin=yes is permanent. No healing would restore the links cut to stop replication.
+    # A permanent fault (destroy without rejoin=yes) is never healed, so the links would stay cut.
     if effects.permanent:
         raise CatalogueError(f"{text}: the cut of this window lasts until the healing; add rejoin=yes")
 

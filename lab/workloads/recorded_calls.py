@@ -63,24 +63,27 @@ def needed_reads(journals: Iterable[Path], model: ModelTraits) -> list[Operation
     """
     if not model.reads:  # the names of the data model's read operations
         return []
-    distinct_reads: dict[bytes, Operation] = {}  # by their JSON
+    read_by_json: dict[bytes, Operation] = {}  # drops duplicates; a list argument is not hashable
     used_keys: dict[str | int | None, None] = {}  # an ordered set
     operations = (call.operation() for call in _calls(journals) if call.type == "invoke")
     for operation in operations:
         used_keys[operation.key] = None
         read = _as_read(operation, model)
         if read is not None:
-            distinct_reads[msgspec.json.encode(read)] = read
-    reads = list(distinct_reads.values())
-    template = reads[0] if reads else Operation(model.reads[0])
-    read_keys = {read.key for read in reads}
-    return reads + [replace(template, key=key) for key in used_keys if key not in read_keys]
+            read_by_json[msgspec.json.encode(read)] = read
+    reads = list(read_by_json.values())
+    template = reads[0] if reads else Operation(model.reads[0])  # if none was recorded, a read without an argument
+    covered_keys = {read.key for read in reads}
+    return reads + [replace(template, key=key) for key in used_keys if key not in covered_keys]
 
 
 def _as_read(operation: Operation, model: ModelTraits) -> Operation | None:
-    """Return an operation if it is a read, and otherwise None. In key-value models, any call with ``[key, value]``
-    becomes the read ``[key, None]``."""
+    """Return a read that fetches the state which `operation` has used; None if none can be derived from it.
+
+    In key-value models, a call with the argument ``[k, v]`` gives the read ``[k, None]``. Any other read gives itself.
+    """
     if model.name in _MODELS_WITH_PAIRS and isinstance(operation.value, list) and operation.value:
+        # `model.reads` has the names of the read operations. `operation.key` is separate from ``k``, and is kept.
         return Operation(model.reads[0], [operation.value[0], None], key=operation.key)
     return operation if operation.name in model.reads else None
 
