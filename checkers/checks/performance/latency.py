@@ -82,20 +82,21 @@ def _record_measurements(facts: Facts, findings: Findings, sends: _TimedSends) -
     _record_quantiles(findings, _send_rows(sends, phases) + delivery_rows)
     findings.details["queues ms"] = _by_queue(facts, sends.acknowledged, sends.took)
     findings.details["histogram ms"] = _histogram(sends.took[sends.acknowledged])
+    # A row's "censored" is its number of undelivered messages.
     whole_run_row = next((row for row in delivery_rows if row["phase"] == "all"), None)
     _record_counts(facts, findings, sends, never_delivered=whole_run_row["censored"] if whole_run_row else 0)
     return whole_run_row
 
 
 def _timed_sends(facts: Facts) -> _TimedSends:
-    """Return the latency and the outcome of every send. Latency counts from the time for which the send was scheduled.
+    """Return each send's outcome, and its latency (`took`) counted from its scheduled time (`due`).
 
-    Not part of the load are the lab's end-of-queue markers, later sends, and sends whose own client was hit by a fault.
+    The load excludes the lab's end-of-queue markers, sends after the load's end, and sends of clients hit by a fault.
     """
     history = facts.history
     sends = history.sends
     due = history.intended_times()
-    returned_at = history.events.time[sends.returned]
+    returned_at = history.events.time[sends.returned]  # meaningless for a send that never returned
     is_end_marker = sends.is_end_marker
     began_under_load = history.events.time[sends.invoked] <= facts.span.load_end
     is_client_faulty = disturbed(history, facts.windows, sends.process, due, returned_at)
@@ -108,7 +109,7 @@ def _timed_sends(facts: Facts) -> _TimedSends:
         is_part_of_load=is_part_of_load,
         has_returned=has_returned,
         acknowledged=is_part_of_load & (answer == PROMISED) & has_returned,
-        weakly_acknowledged=is_part_of_load & (answer == WEAKER),
+        weakly_acknowledged=is_part_of_load & (answer == WEAKER),  # answered, but without the full guarantee
         outcome_unknown=is_part_of_load & (answer == UNANSWERED),
     )
 
@@ -152,11 +153,12 @@ class _TimedDeliveries:
     """How long each send's message took to its first delivery."""
 
     def __init__(self, facts: Facts, sends: _TimedSends, is_expected: Mask) -> None:
-        """`is_expected` marks the sends whose message should have been delivered."""
-        delivered_ns = _first_delivery_by_value(facts)[facts.history.sends.value]
-        self._is_delivered = is_expected & (delivered_ns < NEVER)
+        """Compute for each send the time from its scheduled start (`due`) to the first delivery of its message.
+        `is_expected` marks the sends whose message should have been delivered."""
+        delivered_at_by_send = _first_delivery_by_value(facts)[facts.history.sends.value]
+        self._is_delivered = is_expected & (delivered_at_by_send < NEVER)
         self._is_missing = is_expected & ~self._is_delivered
-        self._until_delivery_ns = delivered_ns - sends.due
+        self._until_delivery_ns = delivered_at_by_send - sends.due  # valid only where delivered
         self._until_answer_ns = sends.took
 
     def quantiles(self, phase: str, send_rows: Int | slice) -> dict[str, Any]:
@@ -232,12 +234,12 @@ def _recovery_ends(facts: Facts) -> list[int]:
     send_outages = outages(all_sends, facts.windows, (facts.span.load_begin, load_end))
     outages_by_fault = [outages_of(period, send_outages) for period in fault_periods(facts.windows, load_end)]
     return [
-        _recovery_end_ns(fault, its_outages, load_end)
+        _end_of_fault_and_outages(fault, its_outages, load_end)
         for fault, its_outages in zip(facts.windows, outages_by_fault, strict=True)
     ]
 
 
-def _recovery_end_ns(fault: Window, its_outages: list[Outage], load_end: int) -> int:
+def _end_of_fault_and_outages(fault: Window, its_outages: list[Outage], load_end: int) -> int:
     """Return when a fault and the outages that were noticed during it, or soon after it, had all ended."""
     fault_end = fault.heal_end if fault.heal_seen else fault.inject_end
     caused = [outage for outage in its_outages if outage.noticed < fault_end + STABLE_SERVICE_NS]
@@ -290,21 +292,21 @@ def _quantile_row(quantity: str, phase: str, took: Int, censored: int = 0) -> di
 
 
 def _acknowledgement_quantiles(sends: _TimedSends) -> dict[str, Any] | None:
-    """Return a table row with the quantiles of the time until a full acknowledgement; None without sends.
+    """Return a table row with the quantiles of the time until a full acknowledgement; None if no send was measured.
 
-    Sends that never got one rank as the slowest (`censored`). A quantile that falls among them is only known to be
-    "above x". A second row, with the time that they waited in vain, may raise that x.
+    Sends that returned without one rank as the slowest (`censored`). A quantile among them is only known to be "above
+    x", and x is at least that quantile of the times that all these sends really waited.
     """
     acknowledged_ns = sends.took[sends.acknowledged]
     waited_in_vain_ns = sends.took[(sends.weakly_acknowledged | sends.outcome_unknown) & sends.has_returned]
     if not len(acknowledged_ns) + len(waited_in_vain_ns):
         return None
     row = _quantile_row("send", phase="all", took=acknowledged_ns, censored=len(waited_in_vain_ns))
-    lower_bounds_row = _quantile_row("send", phase="all", took=np.concatenate([acknowledged_ns, waited_in_vain_ns]))
-    return row | {name: _raise_lower_bound(row[name], lower_bounds_row[name]) for name in QUANTILES}
+    quantiles_of_waits = _quantile_row("send", phase="all", took=np.concatenate([acknowledged_ns, waited_in_vain_ns]))
+    return row | {name: _with_lower_bound(row[name], quantiles_of_waits[name]) for name in QUANTILES}
 
 
-def _raise_lower_bound(quantile: Any, at_least: float) -> Any:
+def _with_lower_bound(quantile: Any, at_least: float) -> Any:
     """If a quantile is `[x, None]`, which means above x, raise x to `at_least`. An exact number stays as it is."""
     return [max(quantile[0], at_least), None] if isinstance(quantile, list) else quantile
 

@@ -126,7 +126,8 @@ class _JudgedTrend(NamedTuple):
 
 
 def check_nodes_steady(facts: Facts) -> Record:
-    """Check that nodes neither grow nor slow down during a run, keep up with their peers, and answer every request."""
+    """Check that nodes keep their resource use and speed, keep up with their peers, and answer every request. Findings
+    are only notes in a run with faults, or on a system that does not promise this."""
     findings = Findings(NAME, TITLE)
     run = _measure_run(facts, findings)
     findings.counts["operations"] = len(run.operation_ends)
@@ -147,15 +148,15 @@ def _measure_run(facts: Facts, findings: Findings) -> _Run:
 
 
 def _judge_nodes(run: _Run, reporter: _Reporter) -> None:
-    """Report nodes that grow, are slower than their peers, leave requests unanswered, or hold messages back."""
+    """Report nodes whose resource use or latency grows, that lag behind peers, or that delay answers or messages."""
     facts = run.facts
-    is_undisturbed = _under_undisturbed_load(facts)
-    delivered = deliveries(facts, is_undisturbed)
-    all_times = [*response_times(facts, is_undisturbed), *replication_lags(facts, is_undisturbed), *delivered]
-    _report_trends(run, reporter, all_times, is_undisturbed)
+    is_normal_load = _under_undisturbed_load(facts)
+    delivery_times = deliveries(facts, is_normal_load)
+    all_times = [*response_times(facts, is_normal_load), *replication_lags(facts, is_normal_load), *delivery_times]
+    _report_trends(run, reporter, all_times, is_normal_load)
     _compare_with_peers(run, reporter, all_times)
-    _report_unanswered(reporter, "unanswered", unanswered_requests(facts, outside_faults(facts), all_times))
-    _report_unanswered(reporter, "held-back", held_back_messages(delivered, all_times))
+    _report_vain_waits(reporter, "unanswered", unanswered_requests(facts, outside_faults(facts), all_times))
+    _report_vain_waits(reporter, "held-back", held_back_messages(delivery_times, all_times))
 
 
 def _under_undisturbed_load(facts: Facts) -> Mask:
@@ -163,14 +164,16 @@ def _under_undisturbed_load(facts: Facts) -> Mask:
     return outside_faults(facts) & ~facts.idle.is_idle_at(facts.history.events.time)
 
 
-def _report_trends(run: _Run, reporter: _Reporter, all_times: Sequence[ResponseTimes], is_undisturbed: Mask) -> None:
+def _report_trends(
+    run: _Run, reporter: _Reporter, all_times: Sequence[ResponseTimes], is_fault_free_event: Mask
+) -> None:
     """Report resources, CPU times and response times that grow during the run, and store a table of the trends."""
-    is_too_short = len(run.operation_ends) < OPERATIONS
-    if is_too_short:
+    has_too_few_operations = len(run.operation_ends) < OPERATIONS
+    if has_too_few_operations:
         return
     trends = _report_resource_growth(run, reporter)
-    trends += _report_slowing(run, reporter, all_times)
-    trends += _report_partly_slowing(run, reporter, all_times, is_undisturbed)
+    trends += _report_slowing_nodes(run, reporter, all_times)
+    trends += _report_slowing_subsets(run, reporter, all_times, is_fault_free_event)
     reporter.findings.details["growth"] = [_trend_row(*judged) for judged in trends]
 
 
@@ -194,7 +197,8 @@ def _doubt_missing_samples(facts: Facts, findings: Findings, nodes: Sequence[Nod
 
 
 def _compare_with_peers(run: _Run, reporter: _Reporter, all_times: Sequence[ResponseTimes]) -> None:
-    """Report nodes that are much slower than their peers, in the whole run or in its second half alone."""
+    """Record each node's median latency, and report nodes much slower than their peers in the whole run or its second
+    half. If network delays differ between nodes, only requests within one host are compared."""
     have_different_network_delays = run.facts.history.meta.apart
     if have_different_network_delays:
         all_times = [times for times in all_times if not crosses_network(times.kind)]
@@ -243,8 +247,9 @@ def _report_resource_growth(run: _Run, reporter: _Reporter) -> list[_JudgedTrend
 
 
 def _resource_trends(run: _Run, samples: NodeSamples) -> Iterator[_JudgedTrend]:
-    """Yield the trend of each sampled resource of a node, such as its memory, under load after the warm-up."""
-    progress = run.progress_at(samples.time)
+    """Fit a line to each resource of a node, such as its memory, and yield it with whether it grows beyond its limit.
+    Only samples under load and after the warm-up count."""
+    progress = run.progress_at(samples.time)  # thousands of operations completed at each sample
     is_under_load = ~run.facts.idle.is_idle_at(samples.time) & (samples.time <= run.facts.span.load_end)
     is_measured = is_under_load & run.is_after_warm_up(progress)
     for name, resource in _resources_with_limits(run.facts).items():
@@ -261,7 +266,8 @@ def _resources_with_limits(facts: Facts) -> dict[str, Figure]:
 
 
 def _cpu_cost_trend(run: _Run, samples: NodeSamples) -> Iterator[_JudgedTrend]:
-    """Yield the trend of a node's CPU time per operation after the warm-up, if it was sampled all that time."""
+    """Yield the trend of a node's CPU time per operation after the warm-up, judged by the limit in `WORK`. Yield
+    nothing unless the node was sampled all that time."""
     if _was_sampled_throughout(samples, run.ends_after_warm_up):
         times_ns, ms_per_operation = run.cpu_times.costs(samples, run.ends_after_warm_up)
         yield from _fit_and_judge(
@@ -270,7 +276,7 @@ def _cpu_cost_trend(run: _Run, samples: NodeSamples) -> Iterator[_JudgedTrend]:
 
 
 def _was_sampled_throughout(samples: NodeSamples, operation_ends: Int) -> bool:
-    """Tell whether a node was sampled from the first operation until nearly the last: into the last 1/`BLOCKS`."""
+    """Tell whether a node's samples reach from the first operation into the last of `BLOCKS` equal blocks of them."""
     block_size = len(operation_ends) // BLOCKS
     last_block = operation_ends[-block_size:]
     return bool(samples.time[0] <= operation_ends[0] and samples.time[-1] >= last_block[0])
@@ -284,9 +290,9 @@ def _fit_and_judge(node: str, figure: Figure, progress: Float, values: Float) ->
         yield _JudgedTrend(node, figure, fitted, is_growing)
 
 
-def _report_slowing(run: _Run, reporter: _Reporter, all_times: Iterable[ResponseTimes]) -> list[_JudgedTrend]:
-    """Report the nodes whose latency grows, once for each node and kind of request. Each such pair has up to two
-    trends: of the whole run and of its later half. Return the first that grows, or else the first."""
+def _report_slowing_nodes(run: _Run, reporter: _Reporter, all_times: Iterable[ResponseTimes]) -> list[_JudgedTrend]:
+    """Report growing latencies, and return one trend for each node and kind of request. That is the trend of the whole
+    run, unless only the trend of its later half grows."""
     trend_by_key: dict[tuple[str, str], _JudgedTrend] = {}
     for times, judged in _response_time_trends(run, all_times):
         key = (times.node, times.kind)
@@ -319,9 +325,9 @@ def _fit_lines(
 
 
 def _judge_latency_line(times: ResponseTimes, line: Trend, limits: list[Limit]) -> _JudgedTrend:
-    """Label the line through some response times, and judge it as growing if it is beyond any of the limits."""
-    figure = Figure(finding="latency-growth", label=f"time for {times.kind}", limit=limits[0], unit="ms")
-    return _JudgedTrend(times.node, figure, line, is_growing=any(line.beyond(limit) for limit in limits))
+    """Judge a line fitted to a node's response times: it is growing if it exceeds any of the limits."""
+    quantity = Figure(finding="latency-growth", label=f"time for {times.kind}", limit=limits[0], unit="ms")
+    return _JudgedTrend(times.node, quantity, line, is_growing=any(line.beyond(limit) for limit in limits))
 
 
 def _slowdown_limits(times: ResponseTimes, trends: Sequence[tuple[ResponseTimes, Trend]]) -> list[Limit]:
@@ -370,14 +376,14 @@ def _split_into_blocks(rows: Int) -> list[Int]:
     return np.array_split(rows, block_count) if block_count >= POINTS else []
 
 
-def _report_partly_slowing(
+def _report_slowing_subsets(
     run: _Run, reporter: _Reporter, all_times: Iterable[ResponseTimes], is_undisturbed: Mask
 ) -> list[_JudgedTrend]:
     """Report and return the trends in which only a subset of a node's sends gets slower, such as those to one queue."""
     sends_by_node = {times.node: times for times in all_times if times.kind == SENT}
     warm_up_end_ns = int(run.ends_after_warm_up[0])
-    subsets = courses(run.facts, is_undisturbed, warm_up_end_ns)  # a time series of extra latency for each subset
-    growing = [judged for subset in subsets for judged in _subset_trend(run, subset) if judged.is_growing]
+    subset_series = courses(run.facts, is_undisturbed, warm_up_end_ns)  # a time series of extra latency for each subset
+    growing = [judged for subset in subset_series for judged in _subset_trend(run, subset) if judged.is_growing]
     for judged in growing:
         _report_latency_growth(run, reporter, sends_by_node[judged.node], judged)
     return growing
@@ -402,11 +408,12 @@ def _report_latency_growth(run: _Run, reporter: _Reporter, times: ResponseTimes,
 
 
 def _trend_row(node: str, figure: Figure, fitted: Trend, growing: bool) -> dict[str, Any]:
-    """Return a row for the table of trends, in the unit of the figure."""
+    """Return a table row with a fitted line's first and last value and its slope, which is per 1,000 operations.
+    Dividing by `figure.size` converts to the displayed unit, such as bytes to MB."""
     return {
         "node": node,
         "what": f"{figure.label} {figure.unit}".strip(),
-        "from": round(max(fitted.begin, 0) / figure.size, 3),
+        "from": round(max(fitted.begin, 0) / figure.size, 3),  # a fitted line may start below zero
         "to": round(fitted.end / figure.size, 3),
         "for 1,000 operations": round(fitted.slope / figure.size, 4),
         "growing": growing,
@@ -416,6 +423,7 @@ def _trend_row(node: str, figure: Figure, fitted: Trend, growing: bool) -> dict[
 def _growth_text(judged: _JudgedTrend) -> str:
     """Return a sentence such as "n1: memory grew from 20 to 35 MB, by 0.5 for 1,000 operations"."""
     node, figure, fitted, _ = judged
+    # `figure.size` converts to the displayed unit. A fitted line may start below zero.
     begin, end, slope = (f"{value / figure.size:,.3g}" for value in (max(fitted.begin, 0), fitted.end, fitted.slope))
     grew = f"{node}: {figure.label} grew from {begin} to {end} {figure.unit}".rstrip()
     return f"{grew}, by {slope} for 1,000 operations"
@@ -514,9 +522,9 @@ def _peers_in_other_role(role: str, all_times: Sequence[ResponseTimes]) -> _Peer
 
 
 def _are_all_followers_slow(all_times: Sequence[ResponseTimes]) -> bool:
-    """Tell whether every follower answers much more slowly than the leaders."""
+    """Tell whether every follower answers status requests much more slowly than the leaders, at some quantile."""
     leaders = _peers_in_other_role(FOLLOWING, all_times)
-    followers = [times for times in all_times if times.kind == FOLLOWING]
+    followers = [times for times in all_times if times.kind == FOLLOWING]  # here `kind` names the node's role
     return all(_much_slower_quantile(follower, leaders) is not None for follower in followers)
 
 
@@ -550,7 +558,7 @@ def _much_slower_quantile(times: ResponseTimes, peers: _Peers) -> _Comparison | 
     return None
 
 
-def _report_unanswered(reporter: _Reporter, finding_type: str, requests: Sequence[UnansweredRequest]) -> None:
+def _report_vain_waits(reporter: _Reporter, finding_type: str, requests: Sequence[UnansweredRequest]) -> None:
     """Report requests that waited in vain while their node served others. Fewer than `FORGETFUL` may be accidents, and
     are only notes."""
     are_few = len(requests) < FORGETFUL

@@ -85,8 +85,8 @@ def _tail_series(sends: _NodeSends) -> Iterator[Course]:
 def _queue_series(facts: Facts, sends: _NodeSends) -> Iterator[Course]:
     """Yield for each queue a time series of how much longer its sends took than all sends to the node."""
     queue_by_send = facts.history.sends.queue[sends.rows]
-    for queue, extra_ms, usual_ms in _extra_times_by_key(queue_by_send, sends.took_ms):
-        yield _subset_series(sends, f"to {facts.history.queues[queue]}", extra_ms, usual_ms)
+    for queue, extra_ms_over_time, typical_ms in _extra_times_by_key(queue_by_send, sends.took_ms):
+        yield _subset_series(sends, f"to {facts.history.queues[queue]}", extra_ms_over_time, typical_ms)
 
 
 def _client_series(facts: Facts, sends: _NodeSends) -> Iterator[Course]:
@@ -98,16 +98,15 @@ def _client_series(facts: Facts, sends: _NodeSends) -> Iterator[Course]:
         yield _subset_series(sends, f"of client {client}", extra_ms, usual_ms)
 
 
-def _subset_series(sends: _NodeSends, subset: str, extra_ms: Float, usual_ms: float) -> Course:
-    """Build the time series (`Course`) of the extra latency of a subset of sends, such as those "of client 3".
+def _subset_series(sends: _NodeSends, subset_label: str, extra_ms: Float, usual_ms: float) -> Course:
+    """Build the time series (`Course`) of how much slower a subset of a node's sends was than all its `sends`.
 
-    `extra_ms` has one value for each equal block of the sends, so evenly spaced sends supply the times. A rise counts
-    only if it reaches both a fixed floor (`APART_MS`) and the typical latency of all sends (`usual_ms`).
+    The values of `extra_ms` are spread evenly over the sends. `usual_ms` is the typical latency of all sends.
     """
-    min_rise_ms = max(APART_MS, usual_ms)
+    min_rise_ms = max(APART_MS, usual_ms)  # a smaller rise will not be reported
     return Course(
         node=sends.node,
-        label=f"{SENT} {subset} beyond that of others",
+        label=f"{SENT} {subset_label} beyond that of others",
         time=_evenly_picked(sends.sent_at, len(extra_ms)),
         ms=extra_ms,
         min_difference_ms=min_rise_ms,
@@ -120,8 +119,10 @@ def _evenly_picked(times: Int, count: int) -> Int:
 
 
 def _tail_excess(sends: _NodeSends, quantile: float, block_count: int) -> Course:
-    """Build a time series (`Course`) of a node's tail latency, with one point for each block of consecutive sends. A
-    point is the block's high `quantile`, such as p99, minus `USUAL` (2) times its median."""
+    """Build a time series (`Course`) of a node's tail latency, with one point per block of consecutive sends.
+
+    A multiple of the median is subtracted, so that a slowdown of all sends is not taken for one of the tail.
+    """
     blocks = np.array_split(sends.took_ms, block_count)
     median_ms = np.array([np.median(block) for block in blocks])
     tail_ms = np.array([np.quantile(block, quantile) for block in blocks])
@@ -160,19 +161,21 @@ def _extra_times_by_key(key_of_send: Int, took_ms: Float) -> Iterator[tuple[int,
 
 
 def _split_into_blocks(took_ms: Float, key_count: int) -> list[Float]:
-    """Split durations into at most `BLOCKS` consecutive blocks, with on average at least `BLOCK` of them for each key.
-    Returns none if there are no two keys to compare, or fewer blocks than the `POINTS` that a trend needs."""
+    """Split send latencies into consecutive blocks, to compare `key_count` queues or clients over time. Return [] if
+    there are fewer than two to compare, or too few blocks to fit a trend."""
     if key_count < 2:
         return []
+    # At most BLOCKS blocks, each with an average of at least BLOCK sends per queue or client.
     block_count = min(BLOCKS, len(took_ms) // (BLOCK * key_count))
     return np.array_split(took_ms, block_count) if block_count >= POINTS else []
 
 
-def _quantile_table(blocks: list[Float], key_index: Int, key_count: int) -> Float:
-    """Return a table [block, key] of the low quantile of the durations. `key_index` has the key of each duration."""
-    block_index = np.repeat(np.arange(len(blocks)), [len(block) for block in blocks])
-    cell = block_index * key_count + key_index  # the position in the flattened table
-    flattened = _quantile_by_group(np.concatenate(blocks), group=cell, group_count=len(blocks) * key_count)
+def _quantile_table(blocks: list[Float], key_by_send: Int, key_count: int) -> Float:
+    """Return the lower quartile of send latencies, with a row per block of sends and a column per key (queue or
+    client). `key_by_send` runs through all blocks in order."""
+    block_by_send = np.repeat(np.arange(len(blocks)), [len(block) for block in blocks])
+    cell_by_send = block_by_send * key_count + key_by_send  # the position in the flattened table
+    flattened = _quantile_by_group(np.concatenate(blocks), group=cell_by_send, group_count=len(blocks) * key_count)
     return flattened.reshape(len(blocks), key_count)
 
 

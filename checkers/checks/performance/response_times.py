@@ -244,15 +244,16 @@ def unanswered_requests(facts: Facts, calm: Mask, all_times: Sequence[ResponseTi
 def _unanswered_sends(
     facts: Facts, is_undisturbed: Mask, all_times: Sequence[ResponseTimes]
 ) -> Iterator[UnansweredRequest]:
-    """Yield the sends that timed out or were answered late, while a node of their group served others."""
+    """Yield the sends outside of faults that timed out or were answered late, while a node of their broker group kept
+    answering other sends. Each is blamed on that node, with a remark on whether its message was stored."""
     timed_out = _timed_out_sends(facts)
     times_by_group = _send_times_by_group(facts, all_times)
     for row, wait in _slow_sends(facts, timed_out, is_undisturbed):
         group = facts.group_of(int(facts.send_queue[row]))
-        node = _first_serving_node(times_by_group.get(group, ()), wait)
-        if node is not None:
+        serving_node = _first_serving_node(times_by_group.get(group, ()), wait)
+        if serving_node is not None:
             was_stored_text = _stored_text(facts, int(facts.history.sends.value[row]))
-            yield wait.as_request(node, kind=SENT, was_only_late=not timed_out[row], text=was_stored_text)
+            yield wait.as_request(serving_node, kind=SENT, was_only_late=not timed_out[row], text=was_stored_text)
 
 
 class _Wait(NamedTuple):
@@ -330,32 +331,31 @@ def _unanswered_other_operations(
     host got other answers meanwhile: to the same operation, or from every broker."""
     answers_of_brokers = _merged_by_node([times for times in all_times if times.kind in (SENT, READ)])
     # A timeout is recorded as a completion event, too.
-    for function, slow_completions in _unanswered_by_function(facts):
-        same_operation = _successful_operations(facts, function)
-        for wait, request in _described_requests(facts, same_operation.kind, slow_completions, all_times):
-            if is_undisturbed[wait.invocation] and _were_others_served(same_operation, answers_of_brokers, wait):
+    for operation_id, slow_completions in _slow_completions_by_operation(facts):
+        successes = _successful_operations(facts, operation_id)
+        for wait, request in _describe_slow_calls(facts, successes.kind, slow_completions, all_times):
+            if is_undisturbed[wait.invocation] and _were_others_served(successes, answers_of_brokers, wait):
                 yield request
 
 
-def _described_requests(
-    facts: Facts, name: str, completions: Int, all_times: Sequence[ResponseTimes]
+def _describe_slow_calls(
+    facts: Facts, operation_name: str, completions: Int, all_times: Sequence[ResponseTimes]
 ) -> Iterator[tuple[_Wait, UnansweredRequest]]:
-    """Yield (the client's wait, the request as it is reported) for each of the events `completions`.
+    """Yield (the client's wait, its description for the report) for each call that timed out or succeeded late.
 
-    These events end calls of the operation `name`, such as "poll", that timed out or succeeded late. An event's
-    `partner` is its invocation. `all_times` only helps to infer which node was asked.
+    `completions` are the events that end these calls of one operation, such as "poll".
     """
     events = facts.history.events
-    node_by_event = _asked_nodes(facts, name, all_times)
+    node_by_event = _asked_nodes(facts, operation_name, all_times)
     waits = _waits(
         facts, invocations=events.partner[completions], completions=completions, processes=events.process[completions]
     )
     for completion, wait in zip(completions.tolist(), waits, strict=True):
         node = node_by_event.get(completion, _UNKNOWN_NODE)
-        yield wait, wait.as_request(node, kind=name, was_only_late=bool(events.type[completion] == OK))
+        yield wait, wait.as_request(node, kind=operation_name, was_only_late=bool(events.type[completion] == OK))
 
 
-def _unanswered_by_function(facts: Facts) -> Iterator[tuple[int, Int]]:
+def _slow_completions_by_operation(facts: Facts) -> Iterator[tuple[int, Int]]:
     """Yield (id of a client function such as "poll", the events that end its timed-out or late calls). Sends, appends
     and a consumer's processing of a message ("handle") are left out."""
     function_by_event = facts.history.events.f
@@ -400,17 +400,21 @@ def _successful_operations(facts: Facts, function: int) -> ResponseTimes:
     )
 
 
-def _were_others_served(same_kind: ResponseTimes, brokers: Sequence[ResponseTimes], wait: _Wait) -> bool:
-    """Tell whether a client host got answers during a wait: to requests of the same kind, or from every broker."""
-    if served_meanwhile(same_kind, wait.host, wait.begin, wait.end):
+def _were_others_served(same_kind_times: ResponseTimes, broker_times: Sequence[ResponseTimes], wait: _Wait) -> bool:
+    """Tell whether a client host's other requests were answered while one waited, which rules out a general stall. They
+    must be of the same kind, or else every broker must have answered some."""
+    if served_meanwhile(same_kind_times, wait.host, wait.begin, wait.end):
         return True
-    return bool(brokers) and all(served_meanwhile(times, wait.host, wait.begin, wait.end) for times in brokers)
+    return bool(broker_times) and all(
+        served_meanwhile(times, wait.host, wait.begin, wait.end) for times in broker_times
+    )
 
 
 def _asked_nodes(facts: Facts, name: str, all_times: Iterable[ResponseTimes]) -> dict[int, str]:
-    """Return {event: node that was asked} for the operations with this name, as far as the node is known."""
+    """Return {event index: node that was asked} for the operations with this name, as far as the node is known. For a
+    timed-out poll, the node is inferred from which nodes served clients (`all_times`)."""
     history = facts.history
-    node_by_event = {
+    node_by_event = {  # `history.lab` finds events by name, and `node_at` turns an address into a node's name
         event.index: history.meta.node_at(event.node) or event.node for event in history.lab(name) if event.node
     }
     if name == "poll":

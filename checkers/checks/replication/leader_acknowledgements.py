@@ -21,6 +21,7 @@ def term_decreases(terms: Int, *, begin: Int, end: Int) -> tuple[Int, Int]:
     Returns two parallel arrays of indices: the observations that began after a higher term had been seen, and for each
     the earlier observation with the highest term.
     """
+    # For each observation: the highest term among those that had ended before it began, and which one saw it.
     highest_ended_term, index_of_highest = prefix_maximum(end=end, key=terms, begin=begin)
     lower = np.flatnonzero(terms < highest_ended_term)
     return lower, index_of_highest[lower]
@@ -47,17 +48,18 @@ def sends_with_level(facts: Facts, level: str) -> Mask:
 
 
 def report_stale_acknowledgements(facts: Facts, acks: Acks, findings: Findings) -> None:
-    """Report sends that a deposed leader acknowledged: a violation if it promised replication, and otherwise a note."""
-    promises_copies = _promises_replication(facts, acks)
+    """Report sends that a deposed leader acknowledged: a violation if it promised replication, and otherwise a note.
+    Also record for how long a deposed leader went on acknowledging."""
+    promises_replication_by_ack = _promises_replication(facts, acks)
     stale_by_group = [_stale_acknowledgements(acks, group) for group in range(len(acks.groups))]
-    for stale in stale_by_group:
-        is_violation = promises_copies[stale.rows]
-        stale.select(is_violation).report(facts, findings, "stale-ack", Severity.VIOLATION)
-        stale.select(~is_violation).report(facts, findings, "stale-ack-weak", Severity.NOTE)
-    _record_longest_delay(stale_by_group, findings)
+    for stale_acks in stale_by_group:
+        is_violation = promises_replication_by_ack[stale_acks.rows]
+        stale_acks.select(is_violation).report(facts, findings, "stale-ack", Severity.VIOLATION)
+        stale_acks.select(~is_violation).report(facts, findings, "stale-ack-weak", Severity.NOTE)
+    _record_time_of_deposed_leading(stale_by_group, findings)
 
 
-def _record_longest_delay(stale_by_group: Sequence[_StaleAcks], findings: Findings) -> None:
+def _record_time_of_deposed_leading(stale_by_group: Sequence[_StaleAcks], findings: Findings) -> None:
     """Record for how long after its successor's acknowledgement a deposed leader still took sends, if any did."""
     longest_ns = max((stale.longest_delay_ns() for stale in stale_by_group), default=0)
     if longest_ns:
@@ -96,18 +98,21 @@ def _stale_acknowledgements(acks: Acks, group: int) -> _StaleAcks:
     return _StaleAcks(acks, rows=rows[stale], newer_rows=rows[newer])
 
 
-def _stale_anomaly(facts: Facts, acks: Acks, kind: str, severity: Severity, stale: int, newer: int) -> Anomaly:
-    """Return the finding for the row `stale` of `acks`, which came after the row `newer` of a higher term."""
+def _stale_anomaly(
+    facts: Facts, acks: Acks, kind: str, severity: Severity, stale_ack: int, higher_term_ack: int
+) -> Anomaly:
+    """Return the finding for a send that a deposed leader acknowledged after a higher term had acknowledged another.
+    `stale_ack` and `higher_term_ack` index the arrays of `acks`."""
     history = facts.history
-    group = acks.groups[int(acks.group[stale])]
-    stale_send = int(acks.row[stale])
-    newer_send = int(acks.row[newer])
+    group = acks.groups[int(acks.group[stale_ack])]
+    stale_send = int(acks.row[stale_ack])  # its row in `history.sends`
+    newer_send = int(acks.row[higher_term_ack])
     text = (
-        f"{send_text(history, stale_send)}, but term {int(acks.term[newer])} of {group} had acknowledged "
+        f"{send_text(history, stale_send)}, but term {int(acks.term[higher_term_ack])} of {group} had acknowledged "
         f"before it began: {send_text(history, newer_send)}"
     )
-    ops = tuple(sorted(history.sends.events_of(newer_send) + history.sends.events_of(stale_send)))
-    return Anomaly(kind, severity, text, scope=group, ops=ops, core=ops)
+    events = tuple(sorted(history.sends.events_of(newer_send) + history.sends.events_of(stale_send)))
+    return Anomaly(kind, severity, text, scope=group, ops=events, core=events)
 
 
 def report_impossible_acknowledgements(facts: Facts, acks: Acks, findings: Findings) -> None:
@@ -132,7 +137,7 @@ class _LeaderPromises:
         self._send_rows = acks.row[rows]
         self._sent_at = acks.begin[rows]
         self._answered_at = acks.end[rows]
-        self._reachable_peers = _count_reachable_peers(facts, group, node, self._sent_at, self._answered_at)
+        self._reachable_peers_by_send = _count_reachable_peers(facts, group, node, self._sent_at, self._answered_at)
 
     def report_impossible(self, findings: Findings) -> None:
         """Report the sends that the leader acknowledged while it could reach too few replicas for the promised copies.
@@ -146,17 +151,17 @@ class _LeaderPromises:
         findings.count_beyond_kept(kind, severity, total=len(impossible))
 
     def _with_too_few_peers(self) -> Int:
-        """Return the indices of the sends for which the leader and its reachable peers were too few."""
-        # A node that was down throughout a send cannot be the one that answered it.
+        """Return the indices of the sends during which the leader reached too few replicas for the promised copies."""
+        # If this node was down throughout a send, another node must have answered it.
         was_down = _lies_within_spans(surely_down(self._facts, self._node), self._sent_at, self._answered_at)
-        return np.flatnonzero((self._reachable_peers + 1 < self._copies) & ~was_down)
+        return np.flatnonzero((self._reachable_peers_by_send + 1 < self._copies) & ~was_down)
 
     def _anomaly(self, index: int, kind: str, severity: Severity) -> Anomaly:
         """Return the finding for one send whose promised copies cannot have been made."""
         send = int(self._send_rows[index])
         text = (
             f"{send_text(self._facts.history, send)}: that promises {self._copies} copies, but {self._node} could "
-            f"reach {int(self._reachable_peers[index])} other replica(s) all that time"
+            f"reach {int(self._reachable_peers_by_send[index])} other replica(s) all that time"
         )
         fault, events = _fault_and_events(self._facts, send, int(self._sent_at[index]))
         return Anomaly(kind, severity, text, scope=self._group, ops=events, core=events, fault=fault)

@@ -64,14 +64,14 @@ class _LogPair:
 
 
 def compare_logs(facts: Facts, left: Dump, right: Dump, findings: Findings) -> dict[str, Any]:
-    """Compare two replicas of a group, and return a row for the report that says how far they agree."""
+    """Report every difference between two replicas' logs, and return a table row that says how far they agree."""
     pair = _aligned(facts, left, right)
     _compare_epochs(facts, pair, findings)
-    _report_mismatches(facts, pair, findings)
+    _check_log_matching(facts, pair, findings)
     _report_committed_divergence(facts, pair, findings)
-    if pair.first_difference is not None:
+    if pair.first_difference is not None:  # the offset of the first differing record in each log
         _report_different_tails(facts, pair, min(pair.first_difference), findings)
-    elif len(pair.left_rows) != len(pair.right_rows):
+    elif len(pair.left_rows) != len(pair.right_rows):  # one log is a prefix of the other
         _report_missing_tail(facts, pair, findings)
     return {
         "nodes": [left.node, right.node],
@@ -147,10 +147,11 @@ def _epochs_conflict(facts: Facts, left: Epoch, right: Epoch, trimmed_until: int
 
 
 def _epoch_text(epoch: Epoch) -> str:
+    """Describe a leader epoch as "as <unique id> from <start offset>", without the id if that is unknown."""
     return f"as {epoch.id} from {epoch.start}" if epoch.id else f"from {epoch.start}"
 
 
-def _report_mismatches(facts: Facts, pair: _LogPair, findings: Findings) -> None:
+def _check_log_matching(facts: Facts, pair: _LogPair, findings: Findings) -> None:
     """Check Raft's log matching: records of the same offset and term must be equal, and so must all before them."""
     left = pair.left
     right = pair.right
@@ -158,6 +159,7 @@ def _report_mismatches(facts: Facts, pair: _LogPair, findings: Findings) -> None
     same_term = _same_terms(facts, left, right, left_terms=left.epoch[left_rows], right_terms=right.epoch[right_rows])
     same_content = _same_contents(left, right, left_rows, right_rows)
     _report_different_records(pair, left_rows[same_term & ~same_content], findings)
+    # No matching record may lie after the first difference of the logs.
     _report_match_after_difference(pair, offsets[same_term & same_content], findings)
 
 
@@ -174,13 +176,13 @@ def _report_match_after_difference(pair: _LogPair, equal_offsets: Int, findings:
     """Report two logs that have an equal record after a differing one, which Raft's log matching rules out."""
     if pair.first_difference is None:
         return
-    differs_at = min(pair.first_difference)
+    differs_at = min(pair.first_difference)  # it has one offset for each log
     equal_later = equal_offsets[equal_offsets > differs_at]
     if len(equal_later):
         equal_at = int(equal_later[0])
         text = f"{pair.name} hold the same record at {equal_at}, but differ before it at {differs_at}"
         pair.report(findings, "prefix-violation", Severity.VIOLATION, text, differs_at, equal_at)
-        findings.more("prefix-violation", Severity.VIOLATION, len(equal_later) - 1)
+        findings.more("prefix-violation", Severity.VIOLATION, len(equal_later) - 1)  # the others are only counted
 
 
 def _shared_offsets(pair: _LogPair) -> tuple[Int, Int, Int]:
@@ -204,8 +206,10 @@ def _report_committed_divergence(facts: Facts, pair: _LogPair, findings: Finding
 
 
 def _lacks_committed_records(pair: _LogPair) -> bool:
-    """Tell whether one log ends below the offset that both replicas call committed, while the other reaches it. False
-    if either dump is unusable."""
+    """Tell whether the shorter log lacks records that both replicas call committed; False if a dump is unusable.
+
+    One log must be a prefix of the other, so that `equal_until` is where the shorter one ends.
+    """
     are_usable = pair.left.problem is None and pair.right.problem is None
     one_reaches_commit = max(pair.left.end, pair.right.end) >= pair.committed_until
     return are_usable and one_reaches_commit and pair.equal_until < pair.committed_until
@@ -240,26 +244,26 @@ def _report_missing_tail(facts: Facts, pair: _LogPair, findings: Findings) -> No
     if len(pair.left_rows) > len(pair.right_rows):
         longer = pair.left
         shorter = pair.right
-        first_missing = pair.left_rows[pair.equal_count]
+        first_missing_row = pair.left_rows[pair.equal_count]
     else:
         longer = pair.right
         shorter = pair.left
-        first_missing = pair.right_rows[pair.equal_count]
-    missing_from = int(longer.offset[first_missing])
-    end_marker_offset = _last_sentinel(facts, longer)
+        first_missing_row = pair.right_rows[pair.equal_count]
+    missing_offset = int(longer.offset[first_missing_row])
+    end_marker_offset = _last_end_marker_offset(facts, longer)
     has_end_marker = end_marker_offset >= 0
     is_conclusive = has_end_marker and shorter.problem is None and had_become_equal(facts, pair.left.group)
     if not is_conclusive:
         severity = Severity.UNDECIDED
-    elif missing_from > end_marker_offset:
+    elif missing_offset > end_marker_offset:
         severity = Severity.NOTE
     else:
         severity = Severity.VIOLATION
-    text = f"{shorter.node} of {pair.left.group} lacks what {longer.node} holds from {missing_from} on"
-    pair.report(findings, "unreconciled-tail", severity, text, missing_from)
+    text = f"{shorter.node} of {pair.left.group} lacks what {longer.node} holds from {missing_offset} on"
+    pair.report(findings, "unreconciled-tail", severity, text, missing_offset)
 
 
-def _last_sentinel(facts: Facts, dump: Dump) -> int:
+def _last_end_marker_offset(facts: Facts, dump: Dump) -> int:
     """Return the offset of the last acknowledged sentinel in a replica's log, or -1. A sentinel is a message with which
     the lab marks the end of a queue for its final read."""
     sends = facts.history.sends

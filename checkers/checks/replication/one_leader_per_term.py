@@ -393,8 +393,8 @@ def _report_logged_term_regressions(facts: Facts, findings: Findings) -> None:
 def _measure_overlaps(facts: Facts, terms: Mapping[str, list[Term]], findings: Findings) -> None:
     """Record for each change of leader how long the old and the new leader both called themselves leader.
 
-    Each overlap is a table row with [least, most] seconds, and the maxima of both become a metric. Terms without known
-    times or with several leaders are skipped.
+    Statuses are only polled, so each overlap has a lower and an upper bound (least, most). Their maxima become a
+    metric. Terms without known times or with several leaders are skipped.
     """
     statuses_by_node = _statuses_with_term_by_node(facts)
     rows: list[dict[str, Any]] = []
@@ -432,9 +432,11 @@ def _statuses_with_term_by_node(facts: Facts) -> dict[str, list[Status]]:
     return by_node
 
 
-def _overlap_s(facts: Facts, answers: Mapping[str, list[Status]], old: Term, new: Term) -> tuple[float, float] | None:
-    """Return the (least, most) seconds for which the leaders of two terms both called themselves leader. None if the
-    same node led both, or if a term has no dated evidence. `answers` has each node's statuses."""
+def _overlap_s(
+    facts: Facts, statuses_by_node: Mapping[str, list[Status]], old: Term, new: Term
+) -> tuple[float, float] | None:
+    """Return the (least, most) seconds for which the leaders of two terms both called themselves leader. The most is
+    infinite if the old one was never seen deposed. None if one node led both, or if a term's times are unknown."""
     if old.leaders == new.leaders or new.may_have_led_from is None:
         return None
     if old.last_led_at is None or new.first_led_at is None:
@@ -442,13 +444,13 @@ def _overlap_s(facts: Facts, answers: Mapping[str, list[Status]], old: Term, new
     # At least: from when the new one was first seen leading, until the old one was last seen leading.
     least_ns = max(0, old.last_led_at - new.first_led_at)
     # At most: from when the new one was last seen not leading, until the old one was first seen deposed.
-    old_ended_by = _surely_deposed_at(facts, answers, old, since=old.last_led_at)
-    new_began_after = _surely_not_leading_at(answers, new, until=new.first_led_at)
+    old_ended_by = _first_seen_deposed(facts, statuses_by_node, old, since=old.last_led_at)
+    new_began_after = _last_seen_not_leading(statuses_by_node, new, until=new.first_led_at)
     most_ns = inf if old_ended_by is None else max(least_ns, old_ended_by - new_began_after)
     return round(least_ns / 1e9, 3), round(most_ns / 1e9, 3)
 
 
-def _surely_deposed_at(
+def _first_seen_deposed(
     facts: Facts, statuses_by_node: Mapping[str, list[Status]], term: Term, since: int
 ) -> int | None:
     """Return the first time from `since` on by which a term's leader had stepped down or was killed, or None."""
@@ -467,7 +469,7 @@ def _step_down_times(statuses: Sequence[Status], term: int, since: int) -> Itera
             yield status.time  # the latest instant that the status can describe
 
 
-def _surely_not_leading_at(statuses_by_node: Mapping[str, list[Status]], term: Term, until: int) -> int:
+def _last_seen_not_leading(statuses_by_node: Mapping[str, list[Status]], term: Term, until: int) -> int:
     """Return the last time at which a term's future leader reported another role or an older term; 0 if it never did.
     Only statuses that had arrived by `until` count."""
     (leader,) = term.leaders

@@ -62,14 +62,14 @@ def _report_missing_evidence(
     for gap in status_gap_texts(facts.history, facts.observed, facts.drain.excluded, span.load_begin, span.load_end):
         findings.doubt(gap)
     for group in sorted(meta.groups):
-        of_group = [status for status in statuses if status.group == group]
+        group_statuses = [status for status in statuses if status.group == group]
         for field in ("incarnation", "term", "commit", "begin", "end"):
-            if count := sum(getattr(status, field) is None for status in of_group):
-                findings.doubt(f"{group}: {count} of {len(of_group)} status answers do not tell {field}")
+            if count := sum(getattr(status, field) is None for status in group_statuses):
+                findings.doubt(f"{group}: {count} of {len(group_statuses)} status answers do not tell {field}")
         # Leaders must report the end offset of some queue, and of every queue with an acknowledged send.
         serving = [status for status in leaders if status.group == group]
         reported_queues = {queue for status in serving for queue in status.queues}
-        if of_group and not reported_queues:
+        if group_statuses and not reported_queues:
             findings.doubt(f"{group}: no serving leader told how far its queues reach, so a rollback could go unseen")
         elif unreported := sorted(_queues_with_acknowledgements(facts, group) - reported_queues):
             findings.doubt(
@@ -137,7 +137,7 @@ class _Maximum:
     status: Status
 
 
-def _with_earlier_answers(statuses: Sequence[Status]) -> Iterator[tuple[Status, list[Status]]]:
+def _with_newly_arrived_statuses(statuses: Sequence[Status]) -> Iterator[tuple[Status, list[Status]]]:
     """Yield (status, newly arrived answers) in the order in which the statuses were requested.
 
     Requests overlap, so an answer is certainly older than a status only if it arrived (`time`) before that status was
@@ -157,7 +157,8 @@ class _Maxima:
     """The highest positions that a node has reported since it started."""
 
     def __init__(self) -> None:
-        self.log_end = -1  # -1 until reported. It may fall, and serves only to recognise a snapshot.
+        """Start without any reported position."""
+        self.log_end = -1  # the highest so far, or -1; a log that begins beyond it comes from a snapshot
         self.of_fields: dict[str, _Maximum] = {}  # for "term", "commit" and "begin" of a status
         self.of_queues: dict[str, _Maximum] = {}  # a queue's first offset as "min <queue>", its end as "max <queue>"
 
@@ -168,14 +169,14 @@ class _Maxima:
         return has_reported_end and first_offset is not None and first_offset > self.log_end
 
     def add(self, status: Status) -> None:
-        """Raise the maxima to the positions in a status answer."""
+        """Update the highest values seen with a status: log end, term, commit offset, log start, and queue offsets."""
         if status.end is not None:
             self.log_end = max(self.log_end, status.end)
         for name, _ in _MONOTONIC_FIELDS:
             _keep_maximum(self.of_fields, name, getattr(status, name), status)
         for queue, (begin, end) in status.queues.items():
             _keep_maximum(self.of_queues, f"max {queue}", end, status)
-            _keep_maximum(self.of_queues, f"min {queue}", begin, status)
+            _keep_maximum(self.of_queues, f"min {queue}", begin, status)  # a queue's first offset must not fall either
 
 
 def _keep_maximum(maxima: dict[str, _Maximum], name: str, value: int | None, status: Status) -> None:
@@ -185,12 +186,13 @@ def _keep_maximum(maxima: dict[str, _Maximum], name: str, value: int | None, sta
 
 
 def _judge_incarnation(statuses: Sequence[Status], findings: Findings) -> None:
-    """Report positions that went back in the status answers that a node gave between two restarts."""
+    """Report terms and offsets that went back in a node's statuses between two restarts. Requests overlap, so each
+    status is compared only with those that had arrived before it was requested."""
     maxima = _Maxima()
-    for status, older_answers in _with_earlier_answers(statuses):
-        for older in older_answers:
+    for status, newly_arrived in _with_newly_arrived_statuses(statuses):
+        for older in newly_arrived:
             maxima.add(older)
-        if maxima.is_after_snapshot(status):  # the queues begin anew with the log
+        if maxima.is_after_snapshot(status):  # a snapshot replaces the queues, so their offsets may fall
             maxima.of_queues.clear()
         _report_field_decreases(findings, maxima, status)
         _report_queue_decreases(findings, maxima, status)
@@ -258,11 +260,12 @@ class _AcknowledgedOffsets:
     """
 
     def __init__(self, facts: Facts) -> None:
-        """Mark the sends that were acknowledged with an offset. The lookup index of each queue is built on demand."""
+        """Prepare to look up the highest offset that had been acknowledged in a queue by a given time."""
         sends = facts.history.sends
         self._facts = facts
         self._is_acknowledged = facts.is_acknowledged_by_send & (sends.offset >= 0) & (sends.returned >= 0)
-        self._addresses_by_node = _address_numbers_by_node(facts)
+        self._addresses_by_node = _address_numbers_by_node(facts)  # to tell which node acknowledged a send
+        # Built on demand. With a leader it has only the sends that this leader must have, and with None all.
         self._index_by_queue_and_leader: dict[tuple[int, _Leader | None], _HighestOffsets] = {}
 
     def highest_send(self, queue: int, leader: _Leader, before: int) -> int | None:
@@ -312,9 +315,9 @@ def _address_numbers_by_node(facts: Facts) -> dict[str | None, list[int]]:
 def _report_rollbacks(facts: Facts, leader_statuses: Sequence[Status], findings: Findings) -> None:
     """Report serving leaders whose queue lacks an acknowledged message, or is shorter than in an earlier term."""
     judge = _RollbackJudge(facts, findings)
-    for status, older_answers in _with_earlier_answers(leader_statuses):
-        for older in older_answers:
-            judge.earlier_ends.add(older)
+    for status, newly_arrived in _with_newly_arrived_statuses(leader_statuses):
+        for earlier_status in newly_arrived:
+            judge.earlier_ends.add(earlier_status)  # remembers its queue ends by term
         for queue in sorted(status.queues):
             judge.check_queue(status, queue)
 

@@ -250,8 +250,8 @@ def _highest_commit_by_term(statuses: Sequence[Status]) -> dict[int, _Commit]:
 def _report_replaced_commit(facts: Facts, dump: Dump, findings: Findings) -> None:
     """Report committed records of a Raft log that a later term (epoch) has overwritten.
 
-    If a node reported offset 100 as committed in term 3, then term 4 must not start below 100 in the dumped log. A
-    start before the first retained offset (`dump.begin`) is not judged.
+    If offset 100 was reported as committed in term 3, then term 4 must not start below 100. Reports from before a fault
+    that destroyed data do not count, nor do terms that start before the retained log (`dump.begin`).
     """
     if dump.problem is not None or not facts.history.meta.abilities.commits_by_majority:
         return
@@ -335,7 +335,7 @@ def _required_copies(facts: Facts, group: GroupMeta) -> Int:
     any other send one. If that one copy is lost, the result is 0, since the check acknowledged-survive reports it.
     """
     send_count = len(facts.history.sends)
-    if facts.history.meta.abilities.commits_by_majority:  # whatever level was recorded
+    if facts.history.meta.abilities.commits_by_majority:  # Raft
         majority = group.votes
         return np.full(send_count, max(group.copies, majority), dtype=np.int64)
     one_unless_lost = np.where(mask_of(_lost_sends(facts), send_count), 0, 1)

@@ -57,7 +57,7 @@ def _count_leading_true(mask: Mask) -> int:
     return len(mask) if mask.all() else int(mask.argmin())
 
 
-def _violation_if_settled(facts: Facts, group: str) -> Severity:
+def _violation_if_caught_up(facts: Facts, group: str) -> Severity:
     """Return the severity of a difference between replicas: undecided unless the lab had seen them catch up."""
     return Severity.VIOLATION if had_become_equal(facts, group) else Severity.UNDECIDED
 
@@ -65,20 +65,21 @@ def _violation_if_settled(facts: Facts, group: str) -> Severity:
 def _difference_anomaly(facts: Facts, left: Dump, right: Dump, equal_count: int) -> Anomaly:
     """Return the finding for two replicas that hold different messages after `equal_count` equal ones."""
     text = _first_difference_text(facts, left, right, equal_count)
-    severity = _violation_if_settled(facts, left.group)
+    severity = _violation_if_caught_up(facts, left.group)
     events = (left.index, right.index)
     return Anomaly("different-content", severity, text, scope=left.group, ops=events, core=events)
 
 
 def _missing_tail_anomaly(facts: Facts, left: Dump, right: Dump) -> Anomaly:
-    """Return the finding for a replica that lacks the other's last messages; a note if it is allowed to lag."""
+    """Return the finding for a replica that lacks the other's last messages. It is a note if the replica may lag.
+    Otherwise it is a violation if the lab had seen the replicas catch up, and else undecided."""
     shorter, longer = sorted((left, right), key=len)
     group = left.group
     text = f"{shorter.node} has only the first {len(shorter)} of the {len(longer)} messages of {group} on {longer.node}"
     must_be_equal = _must_have_caught_up(facts, group, shorter, lacked_values=longer.value[len(shorter) :])
-    severity = _violation_if_settled(facts, group) if must_be_equal else Severity.NOTE
-    events = (left.index, right.index)
-    return Anomaly("unreconciled-tail", severity, text, scope=group, ops=events, core=events)
+    severity = _violation_if_caught_up(facts, group) if must_be_equal else Severity.NOTE
+    dump_events = (left.index, right.index)
+    return Anomaly("unreconciled-tail", severity, text, scope=group, ops=dump_events, core=dump_events)
 
 
 def _first_difference_text(facts: Facts, left: Dump, right: Dump, equal_count: int) -> str:
@@ -123,8 +124,9 @@ def _agreement_row(left: Dump, right: Dump, agreed: int) -> dict[str, Any]:
 
 
 def _without_trimmed(facts: Facts, dump: Dump, other: Dump) -> Dump:
-    """Drop a dump's first messages, as far as retention may have removed them from the other replica."""
-    is_before_other = dump.queue_offset < other.queue_offset.min(initial=NEVER)
+    """Return `dump` without the leading messages that retention may already have removed from `other`. If `dump` starts
+    at offset 0 and `other` at 5, offsets 0 to 4 are dropped, up to the first that cannot have expired."""
+    is_before_other = dump.queue_offset < other.queue_offset.min(initial=NEVER)  # all, if `other` is empty
     is_known_message = dump.value >= 0
     extra_messages = dump.value[: _count_leading_true(is_before_other & is_known_message)]
     trimmed_count = _count_leading_true(_may_have_expired(facts, extra_messages, at=other.time))
@@ -146,23 +148,37 @@ def _from_row_on(dump: Dump, first_kept: int) -> Dump:
 
 def _compare_unordered(facts: Facts, left: Dump, right: Dump, findings: Findings) -> dict[str, Any]:
     """Compare the messages of two replicas as sets, report what each lacks, and return a row for the report."""
-    left_values = np.unique(left.value[left.value >= 0])
-    right_values = np.unique(right.value[right.value >= 0])
-    ops = (left.index, right.index)
-    _report_lacked(facts, left, right, np.setdiff1d(right_values, left_values), ops, findings)
-    _report_lacked(facts, right, left, np.setdiff1d(left_values, right_values), ops, findings)
-    return _agreement_row(left, right, len(np.intersect1d(left_values, right_values)))
+    left_ids = np.unique(left.value[left.value >= 0])  # `value` is a message's id, or negative if unknown
+    right_ids = np.unique(right.value[right.value >= 0])
+    dump_events = (left.index, right.index)
+    _report_missing_messages(
+        facts,
+        dump=left,
+        other=right,
+        missing_ids=np.setdiff1d(right_ids, left_ids),
+        events=dump_events,
+        findings=findings,
+    )
+    _report_missing_messages(
+        facts,
+        dump=right,
+        other=left,
+        missing_ids=np.setdiff1d(left_ids, right_ids),
+        events=dump_events,
+        findings=findings,
+    )
+    return _agreement_row(left, right, len(np.intersect1d(left_ids, right_ids)))
 
 
-def _report_lacked(
-    facts: Facts, dump: Dump, other: Dump, lacked: Int, ops: tuple[int, int], findings: Findings
+def _report_missing_messages(
+    facts: Facts, dump: Dump, other: Dump, missing_ids: Int, events: tuple[int, int], findings: Findings
 ) -> None:
-    """Report the messages `lacked`, which the replica `other` has and `dump` does not. `ops` are the evidence events.
+    """Report the acknowledged, unexpired messages that the replica `other` has and `dump` lacks.
 
-    Expired messages do not count, nor do unacknowledged ones, which may have arrived between the two dumps.
+    This is only a note if followers may lag. Nothing is reported for an unusable dump (`problem`).
     """
-    is_retained = ~_may_have_expired(facts, lacked, at=dump.time)
-    acknowledged = lacked[facts.logs.is_acknowledged_by_value[lacked] & is_retained]
+    is_retained = ~_may_have_expired(facts, missing_ids, at=dump.time)
+    acknowledged = missing_ids[facts.logs.is_acknowledged_by_value[missing_ids] & is_retained]
     if not len(acknowledged) or dump.problem:
         return
     text = (
@@ -170,8 +186,8 @@ def _report_lacked(
         f"as {value_text(facts.history, int(acknowledged[0]))}"
     )
     may_lag = not _waits_for_followers(facts, dump.group)
-    severity = Severity.NOTE if may_lag else _violation_if_settled(facts, dump.group)
-    findings.found(Anomaly("different-content", severity, text, scope=dump.group, ops=ops, core=ops))
+    severity = Severity.NOTE if may_lag else _violation_if_caught_up(facts, dump.group)
+    findings.found(Anomaly("different-content", severity, text, scope=dump.group, ops=events, core=events))
 
 
 def _has_positions(facts: Facts) -> bool:
@@ -184,9 +200,9 @@ def report_misplaced(facts: Facts, findings: Findings) -> None:
         return
     final_read_rows = _rows_of_final_read(facts)
     read_positions = _ReadPositions(facts, final_read_rows)
-    client_queues = _client_queues(facts)
+    client_queues = _client_queue_mask(facts)
     for group, dumps in facts.replicas.final.items():
-        severity = _violation_if_settled(facts, group)
+        severity = _violation_if_caught_up(facts, group)
         for dump in dumps:
             misplaced = read_positions.misplaced(dump, _readable_records(facts, dump, client_queues))
             for row in misplaced[:KEPT_PER_TYPE].tolist():
@@ -344,10 +360,11 @@ def _is_stored_damaged(facts: Facts, rows: Int, dumps: Sequence[Dump]) -> Mask:
     replica's dump has an unrecognisable body at the same queue and offset."""
     logs = facts.logs
     message_names = [facts.history.values[message] for message in logs.value[rows]]
+    # The history marks a damaged body by a suffix on the message's name.
     was_read_damaged = np.array([name.endswith(DAMAGED) for name in message_names], dtype=bool)
-    positions = _queue_key(logs.queue[rows], logs.offset[rows])
-    unknown_positions = np.concatenate([_positions_of_unknown_bodies(dump) for dump in dumps])
-    marked: Mask = was_read_damaged & np.isin(positions, unknown_positions)
+    read_positions = _queue_key(logs.queue[rows], logs.offset[rows])
+    corrupt_positions = np.concatenate([_positions_of_unknown_bodies(dump) for dump in dumps])
+    marked: Mask = was_read_damaged & np.isin(read_positions, corrupt_positions)
     return marked
 
 
@@ -445,13 +462,13 @@ def _rows_of_final_read(facts: Facts) -> Int:
     if not len(facts.history.entries):
         return np.zeros(0, dtype=np.int64)
     logs = facts.logs
-    found_rows = logs.row_by_entry[_entries_of_final_read(facts)]  # -1 for an entry without a row
-    is_found = mask_of(found_rows[found_rows >= 0], len(logs.value))
+    found_rows = logs.row_by_entry[_conclusive_final_read_entries(facts)]  # -1 for an entry without a row
+    is_found = mask_of(found_rows[found_rows >= 0], len(logs.value))  # a mask, so that each row counts once
     is_known_message = logs.value >= 0
     return np.flatnonzero(is_found & is_known_message)
 
 
-def _entries_of_final_read(facts: Facts) -> Mask:
+def _conclusive_final_read_entries(facts: Facts) -> Mask:
     """Mark the entries (messages that reads returned) of the final read, in the queues where it is conclusive."""
     read_by_entry = facts.history.entries.read
     queue_by_entry = facts.history.reads.queue[read_by_entry]
@@ -459,7 +476,7 @@ def _entries_of_final_read(facts: Facts) -> Mask:
     return marked
 
 
-def _client_queues(facts: Facts) -> Mask:
+def _client_queue_mask(facts: Facts) -> Mask:
     """Mark, among all queues that the replicas' dumps can name, those of the topics that clients use."""
     topics = _client_topics(facts)
     is_used = [split_queue(name).topic in topics for name in facts.replicas.queue_names]

@@ -42,11 +42,12 @@ def _statuses_by_replica(facts: Facts) -> dict[tuple[str, str], list[Status]]:
 
 
 def _claims_of_replica(statuses: Sequence[Status]) -> list[Claim]:
-    """Return one claim for each term that one node's statuses prove it to have led."""
-    proofs_by_term: dict[int, list[tuple[Status, Status]]] = {}
+    """Return a record (`Claim`) for each term that one node provably led. A single status may have a stale role or
+    term, so the proof is a pair of successive statuses as leader."""
+    status_pairs_by_term: dict[int, list[tuple[Status, Status]]] = {}
     for term, earlier, later in _pairs_that_prove_leadership(statuses):
-        proofs_by_term.setdefault(term, []).append((earlier, later))
-    return [_claim_from(term, proofs) for term, proofs in proofs_by_term.items()]
+        status_pairs_by_term.setdefault(term, []).append((earlier, later))
+    return [_claim_from(term, pairs) for term, pairs in status_pairs_by_term.items()]
 
 
 def _claim_from(term: int, status_pairs: Sequence[tuple[Status, Status]]) -> Claim:
@@ -54,23 +55,29 @@ def _claim_from(term: int, status_pairs: Sequence[tuple[Status, Status]]) -> Cla
 
     Each pair is two successive statuses of the node as leader, since a single status may have a stale role or term.
     """
-    first, second = status_pairs[0]
-    _, last = status_pairs[-1]
+    first_status, second_status = status_pairs[0]
+    _, last_status = status_pairs[-1]
     return Claim(
-        first.group,
+        first_status.group,
         term,
-        first.node,
+        first_status.node,
         kind=STATUS,
-        first=(first.asked_at, first.time),  # a status describes some instant between its request and its answer
-        last=(last.asked_at, last.time),
+        first=(
+            first_status.asked_at,
+            first_status.time,
+        ),  # a status describes some instant between its request and its answer
+        last=(last_status.asked_at, last_status.time),
         count=len(status_pairs),
-        ops=(first.index, second.index),  # the events to cite; one pair is enough
+        ops=(first_status.index, second_status.index),  # the events to cite; one pair is enough
     )
 
 
 def _pairs_that_prove_leadership(statuses: Sequence[Status]) -> Iterator[tuple[int, Status, Status]]:
-    """Yield (term, earlier, later) for successive statuses of one node as the leader of the same term. If the node
-    reports the end of its log, that must have grown between them."""
+    """Yield (term, earlier, later) for successive statuses of one node as the leader of the same term.
+
+    A new leader may report the old term until it commits a message, so its log must have grown between the two, if it
+    reports a log end at all. A term or log end of 0 or None means "not reported".
+    """
     reports_log_end = any(status.end for status in statuses)
     for earlier, later in pairwise(statuses):
         leads_same_term = earlier.leads and later.leads and earlier.term == later.term
@@ -90,7 +97,8 @@ def without_forgotten_terms(facts: Facts, evidence: Sequence[Claim]) -> list[Cla
 
 
 def _is_proven_before(claim: Claim, time: int) -> bool:
-    """Tell whether the first evidence of a claim had arrived before a time. Undated evidence may be later."""
+    """Tell whether the first status that shows a node leading a term (`claim`) had arrived before `time`. False if its
+    arrival time is unknown."""
     if claim.first is None:
         return False
     _asked_at, answered_at = claim.first

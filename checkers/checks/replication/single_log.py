@@ -37,14 +37,14 @@ def judge_dump(facts: Facts, dump: Dump, findings: Findings) -> None:
     if dump.commit is not None and dump.commit > dump.end:
         text = f"{replica} calls {dump.commit} confirmed, but its log ends at {dump.end}"
         report_in_dumps(findings, "commit-beyond-end", Severity.VIOLATION, text, replica, (dump.commit, dump.end), dump)
-    if dump.problem is None:
+    if dump.problem is None:  # gaps in an unusable dump prove nothing
         _report_holes(dump, replica, findings)
     _report_bad_checksums(dump, replica, findings)
     _report_unordered_epochs(facts, dump, replica, findings)
     _report_wrong_epochs(facts, dump, replica, findings)
-    must_be_indexed = _must_be_indexed(facts, dump)
-    _report_unindexed(facts, dump, must_be_indexed, replica, findings)
-    _report_shared_entries(facts, dump, must_be_indexed, replica, findings)
+    needs_index_by_record = _must_be_indexed(facts, dump)
+    _report_unindexed(facts, dump, needs_index_by_record, replica, findings)
+    _report_duplicate_queue_offsets(facts, dump, needs_index_by_record, replica, findings)
 
 
 def _report_holes(dump: Dump, replica: str, findings: Findings) -> None:
@@ -93,12 +93,12 @@ def _report_wrong_epochs(facts: Facts, dump: Dump, replica: str, findings: Findi
 
 
 def _expected_epochs(facts: Facts, dump: Dump) -> Int:
-    """Return for each record the epoch that the replica's table of epochs gives for its offset."""
+    """Return for each record the epoch that the replica's table (`dump.epochs`) gives for its offset."""
     starts = np.array([epoch.start for epoch in dump.epochs], dtype=np.int64)
     numbers = np.array([epoch.number for epoch in dump.epochs], dtype=np.int64)
-    table_row = np.searchsorted(starts, dump.offset, side="right") - 1
+    table_row = np.searchsorted(starts, dump.offset, side="right") - 1  # negative before the table's first entry
     is_whole_raft_log = facts.history.meta.abilities.commits_by_majority and dump.begin == 0
-    # Before the table's first entry, a whole Raft log has no epoch (-1). In other logs, any epoch is accepted there.
+    # There a whole Raft log has no epoch (-1). In other logs, each record's own epoch (`dump.epoch`) is accepted.
     before_table = np.full(len(dump), -1) if is_whole_raft_log else dump.epoch
     return np.where(table_row >= 0, numbers[table_row], before_table)
 
@@ -148,7 +148,8 @@ def _indexing_is_due(facts: Facts, dump: Dump) -> Mask:
 
 
 def _report_index_misses(facts: Facts, dump: Dump, rows: Int, severity: Severity, findings: Findings) -> None:
-    """Report the first of these records as missing from their queue's index, and count the others."""
+    """Report records (`rows` of a log dump) that their queue's index does not point at. The first `KEPT_PER_TYPE` get a
+    finding each, and the rest are only counted."""
     replica = f"{dump.group}/{dump.node}"
     for row in rows[:KEPT_PER_TYPE].tolist():
         offset = int(dump.offset[row])
@@ -157,7 +158,9 @@ def _report_index_misses(facts: Facts, dump: Dump, rows: Int, severity: Severity
     findings.count_beyond_kept("index-mismatch", severity, total=len(rows))
 
 
-def _report_shared_entries(facts: Facts, dump: Dump, must_be_indexed: Mask, replica: str, findings: Findings) -> None:
+def _report_duplicate_queue_offsets(
+    facts: Facts, dump: Dump, must_be_indexed: Mask, replica: str, findings: Findings
+) -> None:
     """Report two records of a replica's log that have the same queue and `queue_offset`. A record's `offset` is its
     place in the log, which all queues share."""
     rows = np.flatnonzero(must_be_indexed & (dump.queue_offset >= 0))

@@ -26,7 +26,7 @@ def classify_downtime(
     if not outage.has_outage or all_sends.idle.non_idle_ns(*proven_span) < MIN_OUTAGE_NS:
         return None
     silence = _longest_silence(all_sends, proven_span)  # the part in which no send at all succeeded
-    groups_down = _groups_down_alone(proven_span, rows, by_group)
+    groups_down = _groups_down_while_others_served(proven_span, rows, by_group)
     affected = Affected.GROUPS if groups_down else _topic_or_some_sends(all_sends, proven_span, silence)
     return Downtime(affected, _seconds(proven_span), _seconds(silence), groups_down, group_count=max(1, len(by_group)))
 
@@ -37,7 +37,7 @@ def _longest_silence(sends: ScopeOperations, span: Span) -> Span:
     return sends.longest_gap(since=begin, until=end, last_send=end, is_cut=True)
 
 
-def _groups_down_alone(
+def _groups_down_while_others_served(
     span: Span, outages: Sequence[Recovery], sends_by_group: Mapping[str, ScopeOperations]
 ) -> tuple[str, ...]:
     """Return the broker groups with a proven outage during a span. Empty if no other group acknowledged a send in that
@@ -47,11 +47,12 @@ def _groups_down_alone(
     return tuple(sorted(down)) if has_other_served else ()
 
 
-def _topic_or_some_sends(sends: ScopeOperations, outage: Span, silence: Span) -> Affected:
-    """Count the whole topic as down if the `silence`, in which no send succeeded, is a large share of the outage."""
-    silence_ns = sends.idle.non_idle_ns(*silence)
+def _topic_or_some_sends(sends: ScopeOperations, outage: Span, span_without_success: Span) -> Affected:
+    """Return TOPIC if no send at all succeeded for at least `CLUSTER_SHARE` of an outage, and else SOME_SENDS. Planned
+    pauses of the load (`idle`) count towards neither length."""
+    without_success_ns = sends.idle.non_idle_ns(*span_without_success)
     outage_ns = sends.idle.non_idle_ns(*outage)
-    return Affected.TOPIC if silence_ns >= CLUSTER_SHARE * outage_ns else Affected.SOME_SENDS
+    return Affected.TOPIC if without_success_ns >= CLUSTER_SHARE * outage_ns else Affected.SOME_SENDS
 
 
 def _overlap_ns(first: Span, second: Span) -> int:

@@ -44,10 +44,11 @@ def rebalance_text(facts: Facts, group: str, consumer_group: str, stall: Span) -
     """
     after_new_partitions = _spans_after_new_partitions(facts)
     after_deployments = _spans_after_deployments(facts, group, consumer_group, stall)
+    # `consumer_group` is "" if the stall is not that of a consumer group; `group` is the broker group.
     if not consumer_group or not _spans_explain_stall(facts, after_new_partitions + after_deployments, stall):
         return ""
     do_partitions_suffice = _spans_explain_stall(facts, after_new_partitions, stall)
-    step = "alter:partitions" if do_partitions_suffice else "deploy"
+    step = "alter:partitions" if do_partitions_suffice else "deploy"  # as a test plan names these steps
     return f"; but the consumers may have rebalanced after {step}: run again without that step"
 
 

@@ -62,11 +62,11 @@ class Standstills:
         self.excuses: list[Excuse] = []  # for the apparent outages that were not counted
 
     def for_scope(self, scope: ScopeOperations) -> Standstills:
-        """Return a cached instance that considers only the consumer threads that serve a scope, such as one queue. It
-        appends to the same list of `excuses`."""
+        """Return a cached `Standstills` for only the consumer threads (`members`) that read a scope, such as one
+        queue."""
         if scope.members not in self._instance_by_threads:
             narrowed = self._instance_by_threads[scope.members] = Standstills(self._facts, scope.members)
-            narrowed.excuses = self.excuses
+            narrowed.excuses = self.excuses  # shared, so that one list has all uncounted outages
         return self._instance_by_threads[scope.members]
 
     @cached_property
@@ -74,7 +74,7 @@ class Standstills:
         return members_of(self._facts.history, self._threads)
 
     @cached_property
-    def _consumer_faults(self) -> list[Window]:
+    def _consumer_host_faults(self) -> list[Window]:
         """The faults that kill, pause or cut off the host of a consumer."""
         history = self._facts.history
         return [w for w in self._facts.windows if absent_hosts(history, w) and hits_consumer(history, w)]
@@ -94,49 +94,48 @@ class Standstills:
         for outage in outages(scope, self._facts.windows, load):
             if self._is_only_backlog(scope, outage):
                 continue
-            excuse = self._last_wait_excuse(scope, outage)
+            excuse = self._pending_redelivery_excuse(scope, outage)
             if excuse is None:
                 counted.append(outage)
-            elif excuse not in self.excuses:
+            elif excuse not in self.excuses:  # a scope may be searched more than once
                 self.excuses.append(excuse)
         return counted
 
-    def _last_wait_excuse(self, scope: ScopeOperations, outage: Outage) -> Excuse | None:
-        """Return an excuse if messages only waited for their redelivery when the load ended; else None. That looks like
-        an outage, because no newer message follows."""
-        if not self._is_at_quiet_end(outage):
+    def _pending_redelivery_excuse(self, scope: ScopeOperations, outage: Outage) -> Excuse | None:
+        """Return the reason not to count an outage (`Excuse`) if messages only awaited redelivery when the load ended;
+        else None. Such a wait looks like an outage, because no newer message follows."""
+        if not self._began_in_last_second_after_faults(outage):
             return None
-        evidence = _redelivery_evidence(self._facts, scope, at=outage.certain_begin)
-        if not evidence:
+        delivery_events = _redelivery_evidence(self._facts, scope, at=outage.certain_begin)
+        if not delivery_events:
             return None
         return Excuse(
             kind=ExcuseKind.LAST_SECOND,
             source="the end of the load",
             harm="a last wait for a redelivery",
-            evidence=tuple(evidence[:LISTED]),
+            evidence=tuple(delivery_events[:LISTED]),
             span_s=span_s(outage.certain_begin, self._facts.span.load_end),
         )
 
-    def _is_at_quiet_end(self, outage: Outage) -> bool:
+    def _began_in_last_second_after_faults(self, outage: Outage) -> bool:
         """Tell whether an outage began after all faults, in the last second of the load, and may have outlasted it."""
         load_end = self._facts.span.load_end
-        is_at_end = load_end - STALL_THRESHOLD_NS < outage.certain_begin and load_end < outage.possible_end
-        return is_at_end and all(fault.end < outage.certain_begin for fault in self._periods)
+        is_in_last_second = load_end - STALL_THRESHOLD_NS < outage.certain_begin and load_end < outage.possible_end
+        return is_in_last_second and all(fault_period.end < outage.certain_begin for fault_period in self._periods)
 
     def _is_only_backlog(self, scope: ScopeOperations, outage: Outage) -> bool:
-        """Tell whether an apparent outage was only a backlog: every consumer handled messages for nearly all of it.
+        """Tell whether an apparent outage was only a backlog: every consumer was busy for nearly all of its proven
+        span. Always False for an outage measured from failed reads, which no backlog explains."""
+        is_measured_from_reads = scope.may_wait  # set only for reads, which may wait for a message
+        return not is_measured_from_reads and self._longest_spare_ns(*outage.certain_span) < _required_spare_ns(outage)
 
-        This applies where outages are measured from waiting messages. Where they are measured from reads (only those
-        have `may_wait` set), reads have failed, which no backlog explains.
-        """
-        is_measured_from_reads = scope.may_wait
-        return not is_measured_from_reads and self._not_busy_ns(*outage.certain_span) < _min_spare_ns(outage)
-
-    def _not_busy_ns(self, begin: int, end: int) -> int:
-        """Return for how long within a span the least busy consumer handled no message: it was polling (`asking_ns`),
-        or a fault had killed, paused or isolated it."""
-        away_ns = (min(end, fault.heal_end) - max(begin, fault.inject_begin) for fault in self._consumer_faults)
-        return max(*self._members.asking_ns(begin, end), *away_ns, 0)
+    def _longest_spare_ns(self, begin: int, end: int) -> int:
+        """Return the longest time within a span for which any one consumer handled no message. It was either polling
+        (`asking_ns`, one value per consumer), or killed, paused or isolated by a fault."""
+        fault_overlaps_ns = (
+            min(end, fault.heal_end) - max(begin, fault.inject_begin) for fault in self._consumer_host_faults
+        )
+        return max(*self._members.asking_ns(begin, end), *fault_overlaps_ns, 0)
 
     def began_before(self, outage: Outage, window: Window) -> bool:
         """Tell whether consumers had already stalled when a fault (`window`) was injected.
@@ -182,12 +181,13 @@ class Standstills:
     def _may_be_late_effect(self, outage: Outage) -> bool:
         """Tell whether an outage may be a delayed effect of an earlier fault: it did not begin with a new fault, and
         the consumers were not just busy with a backlog."""
-        end = self._end_of_fault_free_part(outage)
+        end = self._end_of_fault_free_part(outage)  # None if it began with a new fault
         return end is not None and self._had_spare_time(outage.certain_begin, end)
 
     def _end_of_fault_free_part(self, outage: Outage) -> int | None:
-        """Return the proven end of an outage, or the start of a harmful fault that was injected well into it. Return
-        None if the outage overlaps such a fault and had not clearly begun before it."""
+        """Return until when an outage ran without a harmful fault: its proven end, or the start of a fault during it.
+        None if the outage did not clearly begin before such a fault. Promoting a replica is a repair, and is
+        ignored."""
         end = outage.certain_end
         for fault, period in zip(self._facts.windows, self._periods, strict=True):
             overlaps = outage.certain_begin <= period.end and period.begin < end
@@ -200,13 +200,14 @@ class Standstills:
     def _had_spare_time(self, begin: int, end: int) -> bool:
         """Tell whether some consumer was not busy with messages for long enough in a span to rule out a backlog."""
         length_ns = end - begin
-        spare_ns = self._not_busy_ns(begin, end)
+        spare_ns = self._longest_spare_ns(begin, end)
         is_notable_time = spare_ns >= min(MIN_OUTAGE_NS, length_ns)
         is_notable_share = spare_ns >= _MIN_SPARE_SHARE * length_ns
         return is_notable_time and is_notable_share
 
     def without_fault(self, scopes: Sequence[ScopeOperations]) -> Outage | None:
-        """Return the longest stall of consumers in these scopes that neither a fault nor a busy member explains."""
+        """Return the consumer outage (stall) with the longest proven length that neither a fault nor a backlog
+        explains, or None. Each scope has the waits of messages in one queue, or in all queues."""
         stalls: list[Outage] = []
         for scope in scopes:
             classifier = self.for_scope(scope)  # considers only the consumers of this scope
@@ -218,10 +219,11 @@ class Standstills:
         were polling."""
         stalls = self.of(scope)
         explained = self._caused_by_faults(stalls)
-        return [stall for stall in stalls if stall not in explained and self._have_all_polled(stall)]
+        return [stall for stall in stalls if stall not in explained and self._have_all_polled_long_enough(stall)]
 
     def _caused_by_faults(self, stalls: list[Outage]) -> set[Outage]:
-        """Return the stalls that began with some fault."""
+        """Return the consumer outages (`stalls`) that are blamed on a fault, having begun during it or soon after
+        it."""
         caused: set[Outage] = set()
         for fault, period in zip(self._facts.windows, self._periods, strict=True):
             if not fault.has_only(Effect.PROMOTES):  # a promotion is a repair, and causes no stall
@@ -229,12 +231,12 @@ class Standstills:
                 caused.update(stall for stall in nearby if self.began_with(stall, fault, period))
         return caused
 
-    def _have_all_polled(self, outage: Outage) -> bool:
-        """Tell whether every consumer was polling (`asking_ns`) during the proven part of an outage, both for a fixed
-        minimum time and for a minimum share of it (`_min_spare_ns`). If one was not, it may just have been busy."""
+    def _have_all_polled_long_enough(self, outage: Outage) -> bool:
+        """Tell whether every consumer polled in vain (`asking_ns`) for long enough during an outage to rule out that it
+        was just busy. The time must reach both a fixed minimum and a share of the outage."""
         shortest_polling_ns = min(self._members.asking_ns(*outage.certain_span))
         is_long_enough_for_stall = shortest_polling_ns >= STALL_THRESHOLD_NS
-        return is_long_enough_for_stall and shortest_polling_ns >= _min_spare_ns(outage)
+        return is_long_enough_for_stall and shortest_polling_ns >= _required_spare_ns(outage)
 
 
 def _redelivery_evidence(facts: Facts, waits: ScopeOperations, at: int) -> list[int]:
@@ -259,24 +261,25 @@ def _sends_ready_at(facts: Facts, times: Int) -> Int:
 
 
 def _delivery_evidence(facts: Facts, send_rows: Int, until: int) -> list[int]:
-    """Return events which show that each of these sends was delivered by the time `until`; empty if one was not."""
-    proofs = [*_recorded_deliveries(facts, send_rows, until), *_interrupted_deliveries(facts, send_rows)]
-    is_delivered = np.zeros(len(send_rows), dtype=bool)
+    """Return events which show an attempt to deliver each of these sends; [] if one had none. An attempt is a delivery
+    recorded by the time `until`, or one that a fault may have interrupted."""
+    attempts = [*_recorded_deliveries(facts, send_rows, until), *_interrupted_deliveries(facts, send_rows)]
+    was_attempted_by_send = np.zeros(len(send_rows), dtype=bool)
     events: list[int] = []
-    for proof in proofs:
-        is_delivered |= proof.covers_send
-        events += proof.events
-    return events if is_delivered.all() else []
+    for attempt in attempts:
+        was_attempted_by_send |= attempt.covers_send
+        events += attempt.events
+    return events if was_attempted_by_send.all() else []
 
 
-class _DeliveryProof(NamedTuple):
+class _DeliveryAttempts(NamedTuple):
     """Events that show the delivery of the marked sends."""
 
     covers_send: Mask
     events: Sequence[int]
 
 
-def _recorded_deliveries(facts: Facts, send_rows: Int, until: int) -> Iterator[_DeliveryProof]:
+def _recorded_deliveries(facts: Facts, send_rows: Int, until: int) -> Iterator[_DeliveryAttempts]:
     """Yield for each consumer group which of these sends it had received by the time `until`."""
     history = facts.history
     messages = history.sends.value[send_rows]
@@ -284,10 +287,10 @@ def _recorded_deliveries(facts: Facts, send_rows: Int, until: int) -> Iterator[_
         deliveries = deliveries_to(history, group)
         is_relevant = np.isin(deliveries.value, messages) & (history.events.time[deliveries.event] <= until)
         received = deliveries.value[is_relevant]
-        yield _DeliveryProof(covers_send=np.isin(messages, received), events=deliveries.event[is_relevant].tolist())
+        yield _DeliveryAttempts(covers_send=np.isin(messages, received), events=deliveries.event[is_relevant].tolist())
 
 
-def _interrupted_deliveries(facts: Facts, send_rows: Int) -> Iterator[_DeliveryProof]:
+def _interrupted_deliveries(facts: Facts, send_rows: Int) -> Iterator[_DeliveryAttempts]:
     """Yield for each fault of brokers or consumers a mask of the sends whose delivery it may have interrupted.
 
     No consumer records such a delivery, so the fault's own events (`ops`) stand in as evidence for it. A user's command
@@ -298,7 +301,7 @@ def _interrupted_deliveries(facts: Facts, send_rows: Int) -> Iterator[_DeliveryP
     faults = [fault for fault in facts.windows if fault in facts.cluster_windows or hits_consumer(history, fault)]
     for fault, was_in_flight in zip(faults, under_way(history, faults, facts.send_queue, send_rows), strict=True):
         if was_in_flight.any() and not fault.is_command:
-            yield _DeliveryProof(covers_send=was_in_flight, events=fault.ops)
+            yield _DeliveryAttempts(covers_send=was_in_flight, events=fault.ops)
 
 
 def _uses_grpc(facts: Facts) -> bool:
@@ -311,7 +314,7 @@ def _consumer_groups(facts: Facts) -> Sequence[str]:
     return [RECEIVERS] if _uses_grpc(facts) else facts.history.meta.consumer_groups
 
 
-def _min_spare_ns(outage: Outage) -> float:
+def _required_spare_ns(outage: Outage) -> float:
     """Return for how much of an outage a consumer must have handled no message, so as not to count as busy."""
     return _MIN_SPARE_SHARE * (outage.certain_end - outage.certain_begin)
 
@@ -334,24 +337,25 @@ def _are_clients_ever_stopped(facts: Facts) -> bool:
 
 
 def waiting_scopes(facts: Facts) -> list[ScopeOperations]:
-    """Return from when until when messages waited for each consumer group: all together, and those of each queue."""
+    """Return the time spans in which messages waited for consumers. Each consumer group has one set of spans (scope)
+    for all queues together, and one per queue."""
     groups = list(dict.fromkeys(_consumer_groups(facts)))
     if not groups:
         return []
-    ready_at = ready_times(facts.history)
-    waits = [scope for group in groups for scope in _scopes_of_group(facts, group, ready_at)]
-    return _with_common_idle_time(facts, waits)
+    ready_at = ready_times(facts.history)  # for each send, when its message became deliverable
+    waits = [scope for group in groups for scope in _waits_of_consumer_group(facts, group, ready_at)]
+    return _with_load_pauses(facts, waits)
 
 
-def _with_common_idle_time(facts: Facts, waits: Sequence[ScopeOperations]) -> list[ScopeOperations]:
-    """Set the same `idle` time, which counts towards no outage, in all `waits`: the pauses of the load in which no
-    message waited for any consumer group."""
-    of_whole_groups = [scope for scope in waits if scope.name == DELIVERY]  # not those of single queues
-    idle = idle_without_backlog(facts, of_whole_groups)
+def _with_load_pauses(facts: Facts, waits: Sequence[ScopeOperations]) -> list[ScopeOperations]:
+    """Return `waits` with the same `idle` time set in each. Idle time counts towards no outage: the load was paused,
+    and no message waited for any consumer group."""
+    waits_over_all_queues = [scope for scope in waits if scope.name == DELIVERY]  # not those of single queues
+    idle = idle_without_backlog(facts, waits_over_all_queues)
     return [replace(scope, idle=idle) for scope in waits]
 
 
-def _scopes_of_group(facts: Facts, group: str, ready_at: Int) -> Iterator[ScopeOperations]:
+def _waits_of_consumer_group(facts: Facts, group: str, ready_at: Int) -> Iterator[ScopeOperations]:
     """Yield the times for which messages waited for a consumer group: one set for all queues, then one per queue.
 
     `ready_at` has for each send when its message became deliverable. `members` are the consumer threads that subscribe
@@ -360,7 +364,7 @@ def _scopes_of_group(facts: Facts, group: str, ready_at: Int) -> Iterator[ScopeO
     queue_by_send = delivering_queues(facts.history, facts.send_queue, group)
     consumption = _consumption(facts, group, ready_at)
     # The names are "delivery" for all queues, and "delivery <queue>".
-    for name, is_in_scope in _expected_sends(facts, group, queue_by_send, ready_at).items():
+    for name, is_in_scope in _expected_send_masks_by_name(facts, group, queue_by_send, ready_at).items():
         waits = _waits_in_scope(facts, consumption, name, is_in_scope)
         topics = _topics_of(facts, queue_by_send[is_in_scope])
         yield replace(waits, members=member_threads(facts.history.meta, group, topics))
@@ -371,11 +375,13 @@ def _topics_of(facts: Facts, queues: Int) -> set[str]:
     return {split_queue(facts.queue_name(queue)).topic for queue in _known_queues(queues)}
 
 
-def _expected_sends(facts: Facts, group: str, queue_by_send: Int, ready_at: Int) -> dict[str, Mask]:
+def _expected_send_masks_by_name(facts: Facts, group: str, queue_by_send: Int, deliverable_at: Int) -> dict[str, Mask]:
     """Return {name: mask of sends} for the messages that a consumer group should get during the load. The name is
     "delivery" for all queues together, and "delivery <queue>" for each queue."""
     history = facts.history
-    is_expected = facts.is_acknowledged_by_send & history.sends.is_from_workload & (ready_at <= facts.span.load_end)
+    is_expected = (
+        facts.is_acknowledged_by_send & history.sends.is_from_workload & (deliverable_at <= facts.span.load_end)
+    )
     if _uses_grpc(facts):  # such consumers know no queues
         return {DELIVERY: is_expected}
     return _sends_by_scope(facts, queue_by_send, is_expected & subscribed_sends(history, group))
@@ -393,24 +399,26 @@ class _Consumption(NamedTuple):
     def wait_ends(self, is_in_scope: Mask) -> Int:
         """Return for each send when its message stopped waiting: when a consumer accepted or rejected it (`taken_at`).
 
-        An expired message was never consumed. Its wait ends at the first time, after it became ready, at which any of
-        the messages marked by `is_in_scope` (such as those of one queue) was consumed.
+        An expired message would wait forever. Its wait ends when consumers next took any message in scope (such as one
+        queue), which shows that they worked.
         """
         next_taken_by_send = _next_times(self.taken_at[is_in_scope & self.is_stored], starts=self.ready_at)
         return np.where(self.is_expired, next_taken_by_send, self.taken_at)
 
 
-def _consumption(facts: Facts, group: str, ready_at: Int) -> _Consumption:
+def _consumption(facts: Facts, group: str, deliverable_at: Int) -> _Consumption:
     """Find when a consumer group first took the message of each send, and which messages expired unread."""
-    messages = facts.history.sends.value
-    taken_at = _first_taken_times(facts, group)[messages]
-    is_stored = (taken_at < NEVER) | facts.logs.in_final_read_by_value[messages]
-    is_past_retention = facts.retention.too_late[messages]
-    return _Consumption(group, ready_at, taken_at, is_stored, is_expired=is_past_retention & ~is_stored)
+    message_id_by_send = facts.history.sends.value
+    taken_at = _first_taken_times(facts, group)[message_id_by_send]
+    # A message was provably stored if a consumer or the lab's final read got it.
+    is_stored = (taken_at < NEVER) | facts.logs.in_final_read_by_value[message_id_by_send]
+    is_past_retention = facts.retention.too_late[message_id_by_send]
+    return _Consumption(group, deliverable_at, taken_at, is_stored, is_expired=is_past_retention & ~is_stored)
 
 
 def _first_taken_times(facts: Facts, group: str) -> Int:
-    """Return for each message when a consumer group first handled it (with gRPC: received it), or NEVER."""
+    """Return for each message when a consumer group first accepted or rejected it, or NEVER. A successful HANDLE event
+    accepts a message; for gRPC consumers, receiving it does."""
     history = facts.history
     accepted = deliveries_to(history, group) if _uses_grpc(facts) else occurrences(history, group, HANDLE)
     rejected = occurrences(history, group, HANDLE, FAIL)  # these count, since the wait for a retry is no stall
@@ -425,7 +433,7 @@ def _waits_in_scope(facts: Facts, consumption: _Consumption, name: str, is_in_sc
     the handling of a single message would look like a stall there.
     """
     wait_end = consumption.wait_ends(is_in_scope)
-    _, _, queue_name = name.partition(" ")  # the name is "delivery" or "delivery <queue>"
+    _, _, queue_name = name.partition(" ")  # "delivery <queue>", or "delivery" for all queues, which gives ""
     if is_nearly_idle(facts.history.meta, queue_name):
         wait_end = np.minimum(wait_end, _delivery_time_by_send(facts, consumption.group))
     has_waited = is_in_scope & (consumption.is_stored | consumption.is_expired)  # a lost message does not wait
@@ -472,11 +480,12 @@ def idle_without_backlog(facts: Facts, waits: Sequence[ScopeOperations]) -> Idle
 
 
 def message_waits(name: str, ready: Int, done: Int) -> ScopeOperations:
-    """Describe each message's wait as a successful operation, so that outages are found as they are in sends.
+    """Describe each message's wait as an operation, so that outages are found as they are in sends.
 
-    `ready` has the time from which each message could be delivered, and `done` when it was (or NEVER).
+    `ready` has when each message became deliverable, and `done` when it was delivered (or NEVER). All count as
+    successful (`PROMISED`), so only their length shows an outage. Time spent behind earlier deliveries does not count.
     """
-    order = _in_delivery_order(ready, done)
+    order = _select_and_sort_by_delivery(ready, done)
     ready_at = ready[order]
     done_at = done[order]
     all_successful = np.full(len(order), PROMISED)
@@ -485,9 +494,9 @@ def message_waits(name: str, ready: Int, done: Int) -> ScopeOperations:
     )
 
 
-def _in_delivery_order(ready_at: Int, delivered_at: Int) -> Int:
-    """Return the indices of messages, sorted by their delivery time. An undelivered message (NEVER) is dropped if any
-    message was delivered after it became ready, since the consumers were working then."""
+def _select_and_sort_by_delivery(ready_at: Int, delivered_at: Int) -> Int:
+    """Return the indices of the messages whose wait may show an outage, sorted by delivery time. These are the
+    delivered ones, and the undelivered ones (NEVER) that became deliverable after the last delivery of any message."""
     is_delivered = delivered_at < NEVER
     last_delivery = delivered_at[is_delivered].max(initial=-1)
     kept = np.flatnonzero(is_delivered | (ready_at > last_delivery))
@@ -501,7 +510,7 @@ def _wait_begins(ready_at: Int, delivered_at: Int) -> Int:
     that was never delivered waits from when it was ready.
     """
     previous_delivery = np.concatenate([[0], delivered_at])[:-1]
-    oldest_ready = _suffix_minimum(ready_at)  # among this message and those delivered later
+    oldest_ready = _suffix_minimum(ready_at)  # among all still undelivered, since delivery may be out of order
     begin = np.minimum(np.maximum(oldest_ready, previous_delivery), delivered_at)  # no wait has a negative length
     return np.where(delivered_at < NEVER, begin, ready_at)
 

@@ -24,12 +24,13 @@ from checkers.history.columns import INFO, NEVER, OK, Int, Mask, mask_of
 
 
 def delivery_scope(facts: Facts) -> ScopeOperations:
-    """Return the times and outcomes of the consumers' reads, to search them for outages."""
+    """Return the times and outcomes of the consumers' read calls, to search them for outages. Only calls that got a new
+    message or failed are included, since an empty read shows nothing."""
     is_consumer_read = _reads_of_consumers(facts)
-    deliveries = _entries_of(facts, is_consumer_read)
-    idle = _idle_time_of_readers(facts, deliveries)
-    rows = np.flatnonzero(is_consumer_read & _shows_availability(facts, deliveries, idle))
-    return _as_operations(facts, _one_row_per_call(facts, rows), idle)
+    is_delivered_entry = _entries_of(facts, is_consumer_read)
+    load_pauses = _idle_time_of_readers(facts, is_delivered_entry)
+    rows = np.flatnonzero(is_consumer_read & _got_new_message_or_failed(facts, is_delivered_entry, load_pauses))
+    return _as_operations(facts, _one_row_per_call(facts, rows), load_pauses)
 
 
 def _entries_of(facts: Facts, is_selected_read: Mask) -> Mask:
@@ -39,15 +40,15 @@ def _entries_of(facts: Facts, is_selected_read: Mask) -> Mask:
     return marked
 
 
-def _shows_availability(facts: Facts, deliveries: Mask, idle: IdleTime) -> Mask:
+def _got_new_message_or_failed(facts: Facts, is_delivered_entry: Mask, idle: IdleTime) -> Mask:
     """Mark the reads that show whether consumers were served: those that got a new message, and those that failed.
 
     A failure does not count if the lab cancelled the read at the end of the load, or the load was paused (`idle`).
     """
     reads = facts.history.reads
     is_ok = reads.type == OK
-    is_excused = _is_broken_off(facts) | idle.is_idle_at(facts.history.events.time[reads.invoked])
-    marked: Mask = (is_ok & _has_new_message(facts, deliveries)) | (~is_ok & ~is_excused)
+    is_excused = _was_cancelled_at_load_end(facts) | idle.is_idle_at(facts.history.events.time[reads.invoked])
+    marked: Mask = (is_ok & _has_new_message(facts, is_delivered_entry)) | (~is_ok & ~is_excused)
     return marked
 
 
@@ -74,7 +75,7 @@ def _reads_of_consumers(facts: Facts) -> Mask:
     return marked
 
 
-def _is_broken_off(facts: Facts) -> Mask:
+def _was_cancelled_at_load_end(facts: Facts) -> Mask:
     """Mark the unanswered reads that began after the last send, when the lab stops waiting for slow reads."""
     sends = facts.history.sends
     reads = facts.history.reads
@@ -89,6 +90,7 @@ def _has_new_message(facts: Facts, deliveries: Mask) -> Mask:
     history = facts.history
     message_of_delivery = facts.logs.row_by_entry[deliveries]  # `facts.logs` has a row for each stored message
     read_of_delivery = history.entries.read[deliveries]
+    # The place in the history of the event that completed each delivery's read.
     completion_order = history.events.position[history.reads.returned[read_of_delivery]]
     is_first_delivery = _is_smallest_of_key(completion_order, keys=message_of_delivery)
     return mask_of(read_of_delivery[is_first_delivery], len(history.reads))
@@ -105,16 +107,18 @@ def _is_smallest_of_key(values: Int, keys: Int) -> Mask:
 def _idle_time_of_readers(facts: Facts, deliveries: Mask) -> IdleTime:
     """Return the planned pauses of the load, without the times in which a message still waited for its delivery.
     `deliveries` marks the rows of `history.entries` (messages returned by reads) that the consumers got."""
-    if not facts.idle.steps:
+    if not facts.idle.steps:  # the plan never pauses the load
         return facts.idle
     history = facts.history
-    first_delivery_by_value = first_delivery_times(history, deliveries & (history.entries.value >= 0))
-    waits = _waits_for_delivery(facts, delivered_at=first_delivery_by_value[history.sends.value])
+    # `value` is a message's id, or negative if unknown.
+    first_delivery_by_id = first_delivery_times(history, deliveries & (history.entries.value >= 0))
+    waits = _waits_for_delivery(facts, delivered_at=first_delivery_by_id[history.sends.value])
     return idle_without_backlog(facts, [waits])
 
 
 def _waits_for_delivery(facts: Facts, delivered_at: Int) -> ScopeOperations:
-    """Return from when until when the load's acknowledged messages waited. `delivered_at` has a time for each send."""
+    """Return the time span for which each acknowledged message of the load waited, between becoming deliverable
+    (`ready`) and its delivery. `delivered_at` has a time for each send, or NEVER."""
     sends = facts.history.sends
     is_stored = (delivered_at < NEVER) | facts.logs.in_final_read_by_value[sends.value]  # a lost one does not wait
     has_waited = facts.is_acknowledged_by_send & sends.is_from_workload & is_stored

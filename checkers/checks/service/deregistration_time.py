@@ -36,7 +36,8 @@ class Deregistration:
     upper: float | None
 
     def to_json(self) -> dict[str, Any]:
-        """Return plain values."""
+        """Return a JSON row. "listed" has the [least, most] seconds for which the name server still listed the lost
+        broker; the most is None if it was never seen to drop the broker during the fault."""
         upper = None if self.upper is None else round(self.upper, 3)
         return {"fault": self.fault, "node": self.node, "name server": self.ns, "listed": [round(self.lower, 3), upper]}
 
@@ -118,7 +119,8 @@ def _seconds_to_last_request(fault: Window, answers: Sequence[Route]) -> float:
 
 
 def _last_answer_before(fault: Window, answers: Sequence[Route]) -> Route | None:
-    """Return the last answer that had arrived when a fault was injected. `answers` are in the order of the requests."""
+    """Return the last answer that had arrived (`time`) when a fault was injected, or None. `answers` are sorted by
+    request time (`asked_at`), so the search goes backwards from the injection, past requests still in flight."""
     requested_before = bisect_left(answers, fault.inject_begin, key=attrgetter("asked_at"))
     candidate_count = min(requested_before + 1, len(answers))  # the next may be from the instant of the injection
     newest_first = (answers[index] for index in reversed(range(candidate_count)))

@@ -23,12 +23,12 @@ def grace_excuses(facts: Facts, owed: Sequence[Obligation], silences: Sequence[S
     allowed silence in ns. With 5 s allowed, a silence of 8 s is excused if at most 5 s lie after the grace period.
     """
     grace_ns = round(facts.history.meta.progress.grace_s * 1e9)
-    for obligation in owed:
-        grace_begin = obligation.begin - grace_ns
-        for silence in clip_spans(silences, grace_begin, obligation.end):
+    for must_serve in owed:
+        grace_begin = must_serve.begin - grace_ns
+        for silence in clip_spans(silences, grace_begin, must_serve.end):
             is_too_long = facts.idle.non_idle_ns(*silence) > window  # pauses of the load do not count
-            if is_too_long and _length_after_ns(facts, silence, obligation.begin) <= window:
-                yield _grace_excuse(facts, obligation.group, silence, grace_begin)
+            if is_too_long and _length_after_ns(facts, silence, must_serve.begin) <= window:
+                yield _grace_excuse(facts, must_serve.group, silence, grace_begin)
 
 
 def _length_after_ns(facts: Facts, span: Span, time: int) -> int:

@@ -71,7 +71,8 @@ class _RecoveryMeter:
     """Measures the recovery time of one fault after the other, among the operations of one scope."""
 
     def __init__(self, scope: ScopeOperations, faults: Sequence[Window], *, load_end: int, last_send: int) -> None:
-        """Prepare the sorted times of the faults, and of the failures among some operations (`scope`)."""
+        """Prepare to measure recovery times in a set of operations (`scope`), such as the sends to one queue.
+        `last_send` is the time at which the load's last send ended."""
         self._scope = scope
         self._load_end = load_end
         self._last_send = last_send
@@ -82,22 +83,24 @@ class _RecoveryMeter:
         self._failure_times = [_failure_times(scope, outcome) for outcome in (REFUSED, WEAKER, UNANSWERED)]
 
     def measure(self, fault: Window, period: FaultPeriod, found: _FaultOutages) -> Recovery:
-        """Return the recovery time of a fault, given the outages that were found in its period."""
-        baseline = _row_without_outage(self._scope, fault, period, self._last_send, self._count_failures(period))
-        recovery = self._apply_outages(baseline, period, found)
+        """Return the recovery time of a fault, given the outages that were `found` in its period. `unobserved_s` is how
+        long the load was paused while the service may have been down."""
+        without_outage = _recovery_without_outage(
+            self._scope, fault, period, self._last_send, self._count_failures(period)
+        )
+        recovery = self._apply_outages(without_outage, period, found)
         return replace(recovery, unobserved_s=_unobserved_s(recovery, period))
 
-    def _apply_outages(self, baseline: Recovery, period: FaultPeriod, found: _FaultOutages) -> Recovery:
-        """Return a fault's recovery time: `baseline` (no outage), updated with the outages that the fault caused
-        (`found.own`). Without any, it is marked as not measurable if an earlier outage or a lack of load could hide
-        one."""
+    def _apply_outages(self, without_outage: Recovery, period: FaultPeriod, found: _FaultOutages) -> Recovery:
+        """Return a fault's recovery time, from the outages that it caused (`found.own`). If it caused none, the result
+        is `without_outage`, unless an earlier outage or a lack of load makes it unmeasurable (NO_DATA)."""
         if found.own:
-            return self._with_own_outages(baseline, period, found)
+            return self._with_own_outages(without_outage, period, found)
         if found.has_older:
-            return _hidden_by_older_outage(baseline, period.begin, found.older_end)
-        if self._had_no_load(baseline.window, period):
-            return replace(baseline, state=RecoveryState.NO_DATA, possible_span=(period.begin, int(NEVER)))
-        return baseline
+            return _mark_hidden_by_older_outage(without_outage, period.begin, found.older_end)
+        if self._had_no_load(without_outage.window, period):  # then the downtime has no upper bound
+            return replace(without_outage, state=RecoveryState.NO_DATA, possible_span=(period.begin, int(NEVER)))
+        return without_outage
 
     def _with_own_outages(self, recovery: Recovery, period: FaultPeriod, found: _FaultOutages) -> Recovery:
         """Return `recovery` updated with the outages that its fault caused (`found.own`).
@@ -108,10 +111,11 @@ class _RecoveryMeter:
         if found.has_older:
             after_older = replace(period, begin=min(found.older_end, self._last_send))  # `older_end` may be NEVER
             recovery = replace(recovery, gap=_longest_gap(self._scope, after_older, self._last_send))
-        return _with_outages(recovery, found.own, self._next_injection(period), self._load_end)
+        return _fill_in_downtime(recovery, found.own, self._next_injection(period), self._load_end)
 
     def _had_no_load(self, fault: Window, period: FaultPeriod) -> bool:
-        """Tell whether the load had ended before a fault, or was paused just after its injection."""
+        """Tell whether no operation could have shown an outage: the load had ended before the fault, or was paused
+        (`idle`) after its injection for twice the shortest detectable outage."""
         had_ended = self._last_operation_at < period.begin
         return had_ended or self._scope.idle.fills(fault.inject_end, fault.inject_end + 2 * MIN_OUTAGE_NS)
 
@@ -134,8 +138,8 @@ def _failure_times(scope: ScopeOperations, outcome: int) -> Int:
 def _split_by_cause(
     nearby: Sequence[Outage], fault: Window, period: FaultPeriod, stall_classifier: Standstills | None
 ) -> _FaultOutages:
-    """Split the outages around a fault (`nearby`) into those that it caused (`own`) and those that had begun before it.
-    Of the latter only the last end is returned, or 0 if there are none."""
+    """Return the `nearby` outages that a fault caused (`own`), and when the last outage from before it ended (0 without
+    one). A consumer outage that is neither, such as one that began much later, is dropped."""
     if stall_classifier is None:  # only consumers have one: every outage of sends counts as the fault's own
         return _FaultOutages(own=nearby)
     older_ends = [outage.possible_end for outage in nearby if stall_classifier.began_before(outage, fault)]
@@ -143,11 +147,14 @@ def _split_by_cause(
     return _FaultOutages(own, older_end=max(older_ends, default=0))
 
 
-def _hidden_by_older_outage(row: Recovery, fault_begin: int, outage_end: int) -> Recovery:
-    """Mark a fault's recovery time as not measurable, because consumers had already stalled when it began."""
+def _mark_hidden_by_older_outage(recovery: Recovery, fault_begin: int, outage_end: int) -> Recovery:
+    """Return a fault's recovery time marked as unmeasurable, because consumers had already stalled when it began.
+
+    Its upper bound (`possible_span`) lasts until that stall ended. No time without a success (`gap`) is blamed on it.
+    """
     no_gap = (fault_begin, fault_begin)
     return replace(
-        row, state=RecoveryState.NO_DATA, possible_span=(fault_begin, outage_end), gap=no_gap, began_before=True
+        recovery, state=RecoveryState.NO_DATA, possible_span=(fault_begin, outage_end), gap=no_gap, began_before=True
     )
 
 
@@ -156,8 +163,12 @@ def _count_between(sorted_times: Int, after: int, until: int) -> int:
     return int(np.searchsorted(sorted_times, until, side="right") - np.searchsorted(sorted_times, after, side="right"))
 
 
-def _row_without_outage(
-    scope: ScopeOperations, fault: Window, period: FaultPeriod, last_send: int, failure_counts: tuple[int, int, int]
+def _recovery_without_outage(
+    operations: ScopeOperations,
+    fault: Window,
+    period: FaultPeriod,
+    last_send_at: int,
+    failure_counts: tuple[int, int, int],
 ) -> Recovery:
     """Return the recovery time of a fault that caused no visible outage. A short one may still lie between two
     successes, so the lower bound (`certain_span`) is empty and the upper bound is the longest time without a
@@ -165,21 +176,22 @@ def _row_without_outage(
     empty_span = (period.begin, period.begin)
     return Recovery(
         window=fault,
-        scope=scope.name,
+        scope=operations.name,
         state=RecoveryState.NONE_VISIBLE,
         certain_span=empty_span,
-        possible_span=_longest_unseen_outage(scope, fault, period, last_send),  # may begin before the fault
-        gap=_longest_gap(scope, period, last_send),  # the same, but counted only from the fault on
+        possible_span=_longest_unseen_outage(operations, fault, period, last_send_at),  # may begin before the fault
+        gap=_longest_gap(operations, period, last_send_at),  # the same, but counted only from the fault on
         answers=failure_counts,  # (refused, weakly acknowledged, unanswered)
-        idle=scope.idle,
+        idle=operations.idle,
     )
 
 
-def _longest_unseen_outage(scope: ScopeOperations, fault: Window, period: FaultPeriod, last_send: int) -> Span:
-    """Return the longest span without a success in a fault's period, counted from the last success before it."""
-    # In a risk window the lab itself blocks replication or fsync before the fault, so that time must not count.
-    since = period.begin if fault.risk_window else scope.success_before(period.begin)
-    return _longest_gap(scope, replace(period, begin=since), last_send)
+def _longest_unseen_outage(operations: ScopeOperations, fault: Window, period: FaultPeriod, last_send_at: int) -> Span:
+    """Return the longest span in which an outage could have gone unnoticed: the longest without a successful operation
+    during a fault, counted from the last success before it."""
+    # With `risk_window`, the lab itself blocks replication or fsync before the fault, so that time must not count.
+    since = period.begin if fault.risk_window else operations.success_before(period.begin)
+    return _longest_gap(operations, replace(period, begin=since), last_send_at)
 
 
 def _unobserved_s(recovery: Recovery, period: FaultPeriod) -> float:
@@ -203,19 +215,19 @@ def _possibly_down_until(recovery: Recovery, period: FaultPeriod) -> int:
     return period.end
 
 
-def _longest_gap(scope: ScopeOperations, period: FaultPeriod, last_send: int) -> Span:
-    """Return the longest span in which no operation of `scope` succeeded during a fault's `period`.
+def _longest_gap(operations: ScopeOperations, period: FaultPeriod, last_send_at: int) -> Span:
+    """Return the longest span in which no operation of `operations` succeeded during a fault's `period`.
 
     Consumers may stall after the fault without any failed read. So for them a second search runs on to the next
     injection or healing (`next_event`), and the longer result counts. Pauses of the load (`idle`) add no length.
     """
-    during_fault = scope.longest_gap(period.begin, period.end, last_send)
-    is_of_consumers = scope.may_wait  # set only for reads, which may wait for a message
+    during_fault = operations.longest_gap(period.begin, period.end, last_send_at)
+    is_of_consumers = operations.may_wait  # set only for reads, which may wait for a message
     if not is_of_consumers:
         return during_fault
     # `is_cut` ends the last gap at that event, and not at the next success.
-    until_next_event = scope.longest_gap(period.begin, period.next_event, last_send, is_cut=True)
-    return _longest_span([during_fault, until_next_event], scope.idle)
+    until_next_event = operations.longest_gap(period.begin, period.next_event, last_send_at, is_cut=True)
+    return _longest_span([during_fault, until_next_event], operations.idle)
 
 
 def _longest_span(spans: Iterable[Span], load_pauses: IdleTime) -> Span:
@@ -223,18 +235,20 @@ def _longest_span(spans: Iterable[Span], load_pauses: IdleTime) -> Span:
     return max(spans, key=load_pauses.non_idle_seconds)
 
 
-def _with_outages(recovery: Recovery, own: Sequence[Outage], next_fault_at: int, load_end: int) -> Recovery:
-    """Return `recovery` filled in from the outages that its fault caused (`own`).
+def _fill_in_downtime(
+    recovery: Recovery, caused_outages: Sequence[Outage], next_fault_at: int, load_end: int
+) -> Recovery:
+    """Return `recovery` filled in from the outages that its fault caused (`caused_outages`).
 
     Each outage has a proven extent (`certain_span`) and a widest one (`possible_span`). The lower bound is the longest
     proven extent. All other fields describe the outage that may have lasted longest.
     """
     load_pauses = recovery.idle
-    longest = max(own, key=lambda outage: load_pauses.non_idle_seconds(outage.possible_span))
+    longest = max(caused_outages, key=lambda outage: load_pauses.non_idle_seconds(outage.possible_span))
     return replace(
         recovery,
         state=_recovery_state(longest, recovery.window, load_pauses),
-        certain_span=_longest_span((outage.certain_span for outage in own), load_pauses),
+        certain_span=_longest_span((outage.certain_span for outage in caused_outages), load_pauses),  # lower bound
         possible_span=_upper_bound_span(recovery, longest),
         has_later_faults=longest.possible_begin < next_fault_at < longest.possible_end,
         cut_short=_load_ended_soon_after(longest, load_pauses, load_end),
@@ -259,13 +273,14 @@ def _recovery_state(outage: Outage, fault: Window, idle: IdleTime) -> str:
     """Tell whether the service never came back, came back only after the fault was healed, or recovered by itself."""
     if outage.possible_end == NEVER:
         return RecoveryState.NEVER_BACK
-    if fault.heal_seen and outage.certain_begin < fault.heal_begin < _observed_end(outage, idle):
+    if fault.heal_seen and outage.certain_begin < fault.heal_begin < _assumed_end(outage, idle):
         return RecoveryState.AFTER_HEAL
     return RecoveryState.RECOVERED
 
 
-def _observed_end(outage: Outage, idle: IdleTime) -> int:
-    """Return the latest possible end of an outage, or its proven end if a pause of the load hid the recovery."""
+def _assumed_end(outage: Outage, idle: IdleTime) -> int:
+    """Return the time to take as the end of an outage: normally its latest possible end. If the load was paused after
+    its proven end (`certain_end`), the service may have returned unseen, so the proven end is used."""
     paused_ns = idle.idle_ns(outage.certain_end, outage.possible_end)
     return outage.certain_end if paused_ns else outage.possible_end
 
@@ -273,14 +288,14 @@ def _observed_end(outage: Outage, idle: IdleTime) -> int:
 def service_recovery(rows: Sequence[Recovery], scope: str = ALL_SENDS) -> Recovery | None:
     """Combine one fault's recovery times (`rows`) into the worst case for sends or deliveries (`scope`), or None.
 
-    The candidates are the rows of single queues and of all queues together; those that show an outage are preferred.
-    The upper bound is at least the longest time in which no queue had a success (`gap`).
+    Both single queues and the whole cluster are considered. A recovery time has a lower and an upper bound; the upper
+    one is at least the longest time in which no queue had a success (`gap`).
     """
-    all_queue_rows = [row for row in rows if row.scope == scope]
-    candidates = _most_informative([*single_queue_rows(rows, scope), *all_queue_rows])
+    cluster_wide_rows = [row for row in rows if row.scope == scope]
+    candidates = _worst_case_candidates([*single_queue_rows(rows, scope), *cluster_wide_rows])
     if not candidates:
         return None
-    return _worst_case(candidates, spans_without_success=[row.gap for row in all_queue_rows])
+    return _worst_case(candidates, spans_without_success=[row.gap for row in cluster_wide_rows])
 
 
 def _worst_case(rows: Sequence[Recovery], spans_without_success: Sequence[Span]) -> Recovery:
@@ -299,12 +314,13 @@ def _worst_case(rows: Sequence[Recovery], spans_without_success: Sequence[Span])
     )
 
 
-def _most_informative(rows: list[Recovery]) -> list[Recovery]:
-    """Return the rows with an outage, or else those that stalled before the fault, or else those with any data."""
+def _worst_case_candidates(rows: list[Recovery]) -> list[Recovery]:
+    """Select the recovery times from which a fault's worst case is taken. The first kind that exists is used: with a
+    measured outage, hidden by an outage that began before the fault, with any data, or all."""
     with_outage = [row for row in rows if row.has_outage]
-    stalled_before = [row for row in rows if row.began_before]
+    began_before_fault = [row for row in rows if row.began_before]
     with_data = [row for row in rows if row.state != RecoveryState.NO_DATA]
-    return with_outage or stalled_before or with_data or rows
+    return with_outage or began_before_fault or with_data or rows
 
 
 def single_queue_rows(rows: Sequence[Recovery], scope: str = ALL_SENDS) -> list[Recovery]:

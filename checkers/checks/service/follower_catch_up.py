@@ -31,11 +31,12 @@ def catch_up_text(facts: Facts, group: str, deadline: int) -> str:
     Returns "" if the last statuses do not show that: there was no stable leader that all name servers listed and that
     had committed its whole log, or a follower made no progress.
     """
+    # When the run's final phase (`drain`) found all nodes of the group running.
     all_running_at = facts.drain.time(DrainRule.ALL_RUNNING, group_scopes(group))
-    begin = max(deadline - LAST_NS, all_running_at)
+    begin = max(deadline - LAST_NS, all_running_at)  # only the last seconds before the deadline count
     statuses, answers_by_node = _statuses_of_voters(facts, group, begin, deadline)
     leader = _only_leader(statuses, answers_by_node)
-    if leader is None or not _is_named_everywhere(facts, group, begin, deadline, leader):
+    if leader is None or not _is_listed_by_all_name_servers(facts, group, begin, deadline, leader):
         return ""
     return _followers_text(answers_by_node, leader, were_all_answered=all(status.answered for status in statuses))
 
@@ -65,7 +66,7 @@ def _followers_text(answers_by_node: Mapping[str, Sequence[Status]], leader: str
     lagging = {node: answers for node, answers in followers.items() if not _has_caught_up(answers[-1], leader_end)}
     if not lagging and not were_all_answered:  # missing answers kept the lab from confirming that they were equal
         return "all replicas were equal in their last answers, but some came too late to see it hold"
-    return _lagging_text(lagging, leader_end)
+    return _text_if_all_advanced(lagging, leader_end)
 
 
 def _has_caught_up(status: Status, leader_end: int) -> bool:
@@ -86,7 +87,7 @@ def _committed_end(answers: Sequence[Status]) -> int | None:
     return last.end if last.commit == last.end and all(status.leads and status.serving for status in answers) else None
 
 
-def _lagging_text(answers_by_follower: Mapping[str, Sequence[Status]], leader_end: int) -> str:
+def _text_if_all_advanced(answers_by_follower: Mapping[str, Sequence[Status]], leader_end: int) -> str:
     """Describe the progress of each follower; empty if one of them made none."""
     texts = []
     for node, answers in answers_by_follower.items():
@@ -112,50 +113,45 @@ def longest_without_commit(facts: Facts, group: str, voters: Sequence[str], quor
         commits.append((status, status.commit))
         if status.queues:
             message_counts.append((status, sum(end for _, end in status.queues.values())))
-    outside_quorum = len(voters) - quorum  # so many voters may be unaware of a commit
-    return max(_longest_standstill(positions, outside_quorum, span) for positions in (commits, message_counts))
+    max_unaware_nodes = len(voters) - quorum  # if one more saw no commit, there was none
+    return max(_longest_standstill(positions, max_unaware_nodes, span) for positions in (commits, message_counts))
 
 
-def _longest_standstill(positions: Sequence[tuple[Status, int]], outside_quorum: int, span: tuple[int, int]) -> int:
+def _longest_standstill(positions: Sequence[tuple[Status, int]], max_unaware_nodes: int, span: tuple[int, int]) -> int:
     """Return the longest time in ns within `span` in which the highest position that nodes reported did not rise.
 
-    Up to `outside_quorum` nodes (voters minus quorum) may be unaware of a commit. So a standstill counts only up to a
-    time at which one node more than that still reported no rise. Each further status may extend that time.
+    With 5 voters and a quorum of 3, two nodes may be unaware of a commit. So three must report no rise to rule one out.
     """
     begin, end = span
     longest = 0
-    for rose_at, statuses_until_next_rise in _plateaus(positions, begin):
+    for rose_at, statuses_until_next_rise in _split_at_rises(positions, begin):
         in_span = [status for status in statuses_until_next_rise if status.time <= end]
-        for confirmed_until in _confirmed_times(in_span, node_count=outside_quorum + 1):
+        for confirmed_until in _times_without_progress(in_span, node_count=max_unaware_nodes + 1):
             longest = max(longest, confirmed_until - rose_at)
     return longest
 
 
-def _plateaus(positions: Sequence[tuple[Status, int]], begin: int) -> Iterator[tuple[int, list[Status]]]:
-    """Split (status, position) pairs at each new maximum. Yield (time of the rise, later statuses without a rise).
-
-    Positions 5, 5, 4, 7 yield (`begin`, []), (time of the first 5, [second, third status]) and (time of the 7, []). A
-    time before `begin` is replaced by `begin`.
-    """
+def _split_at_rises(positions: Sequence[tuple[Status, int]], begin: int) -> Iterator[tuple[int, list[Status]]]:
+    """Split (status, position) pairs at each new maximum. Yield (time of the rise, statuses until the next rise). Times
+    are at least `begin`. The first item is always (`begin`, []), since the first status counts as a rise."""
     highest = -1
     rose_at = begin
-    unchanged: list[Status] = []
+    without_rise: list[Status] = []
     for status, position in positions:
         if position > highest:
-            yield rose_at, unchanged
+            yield rose_at, without_rise
             highest = position
             rose_at = max(status.time, begin)
-            unchanged = []
+            without_rise = []
         else:
-            unchanged.append(status)
-    yield rose_at, unchanged
+            without_rise.append(status)
+    yield rose_at, without_rise
 
 
-def _confirmed_times(statuses: Sequence[Status], node_count: int) -> Iterator[int]:
-    """Yield the times until which at least `node_count` nodes confirm a standstill. No status shows any progress.
+def _times_without_progress(statuses: Sequence[Status], node_count: int) -> Iterator[int]:
+    """After each status, yield the latest time at which `node_count` nodes were known to have made no progress.
 
-    A node confirms it until it was last asked: with nodes last asked at 3, 5 and 8, two confirm it until 5. A time is
-    yielded for each status, once enough nodes have answered.
+    The caller passes only statuses without progress. With nodes last asked at 3, 5 and 8, two nodes had made none at 5.
     """
     asked_at_by_node: dict[str, int] = {}
     for status in statuses:
@@ -193,7 +189,7 @@ def _ever_falls(positions: Sequence[int]) -> bool:
     return any(later < earlier for earlier, later in pairwise(positions))
 
 
-def _is_named_everywhere(facts: Facts, group: str, begin: int, deadline: int, leader: str) -> bool:
+def _is_listed_by_all_name_servers(facts: Facts, group: str, begin: int, deadline: int, leader: str) -> bool:
     """Tell whether every name server listed this leader in its last answer to the lab between the two times."""
     leader_by_server = _last_listed_leaders(facts, group, begin, deadline)
     have_all_answered = set(facts.history.meta.name_servers) <= set(leader_by_server)

@@ -27,19 +27,19 @@ def without_pauses_of_idle_topics(meta: Meta, rows: Sequence[Recovery]) -> list[
     return kept
 
 
-def _observed_part(meta: Meta, row: Recovery) -> Recovery:
-    """Narrow an outage's upper bound (`possible_span`, `gap`) to the time in which operations really failed or waited
-    (`certain_span`), plus a small margin. A permanent outage is returned unchanged.
+def _observed_part(meta: Meta, outage: Recovery) -> Recovery:
+    """Narrow an outage in a rarely used topic to the time in which operations failed or waited (`certain_span`), plus a
+    margin. Otherwise the pauses between messages would inflate its upper bound (`possible_span`, `gap`).
 
-    The state becomes AFTER_HEAL if the failures went on when the fault was healed, and otherwise RECOVERED.
+    Whether it outlasted the fault (`state`) is decided anew. A permanent outage is returned unchanged.
     """
-    if _is_permanent(meta, row):
-        return row
-    fault = row.window
-    outlasts_fault = fault.heal_seen and row.certain_begin < fault.heal_begin < row.certain_end
+    if _is_permanent(meta, outage):
+        return outage
+    fault = outage.window
+    outlasts_fault = fault.heal_seen and outage.certain_begin < fault.heal_begin < outage.certain_end
     state = RecoveryState.AFTER_HEAL if outlasts_fault else RecoveryState.RECOVERED
-    narrowed_span = with_unseen_margins(row.certain_span, limit=row.possible_span)
-    return replace(row, state=state, possible_span=narrowed_span, gap=narrowed_span)
+    narrowed_span = with_unseen_margins(outage.certain_span, limit=outage.possible_span)
+    return replace(outage, state=state, possible_span=narrowed_span, gap=narrowed_span)
 
 
 def _is_permanent(meta: Meta, outage: Recovery) -> bool:

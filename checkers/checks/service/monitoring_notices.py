@@ -45,7 +45,7 @@ def check_monitoring(facts: Facts) -> Record:
         text = f"{alert.name} began at {seconds_text(alert.begin)} although nothing was broken: {alert.text}"
         severity = Severity.NOTE if allowed_delay_s is None else Severity.VIOLATION
         findings.found(Anomaly("without-cause", severity, text, ops=(alert.op,), core=(alert.op,)))
-    _report_monitor_problems(facts, fault_notices, findings)
+    _report_monitor_command_failures(facts, fault_notices, findings)
     findings.counts["faults"] = len(fault_notices)
     findings.counts["noticed"] = sum(entry.alert is not None for entry in fault_notices)
     findings.counts["alerts"] = len(all_alerts)
@@ -69,34 +69,35 @@ def _report_detection(facts: Facts, notice: Notice, pauses: Sequence[Span], find
         findings.found(Anomaly(kind, severity, text, ops=fault.ops, core=fault.ops, fault=fault.id))
 
 
-def _report_monitor_problems(facts: Facts, fault_notices: Sequence[Notice], findings: Findings) -> None:
+def _report_monitor_command_failures(facts: Facts, fault_notices: Sequence[Notice], findings: Findings) -> None:
     """Report failures of the monitoring command. If a fault got no alert, also note output of the command that may have
     been meant as one."""
     for event in facts.history.lab("monitor-failed"):
         text = f"the monitoring itself failed at {seconds_text(event.time)}: {event.value}"
+        # A failure affects the verdict only if the plan limits the time to detect a fault.
         severity = Severity.NOTE if facts.history.meta.bounds.detect_s is None else Severity.UNDECIDED
         findings.found(Anomaly("monitor-failed", severity, text, ops=(event.index,)))
     if any(notice.alert is None for notice in fault_notices):
-        for event in facts.history.lab("monitor-unheard"):
+        for event in facts.history.lab("monitor-unheard"):  # output that was not recognised as an alert
             findings.found(Anomaly("monitor-unheard", Severity.NOTE, str(event.value), ops=(event.index,)))
             findings.details["unheard"] = str(event.value)
 
 
 def _detection_problem(
-    notice: Notice, allowed_s: float | None, pauses: Sequence[Span], load_begin: int
+    notice: Notice, allowed_s: float | None, machine_pause_spans: Sequence[Span], monitored_from: int
 ) -> tuple[str, Severity] | None:
     """Return a text and a severity if the alert for a fault is missing, late or ambiguous; else None.
 
     `notice.after_s` is the (least, most) delay of the alert, or None without one. `allowed_s` is None without a limit.
     """
     if notice.after_s is None:
-        return _missing_alert_problem(notice, allowed_s, pauses)
-    if allowed_s is None:
+        return _missing_alert_problem(notice, allowed_s, machine_pause_spans)
+    if allowed_s is None:  # the delay is then only measured
         return None
     fault = notice.window
     _, longest_delay_s = notice.after_s
     if longest_delay_s > allowed_s:
-        return _late_alert_problem(fault, notice.after_s, allowed_s, pauses, monitored_from=load_begin)
+        return _late_alert_problem(fault, notice.after_s, allowed_s, machine_pause_spans, monitored_from=monitored_from)
     if notice.doubt:
         return f"{fault.title} ({fault.id}) may not have been noticed: {notice.doubt}", Severity.UNDECIDED
     return None
@@ -112,24 +113,26 @@ def _late_alert_problem(
     if least_s <= allowed_s or fault.inject_end < monitored_from:
         return text, Severity.UNDECIDED
     alert_time = fault.inject_begin + round(most_s * 1e9)
-    return _exceeded(text, pause_excuse(pauses, fault.inject_begin, alert_time, excess_s=least_s - allowed_s))
+    return _violation_unless_excused(
+        text, pause_excuse(pauses, fault.inject_begin, alert_time, excess_s=least_s - allowed_s)
+    )
 
 
-def _missing_alert_problem(notice: Notice, bound: float | None, pauses: Sequence[Span]) -> tuple[str, Severity]:
-    """Return the text and severity for a fault without any alert. It is a violation only if the fault lasted for more
-    than `bound` seconds, and `pauses` of the machine do not explain that."""
+def _missing_alert_problem(notice: Notice, allowed_s: float | None, pauses: Sequence[Span]) -> tuple[str, Severity]:
+    """Return the text and severity for a fault (`notice.window`) that raised no alert. It is a violation only if the
+    fault lasted longer than `allowed_s` (None: no limit), and pauses of the lab's machine do not explain that."""
     fault = notice.window
     lasted_s = (fault.heal_begin - fault.inject_end) / 1e9
     text = f"nobody noticed {fault.title} ({fault.id}), which lasted {lasted_s:.1f} s"
     if notice.doubt:  # a reason why the monitoring may not be to blame
-        return f"{text}: {notice.doubt}", Severity.NOTE if bound is None else Severity.UNDECIDED
-    if bound is None or lasted_s <= bound:
+        return f"{text}: {notice.doubt}", Severity.NOTE if allowed_s is None else Severity.UNDECIDED
+    if allowed_s is None or lasted_s <= allowed_s:
         return text, Severity.NOTE
-    excuse = pause_excuse(pauses, fault.inject_end, fault.heal_begin, lasted_s - bound)
-    return _exceeded(f"{text}; {bound:g} s are allowed", excuse)
+    excuse = pause_excuse(pauses, fault.inject_end, fault.heal_begin, lasted_s - allowed_s)
+    return _violation_unless_excused(f"{text}; {allowed_s:g} s are allowed", excuse)
 
 
-def _exceeded(text: str, excuse: str) -> tuple[str, Severity]:
+def _violation_unless_excused(text: str, excuse: str) -> tuple[str, Severity]:
     """Return the text and severity for an exceeded bound: a violation, or undecided if there is an excuse."""
     return (f"{text} ({excuse})", Severity.UNDECIDED) if excuse else (text, Severity.VIOLATION)
 

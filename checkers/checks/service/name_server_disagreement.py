@@ -37,10 +37,10 @@ def listing_text(listing: Listing | None) -> str:
 def steady_answers(routes: Sequence[Route], group: str) -> list[SteadyAnswer]:
     """Return the successive different answers of one name server about a broker group. `routes` are in request order.
 
-    Each answer was observed from `first` to `last`. The instant of a change is unknown, so it may have been valid from
-    the previous answer's `last` (`since`) to the next answer's `first` (`until`).
+    If answer A was last seen at 3, B from 5 to 7, and C first at 9, then B has `first`=5 and `last`=7, and may have
+    been valid from `since`=3 to `until`=9.
     """
-    answers = list(_proven_answers(routes, group))  # merges consecutive equal answers
+    answers = list(_merge_equal_answers(routes, group))  # merges consecutive equal answers
     earliest_begins = [0, *(answer.last for answer in answers)][:-1]  # 0 for the first answer
     latest_ends = [*(answer.first for answer in answers), int(NEVER)][1:]  # NEVER for the last answer
     return [
@@ -49,7 +49,7 @@ def steady_answers(routes: Sequence[Route], group: str) -> list[SteadyAnswer]:
     ]
 
 
-def _proven_answers(routes: Sequence[Route], group: str) -> Iterator[SteadyAnswer]:
+def _merge_equal_answers(routes: Sequence[Route], group: str) -> Iterator[SteadyAnswer]:
     """Yield one `SteadyAnswer` for each run of equal answers that a name server gave about a broker group.
 
     The answer was certainly valid from when it first arrived until it was last requested. The outer bounds `since` and
@@ -100,10 +100,10 @@ def _differences(left: Sequence[SteadyAnswer], right: Sequence[SteadyAnswer]) ->
     `first` to its `last` time. "lasted" has the least and the most seconds."""
     for one, other in _overlapping(left, right):
         if one.text != other.text:
-            begin = max(one.first, other.first)
-            end = min(one.last, other.last)
-            lasted = [round((end - begin) / 1e9, 3), _longest_overlap(one, other)]
-            yield {"told": [one.text, other.text], "since": round(begin / 1e9, 3), "lasted": lasted}
+            proven_begin = max(one.first, other.first)
+            proven_end = min(one.last, other.last)
+            least_and_most_s = [round((proven_end - proven_begin) / 1e9, 3), _max_possible_overlap_s(one, other)]
+            yield {"told": [one.text, other.text], "since": round(proven_begin / 1e9, 3), "lasted": least_and_most_s}
 
 
 def _overlapping(
@@ -123,7 +123,9 @@ def _overlapping(
             j += 1
 
 
-def _longest_overlap(left: SteadyAnswer, right: SteadyAnswer) -> float | None:
-    """Return the most seconds for which both answers may have been given at once; None if neither was seen to end."""
+def _max_possible_overlap_s(left: SteadyAnswer, right: SteadyAnswer) -> float | None:
+    """Return an upper bound in seconds on the overlap of two name servers' answers; None if neither was seen to end.
+    `since` is the earliest time at which an answer may have become valid, and `until` the latest at which it still
+    was."""
     until = min(left.until, right.until)
     return None if until == NEVER else round((until - max(left.since, right.since)) / 1e9, 3)

@@ -26,10 +26,9 @@ def drop_outages_of_other_groups(facts: Facts, measured: list[Recovery]) -> list
 
 
 def _own_outages(outages: Sequence[Recovery], groups_by_fault: Mapping[str, Set[str]]) -> Iterator[Recovery]:
-    """Yield each fault's outages, corrected for those that a fault in another replica group has caused.
+    """Yield each fault's outages, corrected where a fault in another replica group was the real cause.
 
-    Such an outage is dropped if it is that of one group or queue. If it is that of all consumers, it is marked as not
-    measurable if it predates the fault. If it is that of all sends, it is limited to the groups that the fault hit.
+    A wrongly blamed outage of a single group or queue is dropped. Cluster-wide ones are adjusted instead.
     """
     outages_by_scope = _grouped(outages, key=lambda outage: outage.scope)
     outages_by_fault = _grouped(outages, key=lambda outage: outage.window.id)
@@ -38,7 +37,7 @@ def _own_outages(outages: Sequence[Recovery], groups_by_fault: Mapping[str, Set[
         if not _is_caused_in_other_group(outage, outages_by_scope[outage.scope], groups_by_fault):
             yield outage
         elif outage.scope == DELIVERY:  # all consumers
-            yield _without_older_stall(outage)
+            yield _mark_unmeasurable_if_older(outage)
         elif not outage.group:  # all sends, to whichever group
             yield _limit_to_own_groups(outage, outages_by_fault[fault_id], groups_by_fault[fault_id])
 
@@ -58,13 +57,13 @@ def _is_caused_in_other_group(
     For example, fault 1 hit group A, and group B was down meanwhile because of fault 2. `of_all_faults` has every
     fault's outage in the same operations. The other fault's outage must overlap this one, and be at least as long.
     """
-    own_groups = groups_by_fault[outage.window.id]
-    if outage.group in own_groups:
+    hit_groups = groups_by_fault[outage.window.id]
+    if outage.group in hit_groups:
         return False
     groups_per_suspect = (groups_by_fault[other.window.id] for other in of_all_faults if _covers_outage(other, outage))
     is_cluster_wide = not outage.group
     if is_cluster_wide:  # then the two faults must have no group in common
-        return any(own_groups.isdisjoint(groups) for groups in groups_per_suspect)
+        return any(hit_groups.isdisjoint(groups) for groups in groups_per_suspect)
     return any(outage.group in groups for groups in groups_per_suspect)
 
 
@@ -75,29 +74,32 @@ def _covers_outage(outer: Recovery, row: Recovery) -> bool:
     return outer.has_outage and overlaps and outer.lower >= row.lower and outer.upper >= row.upper
 
 
-def _limit_to_own_groups(cluster_wide: Recovery, of_same_fault: Sequence[Recovery], hit_groups: Set[str]) -> Recovery:
-    """Limit a fault's cluster-wide outage to the longest in the groups that it hit, compared by their upper bounds."""
+def _limit_to_own_groups(
+    cluster_wide: Recovery, outages_of_fault: Sequence[Recovery], hit_groups: Set[str]
+) -> Recovery:
+    """Cap a fault's cluster-wide outage at the longest outage of the replica groups that it hit, so that it is not
+    blamed for other groups. Lengths are compared by their upper bounds."""
     own_scopes = {f"{cluster_wide.scope} {group}" for group in hit_groups}  # such as "send broker-a"
-    own_outages = [outage for outage in of_same_fault if outage.scope in own_scopes]
+    own_outages = [outage for outage in outages_of_fault if outage.scope in own_scopes]
     longest = max(own_outages, key=lambda outage: outage.upper, default=cluster_wide)
     return replace(longest, scope=cluster_wide.scope) if longest.upper < cluster_wide.upper else cluster_wide
 
 
-def _without_older_stall(recovery: Recovery) -> Recovery:
+def _mark_unmeasurable_if_older(consumer_outage: Recovery) -> Recovery:
     """Mark a fault's recovery time as not measurable (NO_DATA) if consumers had already stalled at its injection.
 
     No downtime is then proven for this fault, so the lower bound (`certain_span`) and the time without a success
     (`gap`) become empty. The upper bound (`possible_span`) keeps its end, since the fault may have prolonged the stall.
     """
-    injected_at = recovery.window.inject_begin
-    if not recovery.has_outage or recovery.certain_begin >= injected_at:
-        return recovery
+    injected_at = consumer_outage.window.inject_begin
+    if not consumer_outage.has_outage or consumer_outage.certain_begin >= injected_at:
+        return consumer_outage
     empty_span = (injected_at, injected_at)
     return replace(
-        recovery,
+        consumer_outage,
         state=RecoveryState.NO_DATA,
         certain_span=empty_span,
-        possible_span=(injected_at, recovery.possible_end),
+        possible_span=(injected_at, consumer_outage.possible_end),
         gap=empty_span,
         began_before=True,
     )

@@ -42,7 +42,7 @@ class _Sends(NamedTuple):
 
 def send_scope(facts: Facts, answer: Int) -> ScopeOperations:
     """Return the times and outcomes of all sends of the load. `answer` has each send's outcome, from `send_answers`."""
-    sends = _load_sends(facts, outcome=answer)
+    sends = _sends_for_outage_search(facts, outcome=answer)
     return _scope_of_sends(facts, sends, name=ALL_SENDS, is_selected=sends.is_counted)
 
 
@@ -55,8 +55,8 @@ def _scope_of_sends(facts: Facts, sends: _Sends, name: str, is_selected: Mask) -
         end=sends.end[is_selected],
         answer=sends.outcome[is_selected],
         due=planned_at[is_selected],
-        harmless=_client_fault_ids(facts),
-        idle=_idle_time_of_producers(facts, sends),
+        harmless=_client_fault_ids(facts),  # faults of clients, which cannot cause an outage of the cluster
+        idle=_idle_time_of_producers(facts, sends),  # planned pauses of the load
     )
 
 
@@ -71,7 +71,7 @@ def _idle_time_of_producers(facts: Facts, sends: _Sends) -> IdleTime:
     return facts.idle.subtract_waits(sends.begin[has_ended], sends.end[has_ended])
 
 
-def _load_sends(facts: Facts, outcome: Int) -> _Sends:
+def _sends_for_outage_search(facts: Facts, outcome: Int) -> _Sends:
     """Return the times and outcomes of all sends. Their mask `is_counted` leaves out those that say nothing about the
     cluster, such as the sends of a client that a fault had stopped or cut off.
 
@@ -79,12 +79,13 @@ def _load_sends(facts: Facts, outcome: Int) -> _Sends:
     """
     sends = _recorded_sends(facts, outcome)
     for fault, is_client_hit in absences(facts.history, facts.windows, facts.history.sends.process):
-        sends = _cut_at_client_fault(sends, fault, is_client_hit)
-    return sends if facts.history.meta.traits.sends_messages else _without_isolated_failures(sends)
+        sends = _discount_sends_of_hit_clients(sends, fault, is_client_hit)
+    return sends if facts.history.meta.traits.sends_messages else _ignore_failures_while_others_succeed(sends)
 
 
 def _recorded_sends(facts: Facts, outcome: Int) -> _Sends:
-    """Return the times of all sends. Those of the load are counted, unless their client started during the load."""
+    """Return each send's begin, end (or NEVER) and given `outcome`, and whether it counts when outages are measured.
+    The load's sends count, except those of clients that started during the load, which are measured separately."""
     sends = facts.history.sends
     time_by_event = facts.history.events.time
     begin = time_by_event[sends.invoked]
@@ -93,7 +94,7 @@ def _recorded_sends(facts: Facts, outcome: Int) -> _Sends:
     return _Sends(is_counted, begin, end, outcome)
 
 
-def _cut_at_client_fault(sends: _Sends, fault: Window, is_client_hit: Mask) -> _Sends:
+def _discount_sends_of_hit_clients(sends: _Sends, fault: Window, is_client_hit: Mask) -> _Sends:
     """Correct the sends of the clients that a fault stopped or cut off, so that they do not look like an outage.
 
     Sends that began during the fault no longer count. A send in flight ends unanswered at the injection, and counts
@@ -110,26 +111,28 @@ def _cut_at_client_fault(sends: _Sends, fault: Window, is_client_hit: Mask) -> _
     )
 
 
-def _without_isolated_failures(writes: _Sends) -> _Sends:
+def _ignore_failures_while_others_succeed(writes: _Sends) -> _Sends:
     """Stop counting the writes that failed while others succeeded, since the cluster was up then."""
-    is_isolated = failed_beside_service(writes.begin, writes.end, is_served=writes.outcome == PROMISED)
-    return writes._replace(is_counted=writes.is_counted & ~is_isolated)
+    failed_while_others_succeeded = failed_beside_service(
+        writes.begin, writes.end, is_served=writes.outcome == PROMISED
+    )
+    return writes._replace(is_counted=writes.is_counted & ~failed_while_others_succeeded)
 
 
 def scopes(facts: Facts, waiting: Sequence[ScopeOperations] | None = None) -> list[ScopeOperations]:
     """Return the sets of operations in which outages are measured: all sends, the sends to each group and to each
-    queue, and the deliveries. `waiting` is the result of `waiting_scopes`, if the caller has it already."""
+    queue, and the deliveries. `waiting` may supply the spans in which messages waited, to save computing them again."""
     result = list(_send_scopes(facts))
     if reads_show_outages(facts):
         result.append(delivery_scope(facts))
-    else:  # only the messages that wait can show an outage of consumers
+    else:  # for example, a busy or stopped consumer records no failed read
         result += waiting or waiting_scopes(facts)
     return [scope for scope in result if len(scope)]
 
 
 def _send_scopes(facts: Facts) -> Iterator[ScopeOperations]:
     """Yield all sends of the load, then those to each replica group, then those to each queue."""
-    sends = _load_sends(facts, send_answers(facts))
+    sends = _sends_for_outage_search(facts, send_answers(facts))
     yield _scope_of_sends(facts, sends, ALL_SENDS, sends.is_counted)
     groups = {split_queue(queue).group for queue in facts.history.queues} - {""}
     for group in sorted(groups):

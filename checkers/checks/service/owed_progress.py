@@ -44,22 +44,23 @@ def participants(facts: Facts, group: str, at: int) -> Participants:
     meta = facts.history.meta
     configured = meta.groups[group]
     voters = tuple(configured.electors)
-    quorum = configured.votes
+    election_quorum = configured.votes
     for change in sorted(facts.observed.memberships, key=lambda membership: membership.time):
         if change.group == group and change.time <= at:
             voters = change.voters
-            quorum = change.quorum
+            election_quorum = change.quorum
+    # (nodes, how many must be up) for each other role that the group depends on, such as controllers.
     needed_roles = tuple((tuple(meta.roles.get(role, ())), count) for role, count in configured.needed_roles.items())
     return Participants(
         voters=voters,
-        quorum=_voters_needed(meta, group, len(voters), quorum),
+        quorum=_voters_needed_for_send(meta, group, len(voters), election_quorum),
         clients=tuple(meta.clients),
         name_servers=tuple(meta.entry_nodes()),
         needed_roles=needed_roles,
     )
 
 
-def _voters_needed(meta: Meta, group: str, voter_count: int, election_quorum: int) -> int:
+def _voters_needed_for_send(meta: Meta, group: str, voter_count: int, election_quorum: int) -> int:
     """Return how many of a group's current voters must be up for a send to be acknowledged."""
     declared = _declared_minimum(meta, group, voter_count)
     if declared is not None:
@@ -71,10 +72,10 @@ def _voters_needed(meta: Meta, group: str, voter_count: int, election_quorum: in
 
 
 def _declared_minimum(meta: Meta, group: str, voter_count: int) -> int | None:
-    """Return how many replicas a send needs by the group's setting `needed_replicas`, given its current voter count.
+    """Return how many replicas a send needs: the setting `needed_replicas`, plus one per voter added since the start.
 
-    None means that the current quorum decides: the setting is absent, or only repeats the initial quorum (`votes`). A
-    group with an in-sync replica set keeps using the setting once it has more voters than at first (`electors`).
+    None means that the current quorum decides: the setting is absent, or only repeats the initial quorum. The latter
+    does not apply to an in-sync replica set that has grown.
     """
     configured = meta.groups[group]
     if configured.needed_replicas is None:
@@ -97,28 +98,28 @@ def obligations(facts: Facts, group: str, *, every_client: bool = False) -> list
     if not client_faults:
         return _obligations_to_hosts(facts, group, tuple(facts.history.meta.clients), for_deliveries=every_client)
     if every_client:
-        spans = _delivery_spans_outside_absences(facts, group, client_faults)
+        spans = _must_deliver_spans(facts, group, client_faults)
     else:
-        spans = _spans_owed_to_any_producer(facts, group)
+        spans = _must_acknowledge_spans(facts, group)
     return [Obligation(group, *span) for span in spans]
 
 
-def _delivery_spans_outside_absences(facts: Facts, group: str, absences: list[Window]) -> list[tuple[int, int]]:
-    """Return the spans in which a replica group must deliver messages: those in which it can serve all client hosts,
-    minus each fault that stops or isolates a client (`absences`) and the time allowed for redeliveries after it."""
+def _must_deliver_spans(facts: Facts, group: str, client_faults: list[Window]) -> list[tuple[int, int]]:
+    """Return the time spans in which a replica group must deliver messages. Excluded are the faults that stop or
+    isolate a client, and the time allowed for redeliveries after each."""
     meta = facts.history.meta
     redelivery_ns = round((meta.claims.redelivery_s or 0) * 1e9)
-    excused = merge_spans((fault.inject_begin, fault.heal_end + redelivery_ns) for fault in absences)
+    excused = merge_spans((fault.inject_begin, fault.heal_end + redelivery_ns) for fault in client_faults)
     spans: list[tuple[int, int]] = []
-    for obligation in _obligations_to_hosts(facts, group, tuple(meta.clients), for_deliveries=True):
-        spans += subtract_spans(excused, obligation.begin, obligation.end)  # the parts that are not excused
+    for must_serve_span in _obligations_to_hosts(facts, group, tuple(meta.clients), for_deliveries=True):
+        spans += subtract_spans(excused, must_serve_span.begin, must_serve_span.end)  # the parts that are not excused
     return spans
 
 
-def _spans_owed_to_any_producer(facts: Facts, group: str) -> list[tuple[int, int]]:
-    """Return the merged spans in which a group must serve at least one of the client hosts that send the load."""
+def _must_acknowledge_spans(facts: Facts, group: str) -> list[tuple[int, int]]:
+    """Return the merged time spans in which a replica group must serve at least one of the producers' hosts."""
     spans: list[tuple[int, int]] = []
-    for host in _producer_hosts(facts):  # each by itself, so that the absence of another starts no grace period
+    for host in _producer_hosts(facts):  # each by itself, so that a fault of one host excuses no outage for the others
         spans += [(obligation.begin, obligation.end) for obligation in _obligations_to_hosts(facts, group, (host,))]
     return merge_spans(spans)
 
@@ -168,16 +169,17 @@ def _end_of_grace(facts: Facts, changed_at: int, *, for_deliveries: bool) -> int
 def _spans_able_to_serve(
     facts: Facts, group: str, clients: tuple[str, ...], *, for_deliveries: bool
 ) -> Iterator[tuple[int, int]]:
-    """Yield the spans with unchanged members and faults in which a group has a quorum and a healthy leader."""
+    """Yield the spans with unchanged members and faults in which a group has a quorum and a healthy leader. For
+    deliveries, all these `clients` must reach the group; for sends, one is enough."""
     node_restarts = restarts(facts)
     for period in _membership_periods(facts, group, for_deliveries=for_deliveries):
         begin, _ = period
         members = replace(participants(facts, group, at=begin), clients=clients)
-        for state in _states_with_quorum(facts, members, period, node_restarts, every_client=for_deliveries):
-            yield from _spans_with_healthy_leader(facts, group, state, members)
+        for quorum_span in _subperiods_with_quorum(facts, members, period, node_restarts, every_client=for_deliveries):
+            yield from _spans_with_healthy_leader(facts, group, quorum_span, members)
 
 
-def _states_with_quorum(
+def _subperiods_with_quorum(
     facts: Facts,
     members: Participants,
     period: tuple[int, int],
@@ -187,14 +189,18 @@ def _states_with_quorum(
 ) -> Iterator[FaultState]:
     """Yield the parts of a period with unchanged faults in which one client, or every client, reaches enough nodes.
     Each part begins only when restarted nodes have finished starting."""
-    for state in fault_states(facts, members.names, *period):
-        if must_serve(facts, state, members, every_client=every_client):
-            yield after_restarts(facts, state, members, node_restarts, every_client=every_client)
+    for part in fault_states(facts, members.names, *period):
+        if must_serve(facts, part, members, every_client=every_client):
+            # Each restart is (node, begin, end).
+            yield after_restarts(facts, part, members, node_restarts, every_client=every_client)
 
 
 def _membership_periods(facts: Facts, group: str, *, for_deliveries: bool) -> list[tuple[int, int]]:
-    """Split the time of the load into (begin, end) periods at each change of a replica group's members. The last period
-    ends with the clients' requests, or at a manual promotion that may have cost the group its quorum."""
+    """Split the load into (begin, end) periods at each change of a replica group's members.
+
+    The last period ends when consumers (`for_deliveries`) or producers stop making requests. It ends earlier at a
+    manual promotion that may cost the group its quorum, since the old leader may never rejoin.
+    """
     begin = facts.span.load_begin
     end = min([_end_of_requests(facts, for_deliveries=for_deliveries), *_promotions_that_risk_quorum(facts, group)])
     memberships = facts.observed.memberships
@@ -220,17 +226,17 @@ def _promotions_that_risk_quorum(facts: Facts, group: str) -> list[int]:
 
 
 def _spans_with_healthy_leader(
-    facts: Facts, group: str, state: FaultState, roles: Participants
+    facts: Facts, group: str, period: FaultState, members: Participants
 ) -> list[tuple[int, int]]:
-    """Return the parts of a period with unchanged faults (`state`) in which the replica group's leader can have served.
+    """Return the parts of a period with unchanged faults in which the replica group's leader was able to serve.
 
-    That is the whole state, unless a voter is stuck: it cannot serve, and would not be replaced if it led. Then only
-    the times count in which another voter is known to have led.
+    Some faults disable a voter without causing an election (`stuck`). Then only the times count in which another voter
+    is known to have led.
     """
-    if not (stuck := stuck_voters(facts, state, roles, facts.history.meta.elects(group))):
-        return [(state.begin, state.end)]
-    healthy = [node for node in roles.voters if node not in stuck]
-    spans = [(max(begin, state.begin), min(end, state.end)) for begin, end in leadership_spans(facts, group, healthy)]
+    if not (stuck := stuck_voters(facts, period, members, facts.history.meta.elects(group))):
+        return [(period.begin, period.end)]
+    healthy = [node for node in members.voters if node not in stuck]
+    spans = [(max(begin, period.begin), min(end, period.end)) for begin, end in leadership_spans(facts, group, healthy)]
     return [(begin, end) for begin, end in spans if begin < end]
 
 

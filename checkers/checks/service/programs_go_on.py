@@ -54,9 +54,9 @@ def check_programs(facts: Facts) -> Record:
     """Check that the user's own programs went on after the faults, and handled every message."""
     findings = Findings(NAME, TITLE)
     result = _result_of(facts)
-    _copy_verdict(findings, result)
+    _copy_findings(findings, result)
     _add_message_counts(findings, result, is_beside_load=_has_lab_load(facts))
-    _add_findings_of_older_release(findings, facts)
+    _add_findings_stored_in_old_history(findings, facts)
     return findings.record()
 
 
@@ -65,8 +65,9 @@ def _has_lab_load(facts: Facts) -> bool:
     return not facts.history.meta.traits.from_programs
 
 
-def _copy_verdict(findings: Findings, result: ProgramsResult) -> None:
-    """Add the findings about the programs. The check is undecided if they interfered with the lab's own topic."""
+def _copy_findings(findings: Findings, result: ProgramsResult) -> None:
+    """Copy the result for the user's own client programs into this check's `findings`. The check is undecided (`doubt`)
+    if those programs interfered with the topic of the lab's load."""
     findings.details = msgspec.to_builtins(result)
     for finding in result.findings:
         findings.found(Anomaly(finding.kind, finding.severity, finding.text))
@@ -86,7 +87,7 @@ def _add_message_counts(findings: Findings, result: ProgramsResult, *, is_beside
         _add_losses(findings, topics)
     consumed_topics = [topic for topic in topics if topic.has_consumers]
     if consumed_topics:
-        _add_consumer_figures(findings, _handling_of(consumed_topics, is_beside_load=is_beside_load))
+        _add_consumer_figures(findings, _sum_consumer_figures(consumed_topics, is_beside_load=is_beside_load))
 
 
 def _result_of(facts: Facts) -> ProgramsResult:
@@ -124,19 +125,20 @@ def _add_losses(findings: Findings, flows: list[FlowFigures]) -> None:
         findings.found(Anomaly(LOST, Severity.VIOLATION, f"{text}: {keys_text(flow.lost)}", scope=flow.topic))
 
 
-def _handling_of(flows: list[FlowFigures], *, is_beside_load: bool) -> _ConsumerFigures:
-    """Sum up the consumer figures of the user's programs over their topics (`flows`). Stalls are left out if the lab's
-    own clients ran, too (`is_beside_load`), since the summary then shows the downtime of those."""
-    redelivered = [flow.redelivered for flow in flows if flow.redelivered is not None]
-    stalls_s = [flow.stall_s for flow in flows if flow.stall_s is not None and not is_beside_load]
+def _sum_consumer_figures(topics: list[FlowFigures], *, is_beside_load: bool) -> _ConsumerFigures:
+    """Sum up over all topics how many messages the user's programs never handled or got again, and find their longest
+    stall. Stalls are left out if the lab's own clients ran, too (`is_beside_load`): downtime is then measured by
+    them."""
+    redelivered = [topic.redelivered for topic in topics if topic.redelivered is not None]
+    stalls_s = [topic.stall_s for topic in topics if topic.stall_s is not None and not is_beside_load]
     return _ConsumerFigures(
-        never_handled=sum(len(flow.never_handled) + len(flow.skipped_at_start) for flow in flows),
+        never_handled=sum(len(topic.never_handled) + len(topic.skipped_at_start) for topic in topics),
         redelivered=sum(redelivered) if redelivered else None,
         stall_s=max(stalls_s, default=None),
     )
 
 
-def _add_findings_of_older_release(findings: Findings, facts: Facts) -> None:
+def _add_findings_stored_in_old_history(findings: Findings, facts: Facts) -> None:
     """Add the findings and figures about programs that an earlier release has stored as events in the history. A
     finding with an unknown severity is undecided."""
     severities = {severity.value: severity for severity in Severity}

@@ -143,7 +143,8 @@ def span_seconds(span: Span) -> list[float | None]:
 
 
 def with_unseen_margins(outage: Span, limit: Span) -> Span:
-    """Widen an outage at both ends by `MIN_OUTAGE_NS`, since a shorter wait goes unseen, but not beyond `limit`."""
+    """Widen an outage at both ends by `MIN_OUTAGE_NS`, since a shorter wait goes unseen. If the outage lies within
+    `limit`, an (earliest begin, latest end), the result is clipped to it."""
     begin, end = outage
     earliest, latest = limit
     if begin < earliest or latest < end:  # the limit belongs to another outage, and does not apply

@@ -61,7 +61,7 @@ NOTABLE_WAIT_SHARE: Final = 0.2
 """A node's wait for a CPU is told with an outage if it is that long, and that share of the outage."""
 
 
-def _with_one_delivery_row(rows: list[Recovery]) -> list[Recovery]:
+def _merge_consumer_recoveries(rows: list[Recovery]) -> list[Recovery]:
     """Merge one fault's consumer recovery times into a single row named "delivery", which has their worst case.
 
     The producers' rows are kept. If consumers were not measured per queue, there is nothing to merge.
@@ -69,10 +69,10 @@ def _with_one_delivery_row(rows: list[Recovery]) -> list[Recovery]:
     worst_case = service_recovery(rows, DELIVERY) if single_queue_rows(rows, DELIVERY) else None
     if worst_case is None:
         return rows
-    return [*_producer_rows(rows), replace(worst_case, scope=DELIVERY)]
+    return [*_producer_recoveries(rows), replace(worst_case, scope=DELIVERY)]
 
 
-def _producer_rows(rows: Iterable[Recovery]) -> list[Recovery]:
+def _producer_recoveries(rows: Iterable[Recovery]) -> list[Recovery]:
     """Return the recovery times of sends: all but those of the scopes "delivery" and "delivery <queue>"."""
     return [row for row in rows if not row.scope.startswith(DELIVERY)]
 
@@ -81,11 +81,11 @@ def check_recovery_time(facts: Facts) -> Record:
     """Measure for how long each fault stopped sends and deliveries, and compare that with the plan's bounds."""
     findings = Findings(NAME, TITLE)
     if not facts.windows:
-        findings.judged_nothing = "the run had no fault"
-    all_scopes, measured = _measure_outages(facts, findings)
-    if started := new_clients(facts.history):
+        findings.judged_nothing = "the run had no fault"  # availability is still measured
+    operation_sets, recovery_times = _measure_outages(facts, findings)
+    if started := new_clients(facts.history):  # clients that started during the load
         findings.details["new clients"] = msgspec.to_builtins(started)
-    _report_recoveries(facts, all_scopes, measured, findings)
+    _report_recoveries(facts, operation_sets, recovery_times, findings)
     return replace(findings.record(), version=RECOVERY_VERSION)
 
 
@@ -105,10 +105,10 @@ def _measure_outages(facts: Facts, findings: Findings) -> tuple[list[ScopeOperat
 
 def _record_stall_without_fault(classifier: Standstills, waits: Sequence[ScopeOperations], findings: Findings) -> None:
     """Record the longest stall of consumers that no fault explains, if there is one."""
-    stall = classifier.without_fault(waits)
-    if stall is not None:
-        load_pauses = waits[0].idle  # the same in all of them
-        findings.details["standstill"] = _stall_json(stall, load_pauses)
+    longest_stall = classifier.without_fault(waits)
+    if longest_stall is not None:
+        load_pauses = waits[0].idle  # not counted in the stall's length; the same in all `waits`
+        findings.details["standstill"] = _stall_json(longest_stall, load_pauses)
 
 
 def _report_recoveries(
@@ -121,14 +121,17 @@ def _report_recoveries(
     if facts.history.meta.bounds.rto_s is not None:  # that limit cannot be checked for a group that never served
         _report_groups_without_acknowledgement(facts, findings)
     worst_send_outages = {fault: service_recovery(rows) for fault, rows in by_fault.items()}
-    findings.details["service"] = _services_json(facts, all_scopes, worst_send_outages, _producer_rows(measured))
+    findings.details["service"] = _producer_outages_json(
+        facts, all_scopes, worst_send_outages, _producer_recoveries(measured)
+    )
     _report_each_fault(facts, findings, by_fault, worst_send_outages)
 
 
 def _recoveries_json(measured: Sequence[Recovery], by_fault: Mapping[str, list[Recovery]]) -> list[dict[str, Any]]:
-    """Return as JSON all recovery times of producers, and then each fault's overall one of consumers."""
+    """Return as JSON all recovery times of producers, and then one per fault for consumers. Only `by_fault` has the
+    latter: the worst case over all queues, under the name `DELIVERY`."""
     consumer_rows = [row for row in chain(*by_fault.values()) if row.scope == DELIVERY]
-    return [row.to_json() for row in (*_producer_rows(measured), *consumer_rows)]
+    return [row.to_json() for row in (*_producer_recoveries(measured), *consumer_rows)]
 
 
 def _stall_json(stall: Outage, idle: IdleTime) -> dict[str, Any]:
@@ -150,21 +153,24 @@ def _measure_all(facts: Facts, all_scopes: Sequence[ScopeOperations], stall_clas
     """Return each fault's recovery time in each set of operations (scope), such as the sends to one queue. Gaps that
     the fault did not cause, such as those of an empty queue, are taken out."""
     scope_by_name = {scope.name: scope for scope in all_scopes}
-    last_send = _last_send_ns(facts, scope_by_name)
-    rows: list[Recovery] = []
+    last_send_at = _last_send_ns(facts, scope_by_name)
+    recovery_times: list[Recovery] = []
     for scope in all_scopes:
-        rows += _measure_scope(facts, scope, last_send, stall_classifier)
-    return _without_unrelated_pauses(facts, rows, _sends_by_group(facts, scope_by_name), last_send)
+        recovery_times += _measure_scope(facts, scope, last_send_at, stall_classifier)
+    return _without_unrelated_gaps(facts, recovery_times, _sends_by_group(facts, scope_by_name), last_send_at)
 
 
-def _measure_scope(facts: Facts, scope: ScopeOperations, last_send: int, classifier: Standstills) -> list[Recovery]:
-    """Return each fault's recovery time in one scope. Only stalls of consumers need the `classifier` of their cause."""
+def _measure_scope(facts: Facts, scope: ScopeOperations, last_send_at: int, classifier: Standstills) -> list[Recovery]:
+    """Return each fault's recovery time in one set of operations (`scope`), such as the sends to one queue. For
+    consumers, `classifier` finds the outages and decides which fault caused each."""
     load = (facts.span.load_begin, facts.span.load_end)
     is_of_consumers = scope.name.startswith(DELIVERY)
-    return recoveries(scope, facts.windows, load, last_send, classifier.for_scope(scope) if is_of_consumers else None)
+    return recoveries(
+        scope, facts.windows, load, last_send_at, classifier.for_scope(scope) if is_of_consumers else None
+    )
 
 
-def _without_unrelated_pauses(
+def _without_unrelated_gaps(
     facts: Facts, rows: list[Recovery], sends_by_group: dict[str, ScopeOperations], last_send: int
 ) -> list[Recovery]:
     """Remove from recovery times the gaps that their fault did not cause: a queue was empty, a broker group was not yet
@@ -172,19 +178,20 @@ def _without_unrelated_pauses(
     # `routes` is set for a load with several topics or consumer groups.
     may_queues_run_empty = producers_choose_queues(facts) or facts.history.meta.traits.routes is not None
     if may_queues_run_empty:
-        rows = [_while_messages_waited(row, facts.span.load_end) for row in rows]
+        rows = [_without_empty_queue_time(row, facts.span.load_end) for row in rows]
     rows = limit_to_service_periods(rows, service_periods(facts, sends_by_group), sends_by_group, last_send)
     rows = drop_outages_of_other_groups(facts, rows)
     return without_pauses_of_idle_topics(facts.history.meta, rows)
 
 
-def _services_json(
+def _producer_outages_json(
     facts: Facts,
     all_scopes: Sequence[ScopeOperations],
     outage_by_fault: Mapping[str, Recovery | None],
     producer_rows: Sequence[Recovery],
 ) -> dict[str, Any]:
-    """Return for each fault's id the outage of the producers as JSON, with the part of the cluster that was down."""
+    """Return {fault id: the producers' outage as JSON}. Each also names the other faults with the same outage, a node
+    that was short of CPU, and the part of the cluster that was down."""
     extent = _OutageExtent(facts, all_scopes, producer_rows)
     json_by_fault = {}
     for fault in facts.windows:
@@ -203,7 +210,8 @@ class _OutageExtent:
     """Tells which part of the cluster was down during an outage of the producers."""
 
     def __init__(self, facts: Facts, all_scopes: Sequence[ScopeOperations], producer_rows: Sequence[Recovery]) -> None:
-        """Index the measured sets of operations (`all_scopes`) and the producers' recovery times by broker group."""
+        """Collect each broker group's sends and outages, to tell later which part of the cluster was down. `all_scopes`
+        are named sets of operations, such as "send broker-a"; `producer_rows` are the recovery times of sends."""
         self._facts = facts
         self._scope_by_name = {scope.name: scope for scope in all_scopes}
         self._sends_by_group = _sends_by_group(facts, self._scope_by_name)
@@ -217,7 +225,7 @@ class _OutageExtent:
         fields: dict[str, Any] = {}
         downtime = classify_downtime(outage, self._group_outages, self._scope_by_name[ALL_SENDS], self._sends_by_group)
         if downtime:
-            fields["down"] = _named_for_workload(_with_topic_count(self._facts, downtime), self._facts).to_json()
+            fields["down"] = _relabel_sends_as_writes(_with_topic_count(self._facts, downtime), self._facts).to_json()
         if groups := self._groups_down_by_fault.get(fault_id):
             fields["groups_down"] = msgspec.to_builtins(groups)
         return fields
@@ -287,17 +295,17 @@ class _BoundsJudge:
 
     def _why_unproven(self, recovery: Recovery, allowed_s: float) -> str:
         """Return why it is not proven that the system took longer than allowed to recover; empty if it is proven."""
-        proven_s = recovery.lower
-        if proven_s > allowed_s:
+        proven_s = recovery.lower  # the lower bound of the downtime
+        if proven_s > allowed_s:  # proven (""), unless a pause of the lab's machine explains the excess
             return pause_excuse(self._machine_pauses, *recovery.certain_span, excess_s=proven_s - allowed_s)
-        if recovery.began_before:
+        if recovery.began_before:  # the consumers had stalled before the fault
             return "they stalled before it"
         if recovery.unobserved_s:
             return f"the load was idle for {recovery.unobserved_s:.1f} s, in which nothing was measured"
         return "the measurement is too coarse to tell"
 
 
-def _named_for_workload(downtime: Downtime, facts: Facts) -> Downtime:
+def _relabel_sends_as_writes(downtime: Downtime, facts: Facts) -> Downtime:
     """Relabel a downtime of "some sends" as one of "some writes" if the workload sends no messages."""
     if facts.history.meta.traits.sends_messages or downtime.affected is not Affected.SOME_SENDS:
         return downtime
@@ -312,18 +320,18 @@ def _with_topic_count(facts: Facts, downtime: Downtime) -> Downtime:
     return msgspec.structs.replace(downtime, topic_count=len(routes.topics))
 
 
-def _while_messages_waited(row: Recovery, load_end: int) -> Recovery:
+def _without_empty_queue_time(recovery: Recovery, load_end: int) -> Recovery:
     """Narrow the upper bound (`possible_span`) of one queue's consumer outage to the time in which messages provably
     waited there (`certain_span`), plus a small margin. An empty queue has no deliveries although its consumers work.
 
     Other rows stay unchanged, and so do outages that began before the fault or may have outlasted the load.
     """
-    is_delivery_from_one_queue = bool(single_queue_rows([row], DELIVERY))
-    if not is_delivery_from_one_queue or row.began_before or row.possible_end > load_end:
-        return row
-    empty_span = (row.possible_begin, row.possible_begin)
-    proven_wait = row.certain_span if row.has_outage else empty_span
-    return replace(row, possible_span=with_unseen_margins(proven_wait, limit=row.possible_span))
+    is_delivery_from_one_queue = bool(single_queue_rows([recovery], DELIVERY))
+    if not is_delivery_from_one_queue or recovery.began_before or recovery.possible_end > load_end:
+        return recovery
+    empty_span = (recovery.possible_begin, recovery.possible_begin)
+    proven_wait = recovery.certain_span if recovery.has_outage else empty_span
+    return replace(recovery, possible_span=with_unseen_margins(proven_wait, limit=recovery.possible_span))
 
 
 def _sends_by_group(facts: Facts, named: Mapping[str, ScopeOperations]) -> dict[str, ScopeOperations]:
@@ -334,11 +342,11 @@ def _sends_by_group(facts: Facts, named: Mapping[str, ScopeOperations]) -> dict[
 
 
 def _groups_down(
-    facts: Facts, scope_by_name: Mapping[str, ScopeOperations], last_send: int
+    facts: Facts, scope_by_name: Mapping[str, ScopeOperations], last_send_at: int
 ) -> dict[str, list[GroupOutage]]:
     """Return {fault id: outages of the broker groups that the fault hit while the rest of the cluster kept serving}.
 
-    `scope_by_name` has all sends and each group's sends, and `last_send` is when the last one ended. The result is
+    `scope_by_name` has all sends and each group's sends, and `last_send_at` is when the last one ended. The result is
     empty unless groups can fail independently.
     """
     if not has_independent_groups(facts.history.meta) or ALL_SENDS not in scope_by_name:
@@ -347,7 +355,7 @@ def _groups_down(
     in_service = service_periods(facts, sends_by_group)  # groups may be added or removed during the run
     outages_by_fault = {}
     for fault, period in zip(facts.windows, fault_periods(facts.windows, facts.span.load_end), strict=True):
-        down = group_outages(scope_by_name[ALL_SENDS], sends_by_group, in_service, fault, period, last_send)
+        down = group_outages(scope_by_name[ALL_SENDS], sends_by_group, in_service, fault, period, last_send_at)
         outages_by_fault[fault.id] = [outage for outage in down if _targets_group(facts, fault, outage.group)]
     return outages_by_fault
 
@@ -358,11 +366,12 @@ def _targets_group(facts: Facts, fault: Window, group: str) -> bool:
 
 
 def _recoveries_by_fault(measured: Iterable[Recovery]) -> dict[str, list[Recovery]]:
-    """Return the recoveries by the id of their fault, with one row for all deliveries."""
+    """Group recovery times by the id of their fault (`window`). The consumers' times for single queues are merged into
+    one worst case per fault."""
     by_fault: dict[str, list[Recovery]] = {}
-    for row in measured:
-        by_fault.setdefault(row.window.id, []).append(row)
-    return {fault: _with_one_delivery_row(rows) for fault, rows in by_fault.items()}
+    for recovery in measured:
+        by_fault.setdefault(recovery.window.id, []).append(recovery)
+    return {fault: _merge_consumer_recoveries(rows) for fault, rows in by_fault.items()}
 
 
 def _report_groups_without_acknowledgement(facts: Facts, findings: Findings) -> None:
@@ -383,13 +392,13 @@ def _spread_of_queues(rows: Sequence[Recovery]) -> dict[str, Any]:
     return {"first": queues[0].to_json(), "median": queues[len(queues) // 2].to_json(), "last": queues[-1].to_json()}
 
 
-def _cpu_wait_json(facts: Facts, row: Recovery) -> dict[str, Any]:
+def _cpu_wait_json(facts: Facts, outage: Recovery) -> dict[str, Any]:
     """Return as JSON the node that waited for a CPU during much of an outage, and for how long. Empty if none did, or
     if a fault may have limited the CPU on purpose."""
-    outage_s = row.lower
+    outage_s = outage.lower  # the lower bound of its length
     if outage_s < NOTABLE_WAIT_S or any(fault.has(Effect.LIMITS_RESOURCES) for fault in facts.windows):
         return {}
-    node, waited_s = longest_processor_wait(facts, row.certain_begin, row.certain_end)
+    node, waited_s = longest_processor_wait(facts, outage.certain_begin, outage.certain_end)
     is_notable = waited_s >= max(NOTABLE_WAIT_S, NOTABLE_WAIT_SHARE * outage_s)
     return {"processor_wait": {"node": node, "s": round(waited_s, 1)}} if is_notable else {}
 
@@ -431,12 +440,13 @@ def _acknowledged_share(sends: ScopeOperations, is_selected: Mask) -> float:
 
 
 def _longest_unacknowledged_s(sends: ScopeOperations) -> float:
-    """Return the longest time under load without an acknowledgement, from the first one until the last send."""
+    """Return the longest time in seconds without an acknowledgement, from the first one until the last send. Planned
+    pauses of the load (`idle`) do not count."""
     ack_times = sends.done
     since = int(ack_times[0]) if len(ack_times) else int(sends.begin.min())
     last_send = int(sends.begin.max())
-    gap = sends.longest_gap(since, until=last_send, last_send=last_send)
-    return round(sends.idle.non_idle_seconds(gap), 3)
+    longest_span = sends.longest_gap(since, until=last_send, last_send=last_send)
+    return round(sends.idle.non_idle_seconds(longest_span), 3)
 
 
 def _phases(times: Int, faults: Sequence[Window]) -> dict[str, Mask]:

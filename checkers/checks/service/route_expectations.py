@@ -38,7 +38,7 @@ class GroupTerms:
         self.served = [term for term in terms if len(term.leaders) == 1 and term.first_served_at is not None]
 
     @cached_property
-    def _newest_serving(self) -> RunningMaximum[Term]:
+    def _newest_serving_term_lookup(self) -> RunningMaximum[Term]:
         """A lookup whose `before(time)` gives the newest term whose leader had begun to serve before that time."""
         starts = [(term.first_served_at, term) for term in self.served if term.first_served_at is not None]
         return RunningMaximum(starts, rank=_TERM_NUMBER)
@@ -58,11 +58,9 @@ class GroupTerms:
         return by_leader
 
     @cached_property
-    def _timeline_by_leader(self) -> dict[str, RunningMaximum[int]]:
-        """For each node, a lookup whose `before(time)` gives the highest term that the node may have led by then.
-
-        It is built from pairs (earliest possible start, term number); `rank=int` compares the numbers themselves.
-        """
+    def _term_lookup_by_leader(self) -> dict[str, RunningMaximum[int]]:
+        """For each node, a lookup from a time to the highest term that the node may have led by then. Terms with an
+        unknown start (`may_have_led_from`) are left out."""
         timelines = {}
         for leader, terms in self._terms_by_leader.items():
             begins = [(term.may_have_led_from, term.number) for term in terms if term.may_have_led_from is not None]
@@ -77,7 +75,7 @@ class GroupTerms:
 
     def serving_throughout(self, since: int, until: int) -> Term | None:
         """Return the newest term that served before `since`, if it was still seen to serve at `until`; else None."""
-        newest = self._newest_serving.before(since)
+        newest = self._newest_serving_term_lookup.before(since)
         if newest is None or newest.last_served_at is None:
             return None
         return newest if newest.last_served_at >= until else None
@@ -108,7 +106,7 @@ class GroupTerms:
 
     def _newest_led_by(self, node: str, time: int) -> int | None:
         """Return the newest term that a node may have led up to and including a time; None without one."""
-        terms_over_time = self._timeline_by_leader.get(node)
+        terms_over_time = self._term_lookup_by_leader.get(node)
         return None if terms_over_time is None else terms_over_time.before(time + 1)
 
     def names_term_or_newer(self, answer: Route, term: Term) -> bool:
@@ -129,8 +127,10 @@ class GroupTerms:
         return (led[0].number, led[-1].number) if led else (None, None)
 
     def newest_sightings(self, answers: Sequence[Route]) -> RunningMaximum[TermSighting]:
-        """Return a lookup whose `before(time)` gives the answer with the highest leader term that had arrived by then.
-        An answer that may refer to several terms counts with the oldest."""
+        """Index a name server's answers, so that `before(time)` gives the one with the highest leader term so far.
+
+        An answer may name only a node that led several terms. It then counts with the lowest of them.
+        """
         arrivals = []
         for answer in sorted(answers, key=attrgetter("time", "index")):
             term_at_least, _ = self.possible_terms(answer)
@@ -152,9 +152,13 @@ class Obstructions:
         self._signs_of_life_by_node: dict[str, FirstAnswers] = {}
 
     def may_have_hidden(self, leader: str, answer: Route, *, within_ns: int) -> bool:
-        """Tell whether a fault may have hidden a leader from a name server during an answer, or `within_ns` before."""
-        fault_ends = self._fault_ends(answer.name_server, leader)
-        latest_end = fault_ends.before(answer.time + 1)  # among the faults that had begun when the answer arrived
+        """Tell whether a fault may have kept a leader from registering with the name server that gave `answer`. The
+        fault must overlap the time from `within_ns` before the request (`asked_at`) until the answer's arrival
+        (`time`)."""
+        latest_end_of_faults_begun = self._fault_end_lookup(answer.name_server, leader)
+        latest_end = latest_end_of_faults_begun.before(
+            answer.time + 1
+        )  # among the faults that had begun when the answer arrived
         return latest_end is not None and latest_end >= answer.asked_at - within_ns
 
     def may_have_hit_server(self, answer: Route, *, within_ns: int) -> bool:
@@ -162,7 +166,7 @@ class Obstructions:
         # Only a fault of the name server can hide it from itself.
         return self.may_have_hidden(answer.name_server, answer, within_ns=within_ns)
 
-    def _fault_ends(self, name_server: str, leader: str) -> RunningMaximum[int]:
+    def _fault_end_lookup(self, name_server: str, leader: str) -> RunningMaximum[int]:
         """Return a cached lookup of until when faults may have kept a leader from registering with a name server.
 
         Its `before(time)` gives the latest end among the faults that began before that time.
@@ -198,11 +202,14 @@ class Obstructions:
         return max([end, *(time for time in first_answers if time is not None)])
 
     def _signs_of_life(self, node: str) -> FirstAnswers:
-        """Return a cached index by time of the answers which prove that a name server or a leader worked."""
+        """Return a cached lookup of when a node first worked again after a given time. A name server shows that by
+        answering a route request, and a broker by a status as serving leader."""
         if node not in self._signs_of_life_by_node:
-            proofs: list[Route | Status] = [answer for answer in self._answers if answer.name_server == node]
-            proofs += _statuses_as_serving_leader(self._facts, node)
-            self._signs_of_life_by_node[node] = FirstAnswers((proof.asked_at, proof.time) for proof in proofs)
+            responses: list[Route | Status] = [answer for answer in self._answers if answer.name_server == node]
+            responses += _statuses_as_serving_leader(self._facts, node)
+            self._signs_of_life_by_node[node] = FirstAnswers(
+                (response.asked_at, response.time) for response in responses
+            )
         return self._signs_of_life_by_node[node]
 
 
@@ -229,19 +236,21 @@ class NodeDeaths:
         kills = [
             fault for fault in faults if fault.has(Effect.ENDS_PROCESS, Effect.REMOVES_MEMBER) and node in fault.targets
         ]
-        self._deaths = [_death_by(kill, kills) for kill in kills if kill.is_injection_proven]
+        self._deaths = [_dead_span_after(kill, kills) for kill in kills if kill.is_injection_proven]
         # `before(time)` gives the latest end among the spans that began before that time.
-        self._latest_end = RunningMaximum(((death.since, death.until) for death in self._deaths), rank=int)
+        self._latest_end_of_deaths_begun = RunningMaximum(
+            ((death.since, death.until) for death in self._deaths), rank=int
+        )
 
     def cause_throughout(self, begin: int, end: int) -> Window | None:
         """Return the first fault that kept the node dead from before `begin` until after `end`, or None."""
-        latest_end = self._latest_end.before(begin)
+        latest_end = self._latest_end_of_deaths_begun.before(begin)  # among the deaths that began before `begin`
         if latest_end is None or latest_end <= end:  # the index answers the usual case without a scan
             return None
         return next(death.fault for death in self._deaths if death.since < begin and end < death.until)
 
 
-def _death_by(kill: Window, kills_of_node: Sequence[Window]) -> _Death:
+def _dead_span_after(kill: Window, kills_of_node: Sequence[Window]) -> _Death:
     """Return how long a kill kept a node dead. The healing of any of the node's kills may have started it again."""
     healings = [other.heal_begin for other in kills_of_node if other.heal_seen and other.heal_begin >= kill.inject_end]
     return _Death(kill, since=kill.inject_end, until=min([kill.heal_begin, *healings]))

@@ -32,14 +32,15 @@ class Staleness:
         self.worst_s: tuple[float, float] | None = None  # at least and at most
 
     def measure(self, terms: GroupTerms, answers: Sequence[Route]) -> None:
-        """Add a row for each change of a group's leader, each name server, and each host that asked it."""
+        """Measure how long name servers took to list each new leader of a group. Add a row for each change of leader,
+        name server and asking host (`source`), unless neither that leader nor a later one was ever listed."""
         answer_series = sorted(_by_server_and_source(answers).items())
         for term, serving_since in terms.leader_changes():
             for (name_server, source), series in answer_series:
-                seconds = _seconds_until_listed(terms, term, serving_since, series)
-                if seconds is not None:
+                least_and_most_s = _seconds_until_listed(terms, term, serving_since, series)
+                if least_and_most_s is not None:
                     subject = {"group": terms.group, "term": term.number, "name server": name_server, "from": source}
-                    self._add_row(subject, *seconds)
+                    self._add_row(subject, *least_and_most_s)
 
     def _add_row(self, subject: Mapping[str, Any], least_s: float, most_s: float) -> None:
         """Add a measured time to the table, and remember it if it is the worst so far."""
@@ -113,13 +114,13 @@ def _duration_bounds_s(disagreement: Mapping[str, Any]) -> tuple[float, float]:
 def _measure_client_view(staleness: Sequence[Mapping[str, Any]], findings: Findings) -> None:
     """Record how much later than the lab the clients saw a new leader in the name servers' answers, at the worst change
     of leader. The lab's own requests are those from `SIDE_CHANNEL`."""
-    lab_s: dict[tuple[str, int], float] = {}
-    clients_s: dict[tuple[str, int], float] = {}
+    lab_lags: dict[tuple[str, int], float] = {}  # {(group, term): longest seconds until its leader was listed}
+    client_lags: dict[tuple[str, int], float] = {}
     for row in staleness:
         change = (row["group"], row["term"])
-        _, most_s = row["stale"]
-        worst_s = lab_s if row["from"] == SIDE_CHANNEL else clients_s
-        worst_s[change] = max(worst_s.get(change, 0.0), most_s)
-    client_delays_s = [clients_s[change] - lab_s[change] for change in clients_s if change in lab_s]
+        _, most_s = row["stale"]  # lower and upper bound
+        lags_of_asker = lab_lags if row["from"] == SIDE_CHANNEL else client_lags
+        lags_of_asker[change] = max(lags_of_asker.get(change, 0.0), most_s)
+    client_delays_s = [client_lags[change] - lab_lags[change] for change in client_lags if change in lab_lags]
     if client_delays_s:
         findings.metrics["clients' view later by s"] = round(max(client_delays_s), 3)

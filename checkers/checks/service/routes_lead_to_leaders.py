@@ -40,7 +40,7 @@ def check_routes(facts: Facts) -> Record:
     """Check that name servers list each group's current leader in time, and stop listing dead brokers."""
     findings = Findings(NAME, TITLE)
     leadership_evidence = claims(facts, acknowledgements(facts))
-    terms_by_group = timeline(leadership_evidence)
+    terms_by_group = timeline(leadership_evidence)  # who really led, and when
     answers = _answers_in_request_order(facts)
     staleness = _judge_groups(facts, terms_by_group, answers, findings)
     record_measurements(facts, answers, staleness, findings)
@@ -58,13 +58,14 @@ def _answers_in_request_order(facts: Facts) -> list[Route]:
 def _judge_groups(
     facts: Facts, terms_by_group: Mapping[str, Sequence[Term]], answers: Sequence[Route], findings: Findings
 ) -> Staleness:
-    """Report and count the name servers' answers about all groups. Return how long they lagged behind new leaders."""
+    """Report the name servers' answers that list a wrong leader, a dead broker or a wrong number of queues. Return how
+    long the answers lagged behind new leaders."""
     judge = _Judge(facts, answers, findings)
     for group in sorted(facts.history.meta.groups):
         judge.judge_group(GroupTerms(group, terms_by_group.get(group, ())))
     findings.counts["answers"] = len(answers)
-    findings.counts["held against the leader due"] = judge.judged_count
-    findings.counts["exempt"] = judge.exempt_count
+    findings.counts["held against the leader due"] = judge.judged_count  # compared with the real leader
+    findings.counts["exempt"] = judge.exempt_count  # not compared, because a fault excuses them
     return judge.staleness
 
 
@@ -109,7 +110,7 @@ def _listed_leader(route: Route, group: str) -> str | None:
     return None if listing is None else listing.leader
 
 
-def _states_any_term(answers: Sequence[Route], group: str) -> bool:
+def _any_answer_has_term(answers: Sequence[Route], group: str) -> bool:
     """Tell whether any answer states the term of a group's leader."""
     listings = (answer.groups.get(group) for answer in answers)
     return any(listing.term for listing in listings if listing)
@@ -173,13 +174,14 @@ class _LatestAnswers:
         self._by_host_and_topic: dict[tuple[str, str], dict[str, TermSighting]] = {}  # and then by name server
 
     def add(self, answer: Route, expected: Term) -> None:
-        """Store an answer in place of its name server's previous one to the same question."""
+        """Store a name server's latest answer to a host (`source`) about a topic, with the leader term that the answer
+        should have listed (`expected`)."""
         by_server = self._by_host_and_topic.setdefault((answer.source, answer.topic), {})
         by_server[answer.name_server] = TermSighting(answer, expected.number)
 
     def of_other_servers(self, answer: Route, expected: Term) -> list[Route]:
-        """Return the other name servers' latest answers to the same host about the same topic. Only answers count that
-        also had to list the leader of the term `expected`."""
+        """Return the other name servers' latest answers to the same host about the same topic. Each was stored with the
+        leader term that it should have listed, and is comparable only if that term is `expected`."""
         by_server = self._by_host_and_topic.get((answer.source, answer.topic), {})
         return [
             latest.answer
@@ -212,15 +214,16 @@ class _Judge:
         return self._registration_ns if route.source == SIDE_CHANNEL else self._registration_ns + self._refresh_ns
 
     def judge_group(self, terms: GroupTerms) -> None:
-        """Report the name servers' answers about a group that are stale, wrong or inconsistent."""
+        """Report the name servers' stale, wrong or inconsistent answers about one broker group, and measure their lag.
+        `terms` tells who really led it. Answers that the return of a replaced leader may explain are exempt."""
         answers = self._routes_about(terms.group)
-        judged = self._without_contested(terms.group, answers)
-        self.exempt_count += len(answers) - len(judged)
-        self._judge_each_answer(terms, judged)
-        self._report_regressions(terms, judged)
-        self._report_unregistered(terms, judged)
-        self._note_flapping(terms, judged)
-        self.staleness.measure(terms, judged)
+        to_judge = self._drop_excused_by_returned_leader(terms.group, answers)
+        self.exempt_count += len(answers) - len(to_judge)
+        self._judge_each_answer(terms, to_judge)
+        self._report_regressions(terms, to_judge)
+        self._report_unregistered(terms, to_judge)
+        self._note_flapping(terms, to_judge)
+        self.staleness.measure(terms, to_judge)
 
     def _judge_each_answer(self, terms: GroupTerms, answers: Sequence[Route]) -> None:
         """Check the brokers, the number of queues and the leader in each answer about a group."""
@@ -241,6 +244,7 @@ class _Judge:
         term = terms.serving_throughout(answer.asked_at - lag_ns, answer.asked_at)
         if term is None:
             return None
+        # Such a term has exactly one leader.
         if self._obstructions.may_have_hidden(term.leaders[0], answer, within_ns=lag_ns):
             self.exempt_count += 1
             return None
@@ -254,15 +258,15 @@ class _Judge:
             routes = [route for route in routes if route.asked_at - self._allowed_lag_ns(route) >= added]
         return [route for route in routes if route.asked_at >= self._facts.span.load_begin]
 
-    def _without_contested(self, group: str, routes: list[Route]) -> list[Route]:
+    def _drop_excused_by_returned_leader(self, group: str, answers: list[Route]) -> list[Route]:
         """Drop the answers that may be wrong because a replaced leader has returned and registers beside the new one.
 
         This excuses only name servers that know no terms, since they list whichever node registered last.
         """
-        if group not in self._meta.groups or _states_any_term(routes, group):
-            return routes
+        if group not in self._meta.groups or _any_answer_has_term(answers, group):
+            return answers
         faults = self._faults_around_promotions(group)
-        return [route for route in routes if not self._is_contested(group, route, faults)]
+        return [answer for answer in answers if not self._may_be_due_to_returned_leader(group, answer, faults)]
 
     def _faults_around_promotions(self, group: str) -> list[Window]:
         """Return the faults after which a replaced leader may come back and still act as leader: a node of the group
@@ -277,12 +281,15 @@ class _Judge:
                 found.append(fault)
         return found
 
-    def _is_contested(self, group: str, route: Route, faults: Sequence[Window]) -> bool:
-        """Tell whether a name server's answer may be wrong because a replaced leader has just come back: it arrived
-        soon after one of the `faults` was healed, and lists that fault's target as the leader, or no leader."""
-        leader = _listed_leader(route, group)
-        lag_ns = self._allowed_lag_ns(route)
-        just_healed = [fault for fault in faults if fault.heal_begin <= route.time <= fault.heal_end + lag_ns]
+    def _may_be_due_to_returned_leader(self, group: str, answer: Route, faults: Sequence[Window]) -> bool:
+        """Tell whether the return of a replaced leader may explain a name server's answer.
+
+        During each of the `faults`, a follower was promoted. The answer must have arrived soon after such a fault was
+        healed, and list either that fault's target or no leader.
+        """
+        leader = _listed_leader(answer, group)
+        lag_ns = self._allowed_lag_ns(answer)
+        just_healed = [fault for fault in faults if fault.heal_begin <= answer.time <= fault.heal_end + lag_ns]
         return any(leader is None or fault.touches({leader}) for fault in just_healed)
 
     # --- what an answer should say
@@ -306,7 +313,8 @@ class _Judge:
         self._report("missing-topic", text, group, answer)
 
     def _report_disagreements(self, terms: GroupTerms, expected: Term, answer: Route, others: Sequence[Route]) -> None:
-        """Report each answer of another name server that conflicts with this one, while the expected term lasts."""
+        """Report the other name servers' answers that list another leader or number of queues than `answer`. All should
+        show the leader term `expected`, so nothing is reported once that term may have ended."""
         group = terms.group
         listing = answer.groups.get(group)
         if listing is None or not terms.is_current(expected, answer.time):
@@ -322,21 +330,22 @@ class _Judge:
         may_have_grown = bool(requested_queue_counts(self._facts.windows, route.topic, route.time))
         return one.leader != other.leader or (one.queues != other.queues and not may_have_grown)
 
-    def _report_dead_brokers(self, group: str, route: Route, listing: Listing | None) -> None:
-        """Report each broker that an answer lists although it has been dead for longer than its registration lasts."""
+    def _report_dead_brokers(self, group: str, answer: Route, listing: Listing | None) -> None:
+        """Report each broker that a name server lists for a group although it died so long ago that its registration
+        must have expired. A name server that a fault may recently have hit is exempt."""
         if listing is None:
             return
         for node in sorted(set(listing.brokers.values())):
-            fault = self._death_older_than_expiry(node, route)
-            if fault is None or self._obstructions.may_have_hit_server(route, within_ns=self._expiry_ns):
+            kill = self._kill_older_than_expiry(node, answer)
+            if kill is None or self._obstructions.may_have_hit_server(answer, within_ns=self._expiry_ns):
                 continue
             text = (
-                f"{route.name_server} still listed {node} for {group} at {seconds_text(route.time)}, dead since "
-                f"{seconds_text(fault.inject_end)}"
+                f"{answer.name_server} still listed {node} for {group} at {seconds_text(answer.time)}, dead since "
+                f"{seconds_text(kill.inject_end)}"
             )
-            self._report("route-to-dead", text, group, route, fault=fault.id)
+            self._report("route-to-dead", text, group, answer, fault=kill.id)
 
-    def _death_older_than_expiry(self, node: str, answer: Route) -> Window | None:
+    def _kill_older_than_expiry(self, node: str, answer: Route) -> Window | None:
         """Return the fault that killed a broker so long before a name server's answer that the broker's registration
         must have expired. None if there is no such fault, or if the broker may have been started again."""
         if node not in self._deaths_by_node:
@@ -349,18 +358,20 @@ class _Judge:
         (`SIDE_CHANNEL`), while a client's view may be older by one refresh interval."""
         return self._expiry_ns if route.source == SIDE_CHANNEL else self._expiry_ns + self._refresh_ns
 
-    def _report_wrong_queues(self, group: str, route: Route, listing: Listing | None) -> None:
+    def _report_wrong_queues(self, group: str, answer: Route, listing: Listing | None) -> None:
         """Report a name server's answer with a number of queues that is neither configured nor requested by the plan.
         Answers without a leader are skipped, and so are those from the start of the load, which may still be stale."""
-        configured = self._meta.topics.get(route.topic, {}).get(group)
-        if listing is None or listing.queues is None or configured is None or listing.leader is None:
+        configured_count = self._meta.topics.get(answer.topic, {}).get(group)
+        if listing is None or listing.queues is None or configured_count is None or listing.leader is None:
             return
-        if listing.queues in requested_queue_counts(self._facts.windows, route.topic, route.time):
+        if listing.queues in requested_queue_counts(self._facts.windows, answer.topic, answer.time):
             return
-        if listing.queues != configured and route.asked_at > self._facts.span.load_begin + self._allowed_lag_ns(route):
-            text = f"{route.name_server} told {listing.queues} queues of {route.topic} on {group} "
-            text += f"at {seconds_text(route.time)}, configured are {configured}"
-            self._report("wrong-queues", text, group, route)
+        if listing.queues != configured_count and answer.asked_at > self._facts.span.load_begin + self._allowed_lag_ns(
+            answer
+        ):
+            text = f"{answer.name_server} told {listing.queues} queues of {answer.topic} on {group} "
+            text += f"at {seconds_text(answer.time)}, configured are {configured_count}"
+            self._report("wrong-queues", text, group, answer)
 
     # --- how answers follow each other
 
@@ -376,8 +387,8 @@ class _Judge:
         """Report each answer of one name server that names an older term than it had named before the request."""
         newest_sightings = terms.newest_sightings(answers)
         for answer in answers:
-            earlier = newest_sightings.before(answer.asked_at)
-            _, term_at_most = terms.possible_terms(answer)
+            earlier = newest_sightings.before(answer.asked_at)  # the answer with the highest term so far
+            _, term_at_most = terms.possible_terms(answer)  # it may name only a node that led several terms
             if earlier is not None and term_at_most is not None and term_at_most < earlier.term:
                 text = _regression_text(terms.group, earlier, later=TermSighting(answer, term_at_most))
                 self._report("route-regression", text, terms.group, earlier.answer, answer)
@@ -387,10 +398,12 @@ class _Judge:
         for term in terms.served:
             if term.first_served_at is None or term.last_served_at is None or not term.acks:
                 continue
-            registered_by = term.first_served_at + self._registration_ns
+            registration_deadline = term.first_served_at + self._registration_ns
             # A deposed leader may still report that it serves, so only the time before a newer term counts.
             until = min([term.last_served_at, *terms.begins_of_newer_terms(term)])
-            answers = self._unobstructed_answers(term.leaders[0], _answers_between(routes, registered_by, until))
+            answers = self._answers_unaffected_by_faults(
+                term.leaders[0], _answers_between(routes, registration_deadline, until)
+            )
             self._report_if_never_listed(terms.group, term, answers, until)
 
     def _report_if_never_listed(self, group: str, term: Term, answers: Sequence[Route], until: int) -> None:
@@ -403,7 +416,7 @@ class _Judge:
             )
             self._report("unregistered-leader", text, group, answers[0])
 
-    def _unobstructed_answers(self, leader: str, answers: Sequence[Route]) -> list[Route]:
+    def _answers_unaffected_by_faults(self, leader: str, answers: Sequence[Route]) -> list[Route]:
         """Keep the name servers' answers to the lab that should list `leader`: no fault had recently kept it from
         registering with that name server."""
         return [
