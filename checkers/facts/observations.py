@@ -342,11 +342,14 @@ def _membership(history: History, event: Event) -> Membership | None:
 
 
 def _listing(history: History, value: Any) -> Listing | None:
-    """Read one group of a route, with node names in place of known addresses. Return None if it is malformed."""
+    """Parse what a name server's route lists for one broker group: its brokers by id, its term and its queue count.
+    Known addresses become node names. Return None if the entry is malformed."""
     if not isinstance(value, Mapping) or not isinstance(value.get("brokers"), Mapping):
         return None
-    named = {str(number): str(node) for number, node in value["brokers"].items() if node is not None}
-    brokers = {number: history.meta.node_at(node) or node for number, node in named.items()}
+    address_by_id = {
+        str(broker_id): str(address) for broker_id, address in value["brokers"].items() if address is not None
+    }
+    brokers = {broker_id: history.meta.node_at(address) or address for broker_id, address in address_by_id.items()}
     return Listing(brokers, as_integer(value.get("term")), as_integer(value.get("queues")))
 
 
@@ -364,16 +367,17 @@ def _listings(history: History, groups: Any) -> dict[str, Listing] | None:
 
 
 def _route(history: History, event: Event) -> Route | None:
-    """Read a `route` event. Return None if it lacks the name server, or its answer is malformed."""
+    """Parse a `route` event: a name server's answer on which brokers serve a topic. Return None if the name server's
+    name ("ns") is missing, or the answer is malformed."""
     value = event.value
     if not isinstance(value, Mapping) or not isinstance(value.get("ns"), str):
         return None
-    answered = value.get("answered") is not False
+    answered = value.get("answered") is not False  # true if the field is absent
     listings = _listings(history, value.get("groups", {})) if answered else {}
     if listings is None:
         return None
     incarnation = as_text(value.get("incarnation")) or ""
-    source = as_text(value.get("from")) or SIDE_CHANNEL
+    source = as_text(value.get("from")) or SIDE_CHANNEL  # who asked; by default the lab itself
     topic = as_text(value.get("topic")) or ""
     asked = _asked_time(value, event)
     return Route(event.index, value["ns"], incarnation, source, asked, event.time, answered, topic, listings)
@@ -443,10 +447,10 @@ def _group_problems(
     begin: int,
     end: int,
 ) -> Iterator[str]:
-    """Yield the reasons why the status polls from `begin` to `end` are too weak a basis for judging a group.
+    """Yield the reasons why a group cannot be judged from `begin` to `end`.
 
-    Each quorum must be a majority, also after membership `changes`. Each voter that is not `excluded` must have been
-    polled regularly, and must have answered at least once.
+    Its configuration must be sound: each quorum is a majority of the voters, also after membership `changes`. And the
+    evidence must suffice: each voter that is not `excluded` was polled regularly, and answered at least once.
     """
     voters = group.electors
     if not voters:
