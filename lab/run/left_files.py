@@ -50,7 +50,7 @@ def _files_below(store: Path, folder: PurePath, *, is_deep: bool) -> Iterator[_F
 
     ``is_deep`` includes subfolders. A folder that could lead out of the store yields nothing.
     """
-    # Without the store itself.
+    # Each folder on the way down from the store: "a/b" and "a", but not ".", which has no parts.
     ancestors = [store / ancestor for ancestor in (folder, *folder.parents) if ancestor.parts]
     if folder.is_absolute() or ".." in folder.parts or any(ancestor.is_symlink() for ancestor in ancestors):
         return

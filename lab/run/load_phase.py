@@ -169,18 +169,20 @@ class LoadPhase:
     # --- the beginning
 
     async def await_clients(self, clients: ClientsFactory) -> None:
-        """Wait until the client workers are ready and their consumers have joined the group.
+        """Wait until the workers are ready and their consumers have joined, then note which brokers have the topic.
 
-        Late consumers only cause a warning. A worker that does not answer raises SetupError.
+        ``clients`` gives the timeouts. Late consumers only cause a warning; a silent worker raises SetupError.
         """
         try:
             await self.pool.collect(Ready, WORKER_READY_S + clients.start_s)
-            join_s = clients.join_s
-            if join_s:  # 0: these clients need no wait for their group
-                self.pool.send(JoinGroup(join_s))
-                answers = await self.pool.collect(Joined, join_s + WORKER_READY_S)
+            join_timeout_s = clients.join_s
+            if join_timeout_s:  # 0: these clients need no wait for their group
+                self.pool.send(JoinGroup(join_timeout_s))
+                answers = await self.pool.collect(Joined, join_timeout_s + WORKER_READY_S)
                 if not all(answer.ok for answer in answers):
-                    self.show.line(f"the consumers are not ready after {join_s:g} s; the load begins without them")
+                    self.show.line(
+                        f"the consumers are not ready after {join_timeout_s:g} s; the load begins without them"
+                    )
         except TimeoutError as error:
             raise SetupError(f"not ready: {error}") from None
         await self.holdings.remember()  # which brokers have the topic and the consumer group before the load
@@ -321,8 +323,9 @@ class LoadPhase:
         self._status_line.is_overtime = False
 
     async def _await_final_recovery(self, await_service: Callable[[LoadClock], Awaitable[object]] | None) -> None:
-        """Wait until the cluster serves again, and then for the minimum of sends (gates) that a verdict needs."""
-        self._is_recovering = True  # for the rest of the load: a group that takes too long now stops it
+        """Wait until the cluster serves again, if the plan has that wait (``await_service``). Then wait for the
+        minimum number of sends that a verdict needs (`await_gates`)."""
+        self._is_recovering = True  # from now on, the load is stopped if a group's recovery is overdue
         if await_service is not None:
             await await_service(self.clock)
         await self.await_gates()

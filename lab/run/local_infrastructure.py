@@ -71,7 +71,7 @@ class LocalInfrastructure:
         self._topology = topology
         self._folder = folder
         self._file_operations: Counter[str] = Counter()
-        self._prepared_abilities = may
+        self._features_to_prepare = may
         self._log_files = log_files
         self._with_limits = LIMITS in may or has_effect(plan, Need.RESOURCE_LIMITS)  # on the nodes' resources
         self._manifest = Manifest(folder.manifest)  # lists what must be cleaned up
@@ -130,7 +130,7 @@ class LocalInfrastructure:
         await self._open_network()
         self._prepare_for_faults(supervisor)
         await self._watch_file_operations()
-        if MACHINES in self._prepared_abilities:  # each host gets its own processes and folders
+        if MACHINES in self._features_to_prepare:  # each host gets its own processes and folders
             self.machines = self._make_machines(self._parent_thread)
             supervisor.machines = self.machines
         disk_kind = disk_of(self._plan)
@@ -171,7 +171,7 @@ class LocalInfrastructure:
         Failures are normally injected by a FUSE layer. A fault that really fills the disk needs that layer left out.
         """
         has_fill_fault = has_effect(self._plan, Need.DISK_WITHOUT_FUSE)
-        may_fail = has_fill_fault or disks_fail(self._plan) or FUSE in self._prepared_abilities
+        may_fail = has_fill_fault or disks_fail(self._plan) or FUSE in self._features_to_prepare
         log_files = self._log_files if has_fill_fault else None  # without FUSE, only the logs show a full disk
         self._stores = StoreDisks(
             self._folder, parent_thread, supervisor, file_system, fails=may_fail, log_files=log_files
@@ -243,7 +243,7 @@ class LocalInfrastructure:
         Raises SetupError if the process that watches file operations has died during the run.
         """
         await self._end_processes()  # first, since they use all other parts
-        await self._close_parts()
+        await self._close_components()
         self.abandon()  # removes the hosts
         if self._syscall_watcher is not None and self._syscall_watcher.has_failed:
             raise SetupError(f"{ENDED} early, which made these operations fail; the run says nothing about the system")
@@ -258,7 +258,7 @@ class LocalInfrastructure:
             await self.write_file_operations()
             await self._syscall_watcher.close()
 
-    async def _close_parts(self) -> None:
+    async def _close_components(self) -> None:
         """Close each part that `open` has made. The parent thread comes last, since it unmounts the disks."""
         for part in (self.machines, self.limits, self.clocks):
             if part is not None:
@@ -301,7 +301,7 @@ class LocalInfrastructure:
         """Set up adjustable clocks and resource limits if faults may need them, since nodes must have them from their
         start. Raises SetupError."""
         try:
-            may_change_clocks = PRELOAD in self._prepared_abilities or has_effect(self._plan, Need.OWN_CLOCK)
+            may_change_clocks = PRELOAD in self._features_to_prepare or has_effect(self._plan, Need.OWN_CLOCK)
             if may_change_clocks:
                 self._prepare_clocks(supervisor)
             if self._with_limits:

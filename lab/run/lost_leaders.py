@@ -23,7 +23,7 @@ def lost_leader(cluster: RunningCluster, roles: Roles, group: Group) -> LostLead
     if _lacks_quorum(guarantees, surviving=len(survivors), destroyed=len(destroyed)):
         return LostLeader(group.name, destroyed, Obstacle.NO_MAJORITY)
     last_leader = roles.last_leader.get(group.name, "")
-    return _without_failover(guarantees, group, last_leader) if last_leader in destroyed else None
+    return _reason_if_no_automatic_failover(guarantees, group, last_leader) if last_leader in destroyed else None
 
 
 def _destroyed_members(cluster: RunningCluster, roles: Roles, group: Group) -> tuple[str, ...]:
@@ -39,7 +39,7 @@ def _lacks_quorum(claims: Claims, *, surviving: int, destroyed: int) -> bool:
     return claims.successor == "majority" and surviving <= destroyed and surviving < claims.copies
 
 
-def _without_failover(claims: Claims, group: Group, destroyed_leader: str) -> LostLeader | None:
+def _reason_if_no_automatic_failover(claims: Claims, group: Group, destroyed_leader: str) -> LostLeader | None:
     """Return why a destroyed leader gets no successor; None if the system chooses one by itself."""
     failover_policy = claims.successor
     if failover_policy == "by-hand":

@@ -105,14 +105,14 @@ class Masters:
         leaders = _serving_masters_of(self._cluster, group, await self._cluster.roles.ask_all())
         if leaders:
             return await system.create_topic(leaders[0].node, topic, queues)
-        if not system.has_leaders or await self._lacks_first_topic(group):  # without a topic, there is nothing to lead
+        if not system.has_leaders or await self._lacks_load_topic(group):  # without a topic, there is nothing to lead
             return await system.create_topic(group.nodes[0], topic, queues)
         return f"{group.name} has no master that serves"
 
-    async def _lacks_first_topic(self, group: Group) -> bool:
-        """Return whether a group has no leader because its topic is deleted, as it is during a reset."""
-        views = await self._cluster.system.observe(group.nodes[0], self._cluster.plan.load.topic)
-        return views is not None and all(view.lacks_topic for view in views.values())
+    async def _lacks_load_topic(self, group: Group) -> bool:
+        """Return whether a group's first broker answers that the load's topic does not exist, as during a reset."""
+        status_by_group = await self._cluster.system.observe(group.nodes[0], self._cluster.plan.load.topic)
+        return status_by_group is not None and all(status.lacks_topic for status in status_by_group.values())
 
     async def _pause_or_time_out(self, deadline: float, complaint: str) -> None:
         """Pause before the next attempt. Raises LeverError with the ``complaint`` if the deadline has passed."""

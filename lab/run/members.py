@@ -136,10 +136,10 @@ class Members:
         cluster = self._cluster
         with noting_steps(node) as steps:  # an error then tells which steps were done
             if cluster.supervisor.state(node) is not NodeState.RUNNING:
-                cluster.supervisor.declare(cluster.system.prepare(node))
+                cluster.supervisor.declare(cluster.system.prepare(node))  # sets how the node is started
                 steps.append(await cluster.supervisor.start(node))
             await self._await_answer(node)
-            steps.append(await self._ask_leader(node, "add", self._calls.add_member, _is_voter))
+            steps.append(await self._ask_leader(node, verb="add", call=self._calls.add_member, is_done=_is_voter))
         self._tell_clients(node, is_member=True)
         self._added.add(node)
         self._possibly_removed.discard(node)
@@ -150,25 +150,30 @@ class Members:
     async def leave(self, node: str, *, stop: bool = True, by: str = "") -> str:
         """Have the leader remove a node from its group, and return what was done. Raises LeverError.
 
-        With ``stop``, the node is ended a moment later, as an operator would do it; until then it must not disturb the
-        group. If ``by`` names a node, the request goes to that node first.
+        From now on, an acknowledgement promises only a majority of the remaining voters. With ``stop``, the node is
+        terminated a moment later. ``by`` may name a node to ask before the leader.
         """
         self._group(node)  # raises unless the node is a broker
         self._weaken_guarantees_without(node)
         with noting_steps(node) as steps:  # an error then tells which steps were done
-            steps.append(await self._request_removal(node, first=by))
+            steps.append(await self._request_removal(node, ask_first=by))
             self._note_removal(node)
             if stop and self._cluster.supervisor.state(node) is NodeState.RUNNING:
                 await asyncio.sleep(LINGER_S)
                 steps.append(await self._cluster.supervisor.terminate(node, TERMINATE_S))
         return "; ".join(steps)
 
-    async def _request_removal(self, node: str, *, first: str) -> str:
-        """Ask the node ``first``, if any, and then the leader to remove a node. Return what was done."""
+    async def _request_removal(self, node: str, *, ask_first: str) -> str:
+        """Ask the node ``ask_first``, if any, and then the leader to remove a node. Return what was done."""
         # A removal may have several steps with an election between them, so it gets the time of a recovery.
         recover_s = self._cluster.system.declaration.recover_s
         return await self._ask_leader(
-            node, verb="remove", call=self._calls.remove_member, is_done=_is_removed, first=first, least_s=recover_s
+            node,
+            verb="remove",
+            call=self._calls.remove_member,
+            is_done=_is_removed,
+            ask_first=ask_first,
+            timeout_s=recover_s,
         )
 
     def _note_removal(self, node: str) -> None:
@@ -221,19 +226,19 @@ class Members:
         return group
 
     async def _ask_leader(
-        self, node: str, verb: str, call: Call, is_done: IsDone, *, first: str = "", least_s: float = 0.0
+        self, node: str, verb: str, call: Call, is_done: IsDone, *, ask_first: str = "", timeout_s: float = 0.0
     ) -> str:
         """Send the admin ``call`` about ``node`` to its group's leader until it succeeds; return what was done.
 
-        The node ``first``, if any, is asked once before the leader. ``is_done`` recognizes a failed call that took
-        effect, and ``verb`` names the call in messages. Raises LeverError when the time is over.
+        The node ``ask_first``, if any, is tried once before the leader. ``is_done`` recognizes a failed call that took
+        effect. Raises LeverError after ``timeout_s`` or `LEADER_S`, whichever is longer.
         """
         request = _Request(self._group(node), node, verb, call, is_done)
-        if first:
-            description = await request.send_to(first)
+        if ask_first:
+            description = await request.send_to(ask_first)  # None if the call fails
             if description is not None:
                 return description
-        return await self._retry_at_leader(request, deadline=self._cluster.clock.monotonic() + max(LEADER_S, least_s))
+        return await self._retry_at_leader(request, deadline=self._cluster.clock.monotonic() + max(LEADER_S, timeout_s))
 
     async def _retry_at_leader(self, request: _Request, deadline: float) -> str:
         """Repeat an admin request at the group's present leader until it succeeds, and return what was done.

@@ -117,7 +117,7 @@ class MonitoringProcess:
         if not message:
             return
         if self._is_periodic_check:
-            self._posted_messages.append(message)
+            self._posted_messages.append(message)  # keeps the alert firing even if the command exits with 0
             self._record_alert(name=CHECK, firing=True, text=message, identity=CHECK)
         else:
             self._report_ignored_output(
@@ -238,14 +238,14 @@ class MonitoringProcess:
         such a text, a new line in the output of a successful run may be an overlooked alarm, and causes a warning.
         """
         lines = output.splitlines()
-        alarm_text = self._monitor.alarm
-        alarm_lines = [line for line in lines if alarm_text in line] if alarm_text else []
+        alarm_keyword = self._monitor.alarm
+        alarm_lines = [line for line in lines if alarm_keyword in line] if alarm_keyword else []
         alarms = self._posted_messages + alarm_lines
         is_firing = bool(alarms) or exit_code != 0
-        alert_text = "\n".join(alarms) or output or f"exit code {exit_code}"
-        self._record_alert(name=CHECK, firing=is_firing, text=alert_text, identity=CHECK)
+        description = "\n".join(alarms) or output or f"exit code {exit_code}"
+        self._record_alert(name=CHECK, firing=is_firing, text=description, identity=CHECK)
         unusual = self._first_unusual_line(lines)
-        if unusual is not None and not is_firing and not alarm_text:
+        if unusual is not None and not is_firing and not alarm_keyword:
             self._report_ignored_output(
                 f"the check exited with 0, which means that all is well, and printed {unusual.strip()[:200]!r}: if "
                 "that is an alarm, name its text with --monitor-alarm TEXT"

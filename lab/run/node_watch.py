@@ -78,7 +78,7 @@ class NodeWatch:
     async def elected(self, group: str, nodes: Collection[str]) -> Election:
         """Wait until one of the ``nodes`` (empty: any broker) becomes the leader of ``group`` (empty: any group).
 
-        A node's first answer only shows what it led before. A node that gives no first answer counts as a follower.
+        The nodes are polled at a fixed interval. A node that already leads at the first poll is not newly elected.
         """
         detector = _ElectionDetector(self._cluster, group)
         return await self._poll_until_found(

@@ -54,12 +54,12 @@ class Operator:
         async with self._replacing:
             return [step for node in self._roles.destroyed() for step in await self._replace(node, returning)]
 
-    async def _replace(self, node: str, returning: Collection[str]) -> Sequence[str]:
-        """Start an empty spare in place of a destroyed node; return a description of each step, or of the failure.
+    async def _replace(self, node: str, restarting_fault_ids: Collection[str]) -> Sequence[str]:
+        """Start an empty spare in place of a destroyed node, and return a description of each step.
 
-        Return () if no spare is needed or available. ``returning`` has the ids of faults that restart their own nodes.
+        Return () if no spare is needed or available. After a failure, return its text, and keep it in `unreplaced`.
         """
-        spare = self._spare_for(node, returning)
+        spare = self._spare_for(node, restarting_fault_ids)
         if spare is None:
             return ()
         self._replacements[node] = spare
@@ -91,7 +91,10 @@ class Operator:
         return node in self._replacements and not has_failed
 
     def _can_take_spare(self, group: Group) -> bool:
-        """Return whether a spare can join a group: by a membership change, or by following an appointed leader."""
+        """Return whether a spare node can join a replica group.
+
+        Either the system supports membership changes, or the spare can follow a leader that the lab has appointed.
+        """
         can_change_members = self._members is not None
         if can_change_members:
             return True

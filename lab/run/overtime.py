@@ -43,22 +43,23 @@ class Overtime:
     def __init__(
         self, acknowledged: Callable[[], int], now_ns: Callable[[], int], recover_s: float | None = None
     ) -> None:
-        """Prepare to prolong the load until enough sends are ``acknowledged`` after the last restart of a node.
+        """Prepare to prolong the load until ``acknowledged`` sends show that the cluster has recovered.
 
-        With ``recover_s``, the time that a recovery may take, the healing of any fault counts as such a restart.
+        By default, only faults that restart nodes need such sends. If ``recover_s`` is given, other faults need them
+        too, and it is the time that a recovery may take.
         """
         self._recover_s = recover_s
         self._acknowledged = acknowledged
         self._now_ns = now_ns
-        self._acknowledged_at_restart = 0
-        self._deadline_ns = 0
+        self._send_baseline = 0  # the sends acknowledged before the last healing that counts
+        self._deadline_ns = 0  # when to stop waiting; 0 until a healing sets it
         self._late_reports_until_ns = 0  # until then, workers may still report sends from before the restart
 
     def note_healing(self, record: Record) -> None:
         """After a fault is healed, update the wait for the acknowledged sends that show the recovery.
 
-        If the fault may have restarted nodes, both their count and their deadline begin anew. If it has paused the
-        load, only the deadline does.
+        A fault that needs a recovery resets both the deadline and the count of sends. A pause of the load only renews
+        the deadline.
         """
         fault_spec = f"{record.kind}:{record.asked}"  # such as "kill:leader"
         effects = effects_of(fault_spec)
@@ -68,16 +69,19 @@ class Overtime:
                 self._renew_deadline()
         elif restarts_nodes(effects) or counts_after_any_fault:
             self._renew_deadline()
-            self._restart_count()
+            self._reset_send_baseline()
 
     def _renew_deadline(self) -> None:
         """Allow the system's time for a recovery from now on, but between `AFTER_RESTART_S` and `LONGEST_S`."""
         allowed_s = min(max(AFTER_RESTART_S, self._recover_s or 0.0), LONGEST_S)
         self._deadline_ns = self._now_ns() + int(allowed_s * 1e9)
 
-    def _restart_count(self) -> None:
-        """Count acknowledged sends anew from now. For `COUNT_LAG_S`, workers may still report earlier sends."""
-        self._acknowledged_at_restart = self._acknowledged()
+    def _reset_send_baseline(self) -> None:
+        """Take the sends acknowledged so far as the baseline, so that only later sends count towards the recovery.
+
+        Workers report late, so also note until when their reports may still belong to the baseline.
+        """
+        self._send_baseline = self._acknowledged()
         self._late_reports_until_ns = self._now_ns() + int(COUNT_LAG_S * 1e9)
 
     async def wait(self, clock: LoadClock, gates: Mapping[str, float], groups: int, waits: Waits | None = None) -> None:
@@ -87,9 +91,9 @@ class Overtime:
         """
         needed_since_restart = needed_sends(gates, "recovered_send_ok", groups)
         if needed_since_restart:
-            await self._await_late_reports(clock)
+            await self._add_late_reports_to_baseline(clock)
         needed_in_all = _gate(gates, "send_ok")
-        goal = max(needed_in_all, self._acknowledged_at_restart + needed_since_restart)
+        goal = max(needed_in_all, self._send_baseline + needed_since_restart)
         await self._await_acknowledgements(goal, clock, status_line=waits or Waits())
 
     async def _await_acknowledgements(self, goal: float, clock: LoadClock, status_line: Waits) -> None:
@@ -102,14 +106,14 @@ class Overtime:
             status_line.note(f"the load goes on for {lacking:,.0f} more acknowledgements", self._deadline_ns)
         status_line.end()
 
-    async def _await_late_reports(self, clock: LoadClock) -> None:
-        """Correct the count of sends that were acknowledged before a node's restart, if that has only just happened.
+    async def _add_late_reports_to_baseline(self, clock: LoadClock) -> None:
+        """Wait for the workers' delayed reports, and then retake the count of sends from before the last healing.
 
-        Client workers report their counts with a short delay, so the count is taken again when that delay is over.
+        Otherwise, old sends that are reported late would look like a recovery.
         """
         remaining_ns = self._late_reports_until_ns - self._now_ns()
         if remaining_ns <= 0:  # too late: the reports already include sends from after the restart
             return
         is_load_running = await clock.sleep_unless_stopped(remaining_ns / 1e9)
         if is_load_running:
-            self._acknowledged_at_restart = self._acknowledged()
+            self._send_baseline = self._acknowledged()

@@ -112,12 +112,15 @@ class Run:
         log_workers(self.folder.log, forked=not self.plan.simulated)  # sets the file to which they will log
         client_factory = self.cluster.system.clients(self.show.line)
         self._fork_workers(client_factory)
-        self.cluster.infrastructure.run(self._run_in_loop(client_factory))
+        self.cluster.infrastructure.run(self._run_all_phases(client_factory))
 
     def _fork_workers(self, client_factory: ClientsFactory) -> None:
-        """Fork a worker for each client host. If faults kill clients, the pool must be able to restart them."""
-        beyond_time_limit_ns = product_of(self.plan).overtime_ns
-        specs = worker_specs(self.cluster, self.recording, client_factory, beyond_time_limit_ns)
+        """Fork a worker for each client host, with sends scheduled for `overtime_ns` beyond the time limit.
+
+        If faults kill clients, the pool must be able to restart them.
+        """
+        overtime_ns = product_of(self.plan).overtime_ns
+        specs = worker_specs(self.cluster, self.recording, client_factory, overtime_ns)
         kills_clients = any(effects_of(fault).has(Effect.ENDS_PROCESS) for fault in self._faults_of_clients())
         self._load.pool.fork(specs, may_restart=kills_clients)
 
@@ -137,7 +140,7 @@ class Run:
             self.cluster.infrastructure.abandon()  # removes the hosts, even if the event loop never ran
         finally:
             self.timings.down = self._elapsed_s()  # when the cluster was gone
-            self._end_phase(Phase.DRAIN)  # the teardown counts to this phase
+            self._record_phase_end(Phase.DRAIN)  # the teardown counts to this phase
             self.show.close()
 
     def store_phases(self) -> None:
@@ -149,7 +152,7 @@ class Run:
 
     # --- inside the loop
 
-    async def _run_in_loop(self, clients: ClientsFactory) -> None:
+    async def _run_all_phases(self, clients: ClientsFactory) -> None:
         """Start the cluster, run the load and the faults, and make the final reads (`drain_run`).
 
         However that ends, record the timings and take the cluster down.
@@ -161,8 +164,8 @@ class Run:
                 await drain_run(self._load, has_hit_stores=hits_stores(self.plan), before_end=self._before_end)
                 self.timings.drained = self._elapsed_s()
         finally:
-            self._end_phase(Phase.DRAIN)  # while the nodes still report their CPU time
-            self._note_first_acknowledgement()
+            self._record_phase_end(Phase.DRAIN)  # while the nodes still report their CPU time
+            self._record_time_of_first_ack()
             teardown_began = time.monotonic()
             self.recording.ignore_exits()  # the exits from here on are the lab's own doing
             await self.cluster.close()
@@ -174,9 +177,9 @@ class Run:
         cluster = self.cluster
         load = self._load
         self.show.line(f"starting {cluster.topology.size_text()}")
-        load.pool.listen()
+        load.pool.listen()  # for the client workers' messages
         try:
-            await start_nodes(cluster, self.recording, lambda: self._end_phase(Phase.START))
+            await start_nodes(cluster, self.recording, lambda: self._record_phase_end(Phase.START))
         except asyncio.CancelledError:  # an interrupted start gets a header, too
             self._record_meta()
             raise
@@ -196,8 +199,10 @@ class Run:
         return [spec for spec in (*adaptive_specs, *scheduled_specs) if names_clients(spec)]
 
     def _record_meta(self) -> None:
-        """Record the history's first event, which describes the run, and tell the load the minimum activity (gates)
-        that a verdict needs."""
+        """Record the history's header (meta), and which replica groups join only later.
+
+        The header has the minimum counts of operations that a verdict needs (`gates`). The load gets them, too.
+        """
         meta = meta_value(self.cluster, self.recording.run_id, self.cluster.seed, len(self._load.threads))
         self._load.gates = meta["gates"]
         self.recording.record.meta(meta)
@@ -208,15 +213,15 @@ class Run:
         load = self._load
         service_watch = self._make_service_watch()
         scheduler = self._make_scheduler(service_watch)
-        self._end_phase(Phase.TOPICS)  # the set-up of topics and clients is over
+        self._record_phase_end(Phase.TOPICS)  # the set-up of topics and clients is over
         load.begin(scheduler, is_idle=any(fault.begins_idle for fault in self._faults))  # idle: clients begin paused
         self.timings.started = self._elapsed_s()
         self._announce_load()
         await load.age_stores()  # fills the stores before the first fault, if the plan asks for that
         faults = asyncio.get_running_loop().create_task(self._run_faults(scheduler))
-        faults.add_done_callback(lambda _: self._end_phase(Phase.FAULTS))
-        await self._end_load(faults, service_watch if self.plan.awaits_service else None)
-        self._end_phase(Phase.RECOVERY)
+        faults.add_done_callback(lambda _: self._record_phase_end(Phase.FAULTS))
+        await self._await_end_of_load(faults, service_watch if self.plan.awaits_service else None)
+        self._record_phase_end(Phase.RECOVERY)
         self.timings.load_ended = self._elapsed_s()
 
     def _make_service_watch(self) -> ServiceWatch | None:
@@ -268,12 +273,12 @@ class Run:
             return
         from lab.run.adaptive_faults import AdaptiveFaults  # imported late, since few runs need it
 
-        faults = AdaptiveFaults(self.cluster, scheduler, load.clock, load.acknowledged, load.gates, load.waits)
-        await faults.run()
-        repeating_plan = faults.schedule(with_copied_system_file(self.plan, self.folder))
-        self.folder.schedule.write_text(write_plan(repeating_plan), "utf-8")
+        adaptive_faults = AdaptiveFaults(self.cluster, scheduler, load.clock, load.acknowledged, load.gates, load.waits)
+        await adaptive_faults.run()
+        replay_plan = adaptive_faults.schedule(with_copied_system_file(self.plan, self.folder))
+        self.folder.schedule.write_text(write_plan(replay_plan), "utf-8")
 
-    async def _end_load(self, faults: Awaitable[None], service: ServiceWatch | None) -> None:
+    async def _await_end_of_load(self, faults: Awaitable[None], service: ServiceWatch | None) -> None:
         """Wait for the time limit and for the task that runs the ``faults``, and stop the load.
 
         With overtime, the clients keep sending past the limit until the cluster has recovered. An open-ended plan
@@ -304,13 +309,13 @@ class Run:
         """End the run at once with this error."""
         self._interruption.fail(error)
 
-    def _note_first_acknowledgement(self) -> None:
+    def _record_time_of_first_ack(self) -> None:
         """Store in the timings how long after the run's request the first send was acknowledged."""
         first_ns = self._load.first_acknowledgement_ns()
         if first_ns is not None and not self.plan.simulated:
             self.timings.first_ack = (self.recording.journal.start_ns + first_ns) / 1e9 - self._began
 
-    def _end_phase(self, phase: Phase) -> None:
+    def _record_phase_end(self, phase: Phase) -> None:
         """Record the time and the CPU use of a phase that has just ended. A simulated run measures none."""
         if self._phase_meter is not None:
             self._phase_meter.end(phase)

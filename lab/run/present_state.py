@@ -64,9 +64,10 @@ class PresentState:
         return all(have_caught_up)
 
     def has_followers(self, group: Group) -> bool:
-        """Return whether a group's replicas have caught up, and all followers have confirmed the leader's whole log.
+        """Return whether a group is fully replicated, according to both its replicas and its only leader.
 
-        That is true only while no messages arrive. If the leader reports no count (None), catching up is enough.
+        The leader must count every follower as having its whole log, which holds only while no messages arrive. A
+        leader that reports no such count (None) passes.
         """
         # One count of followers for each node that says it leads.
         confirmed_counts = [view.followers_caught_up for view in self._current_statuses(group) if view.leads]

@@ -18,10 +18,11 @@ RoutedLeaders = Mapping[str, Mapping[str, str | None] | None]
 def reasons_not_ready(
     group: Group, members: Sequence[str], views: Views, routed: RoutedLeaders, words: Words, *, has_leaders: bool = True
 ) -> tuple[str, ...]:
-    """Return why a group is not ready; empty if it is.
+    """Return why a replica group is not ready; empty if it is.
 
-    It is ready if all members serve, exactly one leads, all replicas equal the leader, and all name servers name it.
-    ``views`` has each node's status, ``routed`` each name server's leaders, and ``words`` the system's own terms.
+    All members must serve. In a leaderless system, they must also have the topic. Otherwise exactly one must lead, and
+    the followers and the name servers (``routed``) must agree with it. ``views`` has each node's status, and ``words``
+    the system's terms for the messages.
     """
     statuses = [views[node] for node in members if node in views]
     reasons = [f"{node} does not answer" for node in members if node not in views]
@@ -77,9 +78,9 @@ def reasons_not_level(
     if reasons or not has_leaders:  # unhealthy, or a leaderless system: there is no log end to reach
         goals.pop(group.name, None)  # a new goal is taken once the group is healthy
         return tuple(reasons)
-    (leader,) = [status for status in statuses if status.leads]
-    goal = goals.setdefault(group.name, leader.end or 0)
-    return (*_lagging_replicas(statuses, leader, goal, words), *_wrong_routes(group, leader, routed, words))
+    (leader,) = [status for status in statuses if status.leads]  # without disputes, there is exactly one
+    log_end_to_reach = goals.setdefault(group.name, leader.end or 0)
+    return (*_lagging_replicas(statuses, leader, log_end_to_reach, words), *_wrong_routes(group, leader, routed, words))
 
 
 def _unavailable_members(members: Sequence[str], status_by_node: Views, words: Words) -> list[str]:

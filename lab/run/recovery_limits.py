@@ -42,7 +42,7 @@ class RecoveryLimits:
         self._now_ns = now_ns
         self._healed_ns = healed_ns
         self._acknowledged: Counter[str] = Counter()  # sends, by replica group
-        self._last_acknowledged_ns: dict[str, int] = {}  # by replica group
+        self._silent_since_ns: dict[str, int] = {}  # by replica group
         self._missing_topic: _MissingTopic | None = None  # set while a cluster's only node lacks the topic
         self._starts_before_load = {node: len(starts) for node, starts in cluster.supervisor.starts.items()}
         claims = cluster.system.claims({group.name: group.nodes for group in cluster.topology.groups})
@@ -66,9 +66,9 @@ class RecoveryLimits:
                 acks_by_group[Queue.parse(queue).group] += count
         for group in self._cluster.topology.groups:
             if is_idle or not self._acknowledged or acks_by_group[group.name] != self._acknowledged[group.name]:
-                self._last_acknowledged_ns[group.name] = self._now_ns()
+                self._silent_since_ns[group.name] = self._now_ns()
         self._acknowledged = acks_by_group
-        self._track_missing_topic()
+        self._track_single_node_without_topic()
 
     def waited_s(self, group: str) -> float:
         """Return the seconds since the latest of: a fault's healing, a node's restart, and the group's last ack."""
@@ -81,7 +81,7 @@ class RecoveryLimits:
         start of a node. A single node that has lost its topic gets only `LONE_NODE_S`.
         """
         cluster = self._cluster
-        topic_missing_s = self._topic_missing_s()
+        topic_missing_s = self._single_node_without_topic_s()
         if topic_missing_s is not None:
             return LONE_NODE_S - topic_missing_s
         allowed_silence_s = max(cluster.plan.drain.recover_within.s, self._longest_timer_s)
@@ -103,7 +103,7 @@ class RecoveryLimits:
 
         Either the cluster's only node has lacked its topic for `LONE_NODE_S`, or too many nodes have failed to start.
         """
-        missing_s = self._topic_missing_s()
+        missing_s = self._single_node_without_topic_s()
         if missing_s is not None:
             return missing_s >= LONE_NODE_S
         failed = self._cluster.restarts.failed_after_crash()
@@ -116,7 +116,7 @@ class RecoveryLimits:
         others = set(members) - failed
         return 2 * len(others) > len(members) if self._needs_majority else bool(others)
 
-    def _track_missing_topic(self) -> None:
+    def _track_single_node_without_topic(self) -> None:
         """In a single-node cluster, track since when the node reports that it has lost the topic in a crash.
 
         No replica can restore the topic, so the lab gives up early. A plan with its own time limit turns this off.
@@ -143,7 +143,7 @@ class RecoveryLimits:
         status_by_group = roles.last.get(node, {})
         return any(status.lacks_topic for status in status_by_group.values())
 
-    def _topic_missing_s(self) -> float | None:
+    def _single_node_without_topic_s(self) -> float | None:
         """Return for how many seconds a single-node cluster has reported that it lacks the topic.
 
         Return None if it has not reported that since the node's last start (incarnation).
@@ -157,7 +157,7 @@ class RecoveryLimits:
     def _silent_s(self, group: str) -> float:
         """Return the seconds since a group last acknowledged a send, or since the last healing if that is later."""
         now_ns = self._now_ns()
-        return (now_ns - max(self._last_acknowledged_ns.get(group, now_ns), self._healed_ns())) / 1e9
+        return (now_ns - max(self._silent_since_ns.get(group, now_ns), self._healed_ns())) / 1e9
 
     def _since_start_s(self) -> float:
         """Return the time since a node was last started under load; infinite if none was."""

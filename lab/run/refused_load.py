@@ -30,9 +30,9 @@ class RefusalWatch:
         self._refused_at_last_report = 0
 
     def error(self) -> SendsRefusedError | None:
-        """Return an error if the servers have refused every send for `PATIENCE_S`; otherwise None.
+        """Update the count of refused sends after a worker's report, and return an error if the run should give up.
 
-        Call this after each report of a client worker: it also tracks the refusals' count and when they began.
+        It gives up once every send has been refused for `PATIENCE_S`, with at least `LEAST_REFUSALS` refusals.
         """
         refused = self._count_if_all_refused()
         if refused <= self._refused_at_last_report:  # no new refusal, or (0) not all sends were refused

@@ -72,13 +72,13 @@ class NodeRepairs:
         supervisor = self._cluster.supervisor
         repair_spec = replace(spec, argv=spec.repairs[known_error])
         try:
-            (spec.folder / REPAIR_EXIT_CODE).unlink(missing_ok=True)  # left by an earlier repair
+            (spec.folder / REPAIR_EXIT_CODE).unlink(missing_ok=True)  # the result file of an earlier repair
             supervisor.declare(repair_spec)  # sets how the node is started
             await supervisor.start(node)
-        except (LeverError, OSError):  # the failed start stays without a repair
+        except (LeverError, OSError):
             return False
         finally:
-            self._restarts.awaiting_repair.discard(node)
+            self._restarts.awaiting_repair.discard(node)  # no longer pending, whether or not it has started
             if supervisor.spec(node) is repair_spec:  # nothing else has changed the spec meanwhile
                 supervisor.declare(spec)
         return True

@@ -87,7 +87,10 @@ class ReplicaProgress:
         return None
 
     def lag_of(self, node: str, lag: Lag, now_s: float, since_s: float) -> str:
-        """Return a sentence of evidence if a node shows the kind of lag that ``lag`` names; otherwise ""."""
+        """Return a sentence that shows a replica's lag; "" if it has none of the kind ``lag``.
+
+        The two kinds are being behind the leader at the time ``now_s``, and catching up since the time ``since_s``.
+        """
         if lag is Lag.BEHIND:
             return self.evidence_of_being_behind(node, now_s)
         return self._evidence_of_catching_up(node, since_s)

@@ -116,13 +116,13 @@ class NodeRestarts:
         plans = self._plan_history.setdefault(node, [self._cluster.plan])  # its configurations, the present one last
         previous_version = self.version(node)
         try:
-            plan = product_of(plans[-1]).changed(plans[-1], change)
+            plan = product_of(plans[-1]).changed(plans[-1], change)  # the present configuration plus the change
             self._configure_next_start(node, plan)
         except LabError as error:
             self._configure_next_start(node, plans[-1])
             raise LeverError(str(error)) from None
         plans.append(plan)
-        self._former_versions.add(previous_version)
+        self._former_versions.add(previous_version)  # `finalize` may rule out a rollback to it
         self._pending_changes[node] = _PendingChange(previous_version, change)  # until the node runs with it
 
     def undo(self, node: str) -> None:
@@ -140,12 +140,12 @@ class NodeRestarts:
 
         The change is then no longer pending, and the unused spares of its group get it, too. Raises LeverError.
         """
-        reported = await self._reconfiguration_api().reported(node, change)
+        node_report = await self._reconfiguration_api().reported(node, change)
         self._pending_changes.pop(node, None)
-        self._copy_plan_to_spares(node)
-        return reported
+        self._copy_configuration_to_spares(node)
+        return node_report
 
-    def _copy_plan_to_spares(self, node: str) -> None:
+    def _copy_configuration_to_spares(self, node: str) -> None:
         """Give a node's present version and settings to those spares of its group that were never started."""
         group = self._cluster.topology.group_of(node)
         state = self._cluster.supervisor.state
@@ -177,13 +177,13 @@ class NodeRestarts:
 
         If a level has changed, rollbacks to versions that no node runs any more are unsupported from now on.
         """
-        before = await self.features(node)
-        raised = await self._features().finalize(node)
-        is_unchanged = raised.items() <= before.items()
+        old_levels = await self.features(node)
+        new_levels = await self._features().finalize(node)
+        is_unchanged = new_levels.items() <= old_levels.items()
         if not is_unchanged:
             running_versions = {self.version(node) for node in self._cluster.topology.nodes}
             self._no_rollback_to = self._former_versions - running_versions
-        return raised
+        return new_levels
 
     def _features(self) -> Features:
         if (features := self._cluster.system.abilities.features) is None:
@@ -498,7 +498,7 @@ class NodeRestarts:
         if node not in self._cluster.topology.nodes:  # a client, which has no log to quote
             return f"{node} does not answer"
         failure = self._describe_failed_start(node, fault_id, is_final=is_final)
-        if is_final and not fault_id:  # a node that a healing failed to start gets another try at the run's end
+        if is_final and not fault_id:  # give up on the node; after a healing, the run's end would try again
             self._unstartable_nodes.add(node)
         self._record_once_per_start(failure)
         return f"{failure.sentence} {failure.quotation}"

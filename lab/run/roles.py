@@ -263,18 +263,18 @@ class Roles:
         group_name = self._only_group_of(node) or report.kind
         status = survey.answers.get(node, {}).get(group_name)
         # Each part is its role and epoch in one group. A broker that leads any group counts as a leader.
-        main_part = _first_led_or_first(report.parts)
+        main_replica = _first_led_or_first(report.parts)
         # Whether it leads or follows in a second role that brokers host, such as Kafka's controller; or None.
-        hosted = self._cluster.topology.hosted_part(leads=self.leads_hosted_role(node))
+        second_role = self._cluster.topology.hosted_part(leads=self.leads_hosted_role(node))
         is_consumer_coordinator = node in survey.coordinators
         return replace(
             report,
             group=group_name,
-            role=main_part.role,
-            epoch=main_part.epoch,
+            role=main_replica.role,
+            epoch=main_replica.epoch,
             end=status.end if status else None,
             coordinates=is_consumer_coordinator,
-            hosted=hosted,
+            hosted=second_role,
         )
 
     def _only_group_of(self, node: str) -> str | None:
@@ -293,13 +293,16 @@ class Roles:
         """Return whether a broker last reported that it leads its second role, as Kafka's active controller does."""
         return any(view.leads_hosted_role for view in self.last.get(node, {}).values())
 
-    async def _leading_controller(self, awake: Sequence[str]) -> str | None:
-        """Ask the name servers among the running nodes (``awake``) which one leads the controllers. Return None without
-        asking if the system has no controllers, or no fault of this run targets one by its role."""
-        ask = self._cluster.system.abilities.leading_controller
-        if ask is None or not self._any_fault_may_match("(namesrv|controller)/"):
+    async def _leading_controller(self, running_nodes: Sequence[str]) -> str | None:
+        """Return the leader of the controllers, which run in the name servers.
+
+        The request is slow. Skip it and return None if the system has no controllers, or if no fault has a target such
+        as "controller/ROLE".
+        """
+        ask_for_leader = self._cluster.system.abilities.leading_controller
+        if ask_for_leader is None or not self._any_fault_may_match("(namesrv|controller)/"):
             return None
-        return await ask([node for node in awake if node in self._cluster.topology.namesrvs])
+        return await ask_for_leader([node for node in running_nodes if node in self._cluster.topology.namesrvs])
 
     async def _coordinators(self, brokers: Sequence[str]) -> list[str]:
         """Return those of the brokers that coordinate a consumer group. Return none without asking if the system does
@@ -308,7 +311,7 @@ class Roles:
         if ask is None or not self._any_fault_may_match(NON_LEADER):  # only faults that aim at a non-leader need it
             return []
         answers = await asyncio.gather(*map(ask, brokers))
-        return [node for node, coordinates in zip(brokers, answers, strict=True) if coordinates]
+        return [node for node, is_coordinator in zip(brokers, answers, strict=True) if is_coordinator]
 
     def _any_fault_may_match(self, pattern: str) -> bool:
         """Return whether a fault of this run, written as "kind:target", may match a regular expression.

@@ -26,11 +26,11 @@ class RunRecording:
         clock = cluster.clock
         self._cluster = cluster
         self.journal = Journal(cluster.folder.journal("lab"), clock.monotonic_ns(), clock)
-        self.record = LabJournal(self.journal, awaits_meta=awaits_meta)
+        self.record = LabJournal(self.journal, awaits_meta=awaits_meta)  # writes the lab's events to `journal`
         pid = 0 if plan.simulated else os.getpid()  # a simulated run depends on nothing but its plan
         self.run_id = hashlib.sha256(f"{plan.seed}/{clock.time_ns()}/{pid}".encode()).hexdigest()[:8]
         self.sizes: dict[str, int] = {}  # bytes written to each journal, by its writer
-        self._statuses_at_exit: dict[str, Views] = {}
+        self._statuses_at_exit: dict[str, Views] = {}  # by node: its last status in each group before it exited
 
     def follow_nodes(self) -> None:
         """Record the exits and restarts of nodes from now on."""
@@ -56,7 +56,7 @@ class RunRecording:
 
     def _record_exit(self, ended: NodeExit) -> None:
         """Record a node's exit, and save its last status so that it can be recognized as outdated."""
-        if (last := self._cluster.roles.last.get(ended.node)) is not None:
-            self._statuses_at_exit[ended.node] = last
-        with contextlib.suppress(OSError):  # nobody handles errors in this callback; the next event raises it again
+        if (last_status := self._cluster.roles.last.get(ended.node)) is not None:
+            self._statuses_at_exit[ended.node] = last_status
+        with contextlib.suppress(OSError):  # a callback cannot report this; the next journal write will
             self.record.exit(ended)

@@ -135,7 +135,7 @@ def _simulated_run(checked: CheckedPlan, folder: RunDir, show: Show, began: floa
 
     With ``keeps_stores``, the simulated disks are written to the run's folder.
     """
-    from lab.simulation.infrastructure import SimulatedInfrastructure  # imported late: it brings the nodes
+    from lab.simulation.infrastructure import SimulatedInfrastructure  # only simulated runs need it
 
     simulation = SimulatedInfrastructure(checked.plan, checked.topology, folder, checked.seed)
     simulation.writes_stores = keeps_stores

@@ -112,10 +112,13 @@ class _Watch:
         return SendsSeen(tuple(self._begun_ns.values()), self._acknowledged, self._acknowledged_from_before_watch)
 
     def _count_event(self, event: Event, send_id: str) -> None:
-        """Note the beginning ("invoke") or count the acknowledgement ("ok") of a send to a watched replica group."""
+        """Note when a send begins ("invoke"), or count its acknowledgement ("ok").
+
+        Sends to unwatched replica groups are dropped. Sends that began before the watch are counted separately.
+        """
         queue = event.get("queue")
         if self._groups and queue and Queue.parse(queue).group not in self._groups:  # no groups: all are watched
-            self._begun_ns.pop(send_id, None)  # it may be noted already, if only the answer names its queue
+            self._begun_ns.pop(send_id, None)  # its "invoke" was noted if that event named no queue
         elif event["type"] == "invoke":
             self._begun_ns[send_id] = event["time"]
         elif event["type"] == "ok" and send_id in self._begun_ns:

@@ -67,7 +67,10 @@ class SteadyCounts:
         return self._last_growth_at_ns - self._streak_began_at_ns >= length_ns
 
     def _sample(self, now_ns: int) -> None:
-        """Read the counts. End the streak if their last growth is too long ago, and extend it if all have grown."""
+        """Read each replica group's message count, and update the streak: the period in which all counts keep growing.
+
+        Too long a gap ends the streak. Growth of every count beyond the baseline begins or extends it.
+        """
         counts = self._read_counts()
         if now_ns - self._last_growth_at_ns > self._longest_gap_ns:
             self._streak_began_at_ns = None
@@ -120,14 +123,14 @@ class ServiceWatch:
         """``progress`` returns each client worker's newest counts, and ``is_idle`` whether the load is paused.
         ``report`` records what the lab does as an operator."""
         self._cluster = cluster
-        self._is_idle = is_idle
+        self._is_load_paused = is_idle
         self._progress = progress
         self._report = report
         self._state = PresentState(cluster)
         self._longest_gap_ns = _longest_healthy_gap_ns(cluster)
         self._has_any_fault_hit_clients = False
         self._disk_watches: dict[str, DiskWatch] = {}  # by the id of their fault
-        self._has_consumers = cluster.plan.load.consumes and not cluster.plan.load.pops  # only those with offsets
+        self._has_consumers = cluster.plan.load.consumes and not cluster.plan.load.pops  # POP has no offsets
 
     async def before_fault(self, clock: LoadClock, longest_ns: int, *, is_first: bool) -> Mapping[str, object]:
         """Wait until the cluster serves steadily, for `longest_ns` at most. Return its state for the fault's record.
@@ -149,20 +152,24 @@ class ServiceWatch:
         While the load is paused (idle), only the nodes' statuses count. During other faults, consumers and replicas may
         lag.
         """
-        if self._is_idle():
+        if self._is_load_paused():
             return self._has_leaders() if has_other_faults else self._state.are_replicas_caught_up()
         are_producers_served = sends_succeed()
         are_consumers_served = consumers_receive()  # always called, since the call updates its counts
         is_steady = are_producers_served and (are_consumers_served or has_other_faults)
-        warm_up_sends = Gates().warm_send_ok
-        return is_steady and self._each_group_has(warm_up_sends, self._acknowledged())
+        warm_up_sends = Gates().warm_send_ok  # the default minimum that a verdict needs
+        return is_steady and self._each_group_has_at_least(warm_up_sends, self._acknowledged())
 
     def _service_state(
         self, sends_succeed: Callable[[], bool], consumers_receive: Callable[[], bool]
     ) -> Mapping[str, object]:
         """Return for a fault's record which clients are served, the acknowledged sends, and the lagging replicas."""
         acknowledged = sum(self._acknowledged_by_group().values())
-        seen = {"idle": True} if self._is_idle() else {"producers": sends_succeed(), "consumers": consumers_receive()}
+        seen = (
+            {"idle": True}
+            if self._is_load_paused()
+            else {"producers": sends_succeed(), "consumers": consumers_receive()}
+        )
         return {**seen, "acknowledged": acknowledged, "behind": self._lagging_replicas()}
 
     def leaders(self) -> GroupLeaderPairs:
@@ -187,10 +194,10 @@ class ServiceWatch:
         if record.verified is not Verified.TRUE:  # the fault is not known to have taken effect
             return {}
         if until in OF_DISKS:  # until the targets have used their disks, or have run out of space
-            return await self._reaction_to_disk(clock, until, record, leaders, deadline_ns)
+            return await self._await_disk_fault_effect(clock, until, record, leaders, deadline_ns)
         if until == FAILOVER:
             return await self._await_failover_and_service(clock, record.targets, leaders, deadline_ns)
-        check_new_leaders = self._watch_successors(record.targets, leaders)  # needed only if the load is paused
+        check_new_leaders = self._watch_new_leaders(record.targets, leaders)  # needed only if the load is paused
         return await self._await_service(clock, check_new_leaders, deadline_ns, after_failover=False)
 
     async def _await_failover_and_service(
@@ -198,19 +205,19 @@ class ServiceWatch:
     ) -> Mapping[str, object]:
         """Wait until other nodes lead in place of a fault's ``targets``, and then until clients are served.
 
-        Return what came in time. If the targets led nothing, the wait lasts to its deadline.
+        Example: {"failover": True, "producers": False}. If the targets led nothing, the wait lasts to its deadline.
         """
         has_hit_leader = bool(_groups_led_by(targets, old_leaders))
-        has_successors = self._watch_successors(targets, old_leaders)
-        has_failed_over = await _poll_until(clock, lambda: has_successors() and has_hit_leader, deadline_ns)
+        check_new_leaders = self._watch_new_leaders(targets, old_leaders)
+        has_failed_over = await _poll_until(clock, lambda: check_new_leaders() and has_hit_leader, deadline_ns)
         if not has_failed_over:
             return {"failover": False}
         if self.resuming_ns is not None:  # a limit for the time after the failover
             deadline_ns = min(deadline_ns, clock.now() + self.resuming_ns)
-        service = await self._await_service(clock, has_successors, deadline_ns, after_failover=True)
+        service = await self._await_service(clock, check_new_leaders, deadline_ns, after_failover=True)
         return {"failover": True, **service}
 
-    def _watch_successors(self, targets: Collection[str], old_leaders: GroupLeaderPairs) -> Callable[[], bool]:
+    def _watch_new_leaders(self, targets: Collection[str], old_leaders: GroupLeaderPairs) -> Callable[[], bool]:
         """Return a function that tells whether every group that a fault's ``targets`` led now has another leader.
 
         Only leaders elected since the fault count, unless a hit group had two leaders already and the system allows
@@ -218,25 +225,25 @@ class ServiceWatch:
         """
         hit_groups = _groups_led_by(targets, old_leaders)
         had_two_leaders = bool(hit_groups & _groups_led_by_others(targets, old_leaders))
-        not_counted: GroupLeaderPairs = frozenset() if had_two_leaders and self._claims().may_split else old_leaders
-        return lambda: hit_groups.issubset(_groups_led_by_others(targets, self.leaders() - not_counted))
+        ignored_leaders: GroupLeaderPairs = frozenset() if had_two_leaders and self._claims().may_split else old_leaders
+        return lambda: hit_groups.issubset(_groups_led_by_others(targets, self.leaders() - ignored_leaders))
 
     async def _await_service(
-        self, clock: LoadClock, has_successors: Callable[[], bool], deadline_ns: int, *, after_failover: bool
+        self, clock: LoadClock, check_new_leaders: Callable[[], bool], deadline_ns: int, *, after_failover: bool
     ) -> dict[str, bool]:
         """Wait during a fault until sends succeed, and then until consumers get messages. Return which of the two came.
 
-        While the load is paused, only wait for new leaders (``has_successors``), and return {"idle": True}.
+        While the load is paused, only wait for new leaders (``check_new_leaders``), and return {"idle": True}.
         """
-        all_groups_serve = self._watch_sends(clock)
+        check_all_groups_serve = self._watch_sends(clock)
         are_producers_served = await self._await_producers(
-            clock, all_groups_serve, has_successors, deadline_ns, after_failover=after_failover
+            clock, check_all_groups_serve, check_new_leaders, deadline_ns, after_failover=after_failover
         )
-        if self._is_idle():
+        if self._is_load_paused():
             return {"idle": True}
         if not are_producers_served:
             return {"producers": False}
-        if not all_groups_serve():  # producers avoid a failed group, so its consumers have nothing to receive
+        if not check_all_groups_serve():  # producers avoid a failed group, so its consumers have nothing to receive
             return {"producers": True}
         if after_failover:  # slow consumers must not prolong the fault for minutes
             deadline_ns = min(deadline_ns, clock.now() + STRAGGLERS_NS)
@@ -246,24 +253,24 @@ class ServiceWatch:
         self,
         clock: LoadClock,
         all_groups_serve: Callable[[], bool],
-        has_successors: Callable[[], bool],
+        check_new_leaders: Callable[[], bool],
         deadline_ns: int,
         *,
         after_failover: bool,
     ) -> bool:
         """Wait until sends succeed steadily, in all replica groups or by avoiding a failed one; False at the deadline.
 
-        A paused (idle) load sends nothing. Then wait for new leaders (``has_successors``) instead, and for at least
+        A paused (idle) load sends nothing. Then wait for new leaders (``check_new_leaders``) instead, and for at least
         `_STEADY_SERVICE_NS` unless a failover was already seen.
         """
         other_groups_serve = self._watch_rerouted_sends(clock)
-        earliest_idle_end_ns = 0 if after_failover else clock.now() + _STEADY_SERVICE_NS
+        earliest_return_if_paused_ns = 0 if after_failover else clock.now() + _STEADY_SERVICE_NS
 
         def is_over() -> bool:
             """Return whether sends succeed steadily; while the load is paused, whether the groups have new leaders."""
             if any([all_groups_serve(), other_groups_serve()]):  # a list, so that both update their counts
                 return True
-            return self._is_idle() and clock.now() >= earliest_idle_end_ns and has_successors()
+            return self._is_load_paused() and clock.now() >= earliest_return_if_paused_ns and check_new_leaders()
 
         return await _poll_until(clock, is_over, deadline_ns)
 
@@ -288,10 +295,10 @@ class ServiceWatch:
         "failover" and "producers"; a skipped wait has no key.
         """
         groups = self._cluster.roles.used_groups()
-        leaderless = [group for group in groups if group.name in _groups_led_by(record.targets, leaders)]
-        has_leaders = await self._await_new_leaders(clock, leaderless, record, deadline_ns)
-        result = {"failover": has_leaders} if leaderless else {}
-        if sends and has_leaders:  # `sends` is a count; 0 asks for none
+        groups_to_fail_over = [group for group in groups if group.name in _groups_led_by(record.targets, leaders)]
+        has_failed_over = await self._await_new_leaders(clock, groups_to_fail_over, record, deadline_ns)
+        result = {"failover": has_failed_over} if groups_to_fail_over else {}
+        if sends and has_failed_over:  # `sends` is a count; 0 asks for none
             groups_of_targets = {group.name for group in groups if set(record.targets).intersection(group.nodes)}
             result["producers"] = await self._await_new_sends(clock, sends, groups_of_targets, deadline_ns)
         return result
@@ -311,17 +318,18 @@ class ServiceWatch:
         leaders = (self._state.leader(group) for group in groups)
         return all(leader is not None and leader not in targets for leader in leaders)
 
-    async def _await_new_sends(self, clock: LoadClock, sends: int, hit_groups: set[str], deadline_ns: int) -> bool:
-        """Wait until the groups that a fault has hit acknowledge so many more ``sends``; False at the deadline."""
+    async def _await_new_sends(self, clock: LoadClock, min_sends: int, hit_groups: set[str], deadline_ns: int) -> bool:
+        """Wait until the ``hit_groups`` (empty: all groups) have acknowledged ``min_sends`` new sends together, and
+        at least one each. Return False at the deadline."""
         await clock.sleep_unless_stopped(COUNT_LAG_S)  # workers report their earlier sends late
         earlier_counts = self._acknowledged()
 
         def has_acknowledged() -> bool:
             """Return whether each hit group (or each group, if none was hit) has acknowledged new sends, and all of
-            them together at least `sends`."""
+            them together at least `min_sends`."""
             by_group = self._totals_by_group([self._acknowledged() - earlier_counts])
             counts = [count for name, count in by_group.items() if name in hit_groups or not hit_groups]
-            return all(counts) and sum(counts) >= sends
+            return all(counts) and sum(counts) >= min_sends
 
         return await _poll_until(clock, has_acknowledged, deadline_ns)
 
@@ -349,7 +357,7 @@ class ServiceWatch:
     async def recovery(self, clock: LoadClock) -> bool:
         """Wait after a fault until sends work again, and then until consumers and replicas have recovered, too.
 
-        Return whether both came in time. While the load is paused (idle), the replicas only have to catch up.
+        Return False if either wait times out. While the load is paused, the replicas only have to catch up.
         """
         longest_s = self._recovery_limit_s()
         check_sends = self._watch_sends(clock)
@@ -358,7 +366,7 @@ class ServiceWatch:
         def serves() -> bool:
             """Return whether sends succeed steadily; while the load is paused, whether the replicas have caught up."""
             check_deliveries()  # samples the deliveries, so that the second wait counts these, too
-            return self._state.are_replicas_caught_up() if self._is_idle() else check_sends()
+            return self._state.are_replicas_caught_up() if self._is_load_paused() else check_sends()
 
         if not await _poll_until(clock, serves, clock.now() + int(longest_s * 1e9)):
             return False
@@ -392,7 +400,7 @@ class ServiceWatch:
 
         def has_enough_sends() -> bool:
             # `Gates` has the minimum numbers of sends that a verdict needs.
-            return self._each_group_has(Gates().recovered_send_ok, self._acknowledged() - earlier_counts)
+            return self._each_group_has_at_least(Gates().recovered_send_ok, self._acknowledged() - earlier_counts)
 
         check_no_failures = self._watch_absence_of_failures(clock)
         check_replicas = self._state.are_replicas_caught_up
@@ -401,7 +409,7 @@ class ServiceWatch:
         def has_recovered() -> bool:
             """Return whether all checks pass; while the load is paused, whether the replicas have caught up."""
             results = [check() for check in checks]  # no short circuit: each call samples the counts that it tracks
-            return check_replicas() if self._is_idle() else all(results)
+            return check_replicas() if self._is_load_paused() else all(results)
 
         return await _poll_until(clock, has_recovered, deadline_ns)
 
@@ -410,7 +418,7 @@ class ServiceWatch:
         groups = self._cluster.roles.used_groups()
         return not self._cluster.system.has_leaders or all(self._state.leader(group) for group in groups)
 
-    def _each_group_has(self, least: float, acknowledged: Mapping[str, int]) -> bool:
+    def _each_group_has_at_least(self, least: float, acknowledged: Mapping[str, int]) -> bool:
         """Return whether each replica group has acknowledged at least ``least`` sends. ``acknowledged`` is by queue.
 
         This detects producers that still avoid a group after its outage. Producers with fixed queues (`PINNED`) cannot
@@ -434,41 +442,43 @@ class ServiceWatch:
         """Return the successful sends of all groups as one count, without those that got a weaker guarantee."""
         return {"all groups": sum(worker.ok - worker.weak for worker in self._progress())}
 
-    async def _reaction_to_disk(
-        self, clock: LoadClock, until: str, record: Record, leaders: GroupLeaderPairs, deadline_ns: int
+    async def _await_disk_fault_effect(
+        self, clock: LoadClock, awaited_effect: str, fault: Record, old_leaders: GroupLeaderPairs, deadline_ns: int
     ) -> Mapping[str, object]:
         """Wait until a disk fault has had its effect, and return what was seen.
 
-        Depending on ``until``, the targets must have used their disks, or have run out of space.
+        For `DISK_USE`, the targets only have to use their disks. Otherwise wait until they run out of space, and then
+        for the cluster's reaction.
         """
-        disks = DiskWatch(self._cluster, record.targets, self._acknowledged)
-        self._disk_watches[record.id] = disks  # `after_fault` ends it
+        disks = DiskWatch(self._cluster, fault.targets, self._acknowledged)
+        self._disk_watches[fault.id] = disks  # `after_fault` ends it
         await disks.begin()
-        if until == DISK_USE:
+        if awaited_effect == DISK_USE:
             await disks.await_use(clock, deadline_ns)
             return {"disk": await disks.evidence()}
-        is_cluster_disturbed = self._watch_disturbance(clock, leaders)
+        is_cluster_disturbed = self._watch_disturbance(clock, old_leaders)
         is_full = await disks.await_lack_of_room(clock, is_cluster_disturbed, deadline_ns)
-        reaction = await self._reaction_to_full_disk(clock, record, leaders, deadline_ns) if is_full else {}
+        reaction = await self._await_reaction_to_full_disk(clock, fault, old_leaders, deadline_ns) if is_full else {}
         return {**reaction, "disk": await disks.evidence()}
 
-    async def _reaction_to_full_disk(
-        self, clock: LoadClock, record: Record, leaders: GroupLeaderPairs, deadline_ns: int
+    async def _await_reaction_to_full_disk(
+        self, clock: LoadClock, fault: Record, old_leaders: GroupLeaderPairs, deadline_ns: int
     ) -> Mapping[str, object]:
         """Give the cluster a few seconds to react to a full disk. Return the failover's outcome; {} if it has none.
 
-        A failover gets the time for an election, but not for a timeout, since a node notices a full disk at once.
+        A system with automatic failover also gets the time that an election takes.
         """
         guarantees = self._claims()
-        end_ns = clock.now() + _FULL_DISK_REACTION_NS
+        react_by_ns = clock.now() + _FULL_DISK_REACTION_NS
         if not guarantees.fails_over:
-            await clock.wait_until_unless_stopped(min(end_ns, deadline_ns))
+            await clock.wait_until_unless_stopped(min(react_by_ns, deadline_ns))
             return {}
-        end_ns += int(guarantees.election_s * 1e9)
-        return await self._await_failover_and_service(clock, record.targets, leaders, min(end_ns, deadline_ns))
+        react_by_ns += int(guarantees.election_s * 1e9)
+        return await self._await_failover_and_service(clock, fault.targets, old_leaders, min(react_by_ns, deadline_ns))
 
-    def _watch_disturbance(self, clock: LoadClock, leaders: GroupLeaderPairs) -> Callable[[], bool]:
-        """Return a test of whether there is another leader, or a group has stopped acknowledging."""
+    def _watch_disturbance(self, clock: LoadClock, old_leaders: GroupLeaderPairs) -> Callable[[], bool]:
+        """Return a function to poll, which tells whether a new leader has appeared or a group has stopped
+        acknowledging sends. A paused load does not count as a stall."""
         last_counts = self._totals_by_group([self._acknowledged()])
         last_growth_ns = clock.now()
 
@@ -476,11 +486,11 @@ class ServiceWatch:
             """Return whether there is a new leader, or some group's count of acknowledgements has stopped growing."""
             nonlocal last_counts, last_growth_ns
             counts = self._totals_by_group([self._acknowledged()])
-            if self._is_idle() or _have_all_grown(counts, last_counts):
+            if self._is_load_paused() or _have_all_grown(counts, last_counts):
                 last_counts = counts
                 last_growth_ns = clock.now()
             has_stalled = clock.now() - last_growth_ns > self._longest_gap_ns
-            return has_stalled or bool(self.leaders() - leaders)
+            return has_stalled or bool(self.leaders() - old_leaders)
 
         return is_disturbed
 
@@ -520,7 +530,7 @@ class ServiceWatch:
         """Return a function to poll, which tells whether consumers have received new messages from every replica group.
         Gaps are allowed, since consumers may fetch large batches. Without consumers, it is always true."""
         deliveries = _track_growth(self._received_by_group, clock, longest_gap_ns=UNLIMITED_NS)
-        any_duration_ns = 1
+        any_duration_ns = 1  # met as soon as two polls have seen every group's count grow
         return lambda: not self._has_consumers or deliveries.have_grown_for(any_duration_ns, clock.now())
 
     def _acknowledged_by_group(self) -> dict[str, int]:
@@ -531,17 +541,17 @@ class ServiceWatch:
         """Return how many messages consumers have received from each replica group, by the workers' newest reports."""
         return self._totals_by_group(worker.received for worker in self._progress())
 
-    def _totals_by_group(self, by_queue: Iterable[Mapping[str, int]]) -> dict[str, int]:
-        """Sum up counts by queue to a total for each replica group.
+    def _totals_by_group(self, counters: Iterable[Mapping[str, int]]) -> dict[str, int]:
+        """Add up several {queue: message count} mappings to one total for each replica group.
 
-        Groups of topics that rarely get a message are left out, since they would hold up every wait.
+        Groups whose topic rarely gets a message are left out, since callers wait for every total to grow.
         """
         routes = routes_of(self._cluster.plan.load)
         groups = self._cluster.roles.used_groups()
         totals = {group.name: 0 for group in groups if not routes.is_nearly_idle(group.further_topic)}
-        for counts in by_queue:
-            for name, count in counts.items():
-                if (group := Queue.parse(name).group) in totals:
+        for count_by_queue in counters:
+            for queue, count in count_by_queue.items():
+                if (group := Queue.parse(queue).group) in totals:
                     totals[group] += count
         return totals
 

@@ -24,19 +24,19 @@ class SettingsWatch:
     def __init__(self, cluster: TestCluster, record: Callable[[str, object], object]) -> None:
         self._cluster = cluster
         self._record = record
-        self._dropped_safeguards: dict[str, tuple[Safeguard, ...]] = {}  # by node, as it was last recorded
+        self._weakened_settings: dict[str, tuple[Safeguard, ...]] = {}  # by node, as it was last recorded
         self._reading_tasks: list[asyncio.Task[None]] = []
 
     def note_end(self, step: Record) -> None:
         """After a step of the plan, read in the background the settings of brokers that it may have changed.
 
         An operator's command may change any broker. Other steps may restart a broker, and so reset settings that an
-        earlier command has weakened (`_dropped_safeguards`).
+        earlier command has weakened (`_weakened_settings`).
         """
         cluster = self._cluster
         is_command = effects_of(f"{step.kind}:{step.asked}").has(Effect.RUNS_COMMAND)
         for node in (*cluster.topology.brokers, *cluster.topology.spares):
-            may_have_changed = is_command or bool(self._dropped_safeguards.get(node))
+            may_have_changed = is_command or bool(self._weakened_settings.get(node))
             if may_have_changed and cluster.supervisor.state(node) is NodeState.RUNNING:
                 self._reading_tasks.append(asyncio.create_task(self._read_settings(node, step.id)))
 
@@ -57,8 +57,8 @@ class SettingsWatch:
             dropped = dropped_safeguards(self._cluster.restarts.newest_plan, settings)
         except (LeverError, LabError, ValueError):  # without evidence of a change, the plan's promise stands
             return
-        if dropped != self._dropped_safeguards.get(node, ()):
-            self._dropped_safeguards[node] = dropped
+        if dropped != self._weakened_settings.get(node, ()):
+            self._weakened_settings[node] = dropped
             change = ChangedSettings(node=node, fault=step_id, settings=settings, dropped=dropped)
             self._record(CHANGED_SETTINGS, msgspec.to_builtins(change))
 

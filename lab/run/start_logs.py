@@ -31,14 +31,18 @@ def cause_since(folder: Path, patterns: Sequence[str], sizes: Mapping[Path, int]
 
     The log files match the glob ``patterns``, and only what was appended since they had these ``sizes`` is searched.
     """
-    old_line_counts, recent_lines = _read_logs(folder, patterns, sizes)
-    cause = _novel_cause(recent_lines, old_line_counts)  # best: an error that the node has never logged before
+    times_logged_before, recent_lines = _read_logs(folder, patterns, sizes)
+    cause = _first_time_error(recent_lines, times_logged_before)  # best: an error that the node has never logged before
     if not cause:  # else any error; after an exit, even the last line will do
-        cause = _cause_of_exit(recent_lines, old_line_counts) if has_exited else cause_line("\n".join(recent_lines))
+        cause = (
+            _error_or_last_line(recent_lines, times_logged_before)
+            if has_exited
+            else cause_line("\n".join(recent_lines))
+        )
     return _without_prefixes(cause)
 
 
-def _novel_cause(recent_lines: Sequence[str], earlier_counts: Counter[str]) -> str:
+def _first_time_error(recent_lines: Sequence[str], earlier_counts: Counter[str]) -> str:
     """Return the most telling error among the lines that were never logged before, ignoring their numbers; or "".
 
     Servers log the same harmless errors at every start.
@@ -52,18 +56,20 @@ def _without_prefixes(joined_lines: str) -> str:
     return " | ".join(_PREFIX.sub("", line) for line in joined_lines.split(" | "))
 
 
-def _read_logs(folder: Path, patterns: Sequence[str], sizes: Mapping[Path, int]) -> tuple[Counter[str], list[str]]:
-    """Split a node's log files at their former ``sizes``. Return how often each earlier line occurs, ignoring its
+def _read_logs(
+    folder: Path, patterns: Sequence[str], former_sizes: Mapping[Path, int]
+) -> tuple[Counter[str], list[str]]:
+    """Split a node's log files at their ``former_sizes``. Return how often each earlier line occurs, ignoring its
     numbers, and the lines that were logged since."""
     earlier_counts: Counter[str] = Counter()
     recent_lines: list[str] = []
     # The first pattern names the most important file. It is read last, since the last lines count most.
-    for path, size in reversed(log_sizes(folder, patterns).items()):
-        former_size = sizes.get(path, 0)
-        split_at = former_size if former_size <= size else 0  # a shorter file was begun anew
+    for path, present_size in reversed(log_sizes(folder, patterns).items()):
+        former_size = former_sizes.get(path, 0)
+        split_at = former_size if former_size <= present_size else 0  # a shorter file was begun anew
         with contextlib.suppress(OSError), open_below(folder, path, os.O_RDONLY) as file:
             earlier_counts.update(_first_lines_without_numbers(file, end=split_at))
-            recent_lines += _last_lines(file, start=split_at, size=size)
+            recent_lines += _last_lines(file, start=split_at, size=present_size)
     return earlier_counts, recent_lines
 
 
@@ -88,6 +94,7 @@ def logged_lines(folders: Mapping[str, Path], patterns: Sequence[str]) -> list[t
     errors = {node: cause_since(folder, patterns, sizes={}) for node, folder in folders.items()}
     if any(errors.values()):
         return _distinct_lines(errors)
+    # With `has_exited`, the search falls back to a log's last line.
     last_lines = {node: cause_since(folder, patterns, sizes={}, has_exited=True) for node, folder in folders.items()}
     return _distinct_lines(last_lines)
 
@@ -101,7 +108,7 @@ def _distinct_lines(lines: Mapping[str, str]) -> list[tuple[str, str]]:
     return list(by_kind.values())
 
 
-def _cause_of_exit(recent_lines: Sequence[str], earlier_counts: Counter[str]) -> str:
+def _error_or_last_line(recent_lines: Sequence[str], earlier_counts: Counter[str]) -> str:
     """Return the log line that best explains a node's exit: an error, else a mention of a failure, else the last line.
 
     ``earlier_counts`` tells how often each line was logged before this start, to skip routine lines.

@@ -79,10 +79,13 @@ class ClusterStartup:
     async def _start_together(
         self, roles: Sequence[NodeRole], meanwhile: Sequence[Callable[[], Awaitable[None]]]
     ) -> None:
-        """Start all nodes of these roles, and run the functions ``meanwhile`` during the wait for their answers."""
+        """Start all nodes of these roles, and wait until they are up. The functions ``meanwhile`` run during the wait.
+
+        A role may allow several attempts (`starts`). Its nodes are listed in `retried`, so an exit is no failure yet.
+        """
         cluster = self._cluster
         allowed_starts = {node: role.starts for role in roles for node in cluster.topology.roles.get(role.name, ())}
-        self.retried |= {node for node, starts in allowed_starts.items() if starts > 1}  # these may exit and try again
+        self.retried |= {node for node, starts in allowed_starts.items() if starts > 1}
         for node in allowed_starts:
             await cluster.supervisor.spawn(cluster.system.prepare(node))
         answers = (self._await_answer(node, starts) for node, starts in allowed_starts.items())
@@ -95,8 +98,10 @@ class ClusterStartup:
         self.retried.clear()  # from now on, every exit of a node is reported
 
     async def wait(self, complaint: str) -> None:
-        """Pause before the next attempt of a step of the cluster's start. If the time is over, raise SetupError with
-        the ``complaint`` and the reasons why nodes have not answered."""
+        """Report why nodes have not answered yet (`obstacles`), and sleep until the next poll of the starting cluster.
+
+        After the deadline, raise SetupError instead: "COMPLAINT within 60s", followed by each obstacle once.
+        """
         system = self._cluster.system
         obstacles = system.obstacles()
         self._cluster.on_obstacles(obstacles)

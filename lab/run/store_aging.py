@@ -57,7 +57,7 @@ class StoreAging:
         self._watched_files = _files_to_watch(cluster.plan)
         replicas = (node for group in cluster.roles.used_groups() for node in cluster.members(group))
         self._replicas = tuple(dict.fromkeys(replicas))
-        self._evidence_by_replica: dict[str, str] = {}  # the file that shows its age
+        self._found_file_by_replica: dict[str, str] = {}  # the file that shows its age
 
     async def run(self) -> AgedStores:
         """Wait until the stores look used (aged): first for enough messages, then for a rolled file or a checkpoint.
@@ -73,7 +73,7 @@ class StoreAging:
                 else await self._await_files(self._watched_files)
             )
         self._status_line.end()  # clears what the waits above have shown
-        return AgedStores(self._acknowledged(), file_goal, self._evidence_by_replica, failure_text)
+        return AgedStores(self._acknowledged(), file_goal, self._found_file_by_replica, failure_text)
 
     async def _await_messages(self) -> str:
         """Wait until as many sends are acknowledged as the plan asks for, at least one. Return "" on success, or else a
@@ -93,7 +93,7 @@ class StoreAging:
         await self._collect_evidence(detectors)  # the first look is the baseline for changes
         if goal == CHECKPOINT:
             await self._request_checkpoints()
-        while pending := self._replicas_without_evidence():
+        while pending := self._pending_replicas():
             lacking = f"{listed(pending)} {'has' if len(pending) == 1 else 'have'} not {_GOAL_TEXTS[goal]}"
             has_time_left = await self._show_and_pause(lacking)
             if not has_time_left:
@@ -101,17 +101,17 @@ class StoreAging:
             await self._collect_evidence(detectors)
         return ""
 
-    def _replicas_without_evidence(self) -> list[str]:
+    def _pending_replicas(self) -> list[str]:
         """Return the replicas in whose store no rolled file or checkpoint was found so far."""
-        return [node for node in self._replicas if node not in self._evidence_by_replica]
+        return [node for node in self._replicas if node not in self._found_file_by_replica]
 
     async def _collect_evidence(self, detectors: Mapping[str, Checkpoints | RolledFiles]) -> None:
-        """Look once at each remaining replica's store, and remember the rolled file or checkpoint if there is one."""
-        for node in self._replicas_without_evidence():
+        """Look in each pending replica's store for a new log segment or checkpoint, and remember the file's path."""
+        for node in self._pending_replicas():
             with contextlib.suppress(OSError):  # the next look finds the files as they are then
-                file = await asyncio.to_thread(detectors[node].shown_by, self._cluster.system.store_of(node))
-                if file:
-                    self._evidence_by_replica[node] = file
+                found_path = await asyncio.to_thread(detectors[node].shown_by, self._cluster.system.store_of(node))
+                if found_path:
+                    self._found_file_by_replica[node] = found_path
 
     async def _request_checkpoints(self) -> None:
         """Ask every replica to write a checkpoint now, if the system has a command for that."""

@@ -94,7 +94,7 @@ class StoreDisks:
     async def _prepare_for_faults(self, node: str) -> None:
         """Put a mount that injects failures between a node's store and its disk, if wanted, and enable power cuts."""
         if self.failing is not None:
-            folder_on_disk = self._disks_folder / node / BELOW
+            folder_on_disk = self._disks_folder / node / BELOW  # holds the real files, underneath that mount
             await self._parent_thread.run(folder_on_disk.mkdir)
             await self._mount_store(self.failing, node, folder_on_disk, store=self._folder.node(node) / "store")
         await self.power.plug_in(node)
@@ -140,7 +140,10 @@ class StoreDisks:
         shutil.rmtree(self._disks_folder, ignore_errors=True)
 
     async def _copy_stores_off_disks(self) -> None:
-        """Copy each node's store to a folder beside its mount point, so that it outlasts the disk."""
+        """Copy the stores to folders beside their mount points, so that they outlast the disks. Skip containers.
+
+        A store with a fault-injecting mount (`failing`) is read from the real folder underneath (`BELOW`).
+        """
         for node in self._nodes:
             if node in self._supervisor.containers:  # start scripts write passwords into a container's files
                 continue

@@ -83,24 +83,24 @@ async def evidence_of_bodies(cluster: TestCluster, beginnings: Sequence[bytes]) 
 
 
 async def _evidence(cluster: TestCluster, texts: Sequence[bytes], probe: Probe | None, noun: str) -> dict[str, Any]:
-    """Return an event that lists the nodes whose store has any content (`with_data`), those whose store has the run's
-    messages or keys (`with_messages`), and `how` that was found.
+    """Return an event that lists the nodes with a non-empty store (`with_data`), those that store the run's messages
+    (`with_messages`), the running nodes (`asked`), and the method (`how`).
 
-    Files are searched for the ``texts``. ``probe`` reads them through a client, and ``noun`` names them in `how`.
+    Files are searched for the ``texts``. ``probe`` reads them through a client. ``noun`` is "messages" or "keys".
     """
     search = _MessageSearch(cluster, texts)
     dead_with_data, dead_with_messages = await search.in_dead_nodes()
-    with_data = await search.nodes_with_data(search.running)
-    with_messages, how = await search.in_running_brokers(with_data, probe, noun)
+    running_with_data = await search.nodes_with_data(search.running)
+    running_with_messages, how = await search.in_running_brokers(running_with_data, probe, noun)
     return {
-        "with_messages": [*with_messages, *dead_with_messages],
-        "with_data": [*with_data, *dead_with_data],
+        "with_messages": [*running_with_messages, *dead_with_messages],
+        "with_data": [*running_with_data, *dead_with_data],
         "asked": search.running,
         "how": how,
     }
 
 
-class _Location(NamedTuple):
+class _Conclusion(NamedTuple):
     """Where messages are that no store has in a readable form, and the evidence for it."""
 
     how: str
@@ -154,59 +154,66 @@ class _MessageSearch:
                 return (brokers_with_data if location.is_in_stores else []), location.how
         return found_in, f"the {noun} were looked for in the files of each store"
 
-    async def locate(self, probe: Probe, brokers_with_data: Sequence[str]) -> _Location | None:
-        """Return where the messages are kept, after a search of the stores' files has not found them; None if there is
-        nothing to test. This may end all nodes. ``probe`` tells whether the cluster still returns the messages."""
+    async def locate(self, probe: Probe, brokers_with_data: Sequence[str]) -> _Conclusion | None:
+        """Find out whether the stores hold the messages in a form that a text search misses, such as compressed.
+
+        The test may restart the nodes, read through a client (``probe``), and leave the nodes dead. Return None if no
+        broker has a container or a non-empty store (``brokers_with_data``).
+        """
         containers = {}
         for node in self.brokers:
             if (container := self._cluster.supervisor.spec(node).container) is not None:
                 containers[node] = container
         if containers:
-            return await self._locate_in_containers(containers, probe)
+            return await self._locate_by_restarting_containers(containers, probe)
         if brokers_with_data:
-            return await self._locate_on_hosts(probe)
+            return await self._locate_by_emptying_stores(probe)
         return None
 
-    async def _locate_in_containers(self, containers: Mapping[str, Container], probe: Probe) -> _Location:
-        """Return whether the messages are in memory or in the store, the only places to which a container can write."""
-        if mounts := await asyncio.to_thread(_tmpfs_with, containers, self._pids, self._needles):
-            return _Location(f"they are in the tmpfs mount {mounts[0]}, which is memory")
-        if await _is_readable_after_restart(self._cluster, self.running, probe):
-            return _Location("they could still be read after all containers were restarted", is_in_stores=True)
-        return _Location("they could not be read after all containers were restarted, so they were in memory")
+    async def _locate_by_restarting_containers(self, containers: Mapping[str, Container], probe: Probe) -> _Conclusion:
+        """Return whether containers keep the messages in memory or in their stores, with the reason.
 
-    async def _locate_on_hosts(self, probe: Probe) -> _Location:
-        """Return where the brokers keep messages that were not found in their stores' files, as with compression.
-
-        Each other place is ruled out in turn. Only if none is left do the messages count as being in the stores.
+        They can write nowhere else. So messages that a client (``probe``) can read after a restart are in the stores.
         """
-        binary_files = await self._open_binary_files()  # now, since the restart below closes them
+        if mounts := await asyncio.to_thread(_tmpfs_mounts_containing, containers, self._pids, self._needles):
+            return _Conclusion(f"they are in the tmpfs mount {mounts[0]}, which is memory")
+        if await _is_readable_after_restart(self._cluster, self.running, probe):
+            return _Conclusion("they could still be read after all containers were restarted", is_in_stores=True)
+        return _Conclusion("they could not be read after all containers were restarted, so they were in memory")
+
+    async def _locate_by_emptying_stores(self, probe: Probe) -> _Conclusion:
+        """Return whether the stores hold messages that a text search has missed, as with compression, and the reason.
+
+        They do if no other file may have the messages, and a client (``probe``) cannot read them after a restart with
+        empty stores.
+        """
+        binary_files = await self._binary_files_in_use()  # now, since the restart below closes them
         other_place = await self._search_outside_stores()
         if other_place is not None:
             return other_place
         if await _survives_restart_with_empty_stores(self._cluster, self.running, probe):
-            return _Location("they could still be read after all stores were emptied")
+            return _Conclusion("they could still be read after all stores were emptied")
         if binary_files:  # the store may hold only their index
-            return _Location(f"they may be compressed in {binary_files[0]}")
-        return _Location("they could not be read after all stores were emptied", is_in_stores=True)
+            return _Conclusion(f"they may be compressed in {binary_files[0]}")
+        return _Conclusion("they could not be read after all stores were emptied", is_in_stores=True)
 
-    async def _open_binary_files(self) -> list[str]:
+    async def _binary_files_in_use(self) -> list[str]:
         """Return the binary files outside their stores that the brokers have open for writing."""
         pids = [self._pids[node] for node in self.brokers]
         folders = [self._cluster.folder.node(node) for node in self.brokers]
         return await asyncio.to_thread(_binary_files_outside_stores, pids, folders)
 
-    async def _search_outside_stores(self) -> _Location | None:
+    async def _search_outside_stores(self) -> _Conclusion | None:
         """Look for the messages in the brokers' other files, in their open files, and behind links; None if in vain."""
         folders = {node: self._cluster.folder.node(node) for node in self.brokers}
         if nodes := await self._with_messages(folders, without=("store", "stderr")):
-            return _Location(f"they are in node.folder of {', '.join(nodes)}")
+            return _Conclusion(f"they are in node.folder of {', '.join(nodes)}")
         pids = [self._pids[node] for node in self.brokers]
         if paths := await asyncio.to_thread(_open_files_with, pids, self._needles):
-            return _Location(f"they are in {paths[0]}")
+            return _Conclusion(f"they are in {paths[0]}")
         stores = list(self._stores(self.brokers).values())
         if links := await asyncio.to_thread(_links_to_data, stores):
-            return _Location(f"they may be behind the link {links[0]}, which leads out of the store")
+            return _Conclusion(f"they may be behind the link {links[0]}, which leads out of the store")
         return None
 
     async def _with_messages(self, folders: Mapping[str, Path], without: Sequence[str] = ()) -> list[str]:
@@ -311,7 +318,9 @@ def _written_files_with(process: psutil.Process, needles: Sequence[bytes]) -> li
     return paths
 
 
-def _tmpfs_with(containers: Mapping[str, Container], pids: Mapping[str, int], needles: Sequence[bytes]) -> list[str]:
+def _tmpfs_mounts_containing(
+    containers: Mapping[str, Container], pids: Mapping[str, int], needles: Sequence[bytes]
+) -> list[str]:
     """Return the tmpfs mounts of these running containers that have one of the needles, each with its node."""
     if not needles:
         return []

@@ -30,9 +30,9 @@ async def has_message(cluster: TestCluster, beginnings: tuple[bytes, ...]) -> bo
 
 
 def results_probe(cluster: TestCluster, calls: Calls) -> Probe | None:
-    """Return a function that tells whether a key-value store still has data of the run.
+    """Return a function that tells whether a restarted key-value store still has any data of the run.
 
-    It repeats a few of the run's final reads that returned data. Return None if there were no such reads.
+    It repeats a few final reads of the workload (``calls``) that returned data. Return None if there were none.
     """
     journals = [cluster.folder.journal(host) for host in cluster.topology.clients]
     reads = [read for read, result in final_results(journals) if result]

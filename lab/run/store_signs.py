@@ -15,10 +15,11 @@ class RolledFiles:
     """Remembers the files of a log that had data, since a server may delete one as soon as it has rolled."""
 
     def __init__(self, pattern: str, *, is_replaced: bool = False) -> None:
+        """Watch the log segments that match the glob ``pattern``, to notice when the log rolls to a new one."""
         self._pattern = pattern
         self._rolls_under_same_name = is_replaced  # a new file takes the name of the old one
-        self._names_by_folder: defaultdict[Path, set[str]] = defaultdict(set)
-        self._first_inodes: dict[Path, int] = {}
+        self._names_by_folder: defaultdict[Path, set[str]] = defaultdict(set)  # all segments seen with data
+        self._first_inodes: dict[Path, int] = {}  # another inode later means that the file was replaced
 
     def shown_by(self, store: Path) -> str:
         """Scan a store, and return a file that shows that its log has rolled to a new segment; "" if it has not.
@@ -62,9 +63,9 @@ class Checkpoints:
         contents = {}
         for path, beginning in _file_beginnings(store, self._pattern, self._compared_range.stop):
             content = beginning[self._compared_range]
-            if any(content):
+            if any(content):  # has a non-zero byte
                 contents[path] = content
-        if self._initial_contents is None:
+        if self._initial_contents is None:  # the first call only takes the baseline
             self._initial_contents = contents
         for path, content in contents.items():
             if content != self._initial_contents.get(path):

@@ -159,8 +159,10 @@ class TestCluster:
         return self._active_faults.intended()
 
     def world(self, now_ns: Callable[[], int]) -> World:
-        """Bundle all means of injecting faults into this cluster as a `World`. A field is None where the means is
-        missing. ``now_ns`` is the clock of the history."""
+        """Bundle all means of injecting faults into this cluster as a `World`; an unavailable one is None.
+
+        Also registers the permanent delays between zones. ``now_ns`` is the clock of the history.
+        """
         infrastructure = self.infrastructure
         active_faults = self._active_faults
         election_logs = self.system.abilities.election_logs
@@ -215,8 +217,12 @@ class TestCluster:
     async def _measure_deviations(self, links: Mapping[Pair, Impairment]) -> list[str]:
         """Send probe packets across the links, and describe each deviation from their intended delays."""
         plain_probes = UNIMPAIRED  # without the extra packets that measure loss or bandwidth
-        results = await self.network.lines.cross(links, plain_probes)
-        return [deviation for pair, result in results.items() for deviation in render_deviations(links[pair], [result])]
+        measurements = await self.network.lines.cross(links, plain_probes)
+        return [
+            deviation
+            for pair, measurement in measurements.items()
+            for deviation in render_deviations(links[pair], [measurement])
+        ]
 
     # --- life
 

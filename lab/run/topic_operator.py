@@ -143,7 +143,10 @@ class TopicOperator:
         return request
 
     async def _deletion_requests(self, deletion_kind: TopicChange, creation_kind: TopicChange) -> list[TopicRequest]:
-        """Return the requests that delete the newest topic or group of the lab, after creating one if none exists."""
+        """Return the requests for deleting a topic or consumer group that the lab itself has created.
+
+        The newest one is chosen, and taken off the list. If it does not exist, return a creation and its deletion.
+        """
         earlier_creations = self._undeleted_creations_by_kind[creation_kind]
         if earlier_creations and await self._exists(earlier_creations[-1]):
             return [self._deletion_of(earlier_creations.pop(), deletion_kind)]

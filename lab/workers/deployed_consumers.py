@@ -23,8 +23,8 @@ class WorkerConsumers:
         self._pool = pool
         self._threads = threads
         self._has_bindings = bool(routes.bound)  # of queues to an exchange, as in RabbitMQ
-        self._refiltered: set[int] = set()  # the threads whose filter has ever changed
-        self._last_order_by_thread: dict[int, MemberOrder] = {}
+        self._threads_with_changed_filter: set[int] = set()  # the threads whose filter has ever changed
+        self._last_command_by_thread: dict[int, MemberOrder] = {}
         consumer_threads = threads.of(Kind.PULL, Kind.PUSH)
         self._members = {thread.number: _initial_member(thread, routes.first_topics) for thread in consumer_threads}
 
@@ -35,29 +35,29 @@ class WorkerConsumers:
     def order(self, members: Sequence[Member]) -> None:
         """Tell the client workers the wanted state of these consumers: whether they run, and their filters (`labels`).
 
-        Each gets a command (order) with a new sequence number. All consumers' latest commands are sent, and workers
-        ignore the old ones.
+        The new commands share the next sequence number. Every consumer's latest command is sent, and workers ignore
+        those that they have seen.
         """
         for member in members:
             has_new_filter = member.labels != self._members[member.thread].labels
             if has_new_filter:
-                self._refiltered.add(member.thread)
+                self._threads_with_changed_filter.add(member.thread)
         self._members.update({member.thread: member for member in members})
-        last_number = max((order.number for order in self._last_order_by_thread.values()), default=0)
+        last_number = max((order.number for order in self._last_command_by_thread.values()), default=0)
         for member in members:
-            self._last_order_by_thread[member.thread] = self._order_for(member, last_number + 1)
-        self._pool.send(OrderMembers(dict(self._last_order_by_thread)))
+            self._last_command_by_thread[member.thread] = self._command_for(member, last_number + 1)
+        self._pool.send(OrderMembers(dict(self._last_command_by_thread)))
 
-    def _order_for(self, member: Member, number: int) -> MemberOrder:
+    def _command_for(self, member: Member, sequence_number: int) -> MemberOrder:
         """Return the command that tells a worker whether this consumer shall run, and which labels it shall filter for.
         Once its filter has changed, it must also renew its queue's bindings, if the system has any."""
         is_in_group = member.duty is not Duty.SPARE
         filter_labels = member.labels if is_in_group else None
         return MemberOrder(
-            number=number,
+            number=sequence_number,
             consumes=member.duty is Duty.CONSUMING,
             labels=filter_labels or (),
-            rebinds=self._has_bindings and member.thread in self._refiltered,
+            rebinds=self._has_bindings and member.thread in self._threads_with_changed_filter,
             unserved=self._queues_without_consumer(member),
         )
 
@@ -68,7 +68,7 @@ class WorkerConsumers:
         """
         progress = self._pool.progress.get(member.host)
         report = None if progress is None else progress.members.get(member.thread)
-        if report is None or report.order != self._last_order_by_thread[member.thread].number:
+        if report is None or report.order != self._last_command_by_thread[member.thread].number:
             return None
         return report.presence
 

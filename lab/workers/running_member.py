@@ -17,49 +17,53 @@ class RunningMember:
     """Runs a consumer as its orders say. Each order ends the present `Membership`, and begins the next."""
 
     def __init__(self, work: ConsumerWork, thread: Thread) -> None:
+        """Wrap a consumer so that commands (`MemberOrder`) can start and stop it. A spare consumer begins stopped."""
         self.consumer = work.consumer
         self.thread = thread
         self._work = work
         self._process = work.process
-        self._newest_order = MemberOrder(consumes=not thread.is_spare)
-        self._current_order = self._newest_order
+        self._received_command = MemberOrder(consumes=not thread.is_spare)
+        self._applied_command = self._received_command
 
     @property
     def consumes(self) -> bool:
         """Whether the latest command (order) tells this consumer to run."""
-        return self._newest_order.consumes
+        return self._received_command.consumes
 
     def take(self, order: MemberOrder) -> None:
         """Accept a command (``order``) to start, stop or refilter the consumer, unless its sequence number is old."""
-        if order.number > self._newest_order.number:
-            self._newest_order = order
+        if order.number > self._received_command.number:
+            self._received_command = order
             self._process.membership.leaving.set()  # the consumer leaves its group, and `run` applies the command
 
     def report(self) -> MemberReport:
         """Return the number of the last order carried out, and whether the consumer is starting, has joined or has
         left."""
-        if not self._current_order.consumes:
-            return MemberReport(self._current_order.number, Presence.LEFT)
+        if not self._applied_command.consumes:
+            return MemberReport(self._applied_command.number, Presence.LEFT)
         has_joined = self._process.membership.has_joined
-        return MemberReport(self._current_order.number, Presence.JOINED if has_joined else Presence.STARTING)
+        return MemberReport(self._applied_command.number, Presence.JOINED if has_joined else Presence.STARTING)
 
     async def run(self, clock: LoadClock) -> None:
-        """Consume or stay idle, as the lab's newest command (order) says, until the load ends."""
+        """Consume or stay idle, as the lab's newest command says, until the load ends."""
         while not clock.stopped.is_set():
-            order = self._newest_order
-            self._switch_to(order)
-            if order.consumes:
+            command = self._received_command
+            self._apply_command(command)
+            if command.consumes:
                 await self._work.run()  # consumes until a new command arrives or the load ends
-            await self._process.membership.await_end(clock)  # idles until then
+            await self._process.membership.await_end(clock)  # a stopped consumer waits here for the same events
 
-    def _switch_to(self, order: MemberOrder) -> None:
-        """Prepare the consumer for a command to join or leave its group, with a new membership and filter."""
-        self._current_order = order
-        self._process.membership = Membership(is_absence=not order.consumes, must_rebind=order.rebinds)
-        if order.number:  # 0 is the initial state, which changes nothing
+    def _apply_command(self, command: MemberOrder) -> None:
+        """Begin a period in which the consumer is in its group or absent from it, as the command says.
+
+        Unless this is the initial state, also set the consumer's filter and record the change in the history.
+        """
+        self._applied_command = command
+        self._process.membership = Membership(is_absence=not command.consumes, must_rebind=command.rebinds)
+        if command.number:  # 0 is the initial state
             self._process.retire()  # the next operation belongs to a new process of the history
-            self._set_filter(order.labels)
-            self._record_change(order)
+            self._set_filter(command.labels)
+            self._record_change(command)
 
     def _set_filter(self, labels: tuple[str, ...]) -> None:
         """Make the consumer receive only messages with these labels from the main topic. Other subscriptions stay."""

@@ -59,7 +59,10 @@ class Register:
         self._revision_by_value: Revisions = {None: 0}  # NATS gives a missing key the revision 0
 
     def disclaimer(self, settings: Settings) -> str:
-        """Return why NATS does not promise linearizability for the chosen kind of reads; empty without reads."""
+        """Look up why NATS does not promise linearizability in the configured read mode; "" for the mode without reads.
+
+        Raises ValueError for an unknown mode.
+        """
         if settings[READS] not in DISCLAIMERS:
             raise ValueError(f"{READS}={settings[READS]}: write {' or '.join(DISCLAIMERS)}")
         return DISCLAIMERS[settings[READS]]
@@ -126,7 +129,10 @@ class Client:
         await self._connection.close()
 
     async def _read(self, subject: str, timeout_s: float) -> int | None:
-        """Return a key's value, from any replica (`DIRECT`) or from the leader; None if the key does not exist."""
+        """Return a key's value, from any replica (`DIRECT`) or from the leader; None if the key does not exist.
+
+        In the write-only mode (`NO_READS`), the value is also confirmed by a compare-and-set.
+        """
         if self._read_mode == DIRECT:
             return await self._direct_get(subject, timeout_s)
         value, revision = await self._leader_get(subject, timeout_s)

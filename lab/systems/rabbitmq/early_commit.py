@@ -95,6 +95,7 @@ def _lines_of_early_commit(trace: LossTrace, leadership: _Leadership) -> list[Lo
 def _vote_for_shorter_log(trace: LossTrace, leadership: _Leadership, since: int) -> LogEntry | None:
     """Return the line in which a follower, after the time ``since``, voted for a candidate that lacked committed
     entries. A vote does not count if a fault in between may have taken those entries from a log."""
+    # Matches "granting vote ... {17,3} for term": the index and term of the candidate's last entry.
     vote_pattern = rf"granting vote .* \{{(?P<index>\d+),{leadership.term}\}} for term"
     for voted_at, vote, vote_line in _follower_lines(trace, leadership, vote_pattern):
         if voted_at <= since:
@@ -124,13 +125,12 @@ def _follower_lines(
 def _line_with_match_index(trace: LossTrace, leadership: _Leadership) -> LogEntry | None:
     """Return a log line that shows that a deposed leader believed a follower to have all committed entries.
 
-    Its Erlang process crashes after stepping down, and logs Raft's `match_index` of each follower. A leader that did
-    not wait for its followers at all would have no such line.
+    The leader's Erlang process crashes after stepping down, and logs Raft's `match_index` of each follower.
     """
     pattern = re.compile(rf"{re.escape(leadership.erlang_pid)} .*\bmatch_index => (\d+)")
-    for time, match, entry in trace.logged(leadership.node, pattern):
-        if time >= leadership.end and int(match[1]) >= leadership.commit_index:
-            return entry
+    for time, found, line in trace.logged(leadership.node, pattern):
+        if time >= leadership.end and int(found[1]) >= leadership.commit_index:
+            return line
     return None
 
 
@@ -139,8 +139,8 @@ def _cannot_rejoin(trace: LossTrace, leadership: _Leadership) -> bool:
 
     A Raft node never overwrites a committed entry, so such a node cannot follow the new leader.
     """
-    refusal = f"{leadership.queue}: term mismatch - follower had entry at {leadership.commit_index} "
-    lines = trace.logged(leadership.node, re.compile(re.escape(refusal)))  # each: (time, match, entry)
+    conflict_text = f"{leadership.queue}: term mismatch - follower had entry at {leadership.commit_index} "
+    lines = trace.logged(leadership.node, re.compile(re.escape(conflict_text)))  # each: (time, match, entry)
     return any(time > trace.last_ack for time, _, _ in lines)  # here, `last_ack` is the time of the last healing
 
 

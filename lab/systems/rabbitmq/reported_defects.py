@@ -47,17 +47,17 @@ def _should_be_on_disk(trace: LossTrace) -> bool:
 
 
 def _had_bodies_indexed_only_by_journal(crashes: Sequence[TracedCrash]) -> bool:
-    """Return whether the files left by these crashes show a queue index with a journal but no segment file, and a
-    message store that is not empty.
+    """Return whether these crashes left message bodies in RabbitMQ's store that only the queue's journal refers to.
 
-    With an empty store, the message bodies are in the journal itself, so a rebuild of the store loses nothing.
+    That needs a non-empty journal, no segment file of the queue index, and a non-empty store. With an empty store, the
+    bodies are in the journal itself.
     """
-    sizes: dict[str, int] = {}
+    size_by_path: dict[str, int] = {}
     for crash in crashes:
-        sizes.update(crash.file_sizes)
-    has_journal = any(path.endswith(_JOURNAL) and size for path, size in sizes.items())
-    has_segment = any(path.endswith(_SEGMENT) for path in sizes)
-    is_store_empty = any(path.endswith(_FIRST_STORE_FILE) and not size for path, size in sizes.items())
+        size_by_path.update(crash.file_sizes)
+    has_journal = any(path.endswith(_JOURNAL) and size for path, size in size_by_path.items())
+    has_segment = any(path.endswith(_SEGMENT) for path in size_by_path)
+    is_store_empty = any(path.endswith(_FIRST_STORE_FILE) and not size for path, size in size_by_path.items())
     return has_journal and not has_segment and not is_store_empty
 
 

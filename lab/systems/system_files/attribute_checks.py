@@ -29,10 +29,10 @@ ROLE_NAME: Final = re.compile(r"(?=.{1,20}$)(?!(?:site|client|monitor|isolate)-)
 
 
 def switch_value(attribute: Attributes, name: str) -> Any:
-    """Return a boolean option (switch) of the user's class ``System``, or its default.
+    """Return a boolean option (switch) of the user's class ``System``, unvalidated, or its default.
 
-    `LATER_SWITCHES` came with later releases, so an older file may use such a name for a method or a table. That is
-    ignored.
+    An older class may have a method or table with the name of a newer option (`LATER_SWITCHES`). The default applies
+    then.
     """
     default = SWITCHES[name]
     value = attribute(name, default)  # like getattr on that class

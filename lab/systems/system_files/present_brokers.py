@@ -30,5 +30,5 @@ def present_brokers(nodes: Sequence[Node], first: int = 0) -> tuple[Node, ...]:
 
 def _is_member(node: Node) -> bool:
     """Return whether a broker is in the cluster now: a spare that was added, or an initial one that was not removed."""
-    has_changed = (node.folder / CHANGED).exists()
-    return has_changed if node.name in node.spares else not has_changed
+    was_added_or_removed = (node.folder / CHANGED).exists()  # a marker file
+    return was_added_or_removed if node.name in node.spares else not was_added_or_removed

@@ -54,10 +54,10 @@ def _needed_node_mistakes(promise: Promise, settings: Settings, node_count: int)
 
 def _type_mistakes(promise: Promise) -> Iterator[str]:
     """Yield a message for each field with a wrong type in the guarantees (``promise``) that a system file declares."""
-    to_be_atomic = promise.to_be_atomic
+    atomicity_advice = promise.to_be_atomic
     tables: dict[str, object] = {
         "untried_faults": promise.untried_faults,
-        "to_be_atomic": to_be_atomic.settings if isinstance(to_be_atomic, Remedy) else to_be_atomic,
+        "to_be_atomic": atomicity_advice.settings if isinstance(atomicity_advice, Remedy) else atomicity_advice,
     }
     for name, table in tables.items():
         if not isinstance(table, Mapping):

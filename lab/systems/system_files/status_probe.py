@@ -17,26 +17,29 @@ class StatusProbe:
         self._call_driver = call
         self._hosts = hosts
         self._topic = topic
-        self._nodes_that_answered: set[str] = set()
+        self._nodes_seen_up: set[str] = set()
 
     async def answers(self, spec: NodeSpec, timeout_s: float) -> bool:
-        """Return whether a broker answers a status request in time."""
+        """Return whether a broker is up, judged by a status request, and remember the brokers that were.
+
+        At a broker's first start the topic may not exist yet, so even a failed request can show that it is up.
+        """
         try:
             await self._call_driver(spec.name, "status", timeout_s, self._topic)
         except NoSuchTopic:
             pass  # that is an answer, too
         except CallFailedError as failure:
-            if not await self._counts_as_first_answer(failure, spec, timeout_s):
+            if not await self._is_up_despite_failure(failure, spec, timeout_s):
                 return False
-        self._nodes_that_answered.add(spec.name)
+        self._nodes_seen_up.add(spec.name)
         return True
 
-    async def _counts_as_first_answer(self, failure: CallFailedError, spec: NodeSpec, timeout_s: float) -> bool:
-        """Return whether a starting broker counts as up although its status request has failed.
+    async def _is_up_despite_failure(self, failure: CallFailedError, spec: NodeSpec, timeout_s: float) -> bool:
+        """Return whether to stop waiting for a starting broker although its status request has failed.
 
-        The request may fail before the topic exists. That excuse ends once the broker has counted as up.
+        At the first start, an error reply or an open port is enough. A broker that was up before must answer properly.
         """
-        if spec.name in self._nodes_that_answered:
+        if spec.name in self._nodes_seen_up:
             return False
         server_sent_error = failure.is_refusal
         driver_has_bug = failure.is_mistake  # waiting would not help, and the next step reports it

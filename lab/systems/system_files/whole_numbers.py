@@ -36,12 +36,12 @@ def _plain(value: Any) -> Any:
         return value if isinstance(value, Signals) else int(value)  # a signal must keep its name
     if isinstance(value, float):
         return float(value)
-    if isinstance(value, list | tuple) and (changes := _converted_members(enumerate(value))):
-        return _with_replaced_items(value, changes)
-    if isinstance(value, dict) and (changes := _converted_members(value.items())):
-        return {**value, **changes}
+    if isinstance(value, list | tuple) and (converted_by_key := _converted_members(enumerate(value))):
+        return _with_replaced_items(value, converted_by_key)
+    if isinstance(value, dict) and (converted_by_key := _converted_members(value.items())):
+        return {**value, **converted_by_key}
     is_dataclass_instance = dataclasses.is_dataclass(value) and not isinstance(value, type)
-    return _plain_dataclass(value) if is_dataclass_instance else value
+    return _dataclass_with_builtin_numbers(value) if is_dataclass_instance else value
 
 
 def _with_replaced_items(sequence: list[Any] | tuple[Any, ...], new_by_index: dict[int, Any]) -> Any:
@@ -50,7 +50,7 @@ def _with_replaced_items(sequence: list[Any] | tuple[Any, ...], new_by_index: di
     return items if isinstance(sequence, list) else tuple(items)
 
 
-def _plain_dataclass(instance: Any) -> Any:
+def _dataclass_with_builtin_numbers(instance: Any) -> Any:
     """Return a dataclass with int and float in place of their subclasses; the same object if it holds none."""
     names = [field.name for field in dataclasses.fields(instance) if field.init]
     changes = _converted_members((name, getattr(instance, name)) for name in names)

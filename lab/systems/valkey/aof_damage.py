@@ -48,14 +48,15 @@ def repair_cut_at_loaded_damage(trace: LossTrace) -> Sequence[LogEntry] | None:
 
 
 def _truncated_at_zeros_of_crash(trace: LossTrace, repair: _Truncation) -> bool:
-    """Return whether a repair lost the messages by truncating the append-only file at zeros from an earlier crash.
+    """Return whether a repair caused the loss in ``trace`` by truncating the append-only file at a crash's damage.
 
-    The zeros are attributed to a crash if they lie within the size that the file had then.
+    A crash can leave zeros in place of unsynced data. Zeros are attributed to a crash if they lie within the size that
+    the file had then.
     """
     crashes_of_node = [crash for crash in trace.crashes if crash.node == repair.node]
     for crash in crashes_of_node:
         size_at_crash = _size_of(repair.file, crash.file_sizes)
-        if repair.found_zeros_before(size_at_crash) and _removed_lost_messages(trace, repair, started_at=crash.time):
+        if repair.found_zeros_before(size_at_crash) and _explains_loss(trace, repair, started_at=crash.time):
             return True
     return False
 
@@ -73,13 +74,13 @@ def repair_cut_at_open_transaction(trace: LossTrace) -> Sequence[LogEntry] | Non
     line about that truncation; None for any other loss.
     """
     for repair in _repairs_after_sends(trace):
-        for startup_cut in _truncations_of_file(trace, repair):
+        for earlier_cut in _truncations_of_file(trace, repair):
             # Only a truncation by a starting server has a log line.
-            if startup_cut.server_log_line is None or not _left_open_transaction(startup_cut, repair):
+            if earlier_cut.server_log_line is None or not _left_open_transaction(earlier_cut, repair):
                 continue
             # The lost messages must have been appended after that start.
-            if _removed_lost_messages(trace, repair, started_at=startup_cut.time):
-                return [startup_cut.server_log_line]
+            if _explains_loss(trace, repair, started_at=earlier_cut.time):
+                return [earlier_cut.server_log_line]
     return None
 
 
@@ -98,7 +99,7 @@ def _repairs_after_sends(trace: LossTrace) -> list[_Truncation]:
     return [repair for repair in _repairs(trace) if repair.time > trace.last_ack]
 
 
-def _removed_lost_messages(trace: LossTrace, repair: _Truncation, *, started_at: int) -> bool:
+def _explains_loss(trace: LossTrace, repair: _Truncation, *, started_at: int) -> bool:
     """Return whether a repair cut off messages that a node had appended behind the damage in its append-only file.
 
     The node started with that damage at ``started_at``. The lost sends last from `first_sent` to `last_ack`.

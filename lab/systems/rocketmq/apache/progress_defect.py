@@ -36,7 +36,7 @@ def progress_ahead_of_log(copy_lines: CopyLines, trace: LossTrace) -> Sequence[L
     ``copy_lines`` has by internal topic the pattern that a slave logs at the copy, or None if it logs nothing.
     Return the log lines that show the defect, or None for any other loss.
     """
-    internal_topics = _internal_topics(trace)
+    internal_topics = _topics_with_stuck_messages(trace)
     if len(internal_topics) != 1:
         return None
     (topic,) = internal_topics
@@ -64,7 +64,7 @@ def _last_copy_before_promotion(trace: LossTrace, copy_pattern: re.Pattern[str])
 def _took_over_waiting_retries(trace: LossTrace, node: str, promoted_at: int) -> bool:
     """Return whether a slave was promoted after the rejected messages were sent, and has exactly two records of each:
     the original, and its waiting retry."""
-    return trace.last_ack <= promoted_at and _records_per_message(trace, node) == {2}
+    return trace.last_ack <= promoted_at and _distinct_record_counts(trace, node) == {2}
 
 
 def retries_not_copied(trace: LossTrace) -> Sequence[LogEntry] | None:
@@ -88,10 +88,10 @@ def _were_rejected_and_never_retried(trace: LossTrace) -> bool:
 def _took_over_only_originals(trace: LossTrace, node: str, promoted_at: int) -> bool:
     """Return whether a slave was promoted after the traced messages were acknowledged, and has exactly one record of
     each. A retry would be a second record."""
-    return trace.last_ack <= promoted_at and _records_per_message(trace, node) == {1}
+    return trace.last_ack <= promoted_at and _distinct_record_counts(trace, node) == {1}
 
 
-def _internal_topics(trace: LossTrace) -> frozenset[str]:
+def _topics_with_stuck_messages(trace: LossTrace) -> frozenset[str]:
     """Return the broker's internal topics in which the missing messages of a trace, or their retries, are stuck."""
     if _were_rejected_and_never_retried(trace):
         return trace.stored_in & {_DELAY_TOPIC}  # where retries wait
@@ -100,11 +100,9 @@ def _internal_topics(trace: LossTrace) -> frozenset[str]:
     return trace.stored_in if were_never_released else frozenset()
 
 
-def _records_per_message(trace: LossTrace, node: str) -> set[int]:
-    """Return how many records a node's final log has of each affected message, as a set: {2} if it has two of each.
-
-    The set is empty if a message is missing. A retry adds one record, and its redelivery another.
-    """
+def _distinct_record_counts(trace: LossTrace, node: str) -> set[int]:
+    """Return how often the affected messages occur in a node's final log: {2} if each occurs twice, {1, 2} if some
+    occur only once. The set is empty if a message is missing."""
     records_by_message = Counter(copy.sent for copy in trace.copies.get(node, ()))  # the send's time identifies it
     has_all_messages = len(records_by_message) == trace.messages
     return set(records_by_message.values()) if has_all_messages else set()

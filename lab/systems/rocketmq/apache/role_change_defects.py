@@ -38,10 +38,10 @@ def stale_master_address(trace: LossTrace) -> Sequence[LogEntry] | None:
     in_sync_count = _in_sync_count_of_only_master(trace, gave_up_at)
     if in_sync_count is None:
         return None
-    wrong_connections = _wrong_connections(trace, gave_up_at)
-    member_count = len(trace.logs)
-    if wrong_connections and in_sync_count + len(wrong_connections) == member_count:
-        return wrong_connections[0]
+    lines_per_misled_slave = _wrong_connections(trace, gave_up_at)
+    member_count = len(trace.logs)  # one entry for each member
+    if lines_per_misled_slave and in_sync_count + len(lines_per_misled_slave) == member_count:
+        return lines_per_misled_slave[0]
     return None
 
 
@@ -68,14 +68,14 @@ def moved_epoch(trace: LossTrace) -> Sequence[LogEntry] | None:
     """
     if trace.outcome != TERMS_DIFFER:
         return None
-    tables = trace.term_starts.values()  # of each replica: the start offset by epoch
-    distinct_epoch_sets = {frozenset(table) for table in tables}
+    epoch_tables = trace.term_starts.values()  # of each replica: the start offset by epoch
+    distinct_epoch_sets = {frozenset(offset_by_epoch) for offset_by_epoch in epoch_tables}
     if len(distinct_epoch_sets) != 1:  # all replicas must know the same epochs
         return None
     (epochs,) = distinct_epoch_sets
     lines: list[LogEntry] = []
     for epoch in sorted(epochs):
-        start_offsets = {table[epoch] for table in tables}
+        start_offsets = {offset_by_epoch[epoch] for offset_by_epoch in epoch_tables}
         if len(start_offsets) > 1:
             explaining_lines = _repeated_beginnings(trace, epoch, start_offsets)
             if not explaining_lines:

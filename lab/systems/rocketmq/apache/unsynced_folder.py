@@ -53,10 +53,10 @@ def unsynced_log_folder(trace: LossTrace) -> Sequence[LogEntry] | None:
     nodes_that_still_have_some = trace.copies.keys()
     if master in nodes_that_still_have_some:
         return None
-    return _lines_of_explaining_removals(trace, removals=list(_lost_files(trace, master)))
+    return _evidence_if_files_held_messages(trace, removals=list(_lost_files(trace, master)))
 
 
-def _lines_of_explaining_removals(trace: LossTrace, removals: Sequence[_LostFiles]) -> Sequence[LogEntry] | None:
+def _evidence_if_files_held_messages(trace: LossTrace, removals: Sequence[_LostFiles]) -> Sequence[LogEntry] | None:
     """Return the master's log lines as evidence if its removed commit log files held all lost messages; or None."""
     # Either the master restarted without any log after it had acknowledged all of them,
     for removal in removals:
@@ -80,11 +80,11 @@ def _were_all_in_lost_files(copies: Sequence[StoredCopy], message_count: int, lo
 def _lost_files(trace: LossTrace, node: str) -> Iterator[_LostFiles]:
     """Yield what each power cut has removed of a node's commit log."""
     for cut in trace.faults:
-        if lost := _files_lost_by(cut, trace, node):
+        if lost := _files_lost_in_power_cut(cut, trace, node):
             yield lost
 
 
-def _files_lost_by(cut: TracedFault, trace: LossTrace, node: str) -> _LostFiles | None:
+def _files_lost_in_power_cut(cut: TracedFault, trace: LossTrace, node: str) -> _LostFiles | None:
     """Return which part of a node's commit log a power cut has removed; None if none, or if the node did not
     restart."""
     lost_paths = cut.lost_names.get(node, ())

@@ -124,7 +124,8 @@ class LocalTransactions:
     ) -> Completion:
         """Run one transaction for the message with the id ``value``, and return its outcome for the history.
 
-        Send the half message, wait, store the local decision, and tell the broker, unless it shall ask (``is_silent``).
+        Send the message uncommitted (RocketMQ's half message), wait, store the decision locally, and tell the broker.
+        With ``is_silent``, the broker is not told and has to ask.
         """
         body = body_of(value, self._load.message_bytes, noise=self._load.bodies == NOISE)
         transaction = await calls.begin(queue, body)

@@ -51,10 +51,11 @@ class _BrokerChoice:
     """The broker that one client thread calls."""
 
     def __init__(self, nodes: Sequence[Node], thread_number: int) -> None:
+        """Prepare to choose which of the ``nodes`` a client thread calls. Its number spreads the threads over them."""
         self._nodes = nodes
         self._thread_number = thread_number
         self._broker: Node | None = None
-        self._expires_ns = 0
+        self._expires_ns = 0  # when the broker is chosen anew
 
     def at(self, now_ns: int) -> Node:
         """Return the thread's broker. It is chosen anew every `MEMBERS_NS`, since brokers may join or leave."""
@@ -131,25 +132,25 @@ class CallClients(Clients):
     def _unique_numbers(self, thread: Thread, clocks: Clocks) -> Iterator[int]:
         """Return endless numbers that no other thread gets: with 3 threads, the first one gets 1, 4, 7 and so on.
 
-        A restarted worker skips one number for each microsecond of the load before it joined. The killed worker cannot
-        have used that many.
+        A restarted thread must not repeat its numbers. So it skips one for each microsecond that the load had run when
+        it joined, which is more than it can have used.
         """
         thread_count = self.context.threads
         joined_us = clocks.load.joined_ns // 1000
         return itertools.count(start=joined_us * thread_count + thread.number + 1, step=thread_count)
 
-    def _operations(self, process: CallProcess, clocks: Clocks, numbers: Iterator[int]) -> Operations:
+    def _operations(self, process: CallProcess, clocks: Clocks, unique_numbers: Iterator[int]) -> Operations:
         """Start the workload's generator of operations for a new logical process. If the workload has reads, every
         second client of a broker only reads."""
-        rank_at_node = process.thread // len(present_brokers(self._nodes))  # threads go to the brokers round-robin
+        index_at_broker = process.thread // len(present_brokers(self._nodes))  # threads go to the brokers round-robin
         logical_process = LogicalProcess(
             number=process.number,
             random=random_stream(self.context.seed, "call", process.number),
-            only_reads=bool(self._workload.reads) and rank_at_node % 2 == 1,
+            only_reads=bool(self._workload.reads) and index_at_broker % 2 == 1,
             settings=self._nodes[0].settings,
             run=self.context.run,
             clock=clocks.load,
-            unused_numbers=numbers,
+            unused_numbers=unique_numbers,
         )
         return Operations(self._workload, logical_process)
 
@@ -180,7 +181,7 @@ class _FinalReader:
             self.unread.discard(index)
             return True
         self.last_error = reply.completion.extras["error"]["text"]
-        return reply.is_served or reply.completion.is_refusal
+        return reply.is_served or reply.completion.is_refusal  # either way, a server has answered
 
 
 async def _read_all(process: CallProcess, nodes: Sequence[Node], reads: FinalReads) -> Unread:

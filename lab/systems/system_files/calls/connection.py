@@ -57,7 +57,7 @@ class NodeConnection:
         try:
             await self._open()
         except CallFailedError as failure:
-            return _failed("fail", "NOT_SENT", failure)
+            return _failed("fail", code="NOT_SENT", failure=failure)
         method = self._client.invoke
         kind_after_error = "fail" if operation.name in self._workload.reads else "info"
         try:
@@ -77,7 +77,7 @@ class NodeConnection:
             return _rejected(reason=self._file.masked(str(error)))
         failure: CallFailedError = self._file.failure(error, method)
         if isinstance(error, NotApplied):
-            return _not_applied(error, failure)
+            return _not_applied_reply(error, failure)
         return _failed(kind_if_unexpected, failure.code, failure)
 
     async def close(self) -> None:
@@ -121,9 +121,12 @@ def _rejected(reason: str) -> Reply:
     return Reply(Completion("fail", extras={"error": error_field}), is_served=True)
 
 
-def _not_applied(error: NotApplied, failure: CallFailedError) -> Reply:
-    """Return the reply for an operation that certainly had no effect. Also marks ``failure`` as a refusal if a server
-    has sent the error."""
+def _not_applied_reply(error: NotApplied, failure: CallFailedError) -> Reply:
+    """Return the reply for an operation that certainly had no effect.
+
+    ``error`` is the client's exception, and ``failure`` is the lab's description of it. The latter is marked as a
+    refusal if the error is a server's answer.
+    """
     original_error = error.__cause__ or error
     failure.is_refusal = is_answer(original_error)
     return _failed("fail", code="NOT_APPLIED", failure=failure)

@@ -36,7 +36,7 @@ class CallProcess(RecordedProcess):
         """`served` has the names of the operations that have worked so far. All threads of a worker share it."""
         super().__init__(context, thread.number)
         # Progress is counted by queue, even without messages.
-        self._tally_keys = [str(queue) for queue in thread.queues]
+        self._queue_names = [str(queue) for queue in thread.queues]
         self._workload = workload
         self._working_operations = served
         self._connection: NodeConnection | None = None
@@ -110,13 +110,13 @@ class CallProcess(RecordedProcess):
             self._count_successful_write()
 
     def _count_successful_write(self) -> None:
-        """Count a key-value write as an acknowledged send to each of the thread's queues (`_tally_keys`).
+        """Count a successful key-value write, and note the time of the first one.
 
-        The lab tells from these counts whether the cluster is available.
+        The lab measures availability in acknowledged sends by queue, so the write counts for each queue of the thread.
         """
         tally = self.context.tally
         tally.ok += 1
-        for key in self._tally_keys:
-            tally.acknowledged[key] = tally.acknowledged.get(key, 0) + 1
+        for queue in self._queue_names:
+            tally.acknowledged[queue] = tally.acknowledged.get(queue, 0) + 1
         if tally.first_ack_ns is None:
             tally.first_ack_ns = self.context.journal.now()
