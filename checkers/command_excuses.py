@@ -36,15 +36,17 @@ def judge_with_commands(check: Callable[[Facts], Record], facts: Facts) -> Recor
     record = check(facts)
     commands = [step for step in facts.windows if step.is_command]  # `windows` has the faults and the commands
     if commands and record.valid is Validity.VALID and record.checker not in _CHECKS_NEEDING_ALL_STEPS:
-        return _recheck(check, facts, commands, passed=record)
+        return _recheck_without_commands(check, facts, commands, passed=record)
     return record
 
 
-def _recheck(check: Callable[[Facts], Record], facts: Facts, commands: Sequence[Window], passed: Record) -> Record:
-    """Repeat a check as if no operator's command had run. `passed` is its result with the commands counted as faults.
+def _recheck_without_commands(
+    check: Callable[[Facts], Record], facts: Facts, commands: Sequence[Window], passed: Record
+) -> Record:
+    """Find out whether a check has `passed` only because operators' commands counted as faults.
 
-    If it now fails, return `passed` with a record (excuse) that blames the commands. A check of offsets is first run on
-    the history before each deletion of the topic, and a failure there is returned as it is.
+    If so, add a note (excuse) that blames the commands. A check of offsets is also run on the history before each
+    deletion of the topic, and a failure there is returned instead.
     """
     if passed.checker in _OFFSET_CHECKS:  # a recreated topic reuses offsets, which hides earlier errors
         hidden_failure = _failure_before_deletion(check, facts)
@@ -53,22 +55,25 @@ def _recheck(check: Callable[[Facts], Record], facts: Facts, commands: Sequence[
     strict_result = check(_with_commands(facts, commands=()))
     if strict_result.valid:
         return passed
-    return passed.with_excuse(_excuse_by_effects(check, facts, commands, strict_result))
+    return passed.with_excuse(_blame_commands_with_effects(check, facts, commands, strict_result))
 
 
-def _excuse_by_effects(
+def _blame_commands_with_effects(
     check: Callable[[Facts], Record], facts: Facts, commands: Sequence[Window], failure: Record
 ) -> Excuse:
     """Return the record that blames operators' `commands` for a `failure`, the result of a check that ignored them.
 
-    The check is rerun, allowing for only the commands with an observed effect, such as a new leader.
+    The check is rerun, allowing for only the commands with an observed effect, such as a new leader. If it still fails,
+    the record blames all commands but cites no evidence.
     """
     effects = command_effects(facts)
     effective_commands = [effect.command for effect in effects]
-    result = check(_with_commands(facts, effective_commands)) if effects else failure  # no effects, so same result
-    if result.valid:  # the effects explain the failure, so their events are the evidence
-        return _excuse(facts, failure, effective_commands, evidence=sorted({effect.evidence for effect in effects}))
-    return _excuse(facts, failed=result, commands=commands, evidence=())  # no evidence makes the verdict unknown
+    rerun = check(_with_commands(facts, effective_commands)) if effects else failure  # no effects, so same result
+    if rerun.valid:  # the effects explain the failure, so their events are the evidence
+        return _blame_commands(
+            facts, failure, effective_commands, evidence=sorted({effect.evidence for effect in effects})
+        )
+    return _blame_commands(facts, failed=rerun, commands=commands, evidence=())  # no evidence makes the verdict unknown
 
 
 def _failure_before_deletion(check: Callable[[Facts], Record], facts: Facts) -> Record | None:
@@ -83,7 +88,10 @@ def _failure_before_deletion(check: Callable[[Facts], Record], facts: Facts) -> 
 
 
 def _with_commands(facts: Facts, commands: Sequence[Window]) -> Facts:
-    """Copy a run's facts so that the faults (`windows`) are the real faults plus only these commands."""
+    """Copy a run's facts for rerunning a check, with only these operators' `commands` counted as faults.
+
+    `facts.windows` lists both real faults and commands. All real faults stay.
+    """
     faults = [window for window in facts.windows if not window.is_command]
     windows = tuple(sorted((*faults, *commands), key=lambda window: window.inject_begin))
     # What the queues' logs must guarantee depends on the faults, so they are rebuilt. Known topic recreations stay.
@@ -91,10 +99,11 @@ def _with_commands(facts: Facts, commands: Sequence[Window]) -> Facts:
     return replace(facts, windows=windows, logs=logs)
 
 
-def _excuse(facts: Facts, failed: Record, commands: Sequence[Window], evidence: Sequence[int]) -> Excuse:
-    """Return the record that blames operators' `commands` for the worst finding of a `failed` check.
+def _blame_commands(facts: Facts, failed: Record, commands: Sequence[Window], evidence: Sequence[int]) -> Excuse:
+    """Return an `Excuse` that blames operators' `commands` for the worst finding of a `failed` check.
 
-    Without `evidence`, it also lists other possible causes (`rivals`).
+    `evidence` has the indices of the events that show the commands' effects. Without any, the blame is unproven, so the
+    faults around the finding are listed as other possible causes (`rivals`).
     """
     finding, finding_times = _worst_finding(facts, failed)
     command_ids = tuple(dict.fromkeys(command.id for command in commands))

@@ -31,6 +31,7 @@ def call_sentences(traits: ModelTraits, records: Sequence[Record], valid: Validi
         ]
     if valid is Validity.VALID:
         operations = f"{many(result.succeeded, 'successful operation')} on {many(result.keys, 'key')}"
+        # "set-full" is Jepsen's model of a set to which elements are added.
         claim = "fit the model" if result.model == "set-full" else "are linearizable"
         caveat = "" if traits.reads else "The workload has no reads, so the final state was not read back."
         return [

@@ -45,24 +45,27 @@ def _explain_restart(facts: Facts, loss: Loss, stop: Window, node: str) -> LossE
 def with_failing_disk(facts: Facts, explanation: LossExplanation, node: str) -> LossExplanation:
     """Return the explanation of a loss by a node's stop, with a clause such as "while its disk was full" added to its
     first sentence. It is unchanged if the disk had no fault at the stop or the restart."""
-    (stop,) = explanation.faults
-    disk = _disk_fault(facts, stop, node)
-    if disk is None:
+    (stop,) = explanation.faults  # the explanation must blame exactly one fault
+    disk_fault = _disk_fault(facts, stop, node)
+    if disk_fault is None:
         return explanation
-    error = _error_name(disk, node)
-    when = "while" if disk.inject_begin <= stop.inject_end else "and started again while"
-    first, *others = explanation.story
-    first = f"{first.removesuffix('.')}, {when} its disk {_STATES.get(error, 'was failing')}."
-    return replace(explanation, story=(first, *others), faults=(disk, stop))
+    error = _error_name(disk_fault, node)
+    conjunction = "while" if disk_fault.inject_begin <= stop.inject_end else "and started again while"
+    first_sentence, *others = explanation.story
+    first_sentence = f"{first_sentence.removesuffix('.')}, {conjunction} its disk {_STATES.get(error, 'was failing')}."
+    return replace(explanation, story=(first_sentence, *others), faults=(disk_fault, stop))
 
 
 def _error_name(disk_fault: Window, node: str) -> str:
-    """Return the error, such as ``ENOSPC``, with which the proof of a node's disk fault begins; empty without one."""
+    """Return the error, such as ``ENOSPC``, that the lab saw when it verified a node's disk fault; "" if not recorded.
+
+    The error is the first word of the result "file".
+    """
     evidence = disk_fault.evidence.get("inject")
-    proof = evidence.get(node) if isinstance(evidence, Mapping) else None
-    if not isinstance(proof, Mapping):
+    probe_results = evidence.get(node) if isinstance(evidence, Mapping) else None
+    if not isinstance(probe_results, Mapping):
         return ""
-    first_word, _, _ = str(proof.get("file")).partition(" ")
+    first_word, _, _ = str(probe_results.get("file")).partition(" ")
     return first_word
 
 

@@ -16,6 +16,7 @@ def restart_hazard_sentences(facts: Facts, advised: Mapping[str, str]) -> Iterat
     """Yield a warning for each setting that can lose messages when a restart applies it.
 
     Settings that the run's rolling restarts applied come first, then those that the verdict recommends (`advised`).
+    Each change is warned about once.
     """
     claims = facts.history.meta.claims  # what the system declares about itself, including such settings
     warning_by_applied_change: dict[str, str] = {}

@@ -87,7 +87,7 @@ def _had_no_time_to_copy(facts: Facts, loss: Loss, leader: Successor, absence: W
     The fault `absence` had kept the new leader down, and the fault `stop`, if any, took the old one down.
     """
     statuses = _statuses_until_takeover(facts, loss.group, leader, after=absence.inject_end)
-    if any(_could_copy(status, loss, stop) for status in statuses):
+    if any(_shows_chance_to_copy(status, loss, stop) for status in statuses):
         return False  # a status poll shows that both were up at the same time
     was_old_leader_gone = stop is not None and stop.inject_begin <= absence.heal_end  # when the new one came back
     led_as_soon_as_back = bool(statuses) and statuses[0].leads
@@ -100,9 +100,12 @@ def _statuses_until_takeover(facts: Facts, group: str, leader: Successor, after:
     return [status for status in statuses if status.group == group]
 
 
-def _could_copy(status: Status, loss: Loss, old_leader_stop: Window | None) -> bool:
-    """Tell whether a replica's status answer shows that it had a chance to copy the lost messages: the old leader was
-    running, and the replica was a follower or was up before they were acknowledged."""
+def _shows_chance_to_copy(status: Status, loss: Loss, old_leader_stop: Window | None) -> bool:
+    """Tell whether a replica's status shows that it had a chance to copy the lost messages from the old leader.
+
+    The old leader must have been running. The replica must have been a follower, or up before the first lost message
+    was acknowledged.
+    """
     if old_leader_stop is not None and old_leader_stop.covers(status.time):
         return False
     return not status.leads or status.time < loss.first_ack

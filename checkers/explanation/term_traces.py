@@ -37,7 +37,10 @@ def _are_records_equal(facts: Facts, group: str) -> bool:
 
 
 def _term_trace(facts: Facts, group: str, read_logs: Callable[[str], Sequence[LogEntry]]) -> LossTrace:
-    """Return the logs and term tables of a group's replicas, in the form that is matched against known defects."""
+    """Return the evidence that a group's replicas disagree on where their leader terms begin.
+
+    No message was lost, but `LossTrace` is the form in which all evidence is matched against known defects.
+    """
     dumps = facts.replicas.final[group]
     dumped_at = dumps[0].time  # stands in for the times of messages, since none is affected
     return LossTrace(

@@ -72,27 +72,27 @@ def _consequences_of_defects(facts: Facts, verdict: Verdict, matches: Matches) -
     """
     explained_traces = [trace for trace, defects in matches if defects]
     unexplained = {trace.outcome for trace, defects in matches if not defects}
-    partly_explained = _outcomes_with_further_messages(facts, verdict, explained_traces)
+    partly_explained = _partly_unexplained_outcomes(facts, verdict, explained_traces)
     return _Consequences(facts, explained_traces, unexplained | partly_explained, _OffsetShifts(facts, matches))
 
 
-def _outcomes_with_further_messages(facts: Facts, verdict: Verdict, recognized: Sequence[LossTrace]) -> set[str]:
+def _partly_unexplained_outcomes(facts: Facts, verdict: Verdict, recognized: Sequence[LossTrace]) -> set[str]:
     """Return the kinds of harm (lost, never handled, damaged) that hit more messages than known defects explain.
 
     `recognized` has the evidence (traces) of the incidents that match a defect. Only the largest losses have a trace.
     """
     outcomes: set[str] = set()
     for outcome in (traces.LOST, traces.NEVER_HANDLED):
-        affected = sum(cause.messages for cause in verdict.causes if cause.outcome == outcome)
-        explained = sum(trace.messages for trace in recognized if trace.outcome == outcome)
-        if affected > explained:
+        affected_count = sum(cause.messages for cause in verdict.causes if cause.outcome == outcome)
+        explained_count = sum(trace.messages for trace in recognized if trace.outcome == outcome)
+        if affected_count > explained_count:
             outcomes.add(outcome)
     if set(damaged_sends(facts)) - _damaged_rows(recognized):
         outcomes.add(traces.DAMAGED)
     return outcomes
 
 
-def _offset_shifts(facts: Facts, matches: Matches) -> Iterator[tuple[str, int]]:
+def _offset_shift_times(facts: Facts, matches: Matches) -> Iterator[tuple[str, int]]:
     """Yield a broker group and a time for each loss in which a known defect moved other messages to new offsets.
 
     The time is that of the first fault from the first lost send on. `matches` pairs each loss (trace) with its defects.
@@ -114,10 +114,14 @@ class _OffsetShifts:
     """Knows in which broker groups, and since when, known defects have moved messages to new offsets."""
 
     def __init__(self, facts: Facts, matches: Matches) -> None:
+        """Collect where and when known defects moved messages to new offsets (shifts).
+
+        `matches` pairs the evidence of each incident with the defects that fit it.
+        """
         queues = range(len(facts.history.queues))
         self._group_by_queue = {facts.queue_name(queue): facts.group_of(queue) for queue in queues}
         self._event_times = facts.history.events.time
-        self._shifts = list(_offset_shifts(facts, matches))
+        self._shifts = list(_offset_shift_times(facts, matches))
 
     def explain(self, check: str, violation: Anomaly) -> bool:
         """Tell whether a violation is about offsets that a known defect had changed by then."""
@@ -144,7 +148,10 @@ class _AffectedServers:
     """The nodes and replica groups that known defects have affected."""
 
     def __init__(self, facts: Facts, recognized: Sequence[LossTrace]) -> None:
-        """Collect the nodes and groups from the evidence that was `recognized` as known defects."""
+        """Collect the nodes that known defects crashed, and the groups whose replicas they made differ.
+
+        `recognized` has the evidence (traces) of the incidents that match a defect.
+        """
         self._crashed_nodes = {trace.crash.node for trace in recognized if trace.crash is not None}
         self._diverged_groups = _groups_diverged_only_by_defects(facts, recognized)
         self._groups_with_unequal_terms = {trace.group for trace in recognized if trace.outcome == traces.TERMS_DIFFER}
@@ -188,7 +195,7 @@ class _Consequences:
         `recognized` has the evidence of the incidents that match a defect. `unexplained_outcomes` are the kinds of
         harm, such as "lost", that defects do not fully explain.
         """
-        self._offset_shifts = shifts  # where and when defects moved messages to new offsets
+        self._offset_shift_times = shifts  # where and when defects moved messages to new offsets
         self._lost = LostMessages(facts)
         self._damaged_values = {damaged_name(facts, row) for row in _damaged_rows(recognized)}
         self._affected_servers = _AffectedServers(facts, recognized)
@@ -215,18 +222,22 @@ class _Consequences:
             violation.type in self._explained_findings
             or self._lost.covers(violation)
             or (bool(violation.values) and self._damaged_values.issuperset(violation.values))
-            or self._offset_shifts.explain(check, violation)
+            or self._offset_shift_times.explain(check, violation)
             or self._affected_servers.explain(check, violation)
         )
 
 
 def _groups_diverged_only_by_defects(facts: Facts, recognized: Sequence[LossTrace]) -> set[str]:
-    """Return the groups that known defects have affected, and whose replicas agree on all other acknowledged
-    messages."""
+    """Return the replica groups whose logs differ at most in the acknowledged messages that known defects affected.
+
+    `recognized` has the evidence of the incidents that match a defect. Unaffected groups are left out.
+    """
     # The logs are compared here, since a finding names only their first difference.
     is_affected = _sends_that_replicas_may_lack(facts, recognized)
-    other_values = facts.history.sends.value[facts.is_acknowledged_by_send & ~is_affected]
-    return {group for group in _groups_of_sends(facts, is_affected) if _replicas_agree_on(facts, group, other_values)}
+    unaffected_messages = facts.history.sends.value[facts.is_acknowledged_by_send & ~is_affected]
+    return {
+        group for group in _groups_of_sends(facts, is_affected) if _replicas_agree_on(facts, group, unaffected_messages)
+    }
 
 
 def _sends_that_replicas_may_lack(facts: Facts, recognized: Sequence[LossTrace]) -> Mask:

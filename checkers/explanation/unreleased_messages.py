@@ -22,19 +22,21 @@ HELD_BACK: Final = "held-back"
 
 
 def _other_topics_holding(facts: Facts, loss: Loss) -> list[str] | None:
-    """Return the topics in which the final logs have the lost messages. Return None unless every replica has all of
-    them, and only outside the topics to which they were sent."""
-    lost_values = facts.history.sends.value[loss.rows]
-    dumps = facts.replicas.final.get(loss.group, ())
-    if not dumps:
+    """Return the other topics in which the messages that readers missed (`loss`) are still stored.
+
+    Return None if a replica lacks one of them, or has one in an unknown queue or in a topic to which they were sent.
+    """
+    lost_messages = facts.history.sends.value[loss.rows]
+    replica_logs = facts.replicas.final.get(loss.group, ())
+    if not replica_logs:
         return None
     queues_by_replica = []
-    for dump in dumps:
-        is_lost_record = np.isin(dump.value, lost_values)
-        has_all = np.isin(lost_values, dump.value[is_lost_record]).all()
+    for log in replica_logs:
+        is_lost_record = np.isin(log.value, lost_messages)
+        has_all = np.isin(lost_messages, log.value[is_lost_record]).all()
         if not has_all:
             return None
-        queues_by_replica.append(dump.queue[is_lost_record])
+        queues_by_replica.append(log.queue[is_lost_record])
     holding_queues = np.concatenate(queues_by_replica)
     holding_topics = _topics_of(facts, holding_queues)
     addressed_topics = _topics_of(facts, facts.send_queue[loss.rows])
@@ -51,14 +53,17 @@ def _topics_of(facts: Facts, queues: Int) -> set[str]:
 
 
 def held_back(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
-    """Return an explanation of the loss if the logs hold the messages only in an internal topic, where transactions
-    and delayed messages wait until the broker releases them to readers; otherwise None."""
+    """Explain a loss as messages that are stuck in an internal topic; return None if they are not.
+
+    Transactional and delayed messages wait in such a topic until the broker releases them. If readers had already seen
+    them, the explanation names the failover that may have undone the release.
+    """
     topics = _other_topics_holding(facts, loss)
     if topics is None:
         return None
     them = pronoun(loss)
     opening = f"{sent_text(loss)}, and every log holds {them} only in {joined(topics)}."
-    failover = _failover_after_release(facts, loss)  # it may have undone a release
+    failover = _leader_stop_after_reads(facts, loss)  # it may have undone a release
     if failover is None:
         return LossExplanation(HELD_BACK, (opening, f"No log has {them} in the topic that readers read."))
     return LossExplanation(HELD_BACK, (opening, _failover_text(facts, loss, failover)), faults=(failover,))
@@ -74,20 +79,23 @@ def _failover_text(facts: Facts, loss: Loss, fault: Window) -> str:
     )
 
 
-def _failover_after_release(facts: Facts, loss: Loss) -> Window | None:
+def _leader_stop_after_reads(facts: Facts, loss: Loss) -> Window | None:
     """Return the fault that stopped the old leader (`loss.holder`) after readers had seen all the lost messages.
 
-    Return None unless it is the only such fault and led to the only change of leader, since the cause is then unclear.
+    There must be exactly one such fault, and it must have caused the only change of leader. Otherwise return None.
     """
     lost_values = facts.history.sends.value[loss.rows]
     if not facts.logs.was_read_by_value[lost_values].all():
         return None
     stops = proven_faults(facts, STOPS_WORK, nodes=[loss.holder], since=max(loss.last_ack, loss.last_read))
-    return stops[0] if len(stops) == 1 and _caused_only_leader_change(facts, loss, stops[0]) else None
+    return stops[0] if len(stops) == 1 and _caused_sole_leader_change(facts, loss, stops[0]) else None
 
 
-def _caused_only_leader_change(facts: Facts, loss: Loss, fault: Window) -> bool:
-    """Tell whether exactly one other node led after the lost messages were sent, and took over right after `fault`."""
+def _caused_sole_leader_change(facts: Facts, loss: Loss, fault: Window) -> bool:
+    """Tell whether the leader changed exactly once after the lost messages were sent, and did so after `fault`.
+
+    `loss.holder` is the old leader. The new one must be the first leader seen after the fault.
+    """
     # A period of leadership lasts from the time `first` to the time `last`.
     periods = [
         period for period in leaderships(facts, loss.group) if period.last > loss.sent and period.node != loss.holder

@@ -19,13 +19,16 @@ SETTING_CHANGED: Final = "setting-changed"
 
 
 def setting_changed(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
-    """Return an explanation of the loss if a step had turned off a safeguard of the node, such as fsync, and a fault
-    against which it protects followed; otherwise None."""
+    """Explain a loss by a changed setting; return None if that is not the cause.
+
+    A step of the plan must have turned off a safeguard, such as fsync, on the node that acknowledged the messages
+    (`loss.holder`). A fault that needs this safeguard, such as a power cut, must have followed.
+    """
     last_change = _last_change_before(facts, loss.holder, loss.first_ack)
     if last_change is None:
         return None
     change, step = last_change
-    fault = _unprotected_fault(facts, loss, change)
+    fault = _fault_after_disabled_safeguard(facts, loss, change)
     if fault is None:
         return None
     story = (
@@ -58,11 +61,11 @@ def _earliest_change_time(step: Window) -> int:
     return step.heal_begin if step.heal_seen and not step.is_command else step.inject_begin
 
 
-def _unprotected_fault(facts: Facts, loss: Loss, change: ChangedSettings) -> Window | None:
+def _fault_after_disabled_safeguard(facts: Facts, loss: Loss, change: ChangedSettings) -> Window | None:
     """Return the fault that lost messages because a `change` of settings had turned off a safeguard, or None.
 
     Writing to a file before the acknowledgement guards against a crash, and fsync against a power cut. Replication
-    (`COPIES`) guards against a failover or a lost disk.
+    (`COPIES`) guards against a failover or a lost disk. `change.dropped` lists the safeguards that were turned off.
     """
     for safeguard, threat in ((Safeguard.WRITE, Effect.ENDS_PROCESS), (Safeguard.SYNC, Effect.LOSES_UNSYNCED)):
         fault = fatal_fault(facts, loss, effects=[threat])  # such a fault of the node that acknowledged them

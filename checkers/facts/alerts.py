@@ -80,15 +80,15 @@ def alerts(history: History) -> tuple[Alert, ...]:
 def notices(all_alerts: Sequence[Alert], windows: Sequence[Window], span: Phases) -> tuple[list[Notice], list[Alert]]:
     """Match the monitoring's alerts to the faults (`windows`). Return each fault with its first alert, and separately
     the alerts during the load that no fault explains. Commands and planned changes of roles need no alert."""
-    noticeable = [fault for fault in windows if not fault.has_only(*CHANGES_ROLES) and not fault.is_command]
+    faults_needing_alert = [fault for fault in windows if not fault.has_only(*CHANGES_ROLES) and not fault.is_command]
     fault_notices = []
-    for fault in noticeable:
-        first_alert = _first_alert(fault, noticeable, all_alerts)
+    for fault in faults_needing_alert:
+        first_alert = _first_alert(fault, faults_needing_alert, all_alerts)
         if fault.inject_end < span.load_begin:
-            doubt = "it came before the monitoring began"
+            why_inconclusive = "it came before the monitoring began"
         else:
-            doubt = _doubt(fault, first_alert, noticeable, all_alerts)
-        fault_notices.append(Notice(fault, first_alert, doubt))
+            why_inconclusive = _doubt(fault, first_alert, faults_needing_alert, all_alerts)
+        fault_notices.append(Notice(fault, first_alert, why_inconclusive))
     under_load = [alert for alert in all_alerts if _under_load(alert, span)]
     unexplained = [alert for alert in under_load if not _is_explained(alert, windows)]
     return fault_notices, unexplained

@@ -28,7 +28,8 @@ def possible_cleanup(history: History, windows: Sequence[Window], statuses: Sequ
     """
     claims = history.meta.claims
     has_retention = claims.cleanup is not None or bool(claims.retention_setting)
-    if not has_retention or has_only_uncopied_beginnings(statuses):  # the start was never copied, so not deleted
+    # A new replica may copy only the newest part of its leader's log. Its missing beginning was never deleted.
+    if not has_retention or has_only_uncopied_beginnings(statuses):
         return ""
     if claims.cleanup is None:  # earlier releases recorded the setting without its limits
         return "the run does not show how full the disks were"

@@ -35,10 +35,10 @@ class ClientWaits:
         is_load = sends.is_from_workload
         self._facts = facts
         self._send_begins = facts.history.events.time[sends.invoked[is_load]]
-        self._send_ends = self._ends_of_waits(answer_events=sends.returned[is_load])
+        self._send_ends = self._wait_end_times(answer_events=sends.returned[is_load])
         self._is_ok = sends.type[is_load] == OK
         self._clients = np.unique(self._client_of(sends.process[is_load].astype(np.int64)))
-        self.load_end = self._last_due_time()
+        self.load_end = self._end_of_send_schedule()
         self.rate = self._rate_before_faults()
 
     @cached_property
@@ -47,13 +47,13 @@ class ClientWaits:
         history = self._facts.history
         return history.meta.operation_timeout_ns * int(history.sends.attempts.max(initial=1))
 
-    def _ends_of_waits(self, answer_events: Int) -> Int:
+    def _wait_end_times(self, answer_events: Int) -> Int:
         """Return until when each send waited for a broker. Without a recorded end (-1), no wait is assumed."""
         answered_at = self._facts.history.events.time[answer_events]
         timed_out_at = self._send_begins + self._total_timeout_ns
         return np.where(answer_events >= 0, np.minimum(answered_at, timed_out_at), self._send_begins)
 
-    def _last_due_time(self) -> int:
+    def _end_of_send_schedule(self) -> int:
         """Return until when sends were scheduled: the end of the load's time limit, or without one the last send."""
         history = self._facts.history
         phases = self._facts.span
@@ -96,22 +96,22 @@ class ClientWaits:
         """Estimate how many sends a fault prevented: the normal rate times how long the average client was blocked."""
         if not self._facts.history.meta.time_limit_ns:  # earlier releases did not record until when sends were due
             return 0
-        blocked_ns = sum(self._wait_ns_per_client(self._send_waits, span) for span in self._active_spans(window))
+        blocked_ns = sum(self._mean_client_wait_ns(self._send_waits, span) for span in self._active_spans(window))
         return int(self.rate * blocked_ns / SECOND)
 
     def _active_spans(self, fault: Window) -> list[Span]:
         """Return the parts of a fault's duration in which the load ran and the machine was not paused."""
         # A load that waits for its faults goes on beyond its time limit.
-        load_end = max(self.load_end, int(self._send_begins.max(initial=0)))
-        end = max(fault.inject_end, min(fault.heal_begin, load_end))
-        return subtract_spans(self._pauses, begin=fault.inject_end, end=end)
+        actual_load_end = max(self.load_end, int(self._send_begins.max(initial=0)))
+        end = max(fault.inject_end, min(fault.heal_begin, actual_load_end))
+        return subtract_spans(self._pauses, begin=fault.inject_end, end=end)  # the parts outside the pauses
 
     def busy_share(self, span: Span) -> float:
         """Return the share of a span's non-idle time that the average producer spent in operations of any kind."""
         idle = self._facts.idle
-        waits = self._waits(operations=self._facts.history.functions)
+        operation_spans = self._waits(operations=self._facts.history.functions)
         non_idle_parts = idle.loaded_spans(*span)
-        busy_ns = sum(self._wait_ns_per_client(waits, part) for part in non_idle_parts)
+        busy_ns = sum(self._mean_client_wait_ns(operation_spans, part) for part in non_idle_parts)
         return busy_ns / max(idle.non_idle_ns(*span), 1)
 
     @cached_property
@@ -143,7 +143,7 @@ class ClientWaits:
         completions = events.partner[invocations]
         return events.time[invocations], events.time[completions]
 
-    def _wait_ns_per_client(self, waits: tuple[Int, Int], span: Span) -> float:
+    def _mean_client_wait_ns(self, waits: tuple[Int, Int], span: Span) -> float:
         """Return how long the average sending client spent in these waits within a span."""
         begun, ended = waits
         inside = (begun < span[1]) & (ended > span[0])

@@ -63,6 +63,7 @@ def _narrowed(command: Window, until: int, longest_ns: int) -> Window:
 def disturbing_steps(facts: Facts) -> list[Window]:
     """Return the faults that disturb a node of the cluster, and the operators' commands that visibly changed it."""
     harmless = [Effect.ADDS_PARTITIONS, Effect.CHANGES_CONSUMERS]
+    # `cluster_windows` lists the faults and commands (steps) that act on the cluster.
     faults = [
         step for step in facts.cluster_windows if not step.is_command and step.may_disturb_service(ignoring=harmless)
     ]

@@ -86,7 +86,7 @@ def crash_outcomes(facts: Facts) -> list[CrashOutcome]:
         return []
     outcomes = [
         *(_failed_start_outcome(facts, crashes, failure) for failure in failed_starts(facts.history)),
-        *(_vanishing_outcome(facts, crashes, vanished) for vanished in recorded_vanishings(facts.history)),
+        *(_lost_metadata_outcome(facts, crashes, vanished) for vanished in recorded_vanishings(facts.history)),
         *_recreated_groups(facts, crashes),
     ]
     return sorted(filter(None, outcomes), key=lambda outcome: outcome.index)
@@ -161,7 +161,10 @@ def _crashes_of_node(crashes: Sequence[Crash], node: str, until: int) -> list[Cr
 
 
 def _follows_from_crash(facts: Facts, failure: FailedStart, crash: Crash) -> bool:
-    """Tell whether a failed start is due to a crash: the node was never ready since, or its first restart failed."""
+    """Tell whether a failed start is due to a crash: the node was never ready since, or its first restart failed.
+
+    `failure.fault` is the id of the fault that started the node, or "" if none is recorded.
+    """
     if failure.fault not in ("", crash.fault):  # another fault, such as a rolling restart, started the node
         return False
     was_ready_again = any(ready_at > crash.time for ready_at in _ready_times(facts, failure.node, before=failure.time))
@@ -184,7 +187,7 @@ def _has_restart_failed(facts: Facts, crash: Crash) -> bool:
     return any(start.node == crash.node and start.fault == crash.fault for start in failed_starts(facts.history))
 
 
-def _vanishing_outcome(facts: Facts, crashes: Sequence[Crash], vanished: Vanished) -> CrashOutcome | None:
+def _lost_metadata_outcome(facts: Facts, crashes: Sequence[Crash], vanished: Vanished) -> CrashOutcome | None:
     """Return the record of a topic or consumer group that a node lost; None if the node never crashed."""
     blamed = _crash_to_blame(facts, crashes, vanished)
     if blamed is None:
@@ -194,26 +197,33 @@ def _vanishing_outcome(facts: Facts, crashes: Sequence[Crash], vanished: Vanishe
     return CrashOutcome(
         finding=vanished.missing,  # says whether it is a topic or a group
         crash=blamed,
-        index=vanished.index,
+        index=vanished.index,  # the event that shows the loss
         time=vanished.time,
         name=vanished.name,
         is_recreated=vanished.is_recreated,
-        excuse=_absence_excuse(facts, vanished.missing, crashes_so_far, vanished.time),
+        excuse=_excuse_for_lost_metadata(facts, vanished.missing, crashes_so_far, vanished.time),
     )
 
 
 def _crash_to_blame(facts: Facts, crashes: Sequence[Crash], vanished: Vanished) -> Crash | None:
-    """Return a node's last crash before it first reported a topic or group as missing, or else its last of all."""
+    """Return the crash that is blamed for a node's loss of a topic or consumer group; None without a crash.
+
+    Only the node's crashes up to `vanished.time` count. The last one before the node first reported the loss is
+    preferred, and otherwise the last one is taken.
+    """
     node_crashes = _crashes_of_node(crashes, vanished.node, until=vanished.time)
     if not node_crashes:
         return None
-    first_reported_at = _lacking_since(facts, vanished)
+    first_reported_at = _first_reported_missing_at(facts, vanished)
     before_report = [crash for crash in node_crashes if crash.time <= first_reported_at]
     return (before_report or node_crashes)[-1]
 
 
-def _lacking_since(facts: Facts, vanished: Vanished) -> int:
-    """Return since when a node's status answers have listed the vanished topic or consumer group as missing."""
+def _first_reported_missing_at(facts: Facts, vanished: Vanished) -> int:
+    """Return since when a node's status answers have listed the vanished topic or consumer group as missing.
+
+    The search goes back from `vanished.time`. `vanished.missing` says which of the two kinds is gone.
+    """
     since = vanished.time
     for time, answer in _status_answers_newest_first(facts, vanished):
         if vanished.missing in as_strings(answer.get("lacks")):
@@ -224,8 +234,10 @@ def _lacking_since(facts: Facts, vanished: Vanished) -> int:
 
 
 def _status_answers_newest_first(facts: Facts, vanished: Vanished) -> Iterator[tuple[int, dict[str, Any]]]:
-    """Yield the times and contents of a node's status answers until a topic or consumer group was found to have
-    vanished from it. Answers about the replica groups of other topics are left out."""
+    """Yield (time, answer) for a node's status polls, going back from when it was found to lack a topic or group.
+
+    Answers about the replica groups of other topics are left out.
+    """
     unrelated_groups = _replica_groups_without_topic(facts, vanished.name)
     for event in reversed(facts.history.lab("status")):
         status = event.value if isinstance(event.value, dict) else {}
@@ -247,6 +259,7 @@ def _recreated_groups(facts: Facts, crashes: Sequence[Crash]) -> Iterator[CrashO
 
     Of several creations after the same crash, only the first is reported.
     """
+    # A node is a broker if it belongs to a replica group.
     broker_crashes = [crash for crash in crashes if facts.history.meta.group_of_node(crash.node)]
     reported: set[Crash] = set()
     all_creations = group_creations(facts.history)
@@ -258,7 +271,10 @@ def _recreated_groups(facts: Facts, crashes: Sequence[Crash]) -> Iterator[CrashO
 
 
 def _recreation_outcome(facts: Facts, creation: GroupCreation, suspects: Sequence[Crash]) -> CrashOutcome:
-    """Return the record of a lost consumer group. It blames the last crash, preferring one during a file operation."""
+    """Return the record of a consumer group that must have been lost, since a consumer had to create it again.
+
+    Of the `suspects`, the last crash during a file operation is blamed, or else the last crash.
+    """
     during_file_operation = [crash for crash in suspects if crash.operation]
     return CrashOutcome(
         finding=Missing.GROUP,
@@ -268,19 +284,19 @@ def _recreation_outcome(facts: Facts, creation: GroupCreation, suspects: Sequenc
         name=creation.group,
         is_recreated=True,
         is_cluster_wide=True,
-        excuse=_absence_excuse(facts, Missing.GROUP, suspects, creation.time),
+        excuse=_excuse_for_lost_metadata(facts, Missing.GROUP, suspects, creation.time),
     )
 
 
 def _crashes_since_group_existed(
-    facts: Facts, crashes: Sequence[Crash], creation: GroupCreation, creations: Sequence[GroupCreation]
+    facts: Facts, crashes: Sequence[Crash], creation: GroupCreation, all_creations: Sequence[GroupCreation]
 ) -> list[Crash]:
     """Return the crashes between the last sign that a consumer group existed and its new `creation`."""
-    last_existed = _last_known_to_exist(facts, creation, creations)
-    if last_existed < 0:  # this is the group's first creation
+    last_existed_at = _last_known_to_exist(facts, creation, all_creations)
+    if last_existed_at < 0:  # this is the group's first creation
         return []
     earlier_fault_ids = {fault.id for fault in _faults_begun_by(facts, creation.time)}
-    return [crash for crash in crashes if crash.time > last_existed and crash.fault in earlier_fault_ids]
+    return [crash for crash in crashes if crash.time > last_existed_at and crash.fault in earlier_fault_ids]
 
 
 def _last_known_to_exist(facts: Facts, creation: GroupCreation, creations: Sequence[GroupCreation]) -> int:
@@ -302,21 +318,23 @@ def _last_successful_poll(facts: Facts, consumer_group: str, ended_before: int) 
     return int(began_at[ended_at < ended_before].max(initial=-1))
 
 
-def _absence_excuse(facts: Facts, missing: Missing, crashes: Sequence[Crash], time: int) -> Excuse | None:
+def _excuse_for_lost_metadata(
+    facts: Facts, lost_kind: Missing, crashes: Sequence[Crash], noticed_at: int
+) -> Excuse | None:
     """Return why the cluster was allowed to lose a topic or consumer group after these crashes; None if the loss is a
     defect.
 
     Nodes take topics and groups from each other, so a fault of any node counts.
     """
     claims = facts.history.meta.claims
-    faults = _faults_begun_by(facts, time)
+    faults = _faults_begun_by(facts, noticed_at)
     if any(fault.has(*DAMAGES_STORE, *MOVES_TOPICS) for fault in faults):
         return Excuse.PLAN  # the test plan itself removed it
-    if _is_topic_volatile(claims) or (missing is Missing.GROUP and claims.groups_expire):
+    if _is_topic_volatile(claims) or (lost_kind is Missing.GROUP and claims.groups_expire):
         return Excuse.NOT_DURABLE
     if not _syncs_metadata(claims) and _has_lost_power(facts, crashes):
         return Excuse.NO_SYNC
-    return Excuse.COMMAND if _may_command_have_deleted(missing, faults) else None
+    return Excuse.COMMAND if _may_command_have_deleted(lost_kind, faults) else None
 
 
 def _syncs_metadata(claims: Claims) -> bool:
@@ -336,10 +354,10 @@ def _is_topic_volatile(claims: Claims) -> bool:
     may_expire = claims.idle_limit is not None
     may_be_evicted = bool(claims.to_stop_eviction)  # the settings that would turn eviction off; empty if it is off
     is_stored_like_messages = claims.metadata_synced is None  # no separate promise for metadata
-    return may_expire or may_be_evicted or (is_stored_like_messages and _may_kill_lose_messages(claims))
+    return may_expire or may_be_evicted or (is_stored_like_messages and _can_lose_messages_on_kill(claims))
 
 
-def _may_kill_lose_messages(claims: Claims) -> bool:
+def _can_lose_messages_on_kill(claims: Claims) -> bool:
     """Tell whether a system acknowledges messages before it has replicated them, or has written them to a file."""
     # `copies` and `written` say what an acknowledgement waits for.
     acknowledges_before_replication = claims.replicas > 1 and claims.copies == 1
@@ -356,6 +374,7 @@ def _has_lost_power(facts: Facts, crashes: Sequence[Crash]) -> bool:
     power_cuts = [fault for fault in facts.windows if fault.has(Effect.LOSES_UNSYNCED)]
     for crash in crashes:
         causes = [fault for fault in facts.windows if fault.id == crash.fault]
+        # If the cause is itself a power cut, it overlaps itself.
         if any(crash.node in cut.targets and _overlap(cut, cause) for cause in causes for cut in power_cuts):
             return True
     return False

@@ -21,7 +21,11 @@ UNDER_WAY_NS: Final = 1_000_000_000
 
 
 def hit_processes(history: History, fault: Window, processes: Int) -> Mask:
-    """Mark the processes on the client hosts that a fault hit; all if the history does not say where they run."""
+    """Mark the client `processes` that ran on a host that a fault hit.
+
+    If their hosts are not recorded, a fault of any client host marks all. A fault that hit only a user's own program
+    marks none.
+    """
     if hit_only_user_program(history, fault):  # the lab's own client processes ran on
         return np.zeros(len(processes), dtype=bool)
     hit_hosts = [host for host in fault.targets if host in history.meta.clients]
@@ -62,6 +66,7 @@ def under_way(
 
     The array `queue` has every send's queue. `group` is a consumer group, or None for all.
     """
+    # `overtaken_at` is when a consumer first got a later message of the queue. By then this one had left the queue.
     messages = _Messages(history, queue, rows, overtaken_at=passed_by_consumers(history, queue, rows, group))
     received = _group_receipts(history, group)
     return [_under_way_during(fault, messages, received) for fault in faults]
@@ -81,6 +86,7 @@ class _Messages(NamedTuple):
 
     def is_not_overtaken(self, received: _Receipts, instant: int) -> Mask:
         """Mark the messages for which no later one of their queue was `received` before an instant."""
+        # For each message (`rows`), the earliest time at which a later one arrived.
         later_received_at = first_of_later(
             self.history, self.queue_by_send, self.rows, others=received.send, times=received.time
         )
@@ -96,8 +102,8 @@ def _under_way_during(fault: Window, messages: _Messages, received: _Receipts) -
     history = messages.history
     # A message has left its queue at the latest when a consumer gets a later one (`overtaken_at`).
     is_pending: Mask = messages.overtaken_at >= fault.inject_begin
-    for member_receipts in _receipts_of_hit_members(history, fault, received):
-        is_pending |= _may_be_in_buffer(messages, member_receipts, instant=fault.inject_begin)
+    for consumer_deliveries in _deliveries_per_affected_consumer(history, fault, received):
+        is_pending |= _may_be_in_buffer(messages, consumer_deliveries, instant=fault.inject_begin)
     sent_at = history.events.time[history.sends.invoked[messages.rows]]
     was_sent: Mask = sent_at <= _last_affected_send_time(history, fault)
     return is_pending & was_sent & fault.is_injection_proven
@@ -118,13 +124,13 @@ def _group_receipts(history: History, group: str | None) -> _Receipts:
     return _Receipts(send_rows, received_at, history.reads.process[read_rows])
 
 
-def _receipts_of_hit_members(history: History, fault: Window, received: _Receipts) -> Iterator[_Receipts]:
+def _deliveries_per_affected_consumer(history: History, fault: Window, received: _Receipts) -> Iterator[_Receipts]:
     """Yield for each consumer that a fault hit what it had received before. A fault of the cluster hits them all."""
-    hits_cluster = set(fault.targets).isdisjoint(history.meta.clients)
+    hits_cluster = set(fault.targets).isdisjoint(history.meta.clients)  # no target is a client host
     is_hit = hit_processes(history, fault, received.process) | hits_cluster
     is_before_fault = received.time <= fault.inject_begin
-    for member in np.unique(received.process[is_hit & is_before_fault]).tolist():
-        is_own = (received.process == member) & is_before_fault
+    for consumer_process in np.unique(received.process[is_hit & is_before_fault]).tolist():
+        is_own = (received.process == consumer_process) & is_before_fault
         yield _Receipts(received.send[is_own], received.time[is_own], received.process[is_own])
 
 
@@ -142,7 +148,10 @@ def _may_be_in_buffer(messages: _Messages, received: _Receipts, instant: int) ->
 
 
 def _sends_being_handled(history: History, received: _Receipts, instant: int) -> Int:
-    """Return the sends that a consumer had received so shortly before an instant that it may still be busy."""
+    """Return the rows of the sends whose messages a consumer may still be handling at an instant.
+
+    `received` has only its deliveries up to that instant. `UNDER_WAY_NS` allows for the time in transit.
+    """
     busy_ns = (history.meta.handling_ns or 0) + UNDER_WAY_NS
     return received.send[received.time >= instant - busy_ns]
 
@@ -167,16 +176,16 @@ def caught_by_fault_of_consumer(history: History, faults: Sequence[Window], queu
 
     Sends that a fault of the cluster may also have hit are left out. The array `queue` has the queue of each send.
     """
-    left_queue_by = passed_by_consumers(history, queue, rows)  # when a consumer first got a later message
-    by_consumer_fault = np.zeros(len(rows), dtype=bool)
-    by_cluster_fault = np.zeros(len(rows), dtype=bool)
+    latest_dequeue_times = passed_by_consumers(history, queue, rows)  # when a consumer first got a later message
+    is_hit_by_consumer_fault = np.zeros(len(rows), dtype=bool)
+    is_hit_by_cluster_fault = np.zeros(len(rows), dtype=bool)
     for fault, is_in_delivery in zip(faults, under_way(history, faults, queue, rows), strict=True):
         if _hits_cluster(history, fault):
             # Once a message has left its queue, it is exposed only to faults that break connections.
-            by_cluster_fault |= is_in_delivery & _is_exposed_to(fault, left_queue_by)
+            is_hit_by_cluster_fault |= is_in_delivery & _is_exposed_to(fault, latest_dequeue_times)
         elif hits_consumer(history, fault):
-            by_consumer_fault |= is_in_delivery
-    return by_consumer_fault & ~by_cluster_fault
+            is_hit_by_consumer_fault |= is_in_delivery
+    return is_hit_by_consumer_fault & ~is_hit_by_cluster_fault
 
 
 def _hits_cluster(history: History, fault: Window) -> bool:

@@ -72,7 +72,10 @@ def filter_periods(history: History, group: str, first_labels: Sequence[str]) ->
 
 
 def _labels_after_each_change(history: History, group: str) -> Iterator[tuple[MemberChange, frozenset[str]]]:
-    """Yield each start or stop of a consumer, with the labels (tags) to which its group subscribed afterwards."""
+    """Yield each start or stop of a consumer, with the labels (tags) to which its group subscribed afterwards.
+
+    `change.consumes` is True for a start, and False for a stop.
+    """
     labels_by_thread = _initial_labels_by_thread(history, group)
     for change in member_changes(history, group):
         has_left_for_good = not change.labels

@@ -43,12 +43,15 @@ class Downtime(msgspec.Struct, frozen=True):
         return msgspec.json.decode(msgspec.json.encode(self), type=dict[str, Any])
 
     def label(self, words: Words) -> str:
-        """Return what was down, such as "whole topic" or "only broker-a"; empty if that was the topic's only group."""
+        """Return what was down, such as "whole topic" or "only broker-a".
+
+        Return "" if the topic has just one broker group and all of it was down.
+        """
         if self.affected is Affected.SOME_SENDS:
             return "some sends"
         if self.affected is Affected.SOME_WRITES:
             return "some writes"
-        if self.affected is Affected.TOPIC and self.topic_count is not msgspec.UNSET:
+        if self.affected is Affected.TOPIC and self.topic_count is not msgspec.UNSET:  # the load had several topics
             return f"all {plural(words.topic)}"
         if self.affected is Affected.TOPIC:
             return f"whole {words.topic}" if self.group_count > 1 else ""

@@ -55,7 +55,10 @@ def _age_reached_at(queue: StoredMessages, age_s: float | None) -> Int:
 
 
 def _expiry_by_wrong_clock(queue: StoredMessages, expires_at: Int) -> Int:
-    """Return how early a shifted clock may make each message expire: not before its send, nor before the shift."""
+    """Return each message's expiry time, moved earlier by the largest injected clock error.
+
+    No result lies before the message's send or the first clock shift. Without a shift, all results are NEVER.
+    """
     faults = queue.windows
     first_shift_at = min((fault.inject_begin for fault in faults if fault.has(Effect.SHIFTS_CLOCK)), default=NEVER)
     not_before = np.maximum(queue.sent_at, first_shift_at)
@@ -76,17 +79,17 @@ def _expiry_by_send_order(queue: StoredMessages, max_messages: int) -> Expiry:
     """Return when a length limit lets each message be dropped from a queue without offsets.
 
     With a limit of 100, a message with 5 older ones is pushed out at `send_times[105]`. That is `certainly_at`.
-    `possibly_at` may be earlier: it assumes that sends with an unknown outcome take up room too (`_least_room`).
+    `possibly_at` may be earlier: it assumes that sends with an unknown outcome take up room too (`_min_capacity`).
     """
     send_times = np.sort(queue.sent_at)
     older_count = np.searchsorted(np.sort(queue.acknowledged_at), queue.sent_at)  # acknowledged before each was sent
     return Expiry(
         certainly_at=_times_at(send_times, older_count + max_messages),
-        possibly_at=_times_at(send_times, older_count + _least_room(queue, max_messages)),
+        possibly_at=_times_at(send_times, older_count + _min_capacity(queue, max_messages)),
     )
 
 
-def _least_room(queue: StoredMessages, max_messages: int) -> int:
+def _min_capacity(queue: StoredMessages, max_messages: int) -> int:
     """Return how many known messages fit into a queue if it has also stored all sends with an unknown outcome."""
     return max(0, max_messages - queue.unknown_sends)
 
@@ -95,10 +98,10 @@ def _expiry_by_offsets(queue: StoredMessages, max_messages: int) -> Expiry:
     """Return when a length limit lets each message be dropped, because `max_messages` newer ones follow it in the log.
 
     `certainly_at` counts only messages with known offsets. `possibly_at` may be earlier: it assumes that sends with an
-    unknown outcome take up room too (`_least_room`).
+    unknown outcome take up room too (`_min_capacity`). Both are arrays by message.
     """
     log = _GrowingLog(queue)
-    possibly_at = log.followed_at(newer_count=_least_room(queue, max_messages))
+    possibly_at = log.followed_at(newer_count=_min_capacity(queue, max_messages))
     if queue.logs.may_be_truncated_by_queue[queue.queue_number]:  # offsets may be reused: take the earlier estimate
         possibly_at = np.minimum(possibly_at, _expiry_by_send_order(queue, max_messages).possibly_at)
     else:  # but not before the log has grown `max_messages` beyond the message's offset (`min_position`)
@@ -125,7 +128,11 @@ class _GrowingLog:
         return _times_at(self._filled_at, self._rank_by_message + newer_count)
 
     def reached_at(self, offsets: Int) -> Int:
-        """Return when the log was filled up to each of these offsets; NEVER for one beyond its end."""
+        """Return when the log was filled up to each of these offsets; NEVER for one beyond its end.
+
+        `_filled_at` has that time for each of the sorted `_offsets`. An offset between two of them gets the earlier
+        time.
+        """
         last_known = np.searchsorted(self._offsets, offsets, side="right") - 1
         return np.where(offsets > self._offsets[-1], NEVER, self._filled_at[np.maximum(last_known, 0)])
 

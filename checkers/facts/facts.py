@@ -30,7 +30,7 @@ from checkers.facts.topic_readings import judge_readings
 from checkers.history.columns import OK, History, Int, Mask, Sends
 
 
-def _decidable_by_replicas(history: History, drain: Drain, replicas: Replicas) -> Iterator[tuple[int, Mask]]:
+def _queues_with_conclusive_dumps(history: History, drain: Drain, replicas: Replicas) -> Iterator[tuple[int, Mask]]:
     """Yield the queues whose final read (drain) cannot prove a loss, but whose replicas' log dumps can.
 
     Each comes with a mask, indexed by message, of what is in at least one dump.
@@ -38,14 +38,18 @@ def _decidable_by_replicas(history: History, drain: Drain, replicas: Replicas) -
     inconclusive_queues = drain.doubts.keys()
     queues = [queue for queue in inconclusive_queues if _can_dumps_prove_loss(history, drain, queue)]
     for group, group_queues in _queues_by_group(history, queues).items():
-        is_dumped = values_on_replicas(history, replicas, drain.excluded, group)
-        if is_dumped is not None:  # every surviving replica was read whole
-            yield from ((queue, is_dumped) for queue in group_queues)
+        is_dumped_by_message = values_on_replicas(history, replicas, drain.excluded, group)
+        if is_dumped_by_message is not None:  # every surviving replica was read whole
+            yield from ((queue, is_dumped_by_message) for queue in group_queues)
 
 
 def _can_dumps_prove_loss(history: History, drain: Drain, queue: int) -> bool:
-    """Tell whether a queue's replicas were read with all faults healed, all nodes running and nothing trimmed."""
+    """Tell whether a message's absence from the replicas' log dumps proves that a queue lost it.
+
+    The dumps must have been taken with all faults healed, all nodes running and nothing trimmed.
+    """
     required_rules = (DrainRule.HEALED, DrainRule.ALL_RUNNING, DrainRule.RETAINED)
+    # `drain.step` looks up the recorded result of a step of the final read.
     were_replicas_read = drain.step(DrainRule.REPLICAS_READ, queue_scopes(history.queues[queue])) is True
     return were_replicas_read and drain.broken_rules(queue).isdisjoint(required_rules)
 
@@ -58,7 +62,7 @@ def _queues_by_group(history: History, queues: Iterable[int]) -> dict[str, list[
     return by_group
 
 
-def _queues_breaking_only(drain: Drain, rule: str) -> list[int]:
+def _queues_failing_only_rule(drain: Drain, rule: str) -> list[int]:
     """Return the queues whose final read (drain) is inconclusive only because it broke this rule."""
     return [queue for queue in drain.doubts if drain.broken_rules(queue) == {rule}]
 
@@ -93,12 +97,12 @@ def _dropped_in_delivery(history: History, faults: Sequence[Window], queue_of_se
 
 
 def _too_new_for_retention(history: History, drain: Drain, queue_of_send: Int) -> Mask:
-    """Mark the sends that retention cannot have deleted, since the final read found a message that is at least as old.
+    """Mark the sends that retention cannot have deleted, since the final read (drain) found an offset at least as low.
 
-    Only queues are examined in which possible retention is the sole obstacle to proving a loss.
+    Only queues whose final read was sound except for possible trimming (the rule `RETAINED`) are examined.
     """
     is_too_new = np.zeros(len(history.sends), dtype=bool)
-    for queue in _queues_breaking_only(drain, DrainRule.RETAINED):
+    for queue in _queues_failing_only_rule(drain, DrainRule.RETAINED):
         read_offsets = history.entries.offset[drain.entries[queue]]
         are_offsets_known = len(read_offsets) and read_offsets.min() >= 0
         if are_offsets_known:
@@ -106,14 +110,13 @@ def _too_new_for_retention(history: History, drain: Drain, queue_of_send: Int) -
     return is_too_new
 
 
-def _overwritten(history: History, drain: Drain, queue_of_send: Int) -> Mask:
-    """Mark the sends at whose offsets the final read (drain) found other messages.
+def _overwritten_while_replicas_differ(history: History, drain: Drain, queue_of_send: Int) -> Mask:
+    """Mark the sends whose offsets hold other messages in the final read (drain), in queues whose replicas differ.
 
-    While a queue's replicas differ, a message's absence proves no loss. A reused offset does: the leader has gone on
-    without the message.
+    In such a queue, mere absence proves no loss. A reused offset does: the leader has gone on without the message.
     """
     is_overwritten = np.zeros(len(history.sends), dtype=bool)
-    for queue in _queues_breaking_only(drain, DrainRule.READY):  # the replicas differed, but all else was in order
+    for queue in _queues_failing_only_rule(drain, DrainRule.READY):  # the replicas differed, but all else was in order
         is_overwritten |= (queue_of_send == queue) & _is_offset_reused(history, entry_rows=drain.entries[queue])
     return is_overwritten
 
@@ -126,15 +129,15 @@ def _is_offset_reused(history: History, entry_rows: Int) -> Mask:
     return was_offset_read & ~was_message_read
 
 
-def _decided_by_drain(history: History, drain: Drain, queue_of_send: Int) -> Mask:
+def _expected_in_final_read(history: History, drain: Drain, queue_of_send: Int) -> Mask:
     """Mark the sends that the final read of the queues (drain) had to find, so that their absence proves a loss."""
-    is_decided = (
+    is_expected = (
         _is_queue_conclusive(drain, queue_of_send)  # the queue was read completely, from a healthy cluster
         | _too_new_for_retention(history, drain, queue_of_send)  # the queue was trimmed, but older messages remain
-        | _overwritten(history, drain, queue_of_send)  # replicas differ, but another message has the offset
+        | _overwritten_while_replicas_differ(history, drain, queue_of_send)
     )
     # The read stops at an end marker, so it may miss a message that was stored after the marker.
-    return is_decided & ~_answered_after_end_marker(history.sends, drain, queue_of_send)
+    return is_expected & ~_answered_after_end_marker(history.sends, drain, queue_of_send)
 
 
 def _is_queue_conclusive(drain: Drain, queue_of_send: Int) -> Mask:
@@ -161,7 +164,8 @@ def _decided_by_dumps(history: History, drain: Drain, replicas: Replicas, queue_
     of them that are in no dump."""
     decided = np.zeros(len(history.sends), dtype=bool)
     absent = np.zeros(len(history.sends), dtype=bool)
-    for queue, is_dumped_by_value in _decidable_by_replicas(history, drain, replicas):
+    for queue, is_dumped_by_value in _queues_with_conclusive_dumps(history, drain, replicas):
+        # A send that was answered after the dump need not be in it.
         is_covered = (queue_of_send == queue) & ~_answered_after_dump(history, replicas, queue)
         decided |= is_covered
         absent |= is_covered & ~is_dumped_by_value[history.sends.value]
@@ -191,7 +195,7 @@ class _SendStates(NamedTuple):
 def _send_states(history: History, faults: Sequence[Window], logs: QueueLogs) -> _SendStates:
     """Collect for each send its queue, how it was acknowledged, and whether it was read or consumed."""
     sends = history.sends
-    is_acknowledged = promises(history)
+    is_acknowledged = promises(history)  # a mask of the sends that the broker promised to keep
     queue_of_send = storing_queues(history, named_queues(history))
     return _SendStates(
         queue=queue_of_send,
@@ -221,9 +225,10 @@ def _judge_missing(
     and one of them has the message, it has survived and is in neither mask.
     """
     message_by_send = history.sends.value
+    # A message is not missing if consuming or retention has rightly removed it.
     is_missing = ~(sends.is_in_final_read | sends.is_consumed | retention.removed[message_by_send])
     may_have_expired = retention.doubtful[message_by_send]
-    is_drain_reliable = _decided_by_drain(history, drain, sends.queue)
+    is_drain_reliable = _expected_in_final_read(history, drain, sends.queue)
     are_dumps_reliable, is_in_no_dump = _decided_by_dumps(history, drain, replicas, sends.queue)
     is_lost = is_missing & (is_drain_reliable | is_in_no_dump) & ~may_have_expired
     is_decided = (is_drain_reliable | are_dumps_reliable) & ~may_have_expired
@@ -252,7 +257,7 @@ def _loss_rows(sends: _SendStates, is_lost: Mask, is_undecided: Mask, is_expired
     )
 
 
-def _with_explained_trimming(drain: Drain, sends: _SendStates, is_removed: Mask) -> Drain:
+def _trust_queues_trimmed_by_limits(drain: Drain, sends: _SendStates, is_removed: Mask) -> Drain:
     """Make the final read (drain) of a trimmed queue conclusive if declared limits explain all that it lacks.
 
     `is_removed` marks the sends that such a limit has deleted.
@@ -260,7 +265,7 @@ def _with_explained_trimming(drain: Drain, sends: _SendStates, is_removed: Mask)
     if not is_removed.any():  # no limit has acted, so none explains a trimmed queue
         return drain
     is_unexplained = sends.is_acknowledged & ~sends.is_in_final_read & ~is_removed
-    trimmed = _queues_breaking_only(drain, DrainRule.RETAINED)
+    trimmed = _queues_failing_only_rule(drain, DrainRule.RETAINED)  # trimming is their only flaw
     explained = [queue for queue in trimmed if not is_unexplained[sends.queue == queue].any()]
     return _without_retention_doubt(drain, explained)
 
@@ -300,7 +305,7 @@ def _is_reported_trimmed(drain: Drain, queue_name: str) -> bool:
     return has_retained_all is False
 
 
-def _with_doubts_of_limits(
+def _distrust_queues_where_retention_hides_loss(
     history: History, drain: Drain, retention: Retention, queue_of_send: Int, lost: Lost
 ) -> Drain:
     """Make the final read (drain) inconclusive for each queue in which a retention limit may hide a loss.
@@ -367,7 +372,7 @@ def _gathered(history: History, dumps: Path | None, model: Any) -> Facts:
     observed = observe(history)
     # A queue that lacks its oldest messages proves no loss, unless declared limits explain the gap or the brokers
     # cannot have deleted anything. Settle that before counting the losses.
-    drain = _with_explained_trimming(raw_drain, sends, is_removed=retention.removed[history.sends.value])
+    drain = _trust_queues_trimmed_by_limits(raw_drain, sends, is_removed=retention.removed[history.sends.value])
     drain = _without_retention_doubt(drain, _queues_wrongly_reported_trimmed(history, faults, drain, observed))
     lost = _losses(history, drain, replicas, retention, sends)
     return Facts(
@@ -375,7 +380,7 @@ def _gathered(history: History, dumps: Path | None, model: Any) -> Facts:
         span=span,
         windows=faults,
         # Only the missing messages show in which queues retention may hide a loss.
-        drain=_with_doubts_of_limits(history, drain, retention, sends.queue, lost),
+        drain=_distrust_queues_where_retention_hides_loss(history, drain, retention, sends.queue, lost),
         logs=logs,
         replicas=replicas,
         promised=sends.is_acknowledged,

@@ -21,7 +21,7 @@ def answers_while_down(facts: Facts, window: Window) -> list[Status]:
         return []
     impossible: list[Status] = []
     for node in window.targets:
-        healed_at = _healed_at(facts, window, node)
+        healed_at = _earliest_resume_time(facts, window, node)
         polls = facts.answers.statuses(node, window.inject_end, healed_at)
         answers = [status for status in polls if status.time < healed_at]
         if not answers:
@@ -50,20 +50,22 @@ def answers_to_clients(facts: Facts, window: Window) -> list[tuple[int, int, str
     """
     if not window.has(*SILENCES):
         return []
-    impossible: list[tuple[int, int, str]] = []
+    disproving_operations: list[tuple[int, int, str]] = []
     for node in window.targets:
-        healed_at = _healed_at(facts, window, node)
+        healed_at = _earliest_resume_time(facts, window, node)
         operations = facts.answers.operations(node, window.inject_end, healed_at)
-        if operations and _kept_its_process(facts, window, node, healed_at):
-            impossible += [(invoked, returned, node) for invoked, returned in operations]
-    return sorted(impossible)
+        if operations and _had_no_restart_during_fault(facts, window, node, healed_at):
+            disproving_operations += [(invoked, returned, node) for invoked, returned in operations]
+    return sorted(disproving_operations)
 
 
-def _healed_at(facts: Facts, fault: Window, node: str) -> int:
-    """Return the earliest time at which a node that a fault has stopped may run again. Any fault's healing may start
-    it."""
-    healings = (other.heal_begin for other in facts.windows if other.heal_seen and node in other.targets)
-    return min((fault.heal_begin, *(begin for begin in healings if begin >= fault.inject_end)))
+def _earliest_resume_time(facts: Facts, fault: Window, node: str) -> int:
+    """Return the earliest time at which a node that a fault has stopped may run again.
+
+    That is when the next healing of any fault on this node begins, since each may start the node.
+    """
+    healing_begin_times = (other.heal_begin for other in facts.windows if other.heal_seen and node in other.targets)
+    return min((fault.heal_begin, *(begin for begin in healing_begin_times if begin >= fault.inject_end)))
 
 
 class _IncarnationAnswer(NamedTuple):
@@ -81,19 +83,21 @@ def _incarnation_answers(facts: Facts, node: str) -> list[_IncarnationAnswer]:
     return [_IncarnationAnswer(answer.asked_at, answer.time, parse_integer(answer.incarnation)) for answer in answers]
 
 
-def _kept_its_process(facts: Facts, fault: Window, node: str, healed_at: int) -> bool:
+def _had_no_restart_during_fault(facts: Facts, fault: Window, node: str, healed_at: int) -> bool:
     """Tell whether a node's status answers prove that it was not restarted between a fault and its healing.
 
     Each answer has an incarnation number, which rises with every start of the node.
     """
     answers = _incarnation_answers(facts, node)
     before = [answer.incarnation for answer in answers if answer.answered_at <= fault.inject_begin]
-    original = before[-1] if before else None
-    if original is None or _incarnations_between(answers, fault.inject_end, healed_at) - {original}:
+    original_incarnation = before[-1] if before else None
+    if original_incarnation is None or _incarnations_between(answers, fault.inject_end, healed_at) - {
+        original_incarnation
+    }:
         return False  # the original process is unknown, or another one answered during the fault
     # A restart that no poll saw shows in the first answer after the healing. Healing a kill adds one start itself.
     starts_by_healing = 1 if fault.has(Effect.ENDS_PROCESS) else 0
-    return _is_next_incarnation_at_most(answers, since=healed_at, highest=original + starts_by_healing)
+    return _is_next_incarnation_at_most(answers, since=healed_at, highest=original_incarnation + starts_by_healing)
 
 
 def _incarnations_between(answers: Sequence[_IncarnationAnswer], begin: int, end: int) -> set[int | None]:

@@ -34,7 +34,10 @@ def fault_risks(facts: Facts) -> dict[str, FaultRisk]:
 
 
 def _can_judge_risks(facts: Facts) -> bool:
-    """Tell whether a run can show that a fault put no message at risk."""
+    """Tell whether a run can show that a fault had no message to lose.
+
+    It cannot once a message is lost, since any of the faults may be the cause.
+    """
     traits = facts.history.meta.traits
     if not traits.sends_messages or traits.from_programs:  # users' programs do not record what their consumers did
         return False
@@ -135,9 +138,9 @@ class _Run:
             return RiskGap.ALL_EXCUSED  # an operator's command was allowed to delete them all
         if fault.is_command:  # it may act on any node, and on later messages
             return None
-        if self._is_all_expired(fault):
+        if self._is_loss_hidden_by_retention(fault):
             return RiskGap.ALL_EXPIRED
-        return RiskGap.NO_REPLICA if self._misses_replicas(fault) else None
+        return RiskGap.NO_REPLICA if self._hit_only_brokers_without_replica(fault) else None
 
     def _why_no_send_was_affected(self, fault: Window) -> RiskGap | None:
         """Return why a fault that is meant to block sends tested none; None if it did, or is of another kind.
@@ -155,8 +158,10 @@ class _Run:
         return None
 
     def _why_queue_had_nothing(self, fault: Window) -> RiskGap | None:
-        """Return why consumers had left no message in the queue for a fault to lose; None if one may have been at
-        risk."""
+        """Return why the queue had no message that a fault could lose; None if it may have had one.
+
+        Where consuming removes messages, consumers may have kept up with the producers, or prefetched everything.
+        """
         if not self._meta.claims.consuming_removes or self._precedes_load(fault):
             return None  # consumed messages stay stored, or the fault tests the messages that are sent after it
         if self._prefetch_empties_queue():
@@ -174,14 +179,19 @@ class _Run:
         return has_auto_ack and has_prefetch
 
     def _is_all_deleted_by_commands(self, fault: Window) -> bool:
-        """Tell whether an operator's commands deleted every acknowledged message that a fault could have lost."""
+        """Tell whether an operator's commands deleted every acknowledged message that a fault could have lost.
+
+        A deleted message counts only if it was never consumed (`unverified`).
+        """
         sends = self._history.sends
         until = self._facts.span.load_end if fault.is_command else fault.heal_end  # a command's effect may last
-        at_risk = sends.value[self._facts.is_acknowledged_by_send & sends.is_from_workload & (self._sent_at <= until)]
-        was_deleted_unhandled = self._facts.retention.by_commands.unverified[at_risk]
-        return len(at_risk) > 0 and bool(was_deleted_unhandled.all())
+        messages_at_risk = sends.value[
+            self._facts.is_acknowledged_by_send & sends.is_from_workload & (self._sent_at <= until)
+        ]
+        was_deleted_unconsumed = self._facts.retention.by_commands.unverified[messages_at_risk]
+        return len(messages_at_risk) > 0 and bool(was_deleted_unconsumed.all())
 
-    def _is_all_expired(self, fault: Window) -> bool:
+    def _is_loss_hidden_by_retention(self, fault: Window) -> bool:
         """Tell whether retention hides any loss by a fault: it deleted all acknowledged messages that were sent before
         the healing, and none of them was seen after the injection."""
         expired_rows = self._facts.lost.removed
@@ -215,18 +225,18 @@ class _Run:
         is_late = time[sends.returned] - time[sends.invoked] > MIN_OUTAGE_NS  # meaningless for an unanswered send
         return np.flatnonzero(~self._facts.is_acknowledged_by_send | (sends.attempts > 1) | is_late)
 
-    def _misses_replicas(self, window: Window) -> bool:
+    def _hit_only_brokers_without_replica(self, fault: Window) -> bool:
         """Tell whether a fault hit only brokers that hold no replica of the topic.
 
         That is never assumed for a network cut, for a rolling restart, or once replicas may have moved.
         """
         brokers_without_replica = self._brokers - self._replicas
-        if window.loses_packets or window.roll or not brokers_without_replica.issuperset(window.targets):
+        if fault.loses_packets or fault.roll or not brokers_without_replica.issuperset(fault.targets):
             return False
-        if window.has(Effect.ADDS_MEMBER, Effect.ADDS_GROUP):
+        if fault.has(Effect.ADDS_MEMBER, Effect.ADDS_GROUP):
             return False
-        earlier = (other for other in self._facts.windows if other.inject_begin < window.inject_begin)
-        return not any(fault.has(*_MOVE_REPLICAS) for fault in earlier)
+        earlier = (other for other in self._facts.windows if other.inject_begin < fault.inject_begin)
+        return not any(earlier_fault.has(*_MOVE_REPLICAS) for earlier_fault in earlier)
 
     @cached_property
     def _least_backlogs(self) -> dict[str, int]:

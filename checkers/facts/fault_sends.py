@@ -47,7 +47,7 @@ def fault_sends(facts: Facts) -> dict[str, FaultSends]:
     """Return by fault id how many sends began, were acknowledged or were held up before and during each fault."""
     if not facts.windows:
         return {}
-    counter = _Counter(facts)
+    counter = _SendCounter(facts)
     return {fault.id: counter.of(fault) for fault in facts.windows}
 
 
@@ -61,7 +61,7 @@ def untested_windows(facts: Facts) -> dict[str, RiskWindow]:
     faults_with_window = [(fault, window) for fault in facts.windows if (window := _proven_risk_window(facts, fault))]
     if not faults_with_window:
         return {}
-    counter = _Counter(facts)
+    counter = _SendCounter(facts)
     return {fault.id: window for fault, window in faults_with_window if not counter.in_window(fault, window).has_tested}
 
 
@@ -78,7 +78,7 @@ def _are_send_times_recorded(facts: Facts) -> bool:
     return not facts.history.meta.traits.from_programs
 
 
-class _Counter:
+class _SendCounter:
     """Counts the sends that a fault has met. It sorts the sends by their beginning once, for all faults."""
 
     def __init__(self, facts: Facts) -> None:
@@ -125,39 +125,47 @@ class _Counter:
         return slice(*np.searchsorted(self._begin, [begin, end]).tolist())
 
     def in_window(self, fault: Window, window: RiskWindow) -> WindowSends:
-        """Count the sends to a fault's targets that began in `window`, while the lab blocked replication or fsync."""
-        inside = self._begun_in(window.begin, window.end)
-        is_acknowledged = self._acknowledged_at[inside] <= window.end
-        is_to_targets = self._may_go_to_targets(fault, window.groups, inside, is_acknowledged)
+        """Count the sends to a fault's targets that began in `window`, while the lab blocked replication or fsync.
+
+        Also count those acknowledged within it, and those kept waiting beyond the usual latency (`withheld`).
+        """
+        send_slice = self._begun_in(window.begin, window.end)
+        is_acknowledged = self._acknowledged_at[send_slice] <= window.end
+        is_to_targets = self._may_go_to_targets(fault, window.groups, send_slice, is_acknowledged)
         return WindowSends(
             stopped=window.stopped,  # what was blocked
             length_s=round((window.end - window.begin) / 1e9, 3),
             begun=_count(is_to_targets),
             acknowledged=_count(is_to_targets & is_acknowledged),
-            withheld=self._count_overdue(window, inside, is_waiting=is_to_targets & ~is_acknowledged),
+            withheld=self._count_overdue(window, send_slice, is_waiting=is_to_targets & ~is_acknowledged),
         )
 
     def _may_go_to_targets(self, fault: Window, groups: tuple[str, ...], part: slice, is_acknowledged: Mask) -> Mask:
         """Mark the sends in the slice `part` that may have gone to the nodes that a fault hit.
 
-        `groups` are the replica groups that those nodes led. If it is empty, they are unknown and every send counts.
+        `groups` are the replica groups that those nodes led. If it is empty, they are unknown and every send counts. An
+        acknowledgement from another replica rules a send out.
         """
         if not groups:
             return np.ones_like(is_acknowledged)
-        went_elsewhere = is_acknowledged & self._is_answered_by_others(fault, part)
-        return self._may_go_to(groups, part, is_acknowledged) & ~went_elsewhere
+        went_elsewhere = is_acknowledged & self._answered_by_untargeted_replica(fault, part)
+        return self._may_go_to_groups(groups, part, is_acknowledged) & ~went_elsewhere
 
     def _count_overdue(self, window: RiskWindow, part: slice, is_waiting: Mask) -> int:
-        """Count the waiting sends in `part` that at the usual latency would have been acknowledged within `window`."""
+        """Count the sends whose acknowledgements became overdue while the lab blocked replication or fsync (`window`).
+
+        `part` slices the time-sorted sends, and `is_waiting` marks the unacknowledged ones within that slice.
+        """
         if window.may_be_stuck:  # they may have waited for the fsync of an older message, which proves nothing
             return 0
         expected_at = self._begin[part] + self._median_latency_ns(before=window.begin)
         return _count(is_waiting & (expected_at < window.end))
 
-    def _may_go_to(self, groups: tuple[str, ...], part: slice, is_acknowledged: Mask) -> Mask:
-        """Return a mask of the sends in the slice `part` that went to one of these replica groups, or may have.
+    def _may_go_to_groups(self, groups: tuple[str, ...], part: slice, is_acknowledged: Mask) -> Mask:
+        """Mark the sends that may have gone to one of these replica groups. `part` slices the time-sorted sends.
 
-        An unacknowledged send may have if the client library chose its queue and the first choice is not known.
+        An unacknowledged send may have gone anywhere if the client library chose its queue, and either retried it or
+        did not report that queue.
         """
         facts = self._facts
         rows = self._rows[part]
@@ -169,8 +177,12 @@ class _Counter:
         may_go: Mask = np.isin(facts.send_queue[rows], queues) | may_go_anywhere
         return may_go
 
-    def _is_answered_by_others(self, fault: Window, part: slice) -> Mask:
-        """Mark the sends whose answer names a replica that is no target, such as a leader that has just taken over."""
+    def _answered_by_untargeted_replica(self, fault: Window, part: slice) -> Mask:
+        """Mark the sends answered by a replica that the fault did not hit, such as a new leader.
+
+        `part` slices the time-sorted sends. None is marked if the system's acknowledgements do not say which node sent
+        them.
+        """
         history = self._facts.history
         send_rows = self._rows[part]
         if not history.meta.abilities.acknowledgements_name_node:
@@ -189,9 +201,9 @@ class _Counter:
         """Count the sends that a fault held up by stalling the producers' connections: they ended with an unknown
         outcome during it, or waited so long that their library may have given up the first attempt."""
         outcome = self._facts.history.sends.type[self._rows]
-        waited_ns = np.minimum(self._end, fault.heal_begin) - np.maximum(self._begin, fault.inject_begin)
-        is_given_up = (outcome == INFO) & (waited_ns > 0) & (self._end <= fault.heal_begin)
-        return _count(is_given_up | (waited_ns >= MIN_OUTAGE_NS))
+        overlap_with_fault_ns = np.minimum(self._end, fault.heal_begin) - np.maximum(self._begin, fault.inject_begin)
+        ended_unknown_in_fault = (outcome == INFO) & (overlap_with_fault_ns > 0) & (self._end <= fault.heal_begin)
+        return _count(ended_unknown_in_fault | (overlap_with_fault_ns >= MIN_OUTAGE_NS))
 
 
 def _workload_sends_in_order(history: History) -> Int:

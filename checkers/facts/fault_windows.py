@@ -128,10 +128,13 @@ class Window:
     @property
     def disturbs_from(self) -> int:
         """Return the earliest time at which the fault may have delayed an operation: its injection, or when the lab
-        first blocked replication or fsync in preparation for it (`risk_window`)."""
-        if (window := self.risk_window) is None:
+        first blocked replication or fsync in preparation for it (`risk_window`).
+
+        `earlier` has the (begin, end) of previous attempts at blocking.
+        """
+        if (blocking := self.risk_window) is None:
             return self.inject_begin
-        return min(self.inject_begin, window.begin, *(begin for begin, _ in window.earlier))
+        return min(self.inject_begin, blocking.begin, *(begin for begin, _ in blocking.earlier))
 
     @property
     def title(self) -> str:
@@ -285,26 +288,26 @@ def _marked_pairs(evidence: Any, name: str, mark: str) -> list[tuple[str, str]]:
     return pairs
 
 
-def _correct_proofs(window: Window, windows: Iterable[Window], probed_by: int) -> Window:
-    """Return a fault (`window`) with its injection or healing marked as disproven if network probes contradict it.
+def _apply_probe_results(fault: Window, all_faults: Iterable[Window], probes_ended_at: int) -> Window:
+    """Return a fault with its injection or healing marked as disproven if network probes contradict it.
 
     The injection is disproven if packets still passed over a cut link. The healing is disproven if packets were still
-    lost, unless another cut was active before the probes ended (at the time `probed_by`).
+    lost, unless another cut was active during the probes.
     """
-    if window.injected is Proof.TRUE and _probes_found(window, "inject", _PACKETS_PASS):
-        window = replace(window, injected=Proof.FALSE)
-    has_other_cut = _is_other_cut_active(window, windows, window.heal_begin, probed_by)
-    if window.healed is Proof.TRUE and not has_other_cut and _probes_found(window, "heal", _PACKETS_LOST):
-        window = replace(window, healed=Proof.FALSE)
-    return window
+    if fault.injected is Proof.TRUE and _is_any_cut_link_in_state(fault, "inject", _PACKETS_PASS):
+        fault = replace(fault, injected=Proof.FALSE)
+    has_other_cut = _is_other_cut_active(fault, all_faults, fault.heal_begin, probes_ended_at)
+    if fault.healed is Proof.TRUE and not has_other_cut and _is_any_cut_link_in_state(fault, "heal", _PACKETS_LOST):
+        fault = replace(fault, healed=Proof.FALSE)
+    return fault
 
 
-def _probes_found(fault: Window, action: str, link_state: str) -> bool:
-    """Tell whether the connectivity probes after an `action` ("inject" or "heal") found any link that the fault cuts in
-    this state: `_PACKETS_PASS` or `_PACKETS_LOST`."""
+def _is_any_cut_link_in_state(fault: Window, action: str, link_state: str) -> bool:
+    """Tell whether the network probes after an `action` ("inject" or "heal") found one of a fault's cut links in
+    `link_state`, which is `_PACKETS_PASS` or `_PACKETS_LOST`."""
     cut_links = fault.cut or frozenset()
     evidence = fault.evidence.get(action)
-    return any(cut_links.intersection(_marked_pairs(evidence, matrix, link_state)) for matrix in FLOWS)
+    return any(cut_links.intersection(_marked_pairs(evidence, probe_kind, link_state)) for probe_kind in FLOWS)
 
 
 def _is_other_cut_active(fault: Window, faults: Iterable[Window], begin: int, end: int) -> bool:
@@ -317,14 +320,17 @@ def _value(event: Event) -> dict[str, Any]:
     return event.value if isinstance(event.value, dict) else {}
 
 
-def _is_end(event: Event) -> bool:
+def _is_result_event(event: Event) -> bool:
     """Tell whether an event reports the end of an injection or a healing, as opposed to its request."""
     value = _value(event)
-    return any(key in value for key in ("targets", "t_done", "verified", "done"))
+    return any(key in value for key in ("targets", "t_done", "verified", "done"))  # only results have these keys
 
 
 def _is_skip(history: History, event: Event) -> bool:
-    """Tell whether an event reports an injection as skipped, for example for lack of a target."""
+    """Tell whether an event reports an injection as skipped, for example for lack of a target.
+
+    The report counts only if the plan allows skips, and the event shows that nothing was done.
+    """
     value = _value(event)
     plan_allows_skips = history.meta.skip_missed
     is_injection = value.get("action", "inject") == "inject"
@@ -385,7 +391,9 @@ def _steps(history: History, span: Phases) -> tuple[Window, ...]:
     for event in history.nemesis:
         pairing.add(event)
     paired = pairing.windows()
-    corrected = [_correct_proofs(window, paired, probed_by=_last_event_time(history, window)) for window in paired]
+    corrected = [
+        _apply_probe_results(window, paired, probes_ended_at=_last_event_time(history, window)) for window in paired
+    ]
     return tuple(sorted(corrected, key=lambda window: (window.inject_begin, window.ops)))
 
 
@@ -410,7 +418,8 @@ class _EventPairing:
     def add(self, event: Event) -> None:
         """Update the record of a fault with the next event of the nemesis.
 
-        An injection and a healing each write two events: a request, and later its result.
+        An injection and a healing each write two events: a request, and later its result. A skipped fault leaves no
+        record.
         """
         value = _value(event)
         name = str(value.get("id", event.f))
@@ -426,7 +435,10 @@ class _EventPairing:
             self._add_injection(name, request, event)
 
     def windows(self) -> list[Window]:
-        """Return the windows in the order of their first events, without the cut links that may be another fault's."""
+        """Return the faults (windows) in the order of their first events.
+
+        Probes cannot tell which of two overlapping faults cut a link, so links found that way become unknown.
+        """
         paired = []
         for window_id in self._ordered_ids:
             window = self._window_by_id[window_id]
@@ -438,7 +450,7 @@ class _EventPairing:
     def _match_request(self, event: Event, name: str, action: str) -> Event | None:
         """Return the request that an event completes, if any. An event that is itself a request is kept for later."""
         key = (event.process, name, action)
-        if _is_end(event):
+        if _is_result_event(event):
             return self._open_requests.pop(key, None)
         self._open_requests[key] = event
         return None
@@ -459,9 +471,10 @@ class _EventPairing:
         """Store the record (`Window`) of a fault from an event of its injection.
 
         If the event is the result of an earlier `request`, it replaces that request's record. Otherwise it adds one.
+        `request` is None if no request came before this event.
         """
-        is_open = request is not None and name in self._latest_id_by_name
-        window_id = self._latest_id_by_name[name] if is_open else self._register_id(name)
+        has_record_of_request = request is not None and name in self._latest_id_by_name
+        window_id = self._latest_id_by_name[name] if has_record_of_request else self._register_id(name)
         window = _injected_window(window_id, first_event=request or event, event=event, span=self._span)
         self._window_by_id[window_id] = window
         self._track_ambiguous_cut(window, event)
@@ -483,14 +496,17 @@ class _EventPairing:
 
 def _end_and_proof(event: Event, span: Phases) -> tuple[int, Proof]:
     """Return when an injection or a healing ended, and whether probes confirmed it (`Proof`), from its latest event."""
-    if not _is_end(event):  # only the request is recorded, so it may have gone on until the load ended
+    if not _is_result_event(event):  # only the request is recorded, so it may have gone on until the load ended
         return span.load_end, Proof.MISSING
     value = _value(event)
     return min(int(value.get("t_done", event.time)), event.time), _proof(value.get("verified"))
 
 
 def _injected_window(window_id: str, first_event: Event, event: Event, span: Phases) -> Window:
-    """Build the record (`Window`) of a fault from the first and the latest event of its injection."""
+    """Build the record (`Window`) of a fault from the first and the latest event of its injection.
+
+    Add the links that it cuts. A permanent fault needs no healing, and an instantaneous one ends at once.
+    """
     fault = _unhealed_window(window_id, first_event, event, span)
     fault = replace(fault, cut=_cut(fault.effects, _value(event)))
     if _is_permanent(_value(event), fault.kind, fault.effects):
@@ -505,11 +521,14 @@ def _ended_if_instantaneous(fault: Window) -> Window:
     return fault
 
 
-def _unhealed_window(window_id: str, request: Event, latest_event: Event, span: Phases) -> Window:
-    """Copy the fields of an injection's events into the record of a fault that lasts to the end of the load."""
+def _unhealed_window(window_id: str, request: Event, latest_event: Event, run_phases: Phases) -> Window:
+    """Copy the fields of an injection's events into the record of a fault that lasts to the end of the load.
+
+    `injected` and `healed` say whether each action was verified. A later healing replaces the healing's fields.
+    """
     fields = _value(latest_event)
-    injected_at, proof = _end_and_proof(latest_event, span)
-    lasts_until = max(span.load_end, request.time)
+    injected_at, injection_proof = _end_and_proof(latest_event, run_phases)
+    lasts_until = max(run_phases.load_end, request.time)
     return Window(
         id=window_id,
         kind=str(fields.get("kind", latest_event.f)),
@@ -520,7 +539,7 @@ def _unhealed_window(window_id: str, request: Event, latest_event: Event, span: 
         inject_end=max(injected_at, request.time),
         heal_begin=lasts_until,
         heal_end=lasts_until,
-        injected=proof,
+        injected=injection_proof,
         healed=Proof.MISSING,
         heal_seen=False,
         permanent=False,

@@ -102,14 +102,14 @@ def undelivered_loss_count(facts: Facts) -> int | None:
     """Return how many of the lost acknowledged messages no consumer ever got; None without a loss or without
     consumers. The lab's readers belong to no group, and do not count."""
     history = facts.history
-    lost = history.sends.value[np.concatenate([facts.lost.never_read_sends, facts.lost.read_then_lost_sends])]
+    lost_messages = history.sends.value[np.concatenate([facts.lost.never_read_sends, facts.lost.read_then_lost_sends])]
     groups = list(history.meta.consumer_groups)
-    if history.lab("receive"):
+    if history.lab("receive"):  # gRPC consumers record no group name, so `RECEIVERS` stands for it
         groups.append(RECEIVERS)
-    if not len(lost) or not groups:
+    if not len(lost_messages) or not groups:
         return None
-    is_delivered = np.any([deliveries_to(history, group).mask(history) for group in groups], axis=0)
-    return int(np.count_nonzero(~is_delivered[lost]))
+    is_delivered_by_message = np.any([deliveries_to(history, group).mask(history) for group in groups], axis=0)
+    return int(np.count_nonzero(~is_delivered_by_message[lost_messages]))
 
 
 def client_kills(facts: Facts) -> list[Window]:

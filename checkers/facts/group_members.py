@@ -26,10 +26,12 @@ class Members:
     in_vain: tuple[Int, ...] = ()
 
     def in_vain_ns(self, begin: int, end: int) -> list[int]:
-        """Return for each consumer the time between its first and its last fruitless poll within a span; [0] if no
-        consumer is known. A poll is fruitless if it got no message that was sent before it."""
+        """Return for each consumer the time from its first to its last fruitless poll in a span; [0] without consumers.
+
+        A fruitless poll returned no backlog: nothing, or only messages sent after the poll began.
+        """
         durations = []
-        for poll_times in self.in_vain:
+        for poll_times in self.in_vain:  # one array per consumer
             inside = poll_times[(begin <= poll_times) & (poll_times <= end)]
             durations.append(int(inside.max() - inside.min()) if len(inside) else 0)
         return durations or [0]
@@ -56,8 +58,11 @@ def members_of(history: History, threads: frozenset[int] | None = None) -> Membe
         return Members()
     consumers = _split_by_thread(history, _consumer_operations(history, threads))
     return Members(
-        occupied=tuple(_spans_without_polling(history, own.polls, own.empty_polls, own.handlings) for own in consumers),
-        in_vain=tuple(history.events.time[own.polls_without_backlog] for own in consumers),
+        occupied=tuple(
+            _spans_without_polling(history, consumer.polls, consumer.empty_polls, consumer.handlings)
+            for consumer in consumers
+        ),
+        in_vain=tuple(history.events.time[consumer.polls_without_backlog] for consumer in consumers),
     )
 
 
@@ -80,7 +85,7 @@ def _consumer_operations(history: History, threads: frozenset[int] | None) -> _O
     polls = _polls_of_threads(history, threads)
     completions = history.events.partner[polls]
     successful_polls = polls[history.events.type[completions] == OK]
-    reads_with_messages = reads.invoked[reads.stop > reads.start]
+    reads_with_messages = reads.invoked[reads.stop > reads.start]  # start:stop are a read's rows of messages
     return _Operations(
         polls=polls,
         empty_polls=np.setdiff1d(successful_polls, reads_with_messages),
@@ -102,7 +107,10 @@ def _thread_by_event(history: History) -> Int:
 
 
 def _split_by_thread(history: History, operations: _Operations) -> list[_Operations]:
-    """Return for each client thread that has polled its own part of each array of `operations`."""
+    """Split `operations`, a tuple of arrays of event indices, into one such tuple per client thread.
+
+    Threads that never polled are left out.
+    """
     thread_by_event = _thread_by_event(history)
     parts = []
     for thread in np.unique(thread_by_event[operations.polls]).tolist():
@@ -138,7 +146,8 @@ def _next_operations(history: History, operations: Int, after: Int) -> Int:
 def _handling_spans(history: History, operations: Int, handlings: Int) -> tuple[Int, Int]:
     """Return when a consumer began and ended each handling of messages, including some time to acknowledge them.
 
-    `handlings` and all the consumer's `operations` are given as the event indices of their invocations.
+    `handlings` and all the consumer's `operations` are given as the event indices of their invocations. A handling ends
+    at the latest when the consumer's next operation begins.
     """
     events = history.events
     completed_at = _completion_times(history, handlings)
@@ -149,7 +158,8 @@ def _handling_spans(history: History, operations: Int, handlings: Int) -> tuple[
 def _pause_spans(history: History, operations: Int, empty_polls: Int) -> tuple[Int, Int]:
     """Return the beginnings and ends of a consumer's pauses: from `PAUSE_NS` after an empty poll to its next operation.
 
-    `empty_polls` and all the consumer's `operations` are given as the event indices of their invocations.
+    `empty_polls` and all the consumer's `operations` are given as the event indices of their invocations. A gap in
+    which the consumer was killed is no pause.
     """
     events = history.events
     following = _next_operations(history, operations, after=empty_polls)

@@ -34,9 +34,10 @@ class GroupOutage(msgspec.Struct, frozen=True):
 
 
 def avoided_group_outages(rto: Mapping[str, Any]) -> list[GroupOutage]:
-    """Return the outages of single broker groups that producers avoided. `rto` is the verdict's record of one fault.
+    """Return the outages of single broker groups during which producers switched to other groups.
 
-    If a group was down for over twice as long as the producers were, they must have sent to other groups.
+    That is assumed if a group was down for over twice as long as the producers. `rto` is the verdict's record of one
+    fault, and its field "rto" is the producers' downtime.
     """
     outages = msgspec.convert(rto.get("groups_down", ()), list[GroupOutage])
     if not outages:
@@ -56,7 +57,8 @@ def group_outages(
     """Return the outages of single replica groups during a fault, while other groups went on acknowledging sends.
 
     `by_group` has the sends to each group, and `in_service` the span from its addition to its removal. `last_send` is
-    when the load's last send ended.
+    when the load's last send ended. A group's longest silence in the fault's `period` is an outage if it is too long
+    for chance.
     """
     return [
         _outage(all_sends, group, fault, begin, end)
@@ -110,7 +112,7 @@ def _has_cluster_served(all_sends: ScopeOperations, begin: int, end: int, period
     """Tell whether the cluster went on acknowledging sends while one group was silent from `begin` to `end`.
 
     It did if its own longest silence is less than the fraction `CLUSTER_SHARE` of the group's. The producers' planned
-    pauses (`idle`) count in neither.
+    pauses (`idle`) count in neither. `last_send` is when the load's last send ended.
     """
     idle = all_sends.idle
     until = min(end, _comparison_end(all_sends, begin, period))  # usually no further than the fault's `period`

@@ -66,8 +66,8 @@ def _first_rows(table: Table, count: int) -> Table:
 def facts_with_restart(before: Facts, after: Facts, hangs: tuple[Hang, ...]) -> Facts:
     """Return the facts to judge for a run in which the cluster hung and the lab restarted it.
 
-    `before` covers the history up to the restart, and `after` all of it. `after` is used unless it proves less. Losses
-    that the restart itself may have caused then become undecided.
+    `before` covers the history up to the restart, and `after` the whole run. Normally the result is `after`, with the
+    losses that the restart may have caused marked as undecided. If `after` is less conclusive, the result is `before`.
     """
     restart_event = hangs[0].index  # the restart follows the first hang
     doubtful_mask = _may_be_lost_by_restart(before, after, restart_event)
@@ -75,12 +75,14 @@ def facts_with_restart(before: Facts, after: Facts, hangs: tuple[Hang, ...]) -> 
     before_restart = replace(before, restart=summary)
     if _is_less_conclusive(after, before_restart):
         return before_restart
-    return replace(after, lost=_with_undecided(after, doubtful_mask), restart=summary, before_restart=before_restart)
+    return replace(
+        after, lost=_demote_losses_to_undecided(after, doubtful_mask), restart=summary, before_restart=before_restart
+    )
 
 
 def _restart_summary(facts: Facts, hangs: tuple[Hang, ...], may_be_lost_by_restart: Mask) -> OperatorRestart:
     """Return which hung groups the lab's restart brought back, and how many of the lost sends it may have cost."""
-    doubtful_count = int(np.count_nonzero(may_be_lost_by_restart[_lost_rows(facts)]))
+    doubtful_count = int(np.count_nonzero(may_be_lost_by_restart[_proven_lost_sends(facts)]))
     recovered_groups = frozenset(hang.group for hang in hangs if _serves(facts, hang.group))
     return OperatorRestart(hangs, recovered_groups, doubtful_count)
 
@@ -92,10 +94,10 @@ def _is_less_conclusive(after: Facts, before: Facts) -> bool:
         return True
     if len(after.lost.undecided) > len(before.lost.undecided):
         return True
-    return not np.isin(_lost_rows(before), _lost_rows(after)).all()
+    return not np.isin(_proven_lost_sends(before), _proven_lost_sends(after)).all()
 
 
-def _with_undecided(facts: Facts, is_doubtful: Mask) -> Lost:
+def _demote_losses_to_undecided(facts: Facts, is_doubtful: Mask) -> Lost:
     """Return a run's missing sends, with those in the mask `is_doubtful` moved from proven lost to undecided."""
     missing = facts.lost
     is_certain = ~is_doubtful
@@ -104,7 +106,7 @@ def _with_undecided(facts: Facts, is_doubtful: Mask) -> Lost:
         # Acknowledged sends: `lost` ones were never read, and `vanished` ones were read before they disappeared.
         lost=_rows_where(missing.never_read_sends, is_certain),
         vanished=_rows_where(missing.read_then_lost_sends, is_certain),
-        undecided=np.union1d(missing.undecided, _rows_where(_lost_rows(facts), is_doubtful)),
+        undecided=np.union1d(missing.undecided, _rows_where(_proven_lost_sends(facts), is_doubtful)),
         # The same for sends whose acknowledgement promised no durability.
         weak=_rows_where(missing.weak, is_certain),
         weak_undecided=np.union1d(missing.weak_undecided, _rows_where(missing.weak, is_doubtful)),
@@ -116,7 +118,7 @@ def _rows_where(rows: Int, mask: Mask) -> Int:
     return rows[mask[rows]]
 
 
-def _lost_rows(facts: Facts) -> Int:
+def _proven_lost_sends(facts: Facts) -> Int:
     """Return the row numbers of the sends that are proven lost, whether or not they were read before."""
     return np.concatenate([facts.lost.never_read_sends, facts.lost.read_then_lost_sends])
 
@@ -128,16 +130,17 @@ def _serves(facts: Facts, group: str) -> bool:
     return bool(facts.drain.step(DrainRule.READY, (group,)) and facts.drain.step(DrainRule.END_MARKER, queues))
 
 
-def _may_be_lost_by_restart(before: Facts, after: Facts, restart_event: int) -> Mask:
-    """Mark the sends that the lab's restart of a hung cluster may have lost.
+def _may_be_lost_by_restart(before_restart: Facts, whole_run: Facts, restart_event: int) -> Mask:
+    """Mark the sends whose loss, if they are missing, may be due to the lab's restart of a hung cluster.
 
-    Their messages were readable `before` the restart, or may have been cut off the end of a log by it. Sends that were
+    Their messages were readable before the restart, or may have been cut off the end of a log by it. Sends that were
     already proven lost are left out.
     """
-    values = after.history.sends.value  # both facts number their sends and values alike
-    was_there_before = before.logs.in_final_read_by_value[values]
-    is_suspect: Mask = was_there_before | _may_be_truncated(after, restart_event)
-    already_lost_rows = np.concatenate([_lost_rows(before), before.lost.weak])  # with either kind of acknowledgement
+    values = whole_run.history.sends.value  # both facts number their sends and values alike
+    was_there_before = before_restart.logs.in_final_read_by_value[values]
+    is_suspect: Mask = was_there_before | _may_be_truncated(whole_run, restart_event)
+    # `lost.weak` has the lost sends whose acknowledgement promised no durability.
+    already_lost_rows = np.concatenate([_proven_lost_sends(before_restart), before_restart.lost.weak])
     is_suspect[already_lost_rows] = False
     return is_suspect
 
@@ -145,7 +148,8 @@ def _may_be_lost_by_restart(before: Facts, after: Facts, restart_event: int) -> 
 def _may_be_truncated(facts: Facts, restart_event: int) -> Mask:
     """Mark the sends that a restart may have cut off the end of a log.
 
-    That is ruled out if a later message of their queue has survived it, or if every replica still holds them.
+    All sends are marked, with two exceptions: a later message of the same queue survived the restart, or every replica
+    still has the message.
     """
     sends = facts.history.sends
     is_in_final_read = facts.logs.in_final_read_by_value[sends.value]

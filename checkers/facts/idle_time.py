@@ -92,7 +92,11 @@ class IdleTime:
         return times
 
     def after_load(self, instant: int, loaded_ns: int) -> int:
-        """Add a duration to an instant, skipping idle time. With an idle span from 10 to 15, 8 plus 4 is 17."""
+        """Return the time at which the producers have been active for `loaded_ns` since `instant`.
+
+        With a pause from 10 to 15, 4 units from 8 end at 17: 2 before the pause, and 2 after it.
+        """
+        # `load_times` converts to a clock that stops during pauses, and `history_times` converts back.
         sum_without_idle = self.load_times(np.array([instant])) + loaded_ns
         (real_time,) = self.history_times(sum_without_idle)
         return max(instant, int(real_time))  # adding 0 inside an idle span would give that span's beginning
@@ -127,10 +131,15 @@ class IdleTime:
         return max(0, end - begin) - self.idle_ns(begin, end)
 
     def loaded_spans(self, begin: int, end: int) -> list[Span]:
-        """Return the parts of `[begin, end]` that lie between the producers' pauses (`spans`)."""
-        resumes = [0, *(until for _, until in self.spans)]
-        stops = [*(since for since, _ in self.spans), int(NEVER)]
-        parts = ((max(begin, since), min(end, until)) for since, until in zip(resumes, stops, strict=True))
+        """Return the parts of `[begin, end]` that lie between the producers' pauses (`spans`).
+
+        With a pause from 10 to 15, the span from 8 to 20 gives [(8, 10), (15, 20)].
+        """
+        sending_begins = [0, *(until for _, until in self.spans)]
+        sending_ends = [*(since for since, _ in self.spans), int(NEVER)]
+        parts = (
+            (max(begin, since), min(end, until)) for since, until in zip(sending_begins, sending_ends, strict=True)
+        )
         return [(since, until) for since, until in parts if since < until]
 
     def fills(self, begin: int, end: int) -> bool:
@@ -157,8 +166,9 @@ def idle_time(history: History, span: Phases) -> IdleTime:
     """
     steps = idle_steps(history, span)
     pauses = [(step.inject_end, min(step.heal_end, span.load_end)) for step in steps if step.is_injection_proven]
-    sending_from = max(span.load_begin, _initial_pause_begin(history, pauses))
-    before_load = (0, min(sending_from, span.load_end))
+    # If nothing was sent before the first pause, the time up to that pause is idle too.
+    initial_idle_end = max(span.load_begin, _initial_pause_begin(history, pauses))
+    before_load = (0, min(initial_idle_end, span.load_end))
     return IdleTime(steps, _merge_spans([before_load, *pauses]))
 
 
@@ -193,7 +203,7 @@ def sends_during_idle_step(history: History, step: Window) -> Int:
     """Return the event indices of the sends that began although an idle step had stopped the load.
 
     Only sends count that became due after all hosts had confirmed the step. One that was due earlier may still begin,
-    for example as a part of a transaction.
+    for example as a part of a transaction. The load resumes at `step.heal_begin`.
     """
     sends = history.sends
     due_at = history.intended_times()

@@ -39,7 +39,7 @@ def limit_to_service_periods(
     for recovery in measured:
         added, removed = periods.get(recovery.group, (0, int(NEVER)))  # by default, the whole run
         if removed < NEVER and _is_endless_send_outage(recovery):
-            corrected.append(_ended_with_last_use(recovery, by_group[recovery.group], last_send))
+            corrected.append(_end_outage_at_last_use(recovery, by_group[recovery.group], last_send))
         elif _saw_outage(recovery) or (added <= recovery.possible_begin and recovery.possible_end <= removed):
             corrected.append(recovery)
     return corrected
@@ -56,10 +56,11 @@ def _is_endless_send_outage(recovery: Recovery) -> bool:
     return _saw_outage(recovery) and is_about_sends and recovery.state == RecoveryState.NEVER_BACK
 
 
-def _ended_with_last_use(outage: Recovery, group_sends: ScopeOperations, last_send: int) -> Recovery:
+def _end_outage_at_last_use(outage: Recovery, group_sends: ScopeOperations, last_send: int) -> Recovery:
     """Return the endless outage of a removed broker group as one that ended when producers stopped using the group.
 
-    `last_send` is the time of the run's last send to any group.
+    `last_send` is the time of the run's last send to any group. If the group was used until then, the outage stays
+    endless.
     """
     last_used_at = int(group_sends.end.max())
     if last_used_at > last_send - MIN_OUTAGE_NS:  # producers tried the group until the end, so the outage stays endless

@@ -74,6 +74,7 @@ class GroupSends:
         was still allowed time to start or to recover from a fault (grace period)."""
         span = self._facts.span
         silences = gaps(self._ack_times, span.load_begin, span.load_end, self.allowed_silence_ns)
+        # `_obligations` are the periods in which the group had to serve.
         return grace_excuses(self._facts, self._obligations, silences, self.allowed_silence_ns)
 
     def long_obligations(self) -> list[Obligation]:
@@ -86,10 +87,10 @@ class GroupSends:
 
     def stalls(self) -> Iterator[Stall]:
         """Yield the spans in which the group had to serve, and acknowledged nothing for longer than allowed."""
-        for obligation in self.long_obligations():
-            span = (obligation.begin, obligation.end)
+        for required_period in self.long_obligations():
+            span = (required_period.begin, required_period.end)
             for begin, end in gaps_under_load(self._facts.idle, self._ack_times, span, self.allowed_silence_ns):
-                if stall := self._classify_silence(begin, end):
+                if stall := self._classify_silence(begin, end):  # None if there were too few sends to tell
                     yield stall
 
     def _classify_silence(self, begin: int, end: int) -> Stall | None:
@@ -111,9 +112,9 @@ class GroupSends:
 
         The service may have stopped before `begin`: `onset` is the first send after the last acknowledgement.
         """
-        last_ack = last_before(self._ack_times, begin)
+        last_ack = last_before(self._ack_times, begin)  # 0 if there was none
         onset = int(self._send_times[np.searchsorted(self._send_times, last_ack)])
-        has_ended = bool((self._ack_times >= end).any())
+        has_ended = bool((self._ack_times >= end).any())  # acknowledgements resumed later
         return Stall(self._group, "send", begin, end, count=send_count, has_ended=has_ended, onset=onset)
 
 
@@ -123,9 +124,12 @@ def _strictly_between(sorted_times: Int, begin: int, end: int) -> Int:
 
 
 def _delivery_stalls(facts: Facts, group: str, readers: Readers, allowed_ns: int) -> Iterator[Stall]:
-    """Yield the times longer than `allowed_ns` in which a group had to deliver, and waiting readers got nothing."""
+    """Yield the stalls in which a broker group had to deliver, but its waiting readers got nothing.
+
+    A stall is a gap between deliveries in which the readers waited for longer than `allowed_ns`.
+    """
     delivery_times = readers.got
-    for since, until in _spans_that_owe_deliveries(facts, group):
+    for since, until in _spans_requiring_delivery(facts, group):
         for gap_begin, gap_end in gaps(delivery_times, since, until, allowed_ns):
             waiting_since, backlog = readers.waited(gap_begin, gap_end, allowed_ns)
             if gap_end - waiting_since > allowed_ns:
@@ -153,7 +157,7 @@ def _delivery_stall(group: str, readers: Readers, *, begin: int, end: int, backl
     )
 
 
-def _spans_that_owe_deliveries(facts: Facts, group: str) -> Iterator[Span]:
+def _spans_requiring_delivery(facts: Facts, group: str) -> Iterator[Span]:
     """Yield the time spans in which a replica group must deliver messages, because all clients can reach it.
 
     Pauses of the producers soon after a fault are cut out: nothing new is sent, and redeliveries are not yet due.
@@ -205,14 +209,14 @@ def gaps(done: Int, begin: int, end: int, window: int) -> list[tuple[int, int]]:
 def acknowledgement_and_send_times(facts: Facts, group: str) -> tuple[Int, Int]:
     """Return the sorted times of a group's acknowledgements, and of the sends that may have reached it."""
     answer_events = facts.history.sends.returned  # negative without an answer
-    is_to_group = queues_of(facts, group)[facts.send_queue]
+    is_to_group = queues_of(facts, group)[facts.send_queue]  # turns a mask by queue into a mask by send
     is_success = _successful_sends(facts, group)
     ack_events = answer_events[is_success & is_to_group & (answer_events >= 0)]
     return np.sort(facts.history.events.time[ack_events]), _attempt_times(facts, is_to_group, is_success)
 
 
 def _successful_sends(facts: Facts, group: str) -> Mask:
-    """Mark the sends whose answers show that a broker group was serving.
+    """Mark the sends, to any group, whose answers count as a success by the standard of `group`.
 
     A lone master that is configured to wait for a slave never answers SEND_OK. In such a group a `weak` status, such as
     SLAVE_NOT_AVAILABLE, counts as well.
@@ -235,10 +239,10 @@ def _attempt_times(facts: Facts, is_to_group: Mask, is_success: Mask) -> Int:
 
 
 def queues_of(facts: Facts, group: str) -> Mask:
-    """Return a mask, indexed by queue number, of the queues that a group stores.
+    """Return a mask, indexed by queue number, of the queues that a broker group stores.
 
-    An extra last element serves the index -1, "no queue". It is set in a workload without messages, where no write
-    has a queue.
+    An extra last element serves the index -1, "no queue". It is True only in workloads without messages: their writes
+    have no queue, and count for every group.
     """
     is_in_group = [facts.group_of(number) == group for number in range(len(facts.history.queues))]
     includes_no_queue = not facts.history.meta.traits.sends_messages

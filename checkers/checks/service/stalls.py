@@ -110,11 +110,14 @@ def machine_pause_excuse(facts: Facts, stall: Stall, pauses: Sequence[Span]) -> 
 
 
 def _pauses_that_explain(meta: Meta, stall: Stall, pauses: Sequence[Span]) -> list[Span]:
-    """Return the machine's pauses that overlap a stall; none if the stall is too long even without them."""
+    """Return the pauses of the test machine that explain a stall; [] if they do not explain it.
+
+    They explain it if no part of the stall outside them exceeds the longest allowed silence (`window_s`).
+    """
     grace_ns = round(meta.progress.grace_s * 1e9)  # extends each pause, since an election follows it
     overlapping = [(begin, end) for begin, end in pauses if begin < stall.end and end + grace_ns > stall.begin]
-    excused = merge_spans((begin, end + grace_ns) for begin, end in overlapping)
-    return [] if _has_part_longer_than(stall, meta.progress.window_s, outside=excused) else overlapping
+    pauses_with_grace = merge_spans((begin, end + grace_ns) for begin, end in overlapping)
+    return [] if _has_part_longer_than(stall, meta.progress.window_s, outside=pauses_with_grace) else overlapping
 
 
 def _has_part_longer_than(stall: Stall, seconds: float, outside: Sequence[Span]) -> bool:

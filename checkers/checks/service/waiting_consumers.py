@@ -69,6 +69,7 @@ class Readers:
         has_members = self.consumer_group and not self.history.meta.abilities.consumers_read_in_order
         if not has_members:
             return Members()
+        # `self.queue` has the queue number of each expected message.
         topics = {split_queue(self.history.queues[queue]).topic for queue in np.unique(self.queue).tolist()}
         return members_of(self.history, member_threads(self.history.meta, self.consumer_group, topics))
 
@@ -91,8 +92,8 @@ class Readers:
         """
         requests = self.asked  # the recorded read requests; None for consumers that subscribe
         if requests is not None:
-            available_since = self._available_since(requests.queue, is_undelivered, earliest=begin)
-            return _first_request_in_vain(requests, available_since, until=end, allowed_ns=allowed_ns)
+            available_since = self._oldest_undelivered_times(requests.queue, is_undelivered, earliest=begin)
+            return _start_of_fruitless_requests(requests, available_since, until=end, allowed_ns=allowed_ns)
         # Without recorded requests, the wait begins with the oldest undelivered message.
         oldest_due_at = int(self.acked[is_undelivered].min())  # `acked`: when each message became deliverable
         since = min(max(begin, oldest_due_at), end)
@@ -101,14 +102,14 @@ class Readers:
     def _have_all_members_waited(self, begin: int, end: int, allowed_ns: int) -> bool:
         """Tell whether every consumer waited for longer than `allowed_ns` in a span. All must have, since a message may
         be meant for any one of them."""
-        time_in_polls_ns = min(self._members.asking_ns(begin, end))
-        first_to_last_empty_poll_ns = min(self._members.in_vain_ns(begin, end))
-        if time_in_polls_ns > allowed_ns:
+        least_polling_ns = min(self._members.asking_ns(begin, end))
+        least_empty_streak_ns = min(self._members.in_vain_ns(begin, end))  # from first to last empty poll
+        if least_polling_ns > allowed_ns:
             return True
         # Repeated empty polls count as one wait, unless the consumer hardly polled at all.
-        return first_to_last_empty_poll_ns > allowed_ns and time_in_polls_ns >= STALL_THRESHOLD_NS
+        return least_empty_streak_ns > allowed_ns and least_polling_ns >= STALL_THRESHOLD_NS
 
-    def _available_since(self, queues: Int, undelivered: Mask, earliest: int) -> Int:
+    def _oldest_undelivered_times(self, queues: Int, undelivered: Mask, earliest: int) -> Int:
         """Return for each of `queues` when its oldest undelivered message became available, but no time before
         `earliest`. A queue without such a message gets NEVER."""
         queue_by_message = self.queue
@@ -124,7 +125,7 @@ def _earliest_by_key(times: Int, keys: Int, key_count: int) -> Int:
     return earliest
 
 
-def _first_request_in_vain(requests: Questions, available_since: Int, until: int, allowed_ns: int) -> int:
+def _start_of_fruitless_requests(requests: Questions, available_since: Int, until: int, allowed_ns: int) -> int:
     """Return since when read requests failed to get an available message; `until` if they did not.
 
     Either one request hung for over `allowed_ns`, or several came back empty. Nothing was delivered before `until`.
@@ -134,18 +135,20 @@ def _first_request_in_vain(requests: Questions, available_since: Int, until: int
     has_hung = (requests.end - waiting_since > allowed_ns) & (available_since < until)
     came_back_empty = (requests.begin >= available_since) & (requests.end < until)
     # Empty answers count only if they are spread over time, since a single burst may just have come too early.
-    stayed_empty = _are_far_apart(requests.begin[came_back_empty], allowed_ns)
+    stayed_empty = _are_spread_over_time(requests.begin[came_back_empty], allowed_ns)
     return int(waiting_since[has_hung | (came_back_empty & stayed_empty)].min(initial=until))
 
 
-def _are_far_apart(times: Int, allowed_ns: int) -> bool:
-    """Tell whether the first and the last of the times are at least the share `AGAIN` of `allowed_ns` apart."""
-    return len(times) > 0 and int(times.max() - times.min()) >= AGAIN * allowed_ns
+def _are_spread_over_time(request_times: Int, allowed_wait_ns: int) -> bool:
+    """Tell whether requests are more than one burst: they span at least the fraction `AGAIN` of the allowed wait."""
+    return len(request_times) > 0 and int(request_times.max() - request_times.min()) >= AGAIN * allowed_wait_ns
 
 
 def readers_of(facts: Facts, of_group: Mask) -> list[Readers]:
-    """Return the readers of one broker group, whose queues `of_group` marks: one item for each consumer group, and one
-    for all other readers together."""
+    """Return the readers of one broker group. `of_group` is a mask of its queues.
+
+    Each consumer group is one item. All other readers together are one more, unless the run recorded transactions.
+    """
     history = facts.history
     readers = [
         _readers(facts, of_group, reads_of(history, name), consumer_group=name) for name in history.meta.consumer_groups
@@ -179,7 +182,10 @@ def reads_under_load(facts: Facts) -> Mask:
 
 
 def _may_still_exist(facts: Facts) -> Mask:
-    """Mark the sends whose messages are neither lost, nor missing after a fault that may have taken them."""
+    """Mark the sends whose messages a broker may still have: all but the lost ones.
+
+    A missing message whose loss is not proven is marked only if it was sent after all faults.
+    """
     may_exist = np.ones(len(facts.history.sends), dtype=bool)
     for lost_rows in (facts.lost.never_read_sends, facts.lost.read_then_lost_sends):
         may_exist[lost_rows] = False
@@ -203,7 +209,9 @@ def _readers(facts: Facts, is_group_queue: Mask, own_reads: Mask, consumer_group
     history = facts.history
     delivered_in_load_at, delivered_at = _first_deliveries(facts, is_group_queue, own_reads, consumer_group)
     was_delivered = delivered_at < NEVER  # by message, including the time after the load
-    owed_sends, owed_queues = _owed_sends(facts, is_group_queue, consumer_group, was_delivered[history.sends.value])
+    expected_sends, expected_queues = _sends_to_deliver(
+        facts, is_group_queue, consumer_group, was_delivered[history.sends.value]
+    )
     is_request = own_reads & reads_under_load(facts) & is_group_queue[history.reads.queue]
     is_read_by_offset = is_request & _nonempty_offset_reads(history)
     return Readers(
@@ -212,9 +220,9 @@ def _readers(facts: Facts, is_group_queue: Mask, own_reads: Mask, consumer_group
         got=_progress_times(history, delivered_in_load_at, is_read_by_offset),  # the times of all deliveries
         last_got=int(delivered_at[was_delivered].max(initial=-1)),
         # For each message that they should get: its queue, when it became deliverable, and when it first arrived.
-        queue=owed_queues,
-        acked=ready_times(history)[owed_sends],
-        first=delivered_in_load_at[history.sends.value[owed_sends]],
+        queue=expected_queues,
+        acked=ready_times(history)[expected_sends],
+        first=delivered_in_load_at[history.sends.value[expected_sends]],
         asked=_recorded_requests(facts, polls=is_request & (history.reads.kind != HANDLE)),
         usual_ns=_usual_read_ns(history, is_read_by_offset),
     )
@@ -226,11 +234,14 @@ def _first_deliveries(
     """Return for each message when a wanted read first got it from a wanted queue: during the load, and at all."""
     history = facts.history
     entries = history.entries  # a row for each message that a read returned
-    is_wanted = (
+    # `value` is the message number, or -1 if the message is unreadable.
+    is_wanted_entry = (
         is_wanted_read[entries.read] & (entries.value >= 0) & is_wanted_queue[_entry_queues(history, consumer_group)]
     )
     is_under_load = reads_under_load(facts)[entries.read]
-    return first_delivery_times(history, is_wanted & is_under_load), first_delivery_times(history, is_wanted)
+    return first_delivery_times(history, is_wanted_entry & is_under_load), first_delivery_times(
+        history, is_wanted_entry
+    )
 
 
 def _nonempty_offset_reads(history: History) -> Mask:
@@ -269,28 +280,29 @@ def first_delivery_times(history: History, marked: Mask) -> Int:
     return _earliest_by_key(delivered_ns, keys=entries.value[marked], key_count=len(history.values))
 
 
-def _owed_sends(facts: Facts, is_wanted_queue: Mask, consumer_group: str, was_delivered: Mask) -> tuple[Int, Int]:
+def _sends_to_deliver(facts: Facts, is_wanted_queue: Mask, consumer_group: str, was_delivered: Mask) -> tuple[Int, Int]:
     """Return the rows and the queues of the acknowledged sends that readers should get from the wanted queues.
 
     Lost and skipped messages are left out, since other checks report them.
     """
     history = facts.history
     queue_by_send = delivering_queues(history, facts.send_queue, consumer_group)
-    was_stored = facts.is_acknowledged_by_send & (_may_still_exist(facts) | was_delivered)
-    rows = np.flatnonzero(was_stored & is_wanted_queue[queue_by_send] & history.sends.is_from_workload)
-    if consumer_group:
+    is_acknowledged_and_kept = facts.is_acknowledged_by_send & (_may_still_exist(facts) | was_delivered)
+    rows = np.flatnonzero(is_acknowledged_and_kept & is_wanted_queue[queue_by_send] & history.sends.is_from_workload)
+    if consumer_group:  # "" stands for readers outside any group
         rows = _subscribed_and_not_skipped(history, consumer_group, rows, queue_by_send, was_delivered)
     return rows, queue_by_send[rows]
 
 
 def _subscribed_and_not_skipped(
-    history: History, consumer_group: str, send_rows: Int, queue_by_send: Int, was_delivered: Mask
+    history: History, consumer_group: str, send_rows: Int, queue_by_send: Int, was_delivered_by_send: Mask
 ) -> Int:
     """Return those of the sends to which a consumer group subscribes, without those that it skipped for later ones."""
-    subscribed: Int = send_rows[subscribed_sends(history, consumer_group)[send_rows]]
-    got_later_message = passed_by_consumers(history, queue_by_send, subscribed, consumer_group) < NEVER
-    was_skipped: Mask = got_later_message & ~was_delivered[subscribed]
-    return subscribed[~was_skipped]
+    subscribed_rows: Int = send_rows[subscribed_sends(history, consumer_group)[send_rows]]
+    # `passed_by_consumers` gives the time at which the group first got a later message of the same queue.
+    got_later_message = passed_by_consumers(history, queue_by_send, subscribed_rows, consumer_group) < NEVER
+    was_skipped: Mask = got_later_message & ~was_delivered_by_send[subscribed_rows]
+    return subscribed_rows[~was_skipped]
 
 
 def _usual_read_ns(history: History, marked: Mask) -> int:

@@ -22,7 +22,11 @@ _SOURCES: Final = {
 
 
 def crash_excuse(facts: Facts, outcome: CrashOutcome, ground: Ground) -> Excuse:
-    """Return the verdict's record of why damage after a crash (`outcome`) is no violation. `ground` is the reason."""
+    """Return the verdict's record (`Excuse`) of why a failed start, lost topic or lost consumer group is no violation.
+
+    `outcome` is that damage, and `ground` the reason to accept it. If the reason is an operator's command, the record
+    blames the command instead of the crash.
+    """
     crash = outcome.crash
     excuse = Excuse(
         kind=ExcuseKind.CRASH_DAMAGE,
@@ -40,8 +44,8 @@ def _blamed_on_command(facts: Facts, outcome: CrashOutcome, excuse: Excuse) -> E
     Its evidence is the earlier events in which a command deleted the topic. Without any, the crash remains a possible
     cause (`rivals`).
     """
-    deletion_indices = [effect.evidence for effect in command_effects(facts) if effect.is_deletion]
-    earlier_deletions = [index for index in deletion_indices if index < outcome.index]
+    deletion_events = [effect.evidence for effect in command_effects(facts) if effect.is_deletion]
+    earlier_deletions = [index for index in deletion_events if index < outcome.index]
     other_possible_causes = () if earlier_deletions else (outcome.crash.fault,)
     return replace(
         excuse, kind=ExcuseKind.COMMAND, evidence=(*earlier_deletions, *excuse.evidence), rivals=other_possible_causes

@@ -122,7 +122,7 @@ def _report_no_effect(facts: Facts, findings: Findings, fault: Window) -> None:
 
 def _report_hidden_losses(facts: Facts, findings: Findings, fault: Window) -> None:
     """Report a fault whose losses cannot be told from the removals that an operator's command was allowed to make."""
-    count = _count_removable_at_risk(facts, fault)
+    count = _count_losses_hidden_by_commands(facts, fault)
     if count:
         text = (
             f"{fault.title} at {seconds_text(fault.inject_begin)} may have cost up to {count:,} of the messages that "
@@ -131,12 +131,12 @@ def _report_hidden_losses(facts: Facts, findings: Findings, fault: Window) -> No
         findings.found(_undecided_fault(HIDDEN_BY_COMMAND, text, fault))
 
 
-def _count_removable_at_risk(facts: Facts, fault: Window) -> int:
-    """Count the acknowledged messages that either this fault or an operator's command may have removed."""
-    is_ambiguous_by_message = facts.retention.by_commands.hidden.get(fault.id)
-    if is_ambiguous_by_message is None:  # no command hides a loss by this fault
+def _count_losses_hidden_by_commands(facts: Facts, fault: Window) -> int:
+    """Count the acknowledged messages whose loss by a fault would be hidden, since a command may have deleted them."""
+    is_hidden_by_message = facts.retention.by_commands.hidden.get(fault.id)
+    if is_hidden_by_message is None:  # no command hides a loss by this fault
         return 0
-    return int(np.count_nonzero(facts.logs.is_acknowledged_by_value & is_ambiguous_by_message))
+    return int(np.count_nonzero(facts.logs.is_acknowledged_by_value & is_hidden_by_message))
 
 
 def _report_nothing_at_risk(facts: Facts, findings: Findings) -> None:
@@ -284,7 +284,7 @@ def _report_contradiction(facts: Facts, findings: Findings, fault: Window) -> No
     on answering."""
     if not fault.is_injection_proven:
         return
-    contradiction = _contradiction(facts, fault)
+    contradiction = _find_impossible_activity(facts, fault)
     if contradiction is not None:
         description, events = contradiction
         text = (
@@ -298,6 +298,7 @@ def _report_idle_consumers(facts: Facts, findings: Findings) -> None:
     """Report the faults aimed at consumers as ineffective, unless one of them hit a host that had already handled or
     acknowledged a message."""
     history = facts.history
+    # `fault.asked` is the target as the plan names it.
     consumer_faults = [fault for fault in facts.windows if "consumer" in fault.asked and absent_hosts(history, fault)]
     are_client_hosts_recorded = bool(history.lab(EVENT))
     if consumer_faults and are_client_hosts_recorded and not _any_hit_working_consumer(facts, consumer_faults):
@@ -320,9 +321,11 @@ def _any_hit_working_consumer(facts: Facts, faults: Sequence[Window]) -> bool:
 
 
 def _report_disk_fault_without_data(facts: Facts, findings: Findings, fault: Window) -> None:
-    """Report a disk fault that may have hit no data. It acts only on the folder `node.store`, and the broker may keep
-    its data elsewhere."""
-    is_disk_fault = fault.has(*LOSES_DATA, *HARMS_STORE)
+    """Report a disk fault that may have hit no data, and so may have tested nothing.
+
+    Disk faults act only on a node's configured data folder, and the broker may keep its data elsewhere.
+    """
+    is_disk_fault = fault.has(*LOSES_DATA, *HARMS_STORE)  # any of these effects
     if not (is_disk_fault and fault.is_injection_proven):
         return
     reason, evidence = _why_data_was_missed(facts, fault.targets)
@@ -336,16 +339,16 @@ def _why_data_was_missed(facts: Facts, targets: Sequence[str]) -> tuple[str, tup
     """Return why a disk fault on these nodes may have reached no data, and the indices of the events that show it.
     The reason is "" if there is no such doubt."""
     empty_reports = facts.history.lab("stores-empty")
-    if empty_reports:
+    if empty_reports:  # no node had data, so the targets had none either
         return "reached no data: node.store is empty on every node at the end", (empty_reports[-1].index,)
     may_store_elsewhere = facts.history.meta.abilities.stores_need_evidence
-    return _doubt_after_inspection(facts.history, targets) if may_store_elsewhere else ("", ())
+    return _why_data_is_unconfirmed(facts.history, targets) if may_store_elsewhere else ("", ())
 
 
-def _doubt_after_inspection(history: History, targets: Sequence[str]) -> tuple[str, tuple[int, ...]]:
-    """Return a complaint if nothing shows that a disk fault's `targets` had data, and the event indices to cite.
+def _why_data_is_unconfirmed(history: History, targets: Sequence[str]) -> tuple[str, tuple[int, ...]]:
+    """Return (reason, event indices) if nothing confirms that a disk fault's `targets` had data to lose.
 
-    The lab's last inspection of the data folders decides. The complaint is "" if all is well.
+    The lab's last inspection of the data folders (a "stores" event) decides. The reason is "" if there is no objection.
     """
     meta = history.meta
     inspections = history.lab("stores")
@@ -356,12 +359,12 @@ def _doubt_after_inspection(history: History, targets: Sequence[str]) -> tuple[s
     return (_NO_EVIDENCE_OF_DATA if should_have_data else ""), ()
 
 
-def _missing_data_text(meta: Meta, targets: Sequence[str], event_value: Any) -> str:
+def _missing_data_text(meta: Meta, targets: Sequence[str], raw_inspection: Any) -> str:
     """Return a complaint if an inspection of the data folders found nothing on a disk fault's targets; otherwise "".
 
     If the targets include brokers, only those count.
     """
-    inspection = event_value if isinstance(event_value, dict) else {}
+    inspection = raw_inspection if isinstance(raw_inspection, dict) else {}
     brokers = _brokers_among(meta, targets)
     nodes = brokers or [node for node in targets if meta.stores_data(node)]
     if not nodes or any(_has_data(meta, node, inspection, is_broker=bool(brokers)) for node in nodes):
@@ -392,18 +395,20 @@ def _brokers_among(meta: Meta, nodes: Sequence[str]) -> list[str]:
     return [node for node in nodes if meta.group_of_node(node) or meta.role_of(node) in broker_roles]
 
 
-def _has_data(meta: Meta, node: str, stores: dict[str, Any], *, is_broker: bool) -> bool:
-    """Tell whether an inspection of the data folders (`stores`) found data on a node. If the node was down and could
-    not be inspected, data on another node of its kind counts."""
-    nodes_with_data = as_strings(stores.get("with_messages" if is_broker else "with_data"))
-    if node in as_strings(stores.get("asked")):
+def _has_data(meta: Meta, node: str, inspection: dict[str, Any], *, is_broker: bool) -> bool:
+    """Tell whether an inspection of the data folders found data on a node. On a broker, only messages count.
+
+    If the node was not inspected ("asked"), data on another node of the same kind counts instead.
+    """
+    nodes_with_data = as_strings(inspection.get("with_messages" if is_broker else "with_data"))
+    if node in as_strings(inspection.get("asked")):
         return node in nodes_with_data
     if is_broker:
         return bool(nodes_with_data)
     return meta.role_of(node) in map(meta.role_of, nodes_with_data)
 
 
-def _contradiction(facts: Facts, fault: Window) -> tuple[str, tuple[int, ...]] | None:
+def _find_impossible_activity(facts: Facts, fault: Window) -> tuple[str, tuple[int, ...]] | None:
     """Look for activity that a fault should have made impossible, such as an answer from a killed node or across a
     network cut. Returns a description of the first case and the indices of its events, or None."""
 

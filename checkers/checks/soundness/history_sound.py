@@ -234,10 +234,12 @@ def _check_send_times(facts: Facts, findings: Findings) -> None:
 
 
 def _check_final_silence(facts: Facts, sent_at: Int, findings: Findings) -> None:
-    """Leave the check undecided if the last send began longer before the end of the load than timeouts can explain.
-    Planned idle time does not count."""
+    """Leave the check undecided if the producers stopped sending long before the load ended.
+
+    They may be silent for two operation timeouts plus the margin `SILENT_NS`. Planned pauses do not count.
+    """
     meta = facts.history.meta
-    are_sends_required = meta.gate_values().send_ok > 0
+    are_sends_required = meta.gate_values().send_ok > 0  # the configured minimum of acknowledged sends
     silent_ns = facts.idle.non_idle_ns(begin=int(sent_at.max(initial=0)), end=facts.span.load_end)
     allowed_ns = 2 * meta.operation_timeout_ns + SILENT_NS  # the load ends only when the last answer has come
     if are_sends_required and len(sent_at) and silent_ns > allowed_ns:
@@ -290,12 +292,12 @@ def send_groups(facts: Facts) -> Int:
 
 
 def warm_up_end(facts: Facts) -> int:
-    """Return when the undisturbed first part of the load ended, which is at the first fault; NEVER without one.
+    """Return when the warm-up ended: at the first fault after the load's first message, or NEVER without one.
 
-    Faults that began before the load's first message are skipped, and so are those that overlap them.
+    Earlier faults are skipped, and so is any fault that begins while a skipped one is still active.
     """
     skipped_faults_end = -1
-    for fault in facts.windows:
+    for fault in facts.windows:  # in the order of injection
         if fault.inject_begin >= max(facts.idle.first_load, skipped_faults_end):
             return fault.inject_begin
         skipped_faults_end = max(skipped_faults_end, fault.heal_end if fault.heal_seen else fault.inject_end)
@@ -305,6 +307,7 @@ def warm_up_end(facts: Facts) -> int:
 def recovers_while_idle(facts: Facts) -> bool:
     """Tell whether the producers were paused from the last fault's end on, so that no send can show the recovery."""
     last_fault_end = last_change(facts)
+    # `idle.fills` tells whether the producers' pauses cover a span.
     return last_fault_end is not None and facts.idle.fills(last_fault_end, facts.span.load_end)
 
 
@@ -385,12 +388,15 @@ def _require_sends_around_faults(facts: Facts, is_acknowledged: Mask, require: _
 
 
 def _require_sends_before_faults(facts: Facts, group: str, sent_at: Int, require: _ThresholdCheck) -> None:
-    """Require that enough of a group's acknowledged sends, which began at `sent_at`, came before the first fault."""
+    """Require that enough of a group's acknowledged sends, which began at `sent_at`, came before the first fault.
+
+    `require` reports a count that is below its minimum. "warm_send_ok" is the name of this configurable minimum.
+    """
     meta = facts.history.meta
-    count, period = _count_warm_up_sends(facts, group, sent_at)
-    required = required_sends(meta, group, meta.gate_values().warm_send_ok)
-    message = f"{period} only {count} sends to {group} were {meta.words.acknowledged}; {required:g} are needed"
-    require(f"warm_send_ok {group}", actual=count, required=required, message=message)
+    count, period_text = _count_warm_up_sends(facts, group, sent_at)
+    minimum = required_sends(meta, group, meta.gate_values().warm_send_ok)
+    message = f"{period_text} only {count} sends to {group} were {meta.words.acknowledged}; {minimum:g} are needed"
+    require(f"warm_send_ok {group}", actual=count, required=minimum, message=message)
 
 
 def _count_warm_up_sends(facts: Facts, group: str, sent_at: Int) -> tuple[int, str]:
@@ -492,7 +498,10 @@ def _require_attempts(facts: Facts, require: _ThresholdCheck) -> None:
 
 
 def _attempts_by_fault(facts: Facts, required: float) -> Iterator[tuple[Window, int]]:
-    """Yield each fault under load with the number of sends and reading calls that clients attempted during it."""
+    """Yield each fault under load with the number of sends and reading calls that clients attempted during it.
+
+    `required` is the minimum per fault. Below it, the sends that blocked clients could not begin are estimated.
+    """
     waits = ClientWaits(facts)
     read_times = facts.history.events.time[_indices_of_reading_calls(facts.history)]
     for fault in _faults_under_load(facts):
@@ -501,10 +510,13 @@ def _attempts_by_fault(facts: Facts, required: float) -> Iterator[tuple[Window, 
 
 
 def _count_attempted_sends(waits: ClientWaits, fault: Window, required: float) -> int:
-    """Count the sends during a fault. If they are fewer than `required`, clients may have been blocked waiting for
-    answers, so the estimate of the sends that this prevented (`held_back`) counts if it is higher."""
-    made = waits.under_way(fault)
-    return max(made, waits.held_back(fault)) if made < required else made
+    """Count the sends that clients made during a fault, or would have made.
+
+    Clients that wait for answers cannot send. So a count below `required` is raised to the estimated number of
+    prevented sends (`held_back`).
+    """
+    actual_count = waits.under_way(fault)
+    return max(actual_count, waits.held_back(fault)) if actual_count < required else actual_count
 
 
 CHECKER: Final = Checker(

@@ -54,14 +54,14 @@ def check_process_health(facts: Facts) -> Record:
 def _report_crash_damage(facts: Facts, start_failures: Sequence[FailedStart], findings: Findings) -> None:
     """Report the nodes that failed to start, and the topics and consumer groups that vanished in a crash. Where the
     plan or the settings justify that, also record the justification (excuse)."""
-    outcomes = crash_outcomes(facts)
-    excused_starts = _excuses_of_starts(facts, outcomes)
+    damages = crash_outcomes(facts)
+    excuse_by_start_event = _excuses_of_starts(facts, damages)
     for failure in start_failures:
-        findings.found(_failed_start(facts, failure, excuse=excused_starts.get(failure.index, "")))
-    for outcome in outcomes:
-        if outcome.finding != FAILED_START:  # those were reported above
-            findings.found(_vanished(facts, outcome))
-    findings.excuses.extend(_accepted_excuses(facts, outcomes, excused_starts))
+        findings.found(_failed_start(facts, failure, excuse=excuse_by_start_event.get(failure.index, "")))
+    for damage in damages:
+        if damage.finding != FAILED_START:  # those were reported above
+            findings.found(_vanished_metadata_anomaly(facts, damage))
+    findings.excuses.extend(_accepted_excuses(facts, damages, excuse_by_start_event))
 
 
 def _accepted_excuses(
@@ -72,8 +72,8 @@ def _accepted_excuses(
     A failed start qualifies only if the index of its event is in `excused_starts`.
     """
     for outcome in outcomes:
-        is_rejected = outcome.finding == FAILED_START and outcome.index not in excused_starts
-        if outcome.excuse is not None and not is_rejected:
+        is_unexcused_start = outcome.finding == FAILED_START and outcome.index not in excused_starts
+        if outcome.excuse is not None and not is_unexcused_start:
             yield crash_excuse(facts, outcome, outcome.excuse)
 
 
@@ -90,13 +90,13 @@ def _report_exits(facts: Facts, findings: Findings) -> list[FailedStart]:
     failed_start_by_process = {(failure.node, str(failure.pid)): failure for failure in failed_starts(facts.history)}
     for node, event in _unintended_exits(facts):
         process = (node, str(_fields(event).get("pid")))
-        has_machine_fault = _is_explained(facts, node, event.time, effects=HARMS_MACHINE)
-        if has_machine_fault or _fields(event).get("signal") == "SIGKILL":
+        has_disk_or_resource_fault = _is_explained(facts, node, event.time, effects=HARMS_MACHINE)
+        if has_disk_or_resource_fault or _fields(event).get("signal") == "SIGKILL":
             failed_start_by_process.pop(process, None)
         # `ending` is the exit code or signal. It is "" if the start only hung, so that the exit is a separate finding.
         is_reported_as_failed_start = process in failed_start_by_process and failed_start_by_process[process].ending
         if not is_reported_as_failed_start:
-            findings.found(_exit_anomaly(facts, node, event, has_machine_fault))
+            findings.found(_exit_anomaly(facts, node, event, has_disk_or_resource_fault))
     return list(failed_start_by_process.values())
 
 
@@ -109,7 +109,10 @@ def _unintended_exits(facts: Facts) -> Iterator[tuple[str, Event]]:
 
 
 def _was_stopped_by_lab(facts: Facts, node: str, exit_event: Event) -> bool:
-    """Tell whether a node's exit was intended. If the event does not say, it was if a fault was stopping the node."""
+    """Tell whether the lab intended a node's exit.
+
+    The event's field "expected" decides. Without it, an exit is intended during a fault that stops the node (`DEADLY`).
+    """
     expected = _fields(exit_event).get("expected")
     if expected is None:
         return _is_explained(facts, node, exit_event.time, DEADLY)
@@ -164,13 +167,19 @@ def _excuses_of_starts(facts: Facts, outcomes: Sequence[CrashOutcome]) -> dict[i
     return {outcome.index: excuse_text(outcome) for outcome in excused}
 
 
-def _vanished(facts: Facts, outcome: CrashOutcome) -> Anomaly:
+def _vanished_metadata_anomaly(facts: Facts, outcome: CrashOutcome) -> Anomaly:
     """Return the finding for a topic or consumer group that was gone after a crash; only a note if it is excused."""
     severity = Severity.VIOLATION if outcome.excuse is None else Severity.NOTE
-    ops = (outcome.index,)
+    cited_events = (outcome.index,)
     text = f"{vanished_text([outcome], facts.history.meta.words)} {excuse_text(outcome)}".rstrip()
     return Anomaly(
-        str(outcome.finding), severity, text, scope=outcome.crash.node, ops=ops, core=ops, fault=outcome.crash.fault
+        str(outcome.finding),
+        severity,
+        text,
+        scope=outcome.crash.node,
+        ops=cited_events,
+        core=cited_events,
+        fault=outcome.crash.fault,
     )
 
 
@@ -210,7 +219,10 @@ def _recent_fault(facts: Facts, time: int) -> str:
 
 
 def _recovered_at(fault: Window, node_starts: Sequence[tuple[str, int, int]]) -> int:
-    """Return when a fault was over, and the nodes that its healing had started were ready."""
+    """Return when a fault was over, and the nodes that its healing had started were ready.
+
+    `node_starts` has (node, started at, ready at) for each start.
+    """
     is_never_healed = fault.permanent and not fault.heal_seen
     fault_end = fault.inject_end if is_never_healed else fault.heal_end
     ready_times = [ready_at for _, started_at, ready_at in node_starts if started_at == fault.heal_end]

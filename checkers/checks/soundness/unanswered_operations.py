@@ -58,11 +58,11 @@ def unanswered_outside_faults(facts: Facts) -> tuple[Int, int]:
     The result is for the set with the worst share: all operations, the sends, or the sends before the first fault. So
     neither many reads nor many faults hide a broker that leaves sends unanswered.
     """
-    invoked, outcome, _ = operations(facts.history)
-    is_undisturbed, send_subsets = _undisturbed_operations(facts, invoked)
-    is_unanswered = is_undisturbed & _got_no_answer(facts.history.reads, invoked, outcome)
-    worst_set = _set_with_most_unanswered(is_unanswered, whole=is_undisturbed, subsets=send_subsets)
-    return invoked[is_unanswered & worst_set], int(np.count_nonzero(worst_set))
+    invocation_events, outcome, _ = operations(facts.history)
+    is_undisturbed, send_subsets = _undisturbed_operations(facts, invocation_events)
+    is_unanswered = is_undisturbed & _got_no_answer(facts.history.reads, invocation_events, outcome)
+    is_in_worst_set = _set_with_most_unanswered(is_unanswered, whole=is_undisturbed, subsets=send_subsets)
+    return invocation_events[is_unanswered & is_in_worst_set], int(np.count_nonzero(is_in_worst_set))
 
 
 def _undisturbed_operations(facts: Facts, invoked: Int) -> tuple[Mask, list[Mask]]:
@@ -78,8 +78,8 @@ def _undisturbed_operations(facts: Facts, invoked: Int) -> tuple[Mask, list[Mask
     # A queue without offsets must first take back the previous reader's messages, so a final read (drain) may time out.
     # That is ignored if its retry succeeded.
     if not history.meta.abilities.has_positions:
-        is_undisturbed &= ~np.isin(invoked, _repeated_drains(history.reads))
-    return is_undisturbed, _send_subsets(facts, invoked, ended_at, is_send=is_undisturbed & is_send)
+        is_undisturbed &= ~np.isin(invoked, _final_reads_retried_successfully(history.reads))
+    return is_undisturbed, _early_and_all_send_masks(facts, invoked, ended_at, is_send=is_undisturbed & is_send)
 
 
 def _end_times(history: History, invoked: Int) -> Int:
@@ -88,10 +88,10 @@ def _end_times(history: History, invoked: Int) -> Int:
     return np.where(completions >= 0, history.events.time[completions], NEVER)
 
 
-def _send_subsets(facts: Facts, invoked: Int, ended_at: Int, is_send: Mask) -> list[Mask]:
+def _early_and_all_send_masks(facts: Facts, invocation_events: Int, ended_at: Int, is_send: Mask) -> list[Mask]:
     """Return two masks of the sends after the first acknowledgement: those that ended before any fault, and all."""
     first_fault_at = min((fault.inject_begin for fault in disturbing_steps(facts)), default=int(NEVER))
-    is_counted = is_send & _began_after_first_acknowledgement(facts, invoked)
+    is_counted = is_send & _began_after_first_acknowledgement(facts, invocation_events)
     return [is_counted & (ended_at < first_fault_at), is_counted]
 
 
@@ -132,10 +132,10 @@ def _is_outside_faults(facts: Facts, invoked: Int, end: Int, is_send: Mask) -> M
 
 
 def _minus_recovery_time(facts: Facts, times: Int, is_send: Mask) -> Int:
-    """Move each operation's time back by the time that the cluster is allowed for a recovery.
+    """Subtract the allowed recovery time from each operation's time.
 
-    Sends skip the producers' pauses, since producers learn of a fault only by sending: with a pause from 10 to 15, 17
-    minus 4 is 8.
+    For sends, the producers' pauses do not count, since producers learn of a fault only by sending. With a pause from
+    10 to 15, going back 4 from 17 gives 8: 2 after the pause, and 2 before it.
     """
     recovery_ns = facts.history.meta.recovery_ns
     earlier = times - recovery_ns
@@ -144,13 +144,14 @@ def _minus_recovery_time(facts: Facts, times: Int, is_send: Mask) -> Int:
     return np.where(is_send, np.minimum(earlier, earlier_skipping_idle), earlier)
 
 
-def _repeated_drains(reads: Reads) -> Int:
+def _final_reads_retried_successfully(reads: Reads) -> Int:
     """Return the invocation events of the final reads (drains) that got no answer (INFO), but succeeded on a retry.
 
-    That is normal for a queue without offsets, which must first take back the messages of the previous reader.
+    That is normal for a queue without offsets, which must first take back the messages of the previous reader. Each
+    queue is read twice, and `round` numbers these passes.
     """
-    attempt = reads.queue.astype(np.int64) * 256 + reads.round  # one key for each pair of queue and round
+    queue_and_round = reads.queue.astype(np.int64) * 256 + reads.round  # one key for each pair of queue and round
     is_drain = reads.kind == DRAIN
-    has_succeeded = np.isin(attempt, attempt[is_drain & (reads.type == OK)])
-    repeated: Int = reads.invoked[is_drain & (reads.type == INFO) & has_succeeded].astype(np.int64)
-    return repeated
+    has_succeeded = np.isin(queue_and_round, queue_and_round[is_drain & (reads.type == OK)])
+    invocations: Int = reads.invoked[is_drain & (reads.type == INFO) & has_succeeded].astype(np.int64)
+    return invocations
