@@ -41,17 +41,40 @@ def _has_messages(reads: Reads) -> Mask:
     return reads.stop > reads.start
 
 
-def _follows_removal(facts: Facts, entries: Int) -> Mask:
-    """Mark the delivered messages (`entries`) whose predecessor in the log may have been deleted before the delivery.
+def _follows_removal(facts: Facts, entries: Int, gap_starts: Int) -> Mask:
+    """Mark the entries (messages that reads returned) that follow a gap which a retention limit or an operator's
+    command explains: its last message may have been removed by then, and no other is known to have been there.
 
-    A retention limit or an operator's command then explains a gap before the message.
+    `gap_starts` has the first log row of each gap, which is in the entry's queue; -1 if there is no gap.
     """
     if not _may_remove_messages(facts) or not len(facts.logs.value):
-        return np.zeros(len(entries), dtype=bool)  # nothing deletes messages, or the logs are empty
-    predecessors = _values_of_previous_rows(facts, facts.logs.row_by_entry[entries])  # message numbers; -1: none
-    earliest_removal_ns = facts.retention.perhaps_gone[predecessors]  # times; meaningless for -1, masked below
-    has_predecessor: Mask = predecessors >= 0
-    return has_predecessor & (earliest_removal_ns <= read_times_ns(facts.history, entries))
+        return np.zeros(len(entries), dtype=bool)
+    gap_stops = facts.logs.row_by_entry[entries]
+    read_ns = read_times_ns(facts.history, entries)
+    last_values = np.where(gap_starts >= 0, _values_of_previous_rows(facts, gap_stops), -1)
+    is_explained: Mask = (last_values >= 0) & (facts.retention.perhaps_gone[last_values] <= read_ns)
+    groups = facts.history.reads.group[facts.history.entries.read[entries]]
+    for group in np.unique(groups[is_explained]).tolist():
+        owed_until_ns = _owed_until_ns(facts, group)
+        for gap in np.flatnonzero(is_explained & (groups == group)).tolist():
+            is_explained[gap] = (owed_until_ns[gap_starts[gap] : gap_stops[gap]] <= read_ns[gap]).all()
+    return is_explained
+
+
+def _owed_until_ns(facts: Facts, group: int) -> Int:
+    """Return for each log row until when a reader of a consumer group (-1: of none) must not skip it, or else -1.
+
+    Times of removal are known by value, so they prove nothing about one of several copies of a message.
+    """
+    logs = facts.logs
+    is_owed = logs.keeps_offset_by_row & (logs.value >= 0)
+    copies_by_value = np.bincount(logs.value[is_owed], minlength=len(facts.history.values))
+    is_owed &= copies_by_value[logs.value] == 1
+    if facts.history.meta.claims.consuming_removes:
+        is_owed &= ~_is_consumed_by_row(facts)
+    if group >= 0 and facts.history.meta.traits.routes:
+        is_owed &= ~_is_rejected_by_filter(facts, facts.history.groups[group])
+    return np.where(is_owed, facts.retention.perhaps_gone[logs.value], -1)
 
 
 def _may_remove_messages(facts: Facts) -> bool:
@@ -71,12 +94,16 @@ def _follows_consumed(facts: Facts, entries: Int) -> Mask:
     `history.entries` has a row for each delivered message, and `entries` are the rows just after the gaps. Nothing is
     marked in a system that keeps consumed messages.
     """
-    history = facts.history
-    if not history.meta.claims.consuming_removes:
+    if not facts.history.meta.claims.consuming_removes:
         return np.zeros(len(entries), dtype=bool)
-    is_read_by_group = history.reads.group[history.entries.read] >= 0  # by delivered message; -1: no group
-    is_consumed_by_log_row = np.isin(facts.logs.value, history.entries.value[is_read_by_group])
-    return _are_all_marked_between(facts, is_consumed_by_log_row, earlier=entries - 1, later=entries)
+    return _are_all_marked_between(facts, _is_consumed_by_row(facts), earlier=entries - 1, later=entries)
+
+
+def _is_consumed_by_row(facts: Facts) -> Mask:
+    """Mark the log rows whose message a member of a consumer group has received."""
+    history = facts.history
+    is_read_by_group = history.reads.group[history.entries.read] >= 0
+    return np.isin(facts.logs.value, history.entries.value[is_read_by_group])
 
 
 def _are_all_marked_between(facts: Facts, is_marked_by_row: Mask, *, earlier: Int, later: Int) -> Mask:
@@ -193,7 +220,8 @@ def _without_excused_skips(facts: Facts, is_before_gap: Mask) -> Mask:
     """
     before_gap = np.flatnonzero(is_before_gap)
     after_gap = before_gap + 1
-    is_excused = _follows_removal(facts, after_gap) | _follows_consumed(facts, after_gap)
+    gap_starts = facts.logs.row_by_entry[before_gap] + 1
+    is_excused = _follows_removal(facts, after_gap, gap_starts) | _follows_consumed(facts, after_gap)
     return mask_of(before_gap[~is_excused], len(is_before_gap))
 
 
@@ -265,8 +293,10 @@ def _steps_between_polls(facts: Facts, previous: Int, current: Int) -> tuple[Int
     index_in_queue = ranks_of(facts, facts.logs.row_by_entry)  # by entry; -1 if unknown
     are_both_known = (index_in_queue[last_entry] >= 0) & (index_in_queue[first_entry] >= 0)
     distance = index_in_queue[first_entry] - index_in_queue[last_entry]
-    may_skip = _follows_removal(facts, first_entry) | _has_only_filtered_between(facts, last_entry, first_entry)
-    skips = are_both_known & (distance > 1) & ~may_skip
+    has_gap = are_both_known & (distance > 1)
+    gap_starts = np.where(has_gap, facts.logs.row_by_entry[last_entry] + 1, -1)
+    is_filtered = _has_only_filtered_between(facts, last_entry, first_entry)
+    skips = has_gap & ~is_filtered & ~_follows_removal(facts, first_entry, gap_starts)
     goes_back = are_both_known & (distance < 1)
     return distance, skips, goes_back
 
@@ -358,7 +388,7 @@ def _compare_with_requested_offsets(facts: Facts, read_rows: Int) -> tuple[Int, 
     first_entries = reads.start[read_rows]  # each read's first message, as a row of `history.entries`
     received = facts.history.entries.offset[first_entries]
     skipped_log_rows = _first_row_between(facts, reads.queue[read_rows], begins=requested, ends=received)
-    skips_wrongly = (skipped_log_rows >= 0) & ~_may_follow_gap(facts, first_entries)
+    skips_wrongly = (skipped_log_rows >= 0) & ~_may_follow_gap(facts, first_entries, skipped_log_rows)
     return skipped_log_rows, skips_wrongly, received < requested
 
 
@@ -370,13 +400,13 @@ def _report_wrong_starts(facts: Facts, findings: Findings, kind: str, read_rows:
         report_capped(findings, anomalies, total=len(indices))
 
 
-def _may_follow_gap(facts: Facts, first_entries: Int) -> Mask:
+def _may_follow_gap(facts: Facts, first_entries: Int, gap_starts: Int) -> Mask:
     """Mark the reads that were allowed to skip messages before their first one (`first_entries`).
 
     Retention may have deleted the skipped messages. Or they did not exist yet: an old leader left offset 5 unused and
     served 6, and its successor discarded 6 and wrote 5.
     """
-    follows_removal = _follows_removal(facts, first_entries)
+    follows_removal = _follows_removal(facts, first_entries, gap_starts)
     uses_every_offset = facts.history.meta.abilities.dense_positions
     if uses_every_offset:
         return follows_removal
