@@ -81,13 +81,12 @@ def groups_sharing_sends(history: History, replica_group: str) -> list[str]:
 
 
 def _labels_by_replica_group(history: History) -> dict[str, set[str]]:
-    """Return for each replica group that stores a bound queue the labels (routing keys) that the queue ever had."""
-    groups_by_topic = history.meta.topics
-    return {
-        group: _all_labels(history, binding)
-        for binding in _bindings(history)
-        for group in groups_by_topic.get(binding.topic, ())
-    }
+    """Return for each replica group that stores bound queues the labels (routing keys) that they ever had."""
+    labels_by_group: dict[str, set[str]] = {}
+    for binding in _bindings(history):
+        for group in history.meta.topics.get(binding.topic, ()):
+            labels_by_group.setdefault(group, set()).update(_all_labels(history, binding))
+    return labels_by_group
 
 
 def _all_labels(history: History, binding: Subscription) -> set[str]:
