@@ -407,18 +407,13 @@ class _EventReader:
         return observations
 
 
-def _master_slave_statuses(history: History) -> list[Status]:
-    """Return the readable statuses of masters and slaves; none for a system whose nodes report Raft terms."""
-    return [] if history.meta.abilities.reports_terms else _EventReader(history).read("status", _master_status)
-
-
 def observe(history: History) -> Observed:
     """Read what the nodes and name servers of a history reported about themselves."""
     reader = _EventReader(history)
-    raft_statuses = reader.read("status", _status) if history.meta.abilities.reports_terms else []
+    reports_terms = history.meta.abilities.reports_terms
     return Observed(
-        statuses=raft_statuses,
-        appointed=_master_slave_statuses(history),
+        statuses=reader.read("status", _status) if reports_terms else [],
+        appointed=[] if reports_terms else reader.read("status", _master_status),
         ballots=reader.read("election", _election_event),
         memberships=reader.read("membership", _membership),
         routes=reader.read("route", _route),
