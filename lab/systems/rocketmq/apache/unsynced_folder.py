@@ -87,10 +87,8 @@ def _lost_files(trace: LossTrace, node: str) -> Iterator[_LostFiles]:
 def _files_lost_in_power_cut(cut: TracedFault, trace: LossTrace, node: str) -> _LostFiles | None:
     """Return which part of a node's commit log a power cut has removed; None if none, or if the node did not
     restart."""
-    lost_paths = cut.lost_names.get(node, ())
-    # A log file is named by its first offset.
-    lost_offsets = [int(match["file"]) for match in map(_LOG_FILE.fullmatch, lost_paths) if match]
-    has_lost_whole_folder = _LOG_FOLDER in lost_paths
+    lost_offsets = _lost_offsets(cut, node)
+    has_lost_whole_folder = _LOG_FOLDER in cut.lost_names.get(node, ())
     if not lost_offsets and not has_lost_whole_folder:
         return None
     # A starting node logs each file that it loads, or that it has found none: then the whole log is gone.
@@ -99,19 +97,24 @@ def _files_lost_in_power_cut(cut: TracedFault, trace: LossTrace, node: str) -> _
         return None
     first = startup_lines[0]
     has_found_no_file = first.file_offset is None
-    ranges = _offset_ranges(lost_offsets, startup_lines)  # the loaded files help to tell the file size
+    file_size = _file_size(trace, node)
+    ranges = [range(offset, offset + file_size) for offset in lost_offsets]
     return _LostFiles(ranges, is_whole_log=has_found_no_file, restarted_at=first.time, line=first.entry)
 
 
-def _offset_ranges(lost_offsets: Sequence[int], recovery: Sequence[_RecoveryLine]) -> list[range]:
-    """Return the range of log offsets of each lost file, given its first offset.
+def _lost_offsets(cut: TracedFault, node: str) -> list[int]:
+    """Return the first offset of each file of a node's commit log that a power cut has removed."""
+    return [int(match["file"]) for match in map(_LOG_FILE.fullmatch, cut.lost_names.get(node, ())) if match]
 
-    Every file, lost or loaded in the ``recovery``, begins at a multiple of the file size. So the greatest common
-    divisor of their first offsets is taken as that size.
+
+def _file_size(trace: LossTrace, node: str) -> int:
+    """Return the size of a node's log files; 0 if it has lost or loaded only one in the whole run.
+
+    The files of a log are consecutive, so the size is the greatest common divisor of their first offsets.
     """
-    loaded_offsets = [line.file_offset for line in recovery if line.file_offset is not None]
-    file_size = math.gcd(*lost_offsets, *loaded_offsets)
-    return [range(offset, offset + file_size) for offset in lost_offsets]
+    offsets = {offset for cut in trace.faults for offset in _lost_offsets(cut, node)}
+    offsets |= {int(match["file"]) for _, match, _ in trace.logged(node, _FILE_LOADED)}
+    return math.gcd(*offsets) if len(offsets) > 1 else 0
 
 
 def _recovery_lines(trace: LossTrace, node: str, since: int) -> list[_RecoveryLine]:

@@ -30,6 +30,7 @@ def copies(second_offset=1999, second_sent_s=21, node="b"):
         ({"copies": copies(second_offset=999)}, False),
         ({"copies": copies(second_sent_s=28)}, False),
         ({"copies": copies(node="a")}, False),
+        ({"logs": logs(a=[f"26 {EMPTY}"]), "last_ack": 30 * S}, False),  # one file does not tell its size
         ({"messages": 3}, False),  # nothing shows where the third was
         ({"faults": cuts(arises="ext4-or-xfs")}, False),
         ({"faults": cuts(kept="nothing: its name was not synced")}, False),
@@ -45,6 +46,17 @@ def copies(second_offset=1999, second_sent_s=21, node="b"):
 def test_an_unsynced_folder_explains_only_the_messages_of_the_lost_files(changes, is_named):
     trace = loss(messages=2, faults=cuts(), copies=copies(), logs=logs(a=LOADED))
     assert named(replace(trace, **changes), mode="master-slave") == ["unsynced-log-folder"] * is_named
+
+
+def test_a_later_power_cut_tells_the_size_of_the_first_file():
+    second_cut = replace(fault(POWER, "a", 33, 37), lost_names=cuts()[0].lost_names)
+    trace = loss(
+        messages=2,
+        faults=(*cuts(path=f"commitlog/{0:020}"), second_cut),
+        copies={"b": [StoredCopy(500, True, 20 * S), StoredCopy(1500, True, 30 * S)]},
+        logs=logs(a=[f"26 {EMPTY}", f"36 INFO load store/commitlog/{0:020} OK"]),
+    )
+    assert named(replace(trace, last_ack=30 * S), mode="master-slave") == ["unsynced-log-folder"]
 
 
 def recovery(second, queue_end, first_file):
