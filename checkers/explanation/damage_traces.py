@@ -104,6 +104,8 @@ def _was_answered_or_read_intact(facts: Facts, row: int) -> bool:
 def _was_later_send_acknowledged(facts: Facts, row: int, until: int) -> bool:
     """Tell whether a send to the same queue began after this one had ended, and was acknowledged by `until`."""
     sends = facts.history.sends
+    if sends.returned[row] < 0:  # it never ended
+        return False
     is_same_queue = facts.send_queue == facts.send_queue[row]
     is_later = sends.invoked > sends.returned[row]
     acknowledgements = sends.returned[facts.is_acknowledged_by_send & is_same_queue & is_later]

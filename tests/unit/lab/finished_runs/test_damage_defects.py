@@ -67,6 +67,10 @@ def test_a_torn_write_without_an_answer_is_a_known_pitfall(tmp_path):
     assert not verdict.record("replicas-agree").anomalies
 
 
+def test_so_is_one_whose_send_never_ended(tmp_path):
+    assert after_power_cut(tmp_path, "1>s(b)", "aB").known_losses == ("valkey-torn-message",)
+
+
 @pytest.mark.parametrize(
     ("sends", "read", "more"),
     [
