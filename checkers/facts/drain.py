@@ -126,6 +126,10 @@ class Drain:
         groups (`scopes`); 0 if it never did."""
         return max((step.time for step in _reported(self.steps, rule, scopes)), default=0)
 
+    def failure_events(self, rule: str, scopes: Sequence[str]) -> tuple[int, ...]:
+        """Return the indices of the events in which the lab reported that a rule was not kept in these scopes."""
+        return tuple(sorted(step.index for step in _reported(self.steps, rule, scopes) if not step.ok))
+
     def detail(self, rule: str, scopes: Sequence[str]) -> str:
         """Return why a precondition (`rule`) of the final read failed for these queues, topics or groups (`scopes`); ""
         if it did not."""

@@ -369,12 +369,8 @@ def _check_recovery(facts: Facts, findings: Findings) -> dict[str, bool]:
 def _never_ready(facts: Facts, group: str) -> Anomaly:
     """Return the finding for a group that did not become ready at the end of the run."""
     text = f"{group} did not become ready after everything was healed: {_readiness_problem(facts, group)}"
-    return _never_recovered(group, text, doubt=_readiness_doubts(facts, group), events=_failed_readiness_events(facts))
-
-
-def _failed_readiness_events(facts: Facts) -> tuple[int, ...]:
-    """Return the events that record a failed wait for any group to become ready at the end of the run."""
-    return tuple(step.index for (rule, _), step in facts.drain.steps.items() if rule == DrainRule.READY and not step.ok)
+    events = facts.drain.failure_events(DrainRule.READY, group_scopes(group))
+    return _never_recovered(group, text, doubt=_readiness_doubts(facts, group), events=events)
 
 
 def _readiness_doubts(facts: Facts, group: str) -> str:
