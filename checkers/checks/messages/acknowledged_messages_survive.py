@@ -352,9 +352,18 @@ def _duplicate_anomaly(facts: Facts, kind: str, severity: Severity, value: int, 
     offsets = tuple(logs.offset[rows].tolist())
     text = (
         f"{name} was sent with {int(history.sends.attempts[send])} attempt(s), and "
-        f"readers found it at {history.meta.words.position}s {', '.join(map(str, offsets))}"
+        f"readers found it at {history.meta.words.position}s {_places_text(facts, rows)}"
     )
     return Anomaly(kind, severity, text, scope=queue, values=(name,), offsets=offsets, ops=ops, core=ops)
+
+
+def _places_text(facts: Facts, rows: Int) -> str:
+    """Return the offsets of log rows as "3, 7", or as "3 of q0, 3 of q1" if they are in several queues."""
+    offsets = facts.logs.offset[rows].tolist()
+    queues = facts.logs.queue[rows].tolist()
+    if len(set(queues)) == 1:
+        return ", ".join(map(str, offsets))
+    return ", ".join(f"{offset} of {facts.queue_name(queue)}" for offset, queue in zip(offsets, queues, strict=True))
 
 
 def _report_unstable_drains(facts: Facts, findings: Findings) -> None:

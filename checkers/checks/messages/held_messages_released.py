@@ -114,13 +114,13 @@ def _report_repeated(facts: Facts, findings: Findings) -> None:
 
 
 def _copies_in_final_read(history: History) -> Int:
-    """Return for each send at how many different offsets the final read has found its message."""
+    """Return for each send at how many different places (queue and offset) the final read has found its message."""
     entries = history.entries  # one row for each message that a read returned
     is_readable = entries.value >= 0
     is_of_final_read = (history.reads.kind == DRAIN)[entries.read]
     rows = np.flatnonzero(is_readable & is_of_final_read)
-    value_offset_pairs = np.stack([entries.value[rows], entries.offset[rows]])
-    value_of_copy, _offsets = np.unique(value_offset_pairs, axis=1)
+    sightings = np.stack([entries.value[rows], history.reads.queue[entries.read[rows]], entries.offset[rows]])
+    value_of_copy, _queues, _offsets = np.unique(sightings, axis=1)
     copies_by_value: Int = np.bincount(value_of_copy, minlength=len(history.values))
     return copies_by_value[history.sends.value]
 
