@@ -21,6 +21,7 @@ class Group:
     symptom: Symptom
     runs: list[SearchRun]  # `plan` comes from the first
     plan: Plan  # the smallest so far
+    faults_at_first: int  # in the plan before it was shrunk
     is_smallest: bool = False  # all smaller plans were tried
 
     @property
@@ -54,7 +55,7 @@ def group_of(run: SearchRun, base: Plan) -> Group:
     plan = build_plan(tomllib.loads(run.outcome.schedule), f"the schedule of seed {run.seed}")
     cluster = replace(plan.cluster, system=base.cluster.system)
     load = replace(plan.load, workload=base.load.workload) if plan.load.has_workload_file else plan.load
-    return Group(run.outcome.symptom, [run], replace(plan, cluster=cluster, load=load))
+    return Group(run.outcome.symptom, [run], replace(plan, cluster=cluster, load=load), faults_at_first=len(plan.fault))
 
 
 def merged(groups: Sequence[Group]) -> list[Group]:

@@ -221,7 +221,7 @@ def _finding(group: Group, runs: Sequence[SearchRun], folder: Path, assumptions:
         failed=len(failed),
         repeated=len(repetitions),
         faults=len(group.plan.fault),
-        faults_at_first=len(first.outcome.timeline),
+        faults_at_first=group.faults_at_first,
         is_smallest=group.is_smallest,
         acknowledged=shown.acknowledged,
         lost=shown.lost,

@@ -187,6 +187,19 @@ def test_the_first_line_says_that_the_leader_is_spared(played, search, monkeypat
     assert all("no fault hits a leader" in text.splitlines()[0] for text in (called.stdout, called.stderr))
 
 
+def test_a_plan_is_not_called_shrunk_because_its_run_recorded_more_faults(played, search, monkeypatch):
+    outcome_of_plan = played.outcome
+
+    def with_further_fault(*arguments):
+        outcome = outcome_of_plan(*arguments)
+        return dataclasses.replace(outcome, timeline=(*outcome.timeline, FaultEvent("f7", "kill")))
+
+    monkeypatch.setattr(played, "outcome", with_further_fault)
+    played.rule = lambda plan: LOSS
+    (finding,) = json.loads(search("--seeds 1 --no-shrink --json").stdout)["findings"]
+    assert (finding["faults"], finding["faults_at_first"]) == (6, 6)
+
+
 def test_a_loss_while_a_stall_is_repeated_is_a_finding_of_its_own(played, search):
     played.rule = lambda plan: STALL if not played.seeds else LOSS if len(played.repeated) == 1 else "valid"
     called = search("--seeds 1 --no-shrink --json")
