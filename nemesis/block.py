@@ -63,6 +63,8 @@ class Block:
     async def prove_injected(self, world: World) -> Proof:
         """Verify that only the port is blocked: connection attempts get no answer, but the hosts reach each other."""
         pairs = self._uncut_pairs(world)  # without the pairs of hosts that a partition separates
+        if not pairs:
+            return Proof.of(False, reason="other faults cut all these links")
         answered = await self._answered(world, pairs)
         unreachable = [pair for pair in pairs if not await world.network.reachable(*pair)]
         return Proof.of(

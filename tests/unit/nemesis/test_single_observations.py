@@ -230,6 +230,14 @@ def test_a_block_is_proven_on_each_pair_of_hosts():
     assert holds(fault.prove_healed(world)), "another fault cuts that pair"
 
 
+def test_a_block_is_not_proven_while_other_faults_cut_all_its_pairs():
+    world = replace(FakeWorld().world, ports=PortFilter())
+    fault = injected(world, f"block:{FIRST}+{LAST},port=9")
+    injected(world, f"partition:[[{FIRST}],[{LAST}]]", "f2")
+    world.ports.blocked.clear()
+    assert not holds(fault.prove_injected(world))
+
+
 @dataclass
 class HoldProbe:
     old: bool = False
