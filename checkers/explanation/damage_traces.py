@@ -44,7 +44,7 @@ def _traces_of_group(facts: Facts, group: str, damaged: list[int]) -> Iterator[L
     if 0 < len(changed) <= len(bit_flips):  # one flip explains only one message
         yield _trace(facts, DAMAGED, FLIPPED_BIT, changed, faults)
 
-    missing_on_replica = _taken_by_flips(facts, group, faults)
+    missing_on_replica = _sends_destroyed_by_flips(facts, group, faults)
     if missing_on_replica:
         yield _trace(facts, DIVERGED, FLIPPED_BIT, missing_on_replica, faults)
 
@@ -86,7 +86,10 @@ def _times_of_sends(facts: Facts) -> Int:
 
 
 def _is_torn_by(facts: Facts, row: int, fault: Window) -> bool:
-    """Tell whether a fault is a power cut that came while the damaged message of the send `row` was being written."""
+    """Tell whether a fault is a power cut that came while the damaged message of the send `row` was being written.
+
+    A definite answer, an intact read, or a later send acknowledged before the cut rules that out.
+    """
     return (
         _is_power_cut_with_unsynced_data(fault)
         and _lies_between_send_and_damage(facts, row, fault)
@@ -147,7 +150,7 @@ def _is_power_cut_with_unsynced_data(fault: Window) -> bool:
     return any(isinstance(report, Mapping) and report.get("unsynced_bytes") for report in report_by_node.values())
 
 
-def _taken_by_flips(facts: Facts, group: str, faults: Sequence[Window]) -> list[int]:
+def _sends_destroyed_by_flips(facts: Facts, group: str, faults: Sequence[Window]) -> list[int]:
     """Return the rows of the sends that injected bit flips have destroyed in one replica's final log (dump).
 
     The list is empty unless the flips are the only explanation.
@@ -170,17 +173,17 @@ def _taken_by_flips(facts: Facts, group: str, faults: Sequence[Window]) -> list[
     return _sends_in_gaps(facts, hit_log, intact_log, flips)
 
 
-def _sends_in_gaps(facts: Facts, replica: Dump, whole: Dump, flips: Sequence[Window]) -> list[int]:
-    """Return the sends that are in the intact log (`whole`) but not in `replica`; [] unless bit flips explain that.
+def _sends_in_gaps(facts: Facts, replica: Dump, intact: Dump, flips: Sequence[Window]) -> list[int]:
+    """Return the sends that are in the `intact` log but not in `replica`; [] unless bit flips explain that.
 
-    One flip explains one gap of consecutive records, and only if the gap's first message was sent before the flip.
+    Each gap of consecutive records needs a flip of its own, injected after the gap's first message was sent.
     """
-    is_message = whole.value >= 0  # `value` has each record's message number, or -1
-    is_missing = is_message & ~np.isin(whole.digest, replica.digest)
-    first_sends_of_gaps = _sends_of_values(facts, whole.value[_run_starts(is_missing)])
+    is_message = intact.value >= 0  # `value` has each record's message number, or -1
+    is_missing = is_message & ~np.isin(intact.digest, replica.digest)
+    first_sends_of_gaps = _sends_of_values(facts, intact.value[_run_starts(is_missing)])
     if not _each_has_later_fault(_times_of_sends(facts)[first_sends_of_gaps], flips):
         return []
-    return _sends_of_values(facts, whole.value[is_missing])
+    return _sends_of_values(facts, intact.value[is_missing])
 
 
 def _run_starts(mask: Mask) -> Mask:

@@ -66,7 +66,10 @@ def storing_queues(history: History, named: Int) -> Int:
 
 
 def _routes_last_to_first(history: History, queue_by_send: Int) -> Iterator[tuple[Mask, Int]]:
-    """Yield for each binding of the exchange which sends match it, and to which queue it would route each send."""
+    """Yield for each binding of the exchange which sends match it, and to which queue it would route each send.
+
+    The last binding comes first, so that the first match wins when the caller overwrites earlier results.
+    """
     for binding in reversed(_bindings(history)):
         consumer_group = binding.group
         yield subscribed_sends(history, consumer_group), delivering_queues(history, queue_by_send, consumer_group)

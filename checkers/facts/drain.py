@@ -216,13 +216,14 @@ def judge_drain(history: History, windows: Sequence[Window], load_end: int = 0, 
 
 def _collect_evidence(history: History, faults: Sequence[Window], load_end: int) -> _DrainEvidence:
     """Collect once what is needed to judge the final read (drain) of every queue."""
-    excluded = excluded_nodes(history)
+    destroyed_nodes = excluded_nodes(history)
     is_final_read, rounds = _final_reads(history.reads)
     return _DrainEvidence(
-        steps=read_steps(history),
-        excluded=excluded,
-        run_wide_doubts=[*_healing_doubts(faults, excluded), *_exclusion_doubts(faults, excluded)],
-        last_activity=_last_activity(faults, load_end),
+        steps=read_steps(history),  # the lab's reports on preconditions, such as "all faults healed"
+        excluded=destroyed_nodes,
+        # Reasons why no queue's final read can prove a loss.
+        run_wide_doubts=[*_healing_doubts(faults, destroyed_nodes), *_exclusion_doubts(faults, destroyed_nodes)],
+        last_activity=_last_activity(faults, load_end),  # when the load and all faults were over
         is_final_read=is_final_read,
         final_reads=np.flatnonzero(is_final_read),
         rounds=rounds,
@@ -289,10 +290,10 @@ def _judge_queue(history: History, queue: int, evidence: _DrainEvidence, gone_fr
     sentinel_send = evidence.sentinel_by_queue.get(queue)  # a row of `sends`; None if none was acknowledged
     is_of_queue = history.reads.queue[evidence.final_reads] == queue
     read_rows = evidence.final_reads[is_of_queue]
-    first, second = (_drain_round(history, read_rows, number, sentinel_send) for number in evidence.rounds)
+    first, second = (_evaluate_reading(history, read_rows, number, sentinel_send) for number in evidence.rounds)
     difference = _difference(history, queue, first, second, gone_from)
     return _QueueDrain(
-        doubts=(*_preparation_doubts(history, queue, evidence), *_reading_doubts(first, second, difference)),
+        doubts=(*_unmet_preconditions(history, queue, evidence), *_reading_doubts(first, second, difference)),
         entries=_entry_rows(history.reads, read_rows),  # the messages that were read
         sentinel_offset=_end_marker_offset(first, second),
         sentinel_event=-1 if sentinel_send is None else int(history.sends.invoked[sentinel_send]),
@@ -300,11 +301,11 @@ def _judge_queue(history: History, queue: int, evidence: _DrainEvidence, gone_fr
     )
 
 
-def _preparation_doubts(history: History, queue: int, evidence: _DrainEvidence) -> list[Doubt]:
+def _unmet_preconditions(history: History, queue: int, evidence: _DrainEvidence) -> list[Doubt]:
     """Return the reasons why the final read of a queue cannot prove a loss, whatever it returned."""
     return [
         *evidence.run_wide_doubts,
-        *_rule_doubts(evidence.steps, history.queues[queue]),
+        *_precondition_doubts(evidence.steps, history.queues[queue]),
         *_end_marker_doubts(history, evidence.sentinel_by_queue.get(queue), evidence.last_activity),
     ]
 
@@ -371,7 +372,7 @@ def _last_acknowledged_sentinels(history: History) -> dict[int, int]:
     return dict(zip(history.sends.queue[rows].tolist(), rows.tolist(), strict=True))  # a queue's last row wins
 
 
-def _rule_doubts(steps: Mapping[tuple[str, str], Step], queue_name: str) -> list[Doubt]:
+def _precondition_doubts(steps: Mapping[tuple[str, str], Step], queue_name: str) -> list[Doubt]:
     """Return a reason to distrust a queue's final read (`Doubt`) for each precondition, such as "all faults healed",
     that failed or was never reported. `steps` has the lab's reports."""
     doubts = []
@@ -408,18 +409,24 @@ class _Round:
     sentinel_offset: int
 
 
-def _drain_round(history: History, read_rows: Int, number: int, marker_row: int | None) -> _Round:
-    """Evaluate the round `number` of a queue's final reads: where it found the end marker, or why it proves nothing."""
+def _evaluate_reading(history: History, read_rows: Int, round_number: int, marker_send: int | None) -> _Round:
+    """Evaluate one of a queue's two final readings: where it found the end marker, or why it proves nothing (`doubt`).
+
+    The end marker is a message that the lab sent last. `marker_send` is its row in `history.sends`, or None.
+    """
     reads = history.reads
-    attempt_rows = read_rows[reads.round[read_rows] == number]
+    attempt_rows = read_rows[reads.round[read_rows] == round_number]
     complete_rows = attempt_rows[(reads.complete[attempt_rows] == 1) & (reads.type[attempt_rows] == OK)]
-    marker_offset, problem = _find_end_marker(history, complete_rows, marker_row)
-    doubt = Doubt(DrainRule.READ_BACK, f"drain {number} {problem}") if problem else None
+    marker_offset, problem = _find_end_marker(history, complete_rows, marker_send)
+    doubt = Doubt(DrainRule.READ_BACK, f"drain {round_number} {problem}") if problem else None
     return _Round(attempt_rows, complete_rows, doubt, marker_offset)
 
 
 def _find_end_marker(history: History, complete_reads: Int, marker_send: int | None) -> tuple[int, str]:
-    """Return the offset at which the complete reads of a queue found its end marker; or -1 and what went wrong."""
+    """Return (offset, "") if a queue's finished reads found its end marker, and otherwise (-1, what went wrong).
+
+    The end marker is a message that the lab sent last. `marker_send` is its row in `history.sends`, or None.
+    """
     if not len(complete_reads):
         return -1, "did not run to its end"
     offset = None if marker_send is None else _highest_offset_read(history, complete_reads, marker_send)
@@ -470,8 +477,10 @@ def _describe_difference(
 
 
 def _differing_entries(history: History, first: _Round, second: _Round) -> tuple[Int, Int]:
-    """Return the offsets and values of the entries in which two readings of a queue differ, ordered by offset. Attempts
-    that did not run to their end are compared as well."""
+    """Return the offsets and message numbers in which two readings of a queue differ, ordered by offset.
+
+    Unfinished attempts are compared too. `attempt_rows` includes `complete_rows`, so they can only add entries.
+    """
     expected = _content_keys(history, first.complete_rows)  # one integer for each (offset, value)
     differences = [
         _symmetric_difference(expected, _content_keys(history, read_rows))
@@ -494,7 +503,10 @@ def _entry_rows(reads: Reads, rows: Int) -> Int:
 
 
 def _content_keys(history: History, read_rows: Int) -> Int:
-    """Pack each distinct (offset, message number) that some reads returned into one integer, and return them sorted."""
+    """Pack each distinct (offset, message number) that some reads returned into one integer, and return them sorted.
+
+    That lets readings be compared as sets of integers.
+    """
     entries = history.entries
     rows = _entry_rows(history.reads, read_rows)
     shifted_values = entries.value[rows] + 1  # `value` is the message number, or -1 if unreadable
