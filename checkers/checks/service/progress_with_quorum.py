@@ -98,7 +98,7 @@ def _check_stalls(facts: Facts, recovered_by_group: Mapping[str, bool], findings
     if not all_obligations and all(recovered_by_group.values()):
         findings.judged_nothing = "progress was never owed for longer than the grace period and a window"
     _record_excused_outages(facts, findings)
-    _report_shares(facts, all_obligations, stalls, findings)
+    _record_availability_shares(facts, all_obligations, stalls, findings)
 
 
 def _judge_groups(
@@ -254,16 +254,16 @@ def _obligation_row(obligation: Obligation, stalls: Sequence[Stall]) -> dict[str
     }
 
 
-def _report_shares(
-    facts: Facts, all_obligations: Sequence[Obligation], stalls: Sequence[Stall], findings: Findings
+def _record_availability_shares(
+    facts: Facts, must_serve_spans: Sequence[Obligation], stalls: Sequence[Stall], findings: Findings
 ) -> None:
     """Record for which share of the load the groups had to serve, and for which share of that they did."""
-    owed_ns = _total_ns(facts, all_obligations)
-    stalled_ns = _total_ns(facts, [stall for stall in stalls if stall.what == "send"])
-    findings.metrics["load under obligation"] = _share_of_load(facts, owed_ns)
-    if owed_ns:
-        findings.metrics["satisfied"] = round((owed_ns - stalled_ns) / owed_ns, 4)
-    _report_time_without_sends(facts, stalls, owed_ns, findings)
+    must_serve_ns = _total_ns(facts, must_serve_spans)
+    sends_stalled_ns = _total_ns(facts, [stall for stall in stalls if stall.what == "send"])
+    findings.metrics["load under obligation"] = _share_of_load(facts, must_serve_ns)
+    if must_serve_ns:
+        findings.metrics["satisfied"] = round((must_serve_ns - sends_stalled_ns) / must_serve_ns, 4)
+    _report_time_without_sends(facts, stalls, must_serve_ns, findings)
 
 
 def _total_ns(facts: Facts, spans: Iterable[Obligation | Stall]) -> int:
@@ -272,27 +272,27 @@ def _total_ns(facts: Facts, spans: Iterable[Obligation | Stall]) -> int:
 
 
 def _share_of_load(facts: Facts, sum_over_groups_ns: int) -> float:
-    """Return a time that was summed over all groups as a share of the load's duration for each group."""
+    """Return the average time per group as a share of the load's duration, not counting its planned pauses."""
     load_ns = facts.idle.non_idle_ns(facts.span.load_begin, facts.span.load_end)
     group_count = max(1, len(facts.history.meta.groups))
     return round(sum_over_groups_ns / max(1, load_ns * group_count), 4)
 
 
-def _report_time_without_sends(facts: Facts, stalls: Sequence[Stall], owed_ns: int, findings: Findings) -> None:
-    """Record for how long clients sent nothing while groups had to serve. Too large a share of the time in which they
-    had to (`owed_ns`) makes the check undecided."""
+def _report_time_without_sends(facts: Facts, stalls: Sequence[Stall], must_serve_ns: int, findings: Findings) -> None:
+    """Record for how long clients sent nothing ("idle" stalls) while groups had to serve. An outage would go unseen
+    then, so more than the share `IDLE_MOST` of that time makes the check undecided."""
     idle_ns = _total_ns(facts, [stall for stall in stalls if stall.what == "idle"])
-    if owed_ns:
+    if must_serve_ns:
         findings.metrics["idle s"] = round(idle_ns / 1e9, 3)
-    if idle_ns > IDLE_MOST * owed_ns:
+    if idle_ns > IDLE_MOST * must_serve_ns:
         findings.doubt(
-            f"for {idle_ns / 1e9:.1f} of {owed_ns / 1e9:.1f} s in which progress was owed nobody asked for any"
+            f"for {idle_ns / 1e9:.1f} of {must_serve_ns / 1e9:.1f} s in which progress was owed nobody asked for any"
         )
 
 
 def _report_group_stalls(facts: Facts, group: str, findings: Findings) -> tuple[list[Obligation], list[Stall]]:
-    """Report the stalls of a group's sends and deliveries. Returns the spans in which it had to serve, and the
-    stalls."""
+    """Report when a group's sends or deliveries made no progress (stalls), and record the excused times. Return the
+    spans in which it had to serve, and all stalls, including the unreported ones without any request."""
     sends = GroupSends(facts, group)
     findings.excuses += sends.excused_silences()
     stalls = [*sends.stalls(), *stalls_of_all_readers(facts, group, sends.allowed_silence_ns)]
@@ -350,20 +350,20 @@ def _stalled_sends(facts: Facts, stall: Stall) -> tuple[int, ...]:
 def _check_recovery(facts: Facts, findings: Findings) -> dict[str, bool]:
     """Return for each group whether it recovered after all faults were healed, and report those that did not. It must
     have passed the readiness check of the run's final phase (`drain`), and then really have served."""
-    ready_groups: dict[str, bool] = {}
+    recovered_by_group: dict[str, bool] = {}
     for group in sorted(facts.history.meta.groups):
-        was_ready = facts.drain.step(DrainRule.READY, group_scopes(group))
-        ready_groups[group] = was_ready is True
+        was_ready = facts.drain.step(DrainRule.READY, group_scopes(group))  # the recorded result, or None
+        recovered_by_group[group] = was_ready is True
         if was_ready is None:
             findings.doubt(f"{group}: the drain never said whether it became ready")
         elif not was_ready and facts.history.lab(EARLY_END):
             findings.doubt(f"{group} was not ready when the lab stopped waiting (drain.stop_at_violation)")
         elif not was_ready:
             findings.found(_never_ready(facts, group))
-        elif anomaly := _hang(facts, group):
-            ready_groups[group] = False
+        elif anomaly := _hang_finding(facts, group):
+            recovered_by_group[group] = False
             findings.found(anomaly)
-    return ready_groups
+    return recovered_by_group
 
 
 def _never_ready(facts: Facts, group: str) -> Anomaly:
@@ -409,8 +409,8 @@ def _slow_machine_text(facts: Facts, group: str, begin: int, end: int) -> str:
 
 def _is_healed(facts: Facts, group: str) -> bool:
     """Tell whether all faults were provably over, and all nodes running, in the final phase of the run (`drain`)."""
-    rules = (DrainRule.HEALED, DrainRule.ALL_RUNNING)
-    has_lab_confirmed = all(facts.drain.step(rule, group_scopes(group)) for rule in rules)
+    final_checks = (DrainRule.HEALED, DrainRule.ALL_RUNNING)
+    has_lab_confirmed = all(facts.drain.step(rule, group_scopes(group)) for rule in final_checks)
     return has_lab_confirmed and all(_is_over(facts, fault) for fault in facts.windows)
 
 
@@ -426,10 +426,10 @@ def _is_over(facts: Facts, fault: Window) -> bool:
 
 def hangs(facts: Facts) -> list[Anomaly]:
     """Return a finding for each group that never served again after everything was healed."""
-    return [anomaly for group in sorted(facts.history.meta.groups) if (anomaly := _hang(facts, group))]
+    return [anomaly for group in sorted(facts.history.meta.groups) if (anomaly := _hang_finding(facts, group))]
 
 
-def _hang(facts: Facts, group: str) -> Anomaly | None:
+def _hang_finding(facts: Facts, group: str) -> Anomaly | None:
     """Return a finding if a healed group never served again, or did so only after a restart."""
     return _endless_silence(facts, group) or _hang_ended_by_restart(facts, group)
 
@@ -509,22 +509,23 @@ def _was_able_to_serve(facts: Facts, group: str) -> bool:
         return False
     is_quorum_known = facts.history.meta.abilities.owes_progress  # set if the run says which nodes a send needs
     # With an unknown quorum, any damaged store may have been one too many.
-    return is_quorum_known or _is_intact_and_has_acknowledged(facts, group)
+    return is_quorum_known or _is_intact_and_can_acknowledge(facts, group)
 
 
-def _is_intact_and_has_acknowledged(facts: Facts, group: str) -> bool:
-    """Tell whether no fault damaged any store, and the group is not one of those that never acknowledged a send."""
+def _is_intact_and_can_acknowledge(facts: Facts, group: str) -> bool:
+    """Tell whether no store in the whole cluster was damaged, and this group's settings allow a full acknowledgement.
+    `groups_without_promises` gave only weaker ones, even before the first fault."""
     is_damaged = any(fault.has(Effect.LOSES_STORE, Effect.CORRUPTS_STORE) for fault in facts.windows)
     return not is_damaged and group not in groups_without_promises(facts)
 
 
 def _silent_since(facts: Facts, group: str, end: int) -> int:
-    """Return when a replica group's final outage, which lasted until `end`, provably began: at the latest of its last
-    acknowledgement, the end of the last fault, and the end of the last restart."""
+    """Return when a replica group's final outage, which lasted until `end`, provably began: after its last
+    acknowledgement, and after all faults and restarts. If the group looked healthy, it began with the next send."""
     ack_times, send_times = acknowledgement_and_send_times(facts, group)
     since = max(last_before(ack_times, end), _last_disturbance(facts, group))
     looked_healthy = facts.drain.step(DrainRule.READY, group_scopes(group))  # the result of the final readiness check
-    if looked_healthy:  # then only a failed send shows an outage, so it counts from the next send
+    if looked_healthy:  # then only a failed send shows an outage
         return int(send_times[send_times >= since].min(initial=end))
     return since
 

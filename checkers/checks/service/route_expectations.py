@@ -129,7 +129,7 @@ class GroupTerms:
     def newest_sightings(self, answers: Sequence[Route]) -> RunningMaximum[TermSighting]:
         """Index a name server's answers, so that `before(time)` gives the one with the highest leader term so far.
 
-        An answer may name only a node that led several terms. It then counts with the lowest of them.
+        An answer that states no valid term counts with the lowest term that its listed leader has led.
         """
         arrivals = []
         for answer in sorted(answers, key=attrgetter("time", "index")):

@@ -388,7 +388,7 @@ class _Judge:
         newest_sightings = terms.newest_sightings(answers)
         for answer in answers:
             earlier = newest_sightings.before(answer.asked_at)  # the answer with the highest term so far
-            _, term_at_most = terms.possible_terms(answer)  # it may name only a node that led several terms
+            _, term_at_most = terms.possible_terms(answer)  # without a stated term: any that its leader led
             if earlier is not None and term_at_most is not None and term_at_most < earlier.term:
                 text = _regression_text(terms.group, earlier, later=TermSighting(answer, term_at_most))
                 self._report("route-regression", text, terms.group, earlier.answer, answer)
