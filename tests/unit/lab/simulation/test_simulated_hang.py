@@ -62,7 +62,7 @@ def test_the_lab_waits_once_for_a_hung_cluster_and_judges_its_messages_after_a_r
 def test_a_cure_by_the_restart_proves_the_hang_of_a_system_that_owes_no_progress(
     is_restarted, verdict, tmp_path, monkeypatch
 ):
-    async def restart_nothing(*_):
+    async def restart_nothing(_target, _nodes, stop):
         return [], []
 
     if not is_restarted:
