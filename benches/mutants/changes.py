@@ -147,7 +147,7 @@ def _mutable_nodes(
             yield from _mutable_nodes(child, node)
 
 
-def _proof_functions(tree: ast.Module) -> set[str]:
+def _fault_verifying_functions(tree: ast.Module) -> set[str]:
     """Return the names of a file's functions that verify that a fault took effect, and of their helpers in the file."""
     functions = dict(functions_in(tree))
     names = [name for name in functions if PROOF_NAME.search(name)]
@@ -159,7 +159,9 @@ def _proof_functions(tree: ast.Module) -> set[str]:
 
 def mutants_of(source: Source) -> Iterator[Mutant]:
     """Yield every mutant of a file's functions; in `nemesis/`, only of those that verify that a fault took effect."""
-    only_functions = _proof_functions(source.tree) if source.path.startswith("nemesis/") else None  # None: all
+    only_functions = (
+        _fault_verifying_functions(source.tree) if source.path.startswith("nemesis/") else None
+    )  # None: all
     for place, statement in source.statements():
         if only_functions is not None and place.function not in only_functions:
             continue

@@ -49,8 +49,8 @@ def _excuse_for(facts: Facts, record: Record, kind: ExcuseKind, examples: list[A
 
     The record counts all of them, but keeps only some `examples`. These give the evidence and the span of time.
     """
-    finding = examples[0].type
-    count = record.counts.get(f"{finding} (note)", len(examples))
+    finding_type = examples[0].type
+    count = record.counts.get(f"{finding_type} (note)", len(examples))
     events = sorted(set(chain.from_iterable(note.ops for note in examples)))
     values = tuple(chain.from_iterable(note.values for note in examples))
     first_ns = facts.history.time_of(events[0])
@@ -58,7 +58,7 @@ def _excuse_for(facts: Facts, record: Record, kind: ExcuseKind, examples: list[A
     return Excuse(
         kind=kind,
         source=_SOURCES[kind],
-        harm=f"{count:,} × {finding} in {record.name}",
+        harm=f"{count:,} × {finding_type} in {record.name}",
         evidence=tuple(events[:LISTED]),
         values=values[:LISTED],
         span_s=span_s(first_ns, last_ns),

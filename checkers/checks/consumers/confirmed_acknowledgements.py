@@ -84,9 +84,11 @@ def _forgotten_acks(
     between. An ack of offset 3 after one of offset 7 may rewind the group, so that 7 comes again.
     """
     deliveries = list(_deliveries(history, group, queue))
-    offsets_by_message = _positions_by_value(deliveries)
+    offsets_by_message = _offsets_by_message(deliveries)
     ack_lookup = _AckTable(history, acks, offsets_by_message)
-    for ack, redelivery in _deliveries_after_confirmation(acks, _stored_once(deliveries, offsets_by_message)):
+    for ack, redelivery in _deliveries_after_confirmation(
+        acks, _without_duplicated_messages(deliveries, offsets_by_message)
+    ):
         received_ns = history.time_of(redelivery.received)
         if not ack_lookup.has_ack_below(redelivery.position, begin_ns=ack.invoked.time, end_ns=received_ns):
             yield ack, redelivery
@@ -108,7 +110,9 @@ class _AckTable:
         return bool((is_in_between & (self._positions < position)).any())
 
 
-def _stored_once(deliveries: list[_Delivery], positions_by_value: dict[str, set[int]]) -> list[_Delivery]:
+def _without_duplicated_messages(
+    deliveries: list[_Delivery], positions_by_value: dict[str, set[int]]
+) -> list[_Delivery]:
     """Keep the deliveries of messages with exactly one known position. A second copy may rightly be delivered too."""
     return [
         delivery for delivery in deliveries if delivery.position >= 0 and len(positions_by_value[delivery.value]) == 1
@@ -136,7 +140,7 @@ def _first_confirmed_by_value(acks: list[Operation]) -> dict[str, Operation]:
     return first
 
 
-def _positions_by_value(deliveries: list[_Delivery]) -> dict[str, set[int]]:
+def _offsets_by_message(deliveries: list[_Delivery]) -> dict[str, set[int]]:
     """Return for each message the positions in the queue from which it was delivered."""
     positions: dict[str, set[int]] = {}
     for delivery in deliveries:

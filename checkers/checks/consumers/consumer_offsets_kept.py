@@ -95,10 +95,10 @@ def _record_recoveries(facts: Facts, findings: Findings, group_queues: list[_Gro
     findings.details["after faults"] = rows
     seconds_until_correct = [row["right after"] for row in rows]
     if seconds_until_correct:
-        findings.metrics["right after a fault s"] = _longest_duration(seconds_until_correct)
+        findings.metrics["right after a fault s"] = _range_with_highest_bound(seconds_until_correct)
 
 
-def _longest_duration(durations: list[Any]) -> tuple[float, float]:
+def _range_with_highest_bound(durations: list[Any]) -> tuple[float, float]:
     """Of durations given as (least, most), return the one with the largest upper bound. None stands for infinity."""
     bounds: list[tuple[float, float]] = [(least, float("inf") if most is None else most) for least, most in durations]
     largest = max(most for _, most in bounds)
@@ -138,7 +138,7 @@ def _recovery_row(group_queue: _GroupQueue, fault: Window, answers: list[_Answer
         "asked": len(answers),
         "not right": len(wrong),
         "by": sorted({answer.node for answer in wrong if answer.node}),
-        "right after": _seconds_until_right(fault, answers),
+        "right after": _seconds_until_correct(fault, answers),
     }
 
 
@@ -152,7 +152,7 @@ def _faults_of_queue(facts: Facts, queue: str) -> list[Window]:
     return sorted(faults, key=lambda fault: fault.inject_begin)
 
 
-def _seconds_until_right(fault: Window, answers: list[_Answer]) -> list[float | None]:
+def _seconds_until_correct(fault: Window, answers: list[_Answer]) -> list[float | None]:
     """Return [at least, at most] how many seconds after a fault the fetched offsets were correct again for good.
 
     That moment lies between the last wrong answer and the next answer. "At most" is None if there is no next one.
@@ -257,7 +257,7 @@ class _GroupQueue:
         last_commit = self.commit_before_fetch.pop(fetch.invoked.index)
         right = fetch.type == "ok" and self._judge_fetch(fetch, answer, last_commit)
         self._record_answer(fetch, right=right)
-        del self.commits_during_fetch[fetch.invoked.index]
+        del self.commits_during_fetch[fetch.invoked.index]  # only now, since `_judge_fetch` reads it
 
     def _record_answer(self, operation: Operation, *, right: bool) -> None:
         """Add a completed fetch to `answers`, with its times and the node that answered it."""
@@ -288,7 +288,7 @@ class _GroupQueue:
         """
         if commit.type != "fail":
             self._allow_as_answer(offset)
-            self._allow_lowering(commit, offset)  # the broker may clamp the offset to the end of the queue
+            self._allow_clamping(commit, offset)  # the broker may clamp the offset to the end of the queue
         if commit.type == "info":
             self.possibly_late_offsets.add(offset)
         if self.open_commits:
@@ -306,12 +306,12 @@ class _GroupQueue:
         for offsets in self.commits_during_fetch.values():
             offsets.add(offset)
 
-    def _allow_lowering(self, commit: Operation, offset: int) -> None:
+    def _allow_clamping(self, commit: Operation, offset: int) -> None:
         """If a commit lies beyond the end of the queue, record that the broker may clamp it to that end.
 
         Fetches may then return an offset below `lowering_limit` although nobody committed it.
         """
-        if self.queue_lengths is not None and offset > self._length_at(commit.begin):
+        if self.queue_lengths is not None and offset > self._max_queue_length_at(commit.begin):
             self.lowering_limit = max(self.lowering_limit, offset)
             self.largest_commit_beyond_end = max(self.largest_commit_beyond_end, offset)  # only for the report
 
@@ -324,7 +324,7 @@ class _GroupQueue:
             # This commit overwrites the earlier ones, so they excuse nothing above it any more.
             self.lowering_limit = min(self.lowering_limit, offset)
 
-    def _length_at(self, position: int) -> int:
+    def _max_queue_length_at(self, position: int) -> int:
         """Return the queue's greatest possible length at a moment of the run (a `position` in the order of events).
 
         Unacknowledged messages that the queue lost later do not count.
@@ -343,7 +343,7 @@ class _GroupQueue:
             return False
         self.judged += 1
         is_wrong = self._report_if_wrong(fetch, offset, last_commit)
-        self._report_before_begin(fetch, offset)  # only a note: a right offset may point at an expired message
+        self._note_if_below_queue_start(fetch, offset)  # only a note: a right offset may point at an expired message
         return not is_wrong
 
     def _report_if_wrong(self, fetch: Operation, offset: int, last_commit: _StoredOffset | None) -> bool:
@@ -360,7 +360,7 @@ class _GroupQueue:
         """Report a fetched offset below the last commit, and expect the lower one from now on to report it once."""
         if offset >= last_commit.offset:
             return
-        if offset <= 0 < last_commit.offset:
+        if offset <= 0 < last_commit.offset:  # the group has no offset any more
             self._report_vanished(fetch, offset, last_commit)
         else:
             self._report_rollback(fetch, offset, last_commit)
@@ -398,20 +398,20 @@ class _GroupQueue:
         # No commit to this queue so far, and the history may lack some, as with auto-commit.
         if self.highest_committed < 0 and not self.commits_recorded:
             self.findings.doubt(f"{self.group} found offsets of which no commit is recorded")
-        elif self._may_be_lowered_commit(fetch, offset):
+        elif self._may_be_clamped_commit(fetch, offset):
             text = f"answered {offset}; the commit of {self.largest_commit_beyond_end} lay beyond the end of the queue"
             self._report("lowered-to-end", Severity.NOTE, fetch, text)
         else:
             self._report("from-nowhere", Severity.VIOLATION, fetch, self._uncommitted_text(offset))
 
-    def _may_be_lowered_commit(self, fetch: Operation, offset: int) -> bool:
+    def _may_be_clamped_commit(self, fetch: Operation, offset: int) -> bool:
         """Tell whether a fetched offset may be a commit that the broker clamped to the end of a truncated queue.
 
         After a commit of 10 to a queue that has only 7 messages left, a fetch may return 7. `lowering_limit` is then
         10; it is 0 if no commit lay beyond the end.
         """
         is_below_commit = offset <= self.highest_committed and offset < self.lowering_limit
-        return is_below_commit and offset <= self._length_at(fetch.end)
+        return is_below_commit and offset <= self._max_queue_length_at(fetch.end)
 
     def _uncommitted_text(self, offset: int) -> str:
         """Describe a fetched offset that nobody committed."""
@@ -426,14 +426,14 @@ class _GroupQueue:
         if self.queue_lengths is None or offset <= 0:  # the length is unknown, or the group has no offset
             return
         may_be_truncated = self.facts.logs.may_be_truncated_by_queue[self.facts.history.queue_numbers[self.queue]]
-        length = self._length_at(fetch.end)
+        length = self._max_queue_length_at(fetch.end)
         if offset > length and not may_be_truncated:
             text = f"answered {offset}, but the queue had at most {length} messages by then"
             self._report("beyond-end", Severity.VIOLATION, fetch, text)
 
-    def _report_before_begin(self, fetch: Operation, offset: int) -> None:
+    def _note_if_below_queue_start(self, fetch: Operation, offset: int) -> None:
         """Add a note if a fetch answered a committed offset whose message the queue no longer had."""
-        begin = self._queue_begin(fetch)
+        begin = self._reported_start_offset(fetch)
         if begin is None:
             return
         first_offset, event = begin
@@ -441,7 +441,7 @@ class _GroupQueue:
             text = f"answered {offset}, but the queue began at {first_offset} already (event {event})"
             self._report("before-begin", Severity.NOTE, fetch, text)
 
-    def _queue_begin(self, fetch: Operation) -> tuple[int, int] | None:
+    def _reported_start_offset(self, fetch: Operation) -> tuple[int, int] | None:
         """Return the queue's highest start offset that was reported before a fetch, and its event; None if none was."""
         if self.begins is None:
             self.begins = reported_begins(self.facts, self.queue)

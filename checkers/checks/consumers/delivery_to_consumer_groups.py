@@ -71,7 +71,7 @@ def _judge_redeliveries(facts: Facts, groups: list[str], findings: Findings) -> 
     """Count the redeliveries to the groups, and to consumers that call `receive`. A bound on redeliveries makes the
     check undecided in a run that has neither."""
     if facts.history.lab("receive"):
-        groups = [*groups, RECEIVERS]
+        groups = [*groups, RECEIVERS]  # those consumers count as one more group
     if groups:
         count_redeliveries(facts, groups, findings)
     elif facts.history.meta.bounds.redelivered is not None:
@@ -260,7 +260,7 @@ def _exempt_sends(facts: Facts, waited_until: int) -> Mask:
     broker lost, and messages that an operator's command excuses.
     """
     is_excused_by_command = facts.retention.by_commands.unowed[facts.history.sends.value]
-    is_exempt: Mask = _late_sentinels(facts, waited_until) | _gone_from_log(facts) | is_excused_by_command
+    is_exempt: Mask = _late_end_markers(facts, waited_until) | _is_lost_by_send(facts) | is_excused_by_command
     return is_exempt
 
 
@@ -290,7 +290,7 @@ def _sends_matching_subscription(facts: Facts, group: str) -> Mask:
     initial_routes = facts.history.meta.traits.routes
     if initial_routes is None or initial_routes.bound or not deployments(facts.windows):
         return matches  # no filters, the bindings of an exchange (`bound`), or no change of filters
-    for send in _passed_before_first_step(facts, group, is_candidate=~matches).tolist():
+    for send in _skipped_before_first_fault(facts, group, is_candidate=~matches).tolist():
         topic, value = _topic_and_value(facts, send)
         matches[send] = initial_routes.is_for(group, topic, value)
     return matches
@@ -303,7 +303,7 @@ def _topic_and_value(facts: Facts, send_row: int) -> tuple[str, str]:
     return split_queue(queue).topic, str(facts.history.values[value_number])
 
 
-def _passed_before_first_step(facts: Facts, group: str, is_candidate: Mask) -> Int:
+def _skipped_before_first_fault(facts: Facts, group: str, is_candidate: Mask) -> Int:
     """Return the indices of the candidate sends that a group skipped well before the first fault or deployment.
 
     A message is skipped if it was acknowledged, the group read beyond it, and the group never received it.
@@ -379,7 +379,7 @@ def _why_wait_is_incomplete(facts: Facts, group: str) -> str:
     return "it was not waited for until it had caught up (D9)"
 
 
-def _late_sentinels(facts: Facts, finished: int) -> Mask:
+def _late_end_markers(facts: Facts, finished: int) -> Mask:
     """Mark the sentinels (messages that mark the end of a queue) whose sends had no answer yet at the time `finished`,
     when the lab stopped waiting for a group."""
     sends = facts.history.sends
@@ -388,7 +388,7 @@ def _late_sentinels(facts: Facts, finished: int) -> Mask:
     return late
 
 
-def _gone_from_log(facts: Facts) -> Mask:
+def _is_lost_by_send(facts: Facts) -> Mask:
     """Mark the sends that no group could handle: those that are lost, and those that may be lost and were never
     read."""
     lost = facts.lost

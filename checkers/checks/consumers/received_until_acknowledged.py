@@ -112,7 +112,7 @@ def check_received(facts: Facts) -> Record:
     report_early(facts, first_deliveries, findings)
     _report_missing(facts, consumption, findings)
     report_lateness(facts, first_deliveries, findings)
-    _report_overlaps(facts, consumption, is_undisturbed, findings)
+    _report_wrong_redeliveries(facts, consumption, is_undisturbed, findings)
     if facts.history.meta.traits.is_ordered:
         _report_overtaking(facts, consumption, is_undisturbed, findings)
     _record_counts(consumption, findings)
@@ -233,7 +233,7 @@ def _stored_sends(facts: Facts) -> Iterator[tuple[int, str]]:
         yield row, facts.history.values[int(sends.value[row])]
 
 
-def _report_overlaps(
+def _report_wrong_redeliveries(
     facts: Facts, consumption: _Consumption, is_undisturbed: Callable[[int, int], bool], findings: Findings
 ) -> None:
     """Report messages that were redelivered within their visibility timeout, or after their acknowledgement.
@@ -289,12 +289,12 @@ def _has_overtaken(consumption: _Consumption, value: str, previous: str, arrival
 
     It does not count if both came in one batch, in the right order.
     """
-    batch = consumption.deliveries[value][0]
-    batches_with_previous = consumption.deliveries.get(previous, ())
-    if batch in batches_with_previous and arrival_rank[previous] < arrival_rank[value]:
+    first_receive = consumption.deliveries[value][0]
+    receives_of_previous = consumption.deliveries.get(previous, ())
+    if first_receive in receives_of_previous and arrival_rank[previous] < arrival_rank[value]:
         return False
-    previous_ack_ns = consumption.first_ack_ns.get(previous)
-    return previous_ack_ns is None or previous_ack_ns >= batch.end_ns
+    previous_ack_ns = consumption.first_ack_ns.get(previous)  # None: nobody began to acknowledge it
+    return previous_ack_ns is None or previous_ack_ns >= first_receive.end_ns
 
 
 def _with_predecessors(facts: Facts) -> Iterator[tuple[str, str, int]]:

@@ -294,11 +294,11 @@ def _copy_counts(facts: Facts, rows: Int) -> Int:
 def _judge_copies(facts: Facts, findings: Findings) -> None:
     """Count at how many offsets readers found each message (`value`), record the totals, and report the duplicates."""
     is_readable = facts.logs.value >= 0
-    read_rows = np.flatnonzero(facts.logs.observed & is_readable)
+    seen_log_rows = np.flatnonzero(facts.logs.observed & is_readable)
     # A value that was read has at least one copy, even if it came from a retry topic, which the logs leave out.
-    copies_by_value = np.maximum(_copy_counts(facts, read_rows), facts.logs.was_read_by_value)
+    copies_by_value = np.maximum(_copy_counts(facts, seen_log_rows), facts.logs.was_read_by_value)
     _count_deliveries(facts, findings, copies_by_value)
-    _report_duplicates(facts, findings, copies_by_value, read_rows)
+    _report_duplicates(facts, findings, copies_by_value, seen_log_rows)
 
 
 def _report_duplicates(facts: Facts, findings: Findings, copies_by_value: Int, read_rows: Int) -> None:
@@ -337,16 +337,16 @@ def _count_deliveries(facts: Facts, findings: Findings, copies: Int) -> None:
     findings.counts.update({"delivered": delivered, "delivered ok": ok})
 
 
-def _duplicate_anomaly(facts: Facts, kind: str, severity: Severity, value: int, read_rows: Int) -> Anomaly:
-    """Return the finding for a value that readers found in several of the logs' `read_rows`."""
+def _duplicate_anomaly(facts: Facts, kind: str, severity: Severity, value: int, seen_log_rows: Int) -> Anomaly:
+    """Return the finding for a value that readers found in several of the logs' `seen_log_rows`."""
     history = facts.history
     logs = facts.logs
-    rows = read_rows[logs.value[read_rows] == value]
+    rows = seen_log_rows[logs.value[seen_log_rows] == value]
     send = int(logs.send_by_value[value])
     events = history.sends.events_of(send)
-    for row in rows[:2].tolist():
+    for row in rows[:2].tolist():  # two copies are enough as evidence
         events += events_of_row(facts, row)
-    ops = tuple(dict.fromkeys(events))
+    evidence = tuple(dict.fromkeys(events))
     name = value_text(history, value)
     queue = facts.queue_name(int(logs.queue[rows[0]]))
     offsets = tuple(logs.offset[rows].tolist())
@@ -354,7 +354,7 @@ def _duplicate_anomaly(facts: Facts, kind: str, severity: Severity, value: int, 
         f"{name} was sent with {int(history.sends.attempts[send])} attempt(s), and "
         f"readers found it at {history.meta.words.position}s {_places_text(facts, rows)}"
     )
-    return Anomaly(kind, severity, text, scope=queue, values=(name,), offsets=offsets, ops=ops, core=ops)
+    return Anomaly(kind, severity, text, scope=queue, values=(name,), offsets=offsets, ops=evidence, core=evidence)
 
 
 def _places_text(facts: Facts, rows: Int) -> str:

@@ -265,7 +265,7 @@ class _SurvivalJudge:
         """
         node = int(self.facts.history.sends.node[row])
         acked_period = bisect_left(self._cache_period_ends, acked_ns)
-        stored_period = bisect_left(self._cache_period_ends, self._stored_from_ns(row))
+        stored_period = bisect_left(self._cache_period_ends, self._earliest_ack_ns(row))
         cache_key = _CacheKey(level, group, node, acked_period, stored_period)
         if cache_key not in self._decisions:
             self._decisions[cache_key] = self._decide(row, level, group, acked_ns)
@@ -279,7 +279,7 @@ class _SurvivalJudge:
             return self._must_survive_with_replicas(level, row, group, meta, acked_ns)
         return self._must_survive_with_one_copy(level, row, group, meta, acked_ns)
 
-    def _stored_from_ns(self, row: int) -> int:
+    def _earliest_ack_ns(self, row: int) -> int:
         """Return the earliest time at which the broker may have acknowledged a send.
 
         The answer takes up to `IN_FLIGHT_NS` to reach the client, and a fault may strike meanwhile.
@@ -292,7 +292,7 @@ class _SurvivalJudge:
     def _destroyed_copies(self, group: GroupMeta, stored_ns: int, flushed: bool) -> dict[str, Window]:
         """Return {node: fault} for the nodes of a group that may have lost a message stored at `stored_ns`."""
         destructive_effects: list[Effect] = [*TAKES_STORE, Effect.CORRUPTS_STORE]  # data deleted or damaged
-        if not flushed:
+        if not flushed:  # the message need not have been synced to disk
             destructive_effects.append(Effect.LOSES_UNSYNCED)
             if not self.facts.history.meta.claims.written:  # the copy may be only in the memory of the process
                 destructive_effects.extend(KILLS)
@@ -304,15 +304,15 @@ class _SurvivalJudge:
         return destroyed
 
     def _must_survive_with_replicas(
-        self, level: Level, row: int, group: str, meta: GroupMeta, acked_ns: int
+        self, level: Level, send_row: int, group: str, meta: GroupMeta, acked_ns: int
     ) -> tuple[bool, str]:
         """Tell whether a message with several promised copies had to survive, and why."""
-        excuse = self._election_excuse(row, group, meta, acked_ns)
+        excuse = self._election_excuse(send_row, group, meta, acked_ns)
         if excuse:
             return False, excuse
-        destroyed = self._destroyed_copies(meta, stored_ns=self._stored_from_ns(row), flushed=level.flushed)
+        destroyed = self._destroyed_copies(meta, stored_ns=self._earliest_ack_ns(send_row), flushed=level.flushed)
         if destroyed:
-            return self._must_survive_disk_loss(row, group, meta, sorted(destroyed))
+            return self._must_survive_disk_loss(send_row, group, meta, sorted(destroyed))
         return self._must_survive_with_all_disks(group, meta, acked_ns)
 
     def _must_survive_with_all_disks(self, group: str, meta: GroupMeta, acked_ns: int) -> tuple[bool, str]:
@@ -328,7 +328,7 @@ class _SurvivalJudge:
 
     def _election_excuse(self, send_row: int, group: str, meta: GroupMeta, acked_ns: int) -> str:
         """Return why the settings allowed a node without a replicated message to become leader; "" if they did not."""
-        if meta.unclean and self._all_down(meta, acked_ns):
+        if meta.unclean and self._may_all_have_been_down(meta, acked_ns):
             return "all replicas were down at once and unclean elections are allowed"
         return self._in_sync_excuse(send_row, group, meta, acked_ns) or self._few_copies_excuse(group, meta, acked_ns)
 
@@ -358,35 +358,37 @@ class _SurvivalJudge:
             return voters_without_copy >= quorum
         return election_rule == "any" and voters_without_copy > 0  # "any": every replica may become leader
 
-    def _must_survive_disk_loss(self, row: int, group: str, meta: GroupMeta, destroyed: list[str]) -> tuple[bool, str]:
+    def _must_survive_disk_loss(
+        self, send_row: int, group: str, group_meta: GroupMeta, destroyed: list[str]
+    ) -> tuple[bool, str]:
         """Tell whether a replicated message had to survive although the `destroyed` nodes lost their data, and why."""
         election_rule = self.facts.history.meta.elects(group)
         if election_rule == "majority":
-            return _must_survive_majority_election(meta, destroyed)
+            return _must_survive_majority_election(group_meta, destroyed)
         names = ", ".join(destroyed)
         if election_rule == "leaderless":
-            has_copy_left = len(destroyed) < meta.copies
-            return has_copy_left, f"of {meta.copies} copies up to {len(destroyed)} were destroyed ({names})"
-        was_on_all_nodes = meta.copies >= len(meta.nodes)
-        if election_rule == "by-hand" and was_on_all_nodes and len(destroyed) < len(meta.nodes):
+            has_copy_left = len(destroyed) < group_meta.copies
+            return has_copy_left, f"of {group_meta.copies} copies up to {len(destroyed)} were destroyed ({names})"
+        was_on_all_nodes = group_meta.copies >= len(group_meta.nodes)
+        if election_rule == "by-hand" and was_on_all_nodes and len(destroyed) < len(group_meta.nodes):
             return True, f"every replica held it, and only {names} lost its disk"
-        return False, f"{names} lost its copy, and no majority elects the next {self._word_for_leader(row)}"
+        return False, f"{names} lost its copy, and no majority elects the next {self._word_for_leader(send_row)}"
 
     def _word_for_leader(self, send_row: int) -> str:
         """Return what a finding calls the leader: "primary" if the send's node is known, else the system's term."""
         return "primary" if self._answering_node(send_row) is not None else self.facts.history.meta.words.leader
 
     def _must_survive_with_one_copy(
-        self, level: Level, row: int, group: str, meta: GroupMeta, acked_ns: int
+        self, level: Level, send_row: int, group: str, meta: GroupMeta, acked_ns: int
     ) -> tuple[bool, str]:
         """Tell whether a message with only one promised copy had to survive, and why. In general it had to, unless its
         node lost its disk or another node took over."""
         if meta.unclean:
             return False, "one copy promises nothing where unclean elections are allowed"
-        destroyed = self._destroyed_copies(meta, stored_ns=self._stored_from_ns(row), flushed=level.flushed)
+        destroyed = self._destroyed_copies(meta, stored_ns=self._earliest_ack_ns(send_row), flushed=level.flushed)
         if not destroyed and self._only_in_sync_nodes_took_over(meta, acked_ns):
             return True, "it was on every replica in sync, only those may take over, and no disk of the group was lost"
-        node = self._answering_node(row)
+        node = self._answering_node(send_row)
         if node is None:
             return self._must_survive_on_unknown_node(group, meta, acked_ns, destroyed)
         return self._must_survive_on_node(node, group, meta, acked_ns, destroyed)
@@ -454,7 +456,7 @@ class _SurvivalJudge:
                         return node
         return ""
 
-    def _all_down(self, meta: GroupMeta, acked_ns: int) -> bool:
+    def _may_all_have_been_down(self, meta: GroupMeta, acked_ns: int) -> bool:
         """Tell whether all replicas may have been down at one instant after an acknowledgement.
 
         The set of down nodes grows only when an outage starts, so it is enough to look at those instants
@@ -500,8 +502,8 @@ def _durability_table(facts: Facts, judge: _SurvivalJudge, lost_rows: Int, undec
     table: list[dict[str, Any]] = []
     for group_index, level in sorted(send_masks, key=_table_order):
         group_name = judge.group_names[group_index]
-        has_level = send_masks[group_index, level]
-        lost_sends = np.flatnonzero(has_level & is_lost)
+        is_selected = send_masks[group_index, level]
+        lost_sends = np.flatnonzero(is_selected & is_lost)
         # A text that says which faults such a message must survive.
         promise = level_promise_text(level, meta.groups[group_name], meta.elects(group_name), meta.claims)
         table.append(
@@ -509,10 +511,10 @@ def _durability_table(facts: Facts, judge: _SurvivalJudge, lost_rows: Int, undec
                 "group": group_name,
                 "level": level.text,
                 "promise": promise,
-                "acknowledged": int(has_level.sum()),
-                "survived": int((has_level & has_survived).sum()),
+                "acknowledged": int(is_selected.sum()),
+                "survived": int((is_selected & has_survived).sum()),
                 "lost": len(lost_sends),
-                "undecided": int((has_level & is_undecided).sum()),
+                "undecided": int((is_selected & is_undecided).sum()),
                 "lost by fault": _losses_by_fault_kind(facts, lost_sends),
             }
         )

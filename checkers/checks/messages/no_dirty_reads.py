@@ -71,7 +71,7 @@ def _record_coverage(findings: Findings, judged: int, total: int) -> None:
         findings.doubt(text, ReasonKind.NOT_READ_BACK)
 
 
-def _missing_rows(facts: Facts, read_log_rows: Int) -> Int:
+def _rows_absent_from_final_read(facts: Facts, read_log_rows: Int) -> Int:
     """Return the log rows (queue, offset, message) that were read during the run and are absent from the final read.
 
     Messages that a retention limit may have removed are left out.
@@ -90,7 +90,7 @@ def _report_missing_rows(facts: Facts, findings: Findings, is_judged: Mask) -> N
     A message is replaced if the final log has another one at its offset. `is_judged` selects among the deliveries
     (entries); `row_by_entry` maps each to its log row, which is a distinct (queue, offset, message).
     """
-    missing = _missing_rows(facts, read_log_rows=facts.logs.row_by_entry[is_judged])
+    missing = _rows_absent_from_final_read(facts, read_log_rows=facts.logs.row_by_entry[is_judged])
     final_log = _FinalLog(facts)
     for kind, severity, rows in _by_kind_and_severity(facts, missing, is_replaced=final_log.has_offsets_of(missing)):
         anomalies = (

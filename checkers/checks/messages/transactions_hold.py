@@ -222,25 +222,27 @@ def _outputs_by_stage_and_input(transactions: Sequence[Transaction]) -> dict[str
 
 
 def _input_anomalies(
-    facts: Facts, stage: str, position: int, outputs: Sequence[Part], committed_inputs: set[int] | None
+    facts: Facts, stage: str, input_offset: int, outputs: Sequence[Part], committed_inputs: set[int] | None
 ) -> Iterator[Anomaly]:
     """Yield the findings about the input at one position: several stored outputs, an output without a commit of the
     input, or a commit without an output. `committed_inputs` is None if they are unknown."""
     stored = [output for output in outputs if output.is_there]
     if len(stored) > 1:
-        duplicate = _processed_twice_anomaly(facts, stage, position, stored)
+        duplicate = _processed_twice_anomaly(facts, stage, input_offset, stored)
         yield duplicate
         if duplicate.severity is Severity.VIOLATION:
             return  # one violation for an input is enough
     if committed_inputs is not None:
-        yield from _commit_mismatches(facts, stage, position, outputs, is_committed=position in committed_inputs)
+        yield from _commit_mismatches(
+            facts, stage, input_offset, outputs, is_committed=input_offset in committed_inputs
+        )
 
 
-def _processed_twice_anomaly(facts: Facts, stage: str, position: int, stored: Sequence[Part]) -> Anomaly:
+def _processed_twice_anomaly(facts: Facts, stage: str, input_offset: int, stored: Sequence[Part]) -> Anomaly:
     """Return the finding for an input with several stored outputs."""
     # The input was read again after each output but the last, so those were stored without a commit of the input.
     severity = _severity_of_uncommitted_input(facts, stored[:-1])
-    text = f"{stage} wrote {len(stored)} outputs for input {position}: {', '.join(part.value for part in stored)}"
+    text = f"{stage} wrote {len(stored)} outputs for input {input_offset}: {', '.join(part.value for part in stored)}"
     return _anomaly(facts, "processed-twice", severity, text, stored)
 
 

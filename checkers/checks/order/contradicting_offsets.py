@@ -71,11 +71,11 @@ def _count_at_same_offset(facts: Facts, marked: Mask) -> Int:
     The offsets [4, 4, 5] with the marks [True, True, False] give [2, 2, 0].
     """
     logs = facts.logs
-    begins_offset = np.ones(len(logs.queue), dtype=bool)
-    begins_offset[1:] = ~(equals_next(logs.queue) & equals_next(logs.offset))
-    offset_number = np.cumsum(begins_offset) - 1
-    counts = np.bincount(offset_number[marked & (logs.value >= 0)], minlength=len(offset_number))
-    count_of_row: Int = counts[offset_number]
+    starts_run = np.ones(len(logs.queue), dtype=bool)
+    starts_run[1:] = ~(equals_next(logs.queue) & equals_next(logs.offset))
+    run_by_row = np.cumsum(starts_run) - 1  # a run is a stretch of rows with the same queue and offset
+    count_by_run = np.bincount(run_by_row[marked & (logs.value >= 0)], minlength=len(run_by_row))
+    count_of_row: Int = count_by_run[run_by_row]
     return count_of_row
 
 
@@ -109,7 +109,7 @@ def _repeated_rows(facts: Facts) -> Int:
     # By message, then queue, then offset.
     sorted_rows: Int = rows[np.lexsort((logs.offset[rows], logs.queue[rows], logs.value[rows]))]
     repeats_previous = equals_next(logs.value[sorted_rows]) & equals_next(logs.queue[sorted_rows])
-    return sorted_rows[1:][repeats_previous]
+    return sorted_rows[1:][repeats_previous]  # the mask has one element for each row but the first
 
 
 def _has_wrong_acknowledged_offset(facts: Facts) -> Mask:
@@ -278,9 +278,9 @@ def _copy_anomaly(facts: Facts, kind: str, severity: Severity, row: int) -> Anom
 def _wrong_offset_text(facts: Facts, queue: str, rows: Int) -> str:
     """Describe a message with two log rows: one that only its acknowledgement named, and one that readers observed."""
     unobserved_first = rows[np.argsort(facts.logs.observed[rows])]
-    acknowledged, found = facts.logs.offset[unobserved_first]
+    acked_offset, read_offset = facts.logs.offset[unobserved_first]
     offset_word = facts.history.meta.words.position
-    return f"was acknowledged at {offset_word} {acknowledged} of {queue}, and readers found it at {found}"
+    return f"was acknowledged at {offset_word} {acked_offset} of {queue}, and readers found it at {read_offset}"
 
 
 def _duplicate_text(facts: Facts, queue: str, rows: Int) -> str:
@@ -342,7 +342,7 @@ def report_lost_writes(facts: Facts, findings: Findings) -> None:
     if not len(facts.history.entries) or facts.history.meta.claims.consuming_removes:
         return
     read_in_order = _entries_read_in_order(facts)
-    is_lost = _sends_passed_unread(facts, read_in_order)
+    is_lost = _is_skipped_by_readers(facts, read_in_order)
     for kind, severity, rows in (
         ("lost-write", Severity.VIOLATION, np.flatnonzero(is_lost & facts.is_acknowledged_by_send)),
         ("lost-write-weak", Severity.NOTE, np.flatnonzero(is_lost & ~facts.is_acknowledged_by_send)),
@@ -352,16 +352,16 @@ def report_lost_writes(facts: Facts, findings: Findings) -> None:
         findings.count_beyond_kept(kind, severity, total=len(rows))
 
 
-def _sends_passed_unread(facts: Facts, read_in_order: Mask) -> Mask:
+def _is_skipped_by_readers(facts: Facts, read_in_order: Mask) -> Mask:
     """Mark the successful sends that readers skipped: nobody got the message, although they read beyond its offset.
 
     Messages that retention may have deleted are exempt. `read_in_order` marks the deliveries of sequential readers.
     """
     sends = facts.history.sends
-    is_in_log: Mask = (sends.type == OK) & (facts.logs.row_by_send >= 0)
+    has_offset: Mask = (sends.type == OK) & (facts.logs.row_by_send >= 0)
     was_read = facts.logs.was_read_by_value[sends.value]
     may_have_expired = ~facts.retention.beyond_limits(sends.value)  # `beyond_limits`: no retention limit explains it
-    return is_in_log & ~was_read & ~may_have_expired & _is_in_range_read(facts, read_in_order)
+    return has_offset & ~was_read & ~may_have_expired & _is_in_range_read(facts, read_in_order)
 
 
 def _entries_read_in_order(facts: Facts) -> Mask:

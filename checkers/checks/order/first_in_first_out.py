@@ -254,15 +254,15 @@ def _seeks_past_unread(facts: Facts, reads: Int) -> bool:
     For example, it read messages 0 to 4, made a seek, and got message 8 next.
     """
     lowest_ranks, highest_ranks = _rank_ranges(facts, reads)  # by read; a rank is a message's index in its queue
-    has_messages = highest_ranks >= 0
+    has_messages = highest_ranks >= 0  # -1: an empty read
     if not has_messages.any():
         return False
     # From here on, arrays have one element for each non-empty read.
-    skips_unread = lowest_ranks[has_messages] > _first_unread(highest_ranks[has_messages])
+    skips_unread = lowest_ranks[has_messages] > _first_unread_rank_by_read(highest_ranks[has_messages])
     return bool((skips_unread & _follows_seek(facts, reads, has_messages)).any())
 
 
-def _first_unread(highest_by_read: Int) -> Int:
+def _first_unread_rank_by_read(highest_by_read: Int) -> Int:
     """Return for each read the index after the highest one of all earlier reads: [4, 2, 7] gives [0, 5, 5]."""
     highest_so_far = np.maximum.accumulate(highest_by_read)
     return np.concatenate([[0], highest_so_far[:-1] + 1])

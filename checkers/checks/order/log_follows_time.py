@@ -133,7 +133,7 @@ def _kept_rows_with_sends(facts: Facts) -> tuple[Int, Int]:
     return log_rows[is_send_known], send_rows[is_send_known]
 
 
-def _appends(facts: Facts) -> Ranged:
+def _appends_with_log_bounds(facts: Facts) -> Ranged:
     """Return a table with an append for each stored message: when its send ran, and how long the log was at its write.
 
     A copy without an acknowledgement may have been written at any later time, so its append never ends.
@@ -276,7 +276,7 @@ def _appends_and_reads(facts: Facts, skipped_queues: Int) -> Ranged:
     """Return the operations on all queues but the skipped ones and those that hold duplicates, such as retry queues."""
     is_queue_skipped = facts.logs.holds_duplicates_by_queue.copy()
     is_queue_skipped[skipped_queues] = True
-    return _join([_appends(facts), _reads(facts)], is_queue_skipped)
+    return _join([_appends_with_log_bounds(facts), _reads(facts)], is_queue_skipped)
 
 
 def check_log_follows_time(facts: Facts) -> Record:

@@ -155,7 +155,7 @@ def _read_events(facts: Facts, read: int) -> tuple[int, int]:
     return int(reads.invoked[read]), int(reads.returned[read])
 
 
-def _largest_first(marked: Mask, distances: Int) -> Int:
+def _indices_largest_first(marked: Mask, distances: Int) -> Int:
     """Return the marked indices, ordered by descending absolute distance."""
     indices = np.flatnonzero(marked)
     return indices[np.argsort(-np.abs(distances[indices]), kind="stable")]
@@ -180,7 +180,7 @@ def report_inside_polls(facts: Facts, findings: Findings) -> None:
         ("int-nonmonotonic-poll", goes_back, "goes backwards"),
         ("hole", has_hole, "leaves offsets between them that nobody ever saw filled"),
     ):
-        wrong = _largest_first(is_wrong, offset_step)
+        wrong = _indices_largest_first(is_wrong, offset_step)
         for entry in wrong[:KEPT_PER_TYPE].tolist():
             findings.found(_batch_anomaly(facts, kind, description, entry))
         findings.count_beyond_kept(kind, Severity.VIOLATION, total=len(wrong))
@@ -192,7 +192,7 @@ def _wrong_steps_in_batches(facts: Facts, offset_step: Int) -> tuple[Mask, Mask,
     Offsets 4 and 7 have an `offset_step` of 3. That is a skip if the queue has a message at 5 or 6. If it has none, the
     two are 1 message apart, with a hole between them.
     """
-    messages_apart, must_be_adjacent = _steps_in_batches(facts)
+    messages_apart, must_be_adjacent = _distances_in_batches(facts)
     # Skipping deleted messages is allowed.
     skips = _without_excused_skips(facts, must_be_adjacent & (messages_apart > 1))
     goes_back = must_be_adjacent & (messages_apart < 1)
@@ -201,7 +201,7 @@ def _wrong_steps_in_batches(facts: Facts, offset_step: Int) -> tuple[Mask, Mask,
     return skips, goes_back, has_hole
 
 
-def _steps_in_batches(facts: Facts) -> tuple[Int, Mask]:
+def _distances_in_batches(facts: Facts) -> tuple[Int, Mask]:
     """Compare each delivered message (entry) with the next one, and return two arrays over these pairs.
 
     The first has their distance in the queue, in messages (1 for neighbours). The second marks the pairs that must be
@@ -268,9 +268,9 @@ def report_between_polls(facts: Facts, findings: Findings) -> None:
     if not len(polls):
         return
     previous, current = _consecutive_polls(facts, polls)
-    distances, skips, goes_back = _steps_between_polls(facts, previous, current)
+    distances, skips, goes_back = _compare_consecutive_polls(facts, previous, current)
     for kind, is_wrong in (("poll-skip", skips), ("nonmonotonic-poll", goes_back)):
-        wrong = _largest_first(is_wrong, distances)
+        wrong = _indices_largest_first(is_wrong, distances)
         _report_jumps(facts, findings, kind, previous[wrong], current[wrong])
 
 
@@ -281,7 +281,7 @@ def _report_jumps(facts: Facts, findings: Findings, kind: str, previous: Int, cu
         report_capped(findings, anomalies, total=len(pairs))
 
 
-def _steps_between_polls(facts: Facts, previous: Int, current: Int) -> tuple[Int, Mask, Mask]:
+def _compare_consecutive_polls(facts: Facts, previous: Int, current: Int) -> tuple[Int, Mask, Mask]:
     """Compare the last message of each `previous` poll with the first message of the `current` poll.
 
     Returns three arrays over these pairs: the distance in messages (1 is correct), whether messages were skipped that
@@ -336,13 +336,13 @@ def _last_marked_index(marked: Mask) -> Int:
     return np.maximum.accumulate(np.where(marked, np.arange(len(marked)), -1))
 
 
-def _jump_anomaly(facts: Facts, kind: str, severity: Severity, previous: int, current: int) -> Anomaly:
+def _jump_anomaly(facts: Facts, kind: str, severity: Severity, previous_poll: int, current: int) -> Anomaly:
     """Return the finding for a consumer that skipped messages or went back between two consecutive polls."""
     history = facts.history
     reads = history.reads
-    last_entry = int(reads.stop[previous]) - 1  # a poll returned the rows `start:stop` of `history.entries`
-    first_entry = int(reads.start[current])
-    offsets = (int(history.entries.offset[last_entry]), int(history.entries.offset[first_entry]))
+    entry_before = int(reads.stop[previous_poll]) - 1  # a poll returned the rows `start:stop` of `history.entries`
+    entry_after = int(reads.start[current])
+    offsets = (int(history.entries.offset[entry_before]), int(history.entries.offset[entry_after]))
     queue = int(reads.queue[current])
     name = facts.queue_name(queue)
     skipped = _values_between(facts, queue, *offsets)  # empty if it went back
@@ -352,10 +352,10 @@ def _jump_anomaly(facts: Facts, kind: str, severity: Severity, previous: int, cu
     else:
         description = "going backwards"
     text = (
-        f"process {int(reads.process[current])} read {name} up to {_entry_text(facts, last_entry)} and then went on "
-        f"with {_entry_text(facts, first_entry)}, {description}"
+        f"process {int(reads.process[current])} read {name} up to {_entry_text(facts, entry_before)} and then went on "
+        f"with {_entry_text(facts, entry_after)}, {description}"
     )
-    ops = _read_events(facts, previous) + _read_events(facts, current)
+    ops = _read_events(facts, previous_poll) + _read_events(facts, current)
     return Anomaly(kind, severity, text, scope=name, values=values, offsets=offsets, ops=ops, core=ops)
 
 
@@ -369,7 +369,7 @@ def _values_between(facts: Facts, queue: int, after: int, before: int) -> Int:
 
 def report_requested_offsets(facts: Facts, findings: Findings) -> None:
     """Report reads that asked for an offset and did not begin with the first message at or after it."""
-    read_rows = _reads_from_offset(facts)
+    read_rows = _gapless_reads_from_offset(facts)
     if not len(read_rows):
         return
     skipped_log_rows, skips, goes_back = _compare_with_requested_offsets(facts, read_rows)
@@ -388,7 +388,7 @@ def _compare_with_requested_offsets(facts: Facts, read_rows: Int) -> tuple[Int, 
     first_entries = reads.start[read_rows]  # each read's first message, as a row of `history.entries`
     received = facts.history.entries.offset[first_entries]
     skipped_log_rows = _first_row_between(facts, reads.queue[read_rows], begins=requested, ends=received)
-    skips_wrongly = (skipped_log_rows >= 0) & ~_may_follow_gap(facts, first_entries, skipped_log_rows)
+    skips_wrongly = (skipped_log_rows >= 0) & ~_is_skip_allowed(facts, first_entries, skipped_log_rows)
     return skipped_log_rows, skips_wrongly, received < requested
 
 
@@ -400,7 +400,7 @@ def _report_wrong_starts(facts: Facts, findings: Findings, kind: str, read_rows:
         report_capped(findings, anomalies, total=len(indices))
 
 
-def _may_follow_gap(facts: Facts, first_entries: Int, gap_starts: Int) -> Mask:
+def _is_skip_allowed(facts: Facts, first_entries: Int, gap_starts: Int) -> Mask:
     """Mark the reads that were allowed to skip messages before their first one (`first_entries`).
 
     Retention may have deleted the skipped messages. Or they did not exist yet: an old leader left offset 5 unused and
@@ -415,7 +415,7 @@ def _may_follow_gap(facts: Facts, first_entries: Int, gap_starts: Int) -> Mask:
     return follows_removal | was_discarded
 
 
-def _reads_from_offset(facts: Facts) -> Int:
+def _gapless_reads_from_offset(facts: Facts) -> Int:
     """Return the successful reads and polls that asked for an offset, returned messages, and must not skip any."""
     reads = facts.history.reads
     is_read_or_poll = (reads.kind == POLL) | (reads.kind == READ)
@@ -474,7 +474,9 @@ def report_send_order(facts: Facts, findings: Findings) -> None:
     """
     if not len(facts.history.sends) or _gets_offsets_later(facts):
         return
-    queue_by_send, rank_by_send = _stored_places(facts)  # a rank is the message's index in its queue; -1: unknown
+    queue_by_send, rank_by_send = _queue_and_rank_by_send(
+        facts
+    )  # a rank is the message's index in its queue; -1: unknown
     earlier_sends, later_sends = _consecutive_sends(facts, queue_by_send, is_stored=rank_by_send >= 0)
     for kind, severity, is_wrong_by_pair in _misordered_pairs(facts, earlier_sends, later_sends, rank_by_send):
         pairs = zip(earlier_sends[is_wrong_by_pair].tolist(), later_sends[is_wrong_by_pair].tolist(), strict=True)
@@ -508,7 +510,7 @@ def _misordered_pairs(facts: Facts, earlier: Int, later: Int, rank: Int) -> Iter
     yield "int-send-skip", Severity.NOTE, (rank_step > 1) & is_one_batch
 
 
-def _stored_places(facts: Facts) -> tuple[Int, Int]:
+def _queue_and_rank_by_send(facts: Facts) -> tuple[Int, Int]:
     """Return for each send the queue that holds its message, and the message's index there; -1 if they are unknown."""
     log_rows = _first_kept_row_by_value(facts)[facts.history.sends.value]
     is_stored = log_rows >= 0

@@ -41,13 +41,13 @@ def check_read_as_written(facts: Facts) -> Record:
     report_copies(facts, findings)
     report_wrong_queues(facts, findings)
     report_lost_writes(facts, findings)
-    _report_unseen(facts, findings)
+    _report_never_read(facts, findings)
     report_inside_polls(facts, findings)
     report_between_polls(facts, findings)
     report_requested_offsets(facts, findings)
     report_send_order(facts, findings)
     _report_aborted_reads(facts, findings)
-    _report_future_reads(facts, findings)
+    _report_reads_before_send(facts, findings)
     _count_handlings(facts, findings)
     measure_lag(facts, findings)
     findings.counts["distinct entries"] = len(facts.logs.queue)
@@ -55,7 +55,7 @@ def check_read_as_written(facts: Facts) -> Record:
     return findings.record()
 
 
-def _report_unseen(facts: Facts, findings: Findings) -> None:
+def _report_never_read(facts: Facts, findings: Findings) -> None:
     """Count the acknowledged messages that nobody ever read, and report the possibly lost ones as undecided.
 
     Those that are certainly lost (`never_read_sends`) are only counted, since another check reports them.
@@ -91,17 +91,19 @@ def _read_anomaly(facts: Facts, kind: str, entry: int, explanation: str) -> Anom
     """Return the violation for a message that a read should not have returned, with its send and that read."""
     history = facts.history
     reads = history.reads
-    value = int(history.entries.value[entry])
-    read = int(history.entries.read[entry])
+    message_number = int(history.entries.value[entry])
+    read_row = int(history.entries.read[entry])
     offset = int(history.entries.offset[entry])
-    name = value_text(history, value)
-    queue = facts.queue_name(int(reads.queue[read]))
-    returned = int(reads.returned[read])
-    when = seconds_text(history.time_of(returned))
-    text = f"process {int(reads.process[read])} read {name} from {queue} by {when}, {explanation}"
-    ops = history.sends.events_of(int(facts.logs.send_by_value[value]))
-    ops += tuple(event for event in (int(reads.invoked[read]), returned) if event >= 0)
-    return Anomaly(kind, Severity.VIOLATION, text, scope=queue, values=(name,), offsets=(offset,), ops=ops, core=ops)
+    name = value_text(history, message_number)
+    queue = facts.queue_name(int(reads.queue[read_row]))
+    return_event = int(reads.returned[read_row])
+    when = seconds_text(history.time_of(return_event))
+    text = f"process {int(reads.process[read_row])} read {name} from {queue} by {when}, {explanation}"
+    evidence = history.sends.events_of(int(facts.logs.send_by_value[message_number]))
+    evidence += tuple(event for event in (int(reads.invoked[read_row]), return_event) if event >= 0)
+    return Anomaly(
+        kind, Severity.VIOLATION, text, scope=queue, values=(name,), offsets=(offset,), ops=evidence, core=evidence
+    )
 
 
 def _report_aborted_reads(facts: Facts, findings: Findings) -> None:
@@ -118,7 +120,7 @@ def _report_aborted_reads(facts: Facts, findings: Findings) -> None:
     _report_reads(facts, findings, "G1a", aborted, "although its send had certainly failed")
 
 
-def _report_future_reads(facts: Facts, findings: Findings) -> None:
+def _report_reads_before_send(facts: Facts, findings: Findings) -> None:
     """Report reads that were over before the value that they returned was sent."""
     entries = facts.history.entries
     reads = facts.history.reads
@@ -170,13 +172,13 @@ def _repeated_handling_note(facts: Facts, group: str, of_group: Mask, count_by_v
     history = facts.history
     most_frequent = int(np.argmax(count_by_value))
     handlings = np.unique(history.entries.read[of_group & (history.entries.value == most_frequent)])
-    ops: tuple[int, ...] = ()
+    evidence: tuple[int, ...] = ()
     for row in handlings[:4]:  # a few are enough as evidence
-        ops += (int(history.reads.invoked[row]), int(history.reads.returned[row]))
+        evidence += (int(history.reads.invoked[row]), int(history.reads.returned[row]))
     repeated = np.count_nonzero(count_by_value > 1)
     example = value_text(history, most_frequent)
     text = f"group {group} handled {repeated} messages more than once, {example} {count_by_value[most_frequent]} times"
-    return Anomaly("consume-count", Severity.NOTE, text, scope=group, values=(example,), ops=ops, core=ops)
+    return Anomaly("consume-count", Severity.NOTE, text, scope=group, values=(example,), ops=evidence, core=evidence)
 
 
 CHECKER: Final = Checker(

@@ -74,13 +74,13 @@ def _first_seen_ns(facts: Facts) -> Int:
     The time is NEVER for a message that a failover discarded.
     """
     first_seen = np.full(len(facts.logs.queue), NEVER, dtype=np.int64)
-    for log_rows, times_ns in (_rows_named_by_sends(facts), _rows_returned_by_reads(facts)):
+    for log_rows, times_ns in (_acked_log_rows_and_times(facts), _rows_returned_by_reads(facts)):
         np.minimum.at(first_seen, log_rows, times_ns)
     first_seen[~facts.logs.keeps_offset_by_row] = NEVER
     return first_seen
 
 
-def _rows_named_by_sends(facts: Facts) -> tuple[Int, Int]:
+def _acked_log_rows_and_times(facts: Facts) -> tuple[Int, Int]:
     """Return the log rows that answers to sends named, and the time of each answer."""
     has_row = facts.logs.row_by_send >= 0
     answer_events = facts.history.sends.returned[has_row]

@@ -46,7 +46,7 @@ class CpuTimes:
         """
         added_wait_ms = self._added_cpu_wait_ms(times, request_times=asked)
         waits_per_answer = TURNS
-        has_more_work = self._has_more_work(times.node, request_times=asked, grown_ms=grown_ms)
+        has_more_work = self._computes_more(times.node, request_times=asked, grown_ms=grown_ms)
         return grown_ms <= waits_per_answer * added_wait_ms and not has_more_work
 
     def _added_cpu_wait_ms(self, times: ResponseTimes, request_times: Int) -> float:
@@ -56,7 +56,7 @@ class CpuTimes:
         clients_ms = _added_wait_ms(self._samples_of_requesters(times), first_half, second_half)
         return node_ms + clients_ms
 
-    def _has_more_work(self, node: str, request_times: Int, grown_ms: float) -> bool:
+    def _computes_more(self, node: str, request_times: Int, grown_ms: float) -> bool:
         """Tell whether a node's response time grew by `grown_ms` because the node computes more.
 
         The later half of the requests must cost `DEARER` times as much CPU time each as the earlier half, and the added
@@ -127,9 +127,9 @@ def _least_added_cpu_ms(grown_ms: float, request_count: int) -> float:
     Its response time grew by `grown_ms` over the requests. The result is a fixed fraction (`COMPUTED`) of the total
     time that the later half of the requests took longer than the earlier half.
     """
-    mean_delay_ms = grown_ms / 2  # a linear rise from 0 to 8 ms gives halves with means of 2 and 6 ms
+    mean_increase_ms = grown_ms / 2  # a linear rise from 0 to 8 ms gives halves with means of 2 and 6 ms
     later_requests = request_count / 2
-    return COMPUTED * mean_delay_ms * later_requests
+    return COMPUTED * mean_increase_ms * later_requests
 
 
 def _block_edges(sorted_times: Int) -> Int:

@@ -61,7 +61,7 @@ def _next_poll_events(history: History, polls: Int, from_events: Int) -> Int:
     """
     # A key is `process_and_queue * event_count + event`, so one binary search serves all processes and queues.
     all_poll_keys = _sorted_keys_of_assigned_polls(history)
-    next_index = np.searchsorted(all_poll_keys, _sort_keys(history, polls, from_events))
+    next_index = np.searchsorted(all_poll_keys, _packed_poll_keys(history, polls, from_events))
     next_keys: Int = all_poll_keys.take(next_index, mode="clip")  # the index may lie past the end
     event_count = len(history)
     return next_keys % event_count  # unpacks the event
@@ -71,10 +71,10 @@ def _sorted_keys_of_assigned_polls(history: History) -> Int:
     """Return the sorted keys (process, queue, invocation) of all polls by readers with assigned queues."""
     reads = history.reads
     polls = np.flatnonzero((reads.kind == POLL) & (reads.mode == MODE_ASSIGN))
-    return np.sort(_sort_keys(history, polls, reads.invoked[polls]))
+    return np.sort(_packed_poll_keys(history, polls, reads.invoked[polls]))
 
 
-def _sort_keys(history: History, polls: Int, events: Int) -> Int:
+def _packed_poll_keys(history: History, polls: Int, events: Int) -> Int:
     """Pack the process and the queue of each poll, and an event, into one number that sorts in that order."""
     reads = history.reads
     process_and_queue = reads.process[polls].astype(np.int64) * len(history.queues) + reads.queue[polls]
@@ -155,12 +155,12 @@ def _sends_with_polls(history: History, is_poll_of_group: Mask) -> tuple[Int, In
     """Return three parallel arrays: a successful send, the group's first poll of its message, and that of the message
     at the offset before. A send is left out if one of these polls or its node is unknown (-1)."""
     sends = history.sends
-    previous_sends, rows = _sends_at_adjacent_offsets(history)
+    previous_sends, send_rows = _sends_at_adjacent_offsets(history)
     first_poll_by_value = _first_polls(history, is_poll_of_group)
-    polls = first_poll_by_value[sends.value[rows]]
+    polls = first_poll_by_value[sends.value[send_rows]]
     previous_polls = first_poll_by_value[sends.value[previous_sends]]
-    is_known = (polls >= 0) & (previous_polls >= 0) & (sends.node[rows] >= 0)
-    return rows[is_known], polls[is_known], previous_polls[is_known]
+    is_known = (polls >= 0) & (previous_polls >= 0) & (sends.node[send_rows] >= 0)
+    return send_rows[is_known], polls[is_known], previous_polls[is_known]
 
 
 def _sends_at_adjacent_offsets(history: History) -> tuple[Int, Int]:
