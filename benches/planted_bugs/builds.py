@@ -217,7 +217,10 @@ def prepared_version(subject: Subject) -> str:
 
 
 def _build_nats_program(subject: Subject) -> Path:
-    """Return the NATS program with a subject's bug. One cached build makes the programs for all bugs."""
+    """Install the NATS client library, and return the server program with the bug that `subject` describes.
+
+    One cached build makes the programs for all bugs.
+    """
     install_library(NATS_SERVER.module, NATS_SERVER.requirement)  # the client, which otherwise comes with a download
     names = tuple(_nats_program_name(other) for other in SUBJECTS if other.cluster == NATS)
     return _build_cached(NatsMutants(names), NATS) / _nats_program_name(subject)

@@ -50,8 +50,10 @@ class Score(msgspec.Struct, kw_only=True):
     other_findings: list[FailedRun] = []
 
     def add_miss(self, run: SearchRun, accepted_defects: Sequence[str]) -> None:
-        """Record a run that did not hit the searched bug: as without a verdict (`unknown`), a known defect, a stall, or
-        another finding. A run that passed is ignored."""
+        """Record a run that did not hit the searched bug, unless it passed.
+
+        It counts as one of: no verdict (`unknown`), a known defect of the vendor, a stall, or another finding.
+        """
         symptom = run.outcome.symptom
         if symptom is None:
             if not run.outcome.passed:

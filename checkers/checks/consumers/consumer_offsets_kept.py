@@ -90,7 +90,10 @@ def _calls_by_group_and_queue(facts: Facts, findings: Findings) -> dict[tuple[st
 
 
 def _record_recoveries(facts: Facts, findings: Findings, group_queues: list[_GroupQueue]) -> None:
-    """Store a table of how long groups got wrong offsets after each fault, and the longest time as a metric."""
+    """Store a table of how long groups got wrong offsets after each fault, and the longest time as a metric.
+
+    The column "right after" has the seconds until the offsets were correct again, as [at least, at most].
+    """
     rows = [row for group_queue in group_queues for row in _recoveries(facts, group_queue)]
     findings.details["after faults"] = rows
     seconds_until_correct = [row["right after"] for row in rows]
@@ -519,7 +522,7 @@ def _last_fault_id(facts: Facts, time_ns: int) -> str | None:
 
 
 def _invocations_and_completions(facts: Facts, calls: Iterable[_OffsetCall]) -> list[tuple[int, bool, _OffsetCall]]:
-    """Return (position in the history, is a completion, call) for both ends of each operation, in that order."""
+    """Return the start and the end of each call, oldest first, as (position in the history, is the end, call)."""
     events: list[tuple[int, bool, _OffsetCall]] = []
     for call in calls:
         operation = call.operation

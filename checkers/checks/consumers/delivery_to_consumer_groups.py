@@ -68,8 +68,10 @@ def check_delivery(facts: Facts) -> Record:
 
 
 def _judge_redeliveries(facts: Facts, groups: list[str], findings: Findings) -> None:
-    """Count the redeliveries to the groups, and to consumers that call `receive`. A bound on redeliveries makes the
-    check undecided in a run that has neither."""
+    """Count the redeliveries to consumer groups, and to consumers that call `receive`.
+
+    The check is undecided if the test plan limits redeliveries and the run had no such consumers.
+    """
     if facts.history.lab("receive"):
         groups = [*groups, RECEIVERS]  # those consumers count as one more group
     if groups:
@@ -389,8 +391,7 @@ def _late_end_markers(facts: Facts, finished: int) -> Mask:
 
 
 def _is_lost_by_send(facts: Facts) -> Mask:
-    """Mark the sends that no group could handle: those that are lost, and those that may be lost and were never
-    read."""
+    """Mark the sends that count as lost: all certain losses, and the possible losses that nobody ever read."""
     lost = facts.lost
     sends = facts.history.sends
     gone = np.zeros(len(sends), dtype=bool)

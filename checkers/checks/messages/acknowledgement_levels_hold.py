@@ -306,7 +306,10 @@ class _SurvivalJudge:
     def _must_survive_with_replicas(
         self, level: Level, send_row: int, group: str, meta: GroupMeta, acked_ns: int
     ) -> tuple[bool, str]:
-        """Tell whether a message with several promised copies had to survive, and why."""
+        """Return (whether a replicated message had to survive, the reason).
+
+        First see whether an election excuses the loss. Otherwise the rule depends on whether any node lost its data.
+        """
         excuse = self._election_excuse(send_row, group, meta, acked_ns)
         if excuse:
             return False, excuse
@@ -333,9 +336,10 @@ class _SurvivalJudge:
         return self._in_sync_excuse(send_row, group, meta, acked_ns) or self._few_copies_excuse(group, meta, acked_ns)
 
     def _in_sync_excuse(self, send_row: int, group: str, meta: GroupMeta, acked_ns: int) -> str:
-        """Return why a failover was allowed to lose a message, or "".
+        """Return why a failover was allowed to lose a message, or "" if it was not.
 
-        It was if sends wait for only some of the in-sync replicas (`partial`), and another node took over afterwards.
+        The loss is allowed if sends wait for only some in-sync replicas (`partial`) and another node took over. A node
+        has taken over if it acknowledged a later send.
         """
         successor = self._later_acknowledger(group, self._answering_node(send_row), acked_ns)
         if meta.partial and successor:
@@ -343,7 +347,10 @@ class _SurvivalJudge:
         return ""
 
     def _few_copies_excuse(self, group: str, meta: GroupMeta, acked_ns: int) -> str:
-        """Return an excuse if a node without a copy could win an election, and the leader has changed; else ""."""
+        """Return why a change of leader was allowed to lose a message, or "" if it was not.
+
+        The loss is allowed if so few nodes had to store the message (`copies`) that one without it could be elected.
+        """
         successor = self._next_reported_leader(group, acked_ns)
         if successor and self._may_elect_node_without_copy(group, meta):
             return f"{successor} took over, which need not have been one of the {meta.copies} holders"

@@ -101,7 +101,10 @@ def _report_missing_rows(facts: Facts, findings: Findings, is_judged: Mask) -> N
 
 
 def _first_read(facts: Facts, log_row: int, is_judged_by_entry: Mask) -> int:
-    """Return the first judged read that returned the message in a row of the logs."""
+    """Return the index of the first read that returned the message in `log_row`.
+
+    An entry is one message in the result of one read. Only the entries marked in `is_judged_by_entry` count.
+    """
     is_this_message = is_judged_by_entry & (facts.logs.row_by_entry == log_row)
     return int(facts.history.entries.read[is_this_message][0])
 

@@ -150,7 +150,10 @@ def _note_failed_begins(facts: Facts, findings: Findings) -> None:
 
 
 def _judge_whole_transactions(facts: Facts, findings: Findings) -> None:
-    """Report transactions of which only some messages are stored, and inputs that were not processed exactly once."""
+    """Report partly stored transactions, and messages that a read-process-write loop did not process exactly once.
+
+    Failures to begin a transaction are noted. The check is undecided if no committed one had several messages.
+    """
     transactions = transactions_of(facts)
     for transaction in transactions:
         _report_if_partial(facts, findings, transaction)
@@ -224,8 +227,11 @@ def _outputs_by_stage_and_input(transactions: Sequence[Transaction]) -> dict[str
 def _input_anomalies(
     facts: Facts, stage: str, input_offset: int, outputs: Sequence[Part], committed_inputs: set[int] | None
 ) -> Iterator[Anomaly]:
-    """Yield the findings about the input at one position: several stored outputs, an output without a commit of the
-    input, or a commit without an output. `committed_inputs` is None if they are unknown."""
+    """Yield the ways in which a read-process-write `stage` did not process one input message exactly once.
+
+    These are: several stored outputs, an output without a commit of the input, or a commit without an output.
+    `committed_inputs` has the committed input offsets, or is None if they are unknown.
+    """
     stored = [output for output in outputs if output.is_there]
     if len(stored) > 1:
         duplicate = _processed_twice_anomaly(facts, stage, input_offset, stored)
@@ -239,7 +245,7 @@ def _input_anomalies(
 
 
 def _processed_twice_anomaly(facts: Facts, stage: str, input_offset: int, stored: Sequence[Part]) -> Anomaly:
-    """Return the finding for an input with several stored outputs."""
+    """Return the finding that a read-process-write `stage` stored several outputs for one input message."""
     # The input was read again after each output but the last, so those were stored without a commit of the input.
     severity = _severity_of_uncommitted_input(facts, stored[:-1])
     text = f"{stage} wrote {len(stored)} outputs for input {input_offset}: {', '.join(part.value for part in stored)}"

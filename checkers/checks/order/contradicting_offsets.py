@@ -150,7 +150,8 @@ def _final_queue_by_value(facts: Facts) -> Int:
 
 
 def events_of_row(facts: Facts, row: int) -> tuple[int, ...]:
-    """Return the events that put a message at an offset (a log `row`): its send's answer and its first read, if any."""
+    """Return the indices of up to two events that show a message at an offset (a log `row`): the answer to its send,
+    and the end of its first read."""
     history = facts.history
     logs = facts.logs
     first_send = np.flatnonzero(logs.row_by_send == row)[:1]  # each has one element, or none
@@ -236,7 +237,10 @@ def _reused_offset_excuse(facts: Facts) -> str:
 
 
 def report_copies(facts: Facts, findings: Findings) -> None:
-    """Report messages that are stored twice in one queue, or at another offset than their acknowledgement named."""
+    """Report messages that are stored twice in one queue, or at another offset than their acknowledgement named.
+
+    A duplicate that a retried send explains is only a note.
+    """
     copies = find_copies(facts)
     is_misplaced = _is_misplaced(facts, facts.logs.value[copies.violations])
     for rows, kind, severity in (

@@ -269,7 +269,10 @@ def _first_unread_rank_by_read(highest_by_read: Int) -> Int:
 
 
 def _follows_seek(facts: Facts, read_rows: Int, has_messages: Mask) -> Mask:
-    """Tell for each read with messages whether the consumer has set a new position since the last such read."""
+    """Tell for each non-empty read of a consumer whether it made a seek since its previous non-empty read.
+
+    Seeks before empty reads count too, so a running total of seeks is compared. The two arrays are parallel.
+    """
     seeks_so_far = np.cumsum(_begins_at_new_position(facts, read_rows))
     new_seeks: Int = np.diff(seeks_so_far[has_messages], prepend=0)
     return new_seeks > 0
@@ -402,9 +405,9 @@ def _may_have_expired_unread(facts: Facts, stream: Stream) -> Mask:
 
 
 def _delivered_sends_of_uncertain_queue(facts: Facts, stream: Stream) -> Int:
-    """Return the indices of the sends that only a delivery (in `stream`) ties to the consumer's queue.
+    """Return the indices of the sends that were delivered from the queue of `stream` but do not name that queue.
 
-    The send itself names no queue, or it was retried and names another queue.
+    Such a send names no queue, or it was retried and names another one.
     """
     is_recorded_here = facts.send_queue == stream.queue
     rows = np.flatnonzero(_may_be_in_any_queue(facts) & ~is_recorded_here)

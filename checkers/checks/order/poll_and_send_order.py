@@ -275,7 +275,10 @@ def report_between_polls(facts: Facts, findings: Findings) -> None:
 
 
 def _report_jumps(facts: Facts, findings: Findings, kind: str, previous: Int, current: Int) -> None:
-    """Report that each `current` poll did not go on where its `previous` one had ended."""
+    """Report polls that did not continue where the consumer's previous poll had ended.
+
+    `previous[i]` and `current[i]` are one such pair of polls, as rows of `history.reads`.
+    """
     for severity, pairs in _indices_by_severity(facts, current):
         anomalies = (_jump_anomaly(facts, kind, severity, int(previous[pair]), int(current[pair])) for pair in pairs)
         report_capped(findings, anomalies, total=len(pairs))

@@ -81,7 +81,8 @@ def _first_seen_ns(facts: Facts) -> Int:
 
 
 def _acked_log_rows_and_times(facts: Facts) -> tuple[Int, Int]:
-    """Return the log rows that answers to sends named, and the time of each answer."""
+    """Return two arrays over the sends that were answered with an offset: the message's row in `facts.logs`, and the
+    time of the answer."""
     has_row = facts.logs.row_by_send >= 0
     answer_events = facts.history.sends.returned[has_row]
     return facts.logs.row_by_send[has_row], facts.history.events.time[answer_events]

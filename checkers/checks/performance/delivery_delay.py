@@ -68,7 +68,10 @@ def _next_poll_events(history: History, polls: Int, from_events: Int) -> Int:
 
 
 def _sorted_keys_of_assigned_polls(history: History) -> Int:
-    """Return the sorted keys (process, queue, invocation) of all polls by readers with assigned queues."""
+    """Return a sorted search index of all polls by consumers with assigned queues.
+
+    Each key is one integer that packs the poll's process, queue and start event.
+    """
     reads = history.reads
     polls = np.flatnonzero((reads.kind == POLL) & (reads.mode == MODE_ASSIGN))
     return np.sort(_packed_poll_keys(history, polls, reads.invoked[polls]))
@@ -152,8 +155,11 @@ def _waits_for_sends(history: History, send_rows: Int, polls: Int, previous_poll
 
 
 def _sends_with_polls(history: History, is_poll_of_group: Mask) -> tuple[Int, Int, Int]:
-    """Return three parallel arrays: a successful send, the group's first poll of its message, and that of the message
-    at the offset before. A send is left out if one of these polls or its node is unknown (-1)."""
+    """Return three parallel arrays of row numbers: (successful sends, polls, previous polls).
+
+    For a send at offset 5, these are the consumer group's first poll of offset 5 and its first poll of offset 4. A send
+    is left out if either poll or its node is unknown (-1).
+    """
     sends = history.sends
     previous_sends, send_rows = _sends_at_adjacent_offsets(history)
     first_poll_by_value = _first_polls(history, is_poll_of_group)
