@@ -30,7 +30,7 @@ class BackgroundProcess:
             self._create_missing_topics(checked, topics)
             self._remember_initial_state()
         self._differences = LoggedDifferences(self.folder.nodes)  # calls that Apache RocketMQ would treat differently
-        self._reported_differences = 0
+        self._reported_count = 0
 
     def _create_missing_topics(self, checked: CheckedPlan, topics: Sequence[str]) -> None:
         """Create those of the topics that the cluster's plan has not already created."""
@@ -56,8 +56,8 @@ class BackgroundProcess:
     def new_differences(self) -> list[str]:
         """Return a sentence for each newly logged client call that Apache RocketMQ would treat differently from our
         nodes."""
-        texts = self._differences.read()[self._reported_differences :]
-        self._reported_differences += len(texts)
+        texts = self._differences.read()[self._reported_count :]
+        self._reported_count += len(texts)
         return texts
 
     def stop(self) -> None:

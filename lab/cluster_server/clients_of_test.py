@@ -41,14 +41,14 @@ class ClientsOfTest:
         has_filter = expression != SystemConsumer.expression  # which matches all messages
         if has_filter and self._uses_system_clients:
             raise PlanError("consumer() takes no expression on this system: spawn() a program with its library")
-        consumer = self._open_consumer(topic, group, expression)
+        consumer = self._existing_or_new_consumer(topic, group, expression)
         if (consumer.topic, consumer.expression) != (topic, expression):
             raise PlanError(
                 f"{group} consumes {consumer.topic} ({consumer.expression}): close that consumer, or use another group"
             )
         return consumer
 
-    def _open_consumer(self, topic: str, group: str, expression: str) -> BlockingConsumer | SystemConsumer:
+    def _existing_or_new_consumer(self, topic: str, group: str, expression: str) -> BlockingConsumer | SystemConsumer:
         """Return the group's consumer, which is created if none is open. Note that the test uses clients."""
         self.are_in_use = True
         if group not in self._consumers or self._consumers[group].closed:

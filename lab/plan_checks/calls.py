@@ -45,8 +45,8 @@ def _why_unsupported(load: Load) -> str:
 def _places_about_messages(plan: Plan) -> Iterator[Place]:
     """Yield the path, such as ``("load", "consumers")``, of each key that the plan sets and that only applies to
     messages."""
-    yield from _load_keys_about_messages(plan.load)
-    yield from _judge_keys_about_messages(plan)
+    yield from _message_only_load_keys(plan.load)
+    yield from _message_only_judge_keys(plan)
     for index, step in enumerate(plan.fault):
         if step.may_remove not in (None, Removal.NOTHING):
             yield ("fault", index, "may_remove")
@@ -54,7 +54,7 @@ def _places_about_messages(plan: Plan) -> Iterator[Place]:
         yield ("client_flaws",)
 
 
-def _load_keys_about_messages(load: Load) -> Iterator[Place]:
+def _message_only_load_keys(load: Load) -> Iterator[Place]:
     """Yield the path of each key of [load] that is set, except the `LOAD_KEYS`, which apply to any workload."""
     default_loads = (Load(**SYSTEM_FILE_DEFAULTS["load"]), Load())  # of other systems, and of RocketMQ
     for key in Load.__struct_fields__:
@@ -63,7 +63,7 @@ def _load_keys_about_messages(load: Load) -> Iterator[Place]:
             yield ("load", key)
 
 
-def _judge_keys_about_messages(plan: Plan) -> Iterator[Place]:
+def _message_only_judge_keys(plan: Plan) -> Iterator[Place]:
     """Yield the path of each limit in [judge] that needs messages. Only the `BOUNDS` can be measured without them."""
     yield from (("judge", "bounds", bound) for bound in plan.judge.bounds if bound not in BOUNDS)
     if plan.judge.gates.get("deliveries"):

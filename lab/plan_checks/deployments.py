@@ -29,7 +29,7 @@ def why_impossible(text: str, plan: Plan) -> str:
         _why_no_group(deployment, plan.load)
         or _why_no_rebalancing(text, plan)
         or _why_no_removal(deployment, plan)
-        or _why_no_filter(deployment, plan)
+        or _why_filter_cannot_change(deployment, plan)
     )
 
 
@@ -63,7 +63,7 @@ def _planned_deployments(plan: Plan) -> list[Deployment]:
     return _deployments([*map(spec_of, plan.fault), *plan.nemesis.faults, *plan.cluster.prepare_for])
 
 
-def _why_no_filter(deployment: Deployment, plan: Plan) -> str:
+def _why_filter_cannot_change(deployment: Deployment, plan: Plan) -> str:
     """Return why a deployment cannot change which message labels (tags) its consumers subscribe to; else empty."""
     if not deployment.labels:
         return ""
@@ -116,7 +116,7 @@ def _why_filters_conflict(deployment: Deployment, others: list[Deployment], plan
     default_group = routes_of(plan.load).groups[0]
     group = deployment.group or default_group
     initial = _initial_filters(plan.load)  # {consumer group: labels that it subscribes to}
-    always_kept = _lasting_labels(initial, (deployment, *others), default_group)
+    always_kept = _labels_kept_by_group(initial, (deployment, *others), default_group)
     if plan.load.sharing == DISJOINT:  # a work queue: no two groups may have the same label
         return _why_overlapping(group, deployment.labels, always_kept)
     return _why_labels_must_stay(group, initial, always_kept, plan)  # elsewhere, only giving up a label can be wrong
@@ -144,7 +144,7 @@ def _discards_unwanted_messages(plan: Plan) -> bool:
     return is_exchange or product_of(plan).claims(plan).consuming_removes
 
 
-def _lasting_labels(
+def _labels_kept_by_group(
     filters: Mapping[str, set[str]], deployments: Iterable[Deployment], default_group: str
 ) -> dict[str, set[str]]:
     """Return for each consumer group the labels of its initial filter that none of the deployments takes away."""

@@ -16,7 +16,10 @@ _UNLABELLED: Final = ""
 
 @lru_cache(maxsize=16)
 def routes_of(load: Load) -> Routes:
-    """Return the topics and subscriptions of a load, under the names that the brokers know."""
+    """Return the topics and subscriptions of a load, under the names that the brokers know.
+
+    They have message labels (tags) only if the load has consumers that filter by label.
+    """
     has_filters = load.filters and load.consumes
     routes = _with_full_names(_supported_routes(load, has_filters=has_filters), load)
     return routes if has_filters else _without_labels(routes)

@@ -73,7 +73,7 @@ class AdaptiveFaults:
         self._rng = random_stream(seed, "aiming")
         self._episodes = Episodes(cluster.plan, self._tolerated, seed)  # random faults
         self._operations = OperationEpisodes(cluster.plan, self._tolerated, seed)  # an operator's actions
-        self._situation_episodes: list[list[FaultStep]] = []  # the predefined faults that have run
+        self._steps_of_past_scenarios: list[list[FaultStep]] = []  # the predefined faults that have run
         self._state = PresentState(cluster)
         self._runner = EpisodeRunner(
             cluster, scheduler, clock, waits, tolerated=self._tolerated, state=self._state, rng=self._rng
@@ -99,9 +99,9 @@ class AdaptiveFaults:
 
     def schedule(self, plan: Plan) -> Plan:
         """Return a plan that replays this run: its predefined episodes if it had any, or else its random faults."""
-        if self._situation_episodes:
+        if self._steps_of_past_scenarios:
             no_random_faults = Nemesis(skip_missed=True)  # a step whose trigger never comes is left out
-            return with_episodes(replace(plan, nemesis=no_random_faults), self._situation_episodes)
+            return with_episodes(replace(plan, nemesis=no_random_faults), self._steps_of_past_scenarios)
         return schedule_plan(plan, self._runner.injected, self._first_leader, ended_s=self._clock.now() / 1e9)
 
     async def _run_situations(self) -> None:
@@ -110,13 +110,13 @@ class AdaptiveFaults:
             if not await self._await_recovery():
                 return
             steps = self._steps_of(situation=BY_ID[name])
-            self._situation_episodes.append(steps)
+            self._steps_of_past_scenarios.append(steps)
             await self._run_fixed_steps(steps)
 
     def _steps_of(self, situation: Situation) -> list[FaultStep]:
         """Return a situation's fault steps for a random group. The first names the present leader, for a replay."""
-        group = self._choose_initial_group()
-        earlier_step_count = sum(map(len, self._situation_episodes))
+        group = self._roles_in_random_group()
+        earlier_step_count = sum(map(len, self._steps_of_past_scenarios))
         first, *others = numbered(situation.steps(group), first_number=earlier_step_count + 1)
         return [replace(first, episode_leader=group.leader), *others]
 
@@ -126,7 +126,7 @@ class AdaptiveFaults:
         await self._scheduler.run_episode(fault_schedule(plan, seed=0), self._clock)  # nothing is drawn from the seed
         self._state.forget_answers(self._cluster.topology.brokers)  # their roles may have changed
 
-    def _choose_initial_group(self) -> InitialGroup:
+    def _roles_in_random_group(self) -> InitialGroup:
         """Choose a random replica group for the next faults, and return the present roles of its nodes."""
         group = self._random_group()
         leader, followers = self._leader_and_shuffled_followers(group)
@@ -172,9 +172,9 @@ class AdaptiveFaults:
             episode = self._episodes.next(self._clock.now() / 1e9, self._runner.log_patterns)
             if episode is None:
                 return
-            condition = await self._run_when_ready(episode, self._condition_for(episode, condition))
+            condition = await self._run_when_ready(episode, self._tightened_condition(episode, condition))
 
-    def _condition_for(self, episode: Episode, earlier: _StartCondition) -> _StartCondition:
+    def _tightened_condition(self, episode: Episode, earlier: _StartCondition) -> _StartCondition:
         """Return what to wait for before the next set of faults (`episode`).
 
         `earlier` is the condition that the previous faults have left; the episode's own needs can tighten it.
@@ -248,10 +248,13 @@ class AdaptiveFaults:
         timeout_s = max(self._tolerated.election_s, LEVEL_S)  # at least the time that replicas need to catch up
         last_episodes = self._episodes.last()
         for episode in last_episodes:
-            await self._run_once_caught_up(episode, timeout_s)
+            await self._run_after_catch_up(episode, timeout_s)
 
-    async def _run_once_caught_up(self, episode: Episode, timeout_s: float, group: Group | None = None) -> bool:
-        """Run an episode if all replicas catch up in time; return whether they did."""
+    async def _run_after_catch_up(self, episode: Episode, timeout_s: float, group: Group | None = None) -> bool:
+        """Run a set of related faults (`episode`) if all replicas catch up in time; return whether they did.
+
+        The plan that replays this run gets a wait for recovery at the same point.
+        """
         have_caught_up = await self._runner.poll_until(self._state.are_replicas_caught_up, timeout_s)
         if have_caught_up:
             progress = await self._runner.run_episode(episode, group)
@@ -266,7 +269,7 @@ class AdaptiveFaults:
         for episode in episodes:
             may_start = await self._await_recovery() and await self._clock.sleep_unless_stopped(episode.rest_s)
             # The replicas may have fallen behind again during the sleep.
-            has_run = may_start and await self._run_once_caught_up(episode, self._runner.recover_s, group)
+            has_run = may_start and await self._run_after_catch_up(episode, self._runner.recover_s, group)
             if not has_run:
                 return
 

@@ -65,7 +65,10 @@ class GroupOperator:
         return {namesrv: answer for namesrv, answer in zip(names, answers, strict=True) if answer is not None}
 
     async def open(self, group: str) -> str:
-        """Create the load's topic on a group, and return what was done. Raises LeverError if all retries fail."""
+        """Put a broker group into use by creating the load's topic on its leader; return a description of that.
+
+        Retries for as long as a node may take to start and become ready, and then raises LeverError.
+        """
         cluster = self._cluster
         load = self._cluster.plan.load
         deadline = cluster.clock.monotonic() + cluster.system.declaration.start_s + cluster.plan.cluster.ready_within.s

@@ -60,7 +60,7 @@ class DiskWatch:
 
     async def await_use(self, clock: LoadClock, deadline_ns: int) -> None:
         """Wait for the nodes' first write or fsync, and let them use the disk for a while; at most until a deadline."""
-        while await self._use_since_begin() == _NO_REQUESTS:
+        while await self._disk_requests_since_begin() == _NO_REQUESTS:
             if not await _await_next_poll(clock, deadline_ns):
                 return
         used_enough_at_ns = clock.now() + DISK_IN_USE.ns
@@ -82,7 +82,7 @@ class DiskWatch:
         That is so if they have not touched the disk by the deadline, or keep serving although writes fail with ENOSPC
         (`no_space`). The second finding is also saved for the fault's record.
         """
-        disk_requests = await self._use_since_begin()
+        disk_requests = await self._disk_requests_since_begin()
         # Each active queue must have acknowledged more messages than fit into an already allocated disk block.
         self._serves_on_full_disk = disk_requests.no_space > 0 and self._fewest_new_messages() >= MESSAGES_PER_BLOCK
         is_disk_unused = disk_requests == _NO_REQUESTS and clock.now() >= first_use_deadline_ns
@@ -91,7 +91,7 @@ class DiskWatch:
     async def evidence(self) -> dict[str, object]:
         """Return the evidence for a disk fault's record: the nodes' disk requests since `begin` by kind, the checkpoint
         that was triggered, and whether they kept serving on a full disk."""
-        requests = await self._use_since_begin()
+        requests = await self._disk_requests_since_begin()
         return {
             **requests._asdict(),
             **self._file_system_evidence(),
@@ -109,7 +109,7 @@ class DiskWatch:
         """Return the smallest number of messages acknowledged since the watch began, among the queues that got any."""
         return min((self._acknowledged() - self._acknowledged_at_begin).values(), default=0)
 
-    async def _use_since_begin(self) -> DiskUse:
+    async def _disk_requests_since_begin(self) -> DiskUse:
         """Return the disk requests since `begin`. A power cut resets the counters; a negative difference is 0."""
         counts = zip(await self._total_use(), self._use_at_begin, strict=True)
         return DiskUse(*(max(0, now - before) for now, before in counts))

@@ -157,7 +157,7 @@ class DrainPhase:
         is_healed = await self._stop_load_and_heal()
         if self._consuming_removes:  # consumers would delete the messages that are to be read
             return await self._read_with_suspended_consumers(is_healed=is_healed)
-        outcome = await self._read_and_restart(is_healed=is_healed)
+        outcome = await self._read_back_with_restarts(is_healed=is_healed)
         await self._finish(outcome, are_consumers_late=False)
         return outcome
 
@@ -176,7 +176,7 @@ class DrainPhase:
         have_stopped = stopped_in_time or await self._suspend_late_consumers()
         if not have_stopped:
             return await self._give_up_reading(deadline_ns)
-        outcome = await self._read_and_restart(is_healed=is_healed)
+        outcome = await self._read_back_with_restarts(is_healed=is_healed)
         self._clients.resume_consumers()
         await self._finish(outcome, are_consumers_late=not stopped_in_time)
         return outcome
@@ -191,8 +191,12 @@ class DrainPhase:
         consumer_lags = await self._clients.consume_until({}, deadline_ns)  # there are no end offsets to reach
         return Outcome(ready=ready, behind=dict(consumer_lags))
 
-    async def _read_and_restart(self, *, is_healed: bool) -> Outcome:
-        """Read everything back. Restart all nodes and read again if the cluster hangs, and if the plan asks for it."""
+    async def _read_back_with_restarts(self, *, is_healed: bool) -> Outcome:
+        """Read all messages back, and return the result.
+
+        Two cases each add a restart of all nodes and another read: the cluster hangs although all faults are healed, or
+        the plan sets `restart_all`.
+        """
         outcome = Outcome()
         await self._read_back(outcome, self._remaining_s())
         if is_healed and self._recovery is not None:
@@ -211,7 +215,8 @@ class DrainPhase:
     def _remaining_s(self) -> dict[str, float]:
         """Return by replica group how many more seconds it gets to recover.
 
-        Time waited under load counts, if tracked.
+        If `_recovery` tracks the time already waited, a group gets the rest, but at least `LEAST_WAIT_S`. Otherwise it
+        gets the plan's whole limit.
         """
         if (recovery := self._recovery) is None:
             return self._limit_for_each_group(self._bounds.recover_within.s)
@@ -321,7 +326,7 @@ class DrainPhase:
         """Read all queues as a client, and dump the replicas' logs once they have caught up."""
         self._waits.note("not everything is read back", deadline_ns)  # shown to the user until end()
         await self._read_queues_twice(outcome, deadline_ns)  # the checks compare the two reads
-        views = await self._caught_up_views(self._ready_groups_with_marker(outcome), deadline_ns)
+        views = await self._statuses_after_catch_up(self._ready_groups_with_marker(outcome), deadline_ns)
         self._waits.end()
         for group in self._topology.groups:
             await self._dump_replicas(group, views[group.name], self._awaited_markers(group, outcome))
@@ -344,15 +349,15 @@ class DrainPhase:
         Acknowledged markers replace those in `outcome`. Each queue without one is recorded as a failed step.
         """
         leaderless = [queue for queue in self._topology.queues if queue.group in self._readiness.without_leader]
-        placed, missing = await self._mark_ready_queues(outcome.ready, deadline_ns)
-        unready_placed, unready_missing = await self._mark_unready_queues(outcome.ready, deadline_ns)
+        placed, missing = await self._send_markers_to_ready(outcome.ready, deadline_ns)
+        unready_placed, unready_missing = await self._send_markers_to_unready(outcome.ready, deadline_ns)
         outcome.sentinels = {}
-        self._note_placed(outcome, (*placed, *unready_placed))
+        self._record_end_markers(outcome, (*placed, *unready_placed))
         detail = "no end marker was acknowledged in time"
         for queue in (*missing, *unready_missing, *leaderless):
             self._record_step(DrainRule.END_MARKER, ok=False, detail=detail, scope=str(queue))
 
-    async def _mark_ready_queues(self, ready: Mapping[str, bool], deadline_ns: int) -> _PlacedAndMissing:
+    async def _send_markers_to_ready(self, ready: Mapping[str, bool], deadline_ns: int) -> _PlacedAndMissing:
         """Send an end marker (sentinel) to each queue of a ready group; return (placed markers, failed queues)."""
         queues = [queue for queue in self._topology.queues if ready.get(queue.group)]
         self._waits.note("a last message is not acknowledged", deadline_ns)
@@ -360,8 +365,11 @@ class DrainPhase:
             return (), ()
         return await self._clients.place_sentinels(queues, deadline_ns, self._marker_counter)
 
-    async def _mark_unready_queues(self, ready: Mapping[str, bool], deadline_ns: int) -> _PlacedAndMissing:
-        """Try briefly to send end markers (sentinels) to groups that are not ready, but may still accept them."""
+    async def _send_markers_to_unready(self, ready: Mapping[str, bool], deadline_ns: int) -> _PlacedAndMissing:
+        """Try briefly to send end markers (sentinels) to groups that are not ready, but may still accept them.
+
+        Return (the acknowledged markers, the tried queues that got none).
+        """
         unready = [queue for queue in self._topology.queues if not ready.get(queue.group)]
         queues = [queue for queue in unready if queue.group not in self._readiness.without_leader]
         if not queues:
@@ -370,7 +378,7 @@ class DrainPhase:
         self._waits.note("a last message is not acknowledged", short_deadline_ns)
         return await self._clients.place_sentinels(queues, short_deadline_ns, self._marker_counter)
 
-    def _note_placed(self, outcome: Outcome, placed: Sequence[Sentinel]) -> None:
+    def _record_end_markers(self, outcome: Outcome, placed: Sequence[Sentinel]) -> None:
         """Add acknowledged end markers to the `outcome`, and record each in the history."""
         self._marker_counter += 1_000_000  # so that later end markers get other message ids
         for sentinel in placed:
@@ -412,7 +420,7 @@ class DrainPhase:
     ) -> set[Queue]:
         """Send new end markers to these queues, and return the queues that could be read up to them."""
         markers, _ = await self._clients.place_sentinels(queues, deadline_ns, self._marker_counter)
-        self._note_placed(outcome, markers)
+        self._record_end_markers(outcome, markers)
         unread = await self._read_to_markers(round_number, markers, deadline_ns)
         return {marker.queue for marker in markers} - unread
 
@@ -423,7 +431,7 @@ class DrainPhase:
             detail = "read twice up to its end marker" if ok else "was not read up to its end marker"
             self._record_step(DrainRule.READ_BACK, ok, detail, scope=str(queue))
 
-    async def _caught_up_views(self, groups: Sequence[Group], deadline_ns: int) -> Mapping[str, Views]:
+    async def _statuses_after_catch_up(self, groups: Sequence[Group], deadline_ns: int) -> Mapping[str, Views]:
         """Wait until the replicas of these groups have caught up; return the last status of all nodes, by group.
 
         They get at least `recover_within`, even past the deadline.
@@ -500,7 +508,11 @@ class DrainPhase:
             self._record_step(DrainRule.CONSUMED, ok=ok, detail=detail, scope=str(queue))
 
     async def _has_nothing_to_consume(self) -> bool:
-        """Return whether no group can get a leader, no member of any group has started, or none has the topic."""
+        """Return whether the brokers cannot deliver any message.
+
+        There are three cases: all replica groups are leaderless, all their nodes have failed to start, or the topic is
+        gone.
+        """
         if len(self._readiness.without_leader) == len(self._topology.groups):
             return True
         members = {node for group in self._topology.groups for node in self._cluster.members(group)}

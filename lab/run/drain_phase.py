@@ -69,7 +69,7 @@ async def _read_back(load: LoadPhase) -> Outcome:
     """Heal all faults, wait until the cluster is ready, and read all messages back. A run that is already known to be
     invalid gets shorter time limits."""
     _announce_drain(load)
-    claims = _recorded_claims(load)
+    claims = _get_claims_and_record_differences(load)
     bounds = drain_bounds(load.cluster.plan.drain, load.cluster.system.declaration)
     violation = load.certain_violation()
     if violation:
@@ -86,7 +86,7 @@ def _announce_drain(load: LoadPhase) -> None:
     load.show.line(f"load ends; now all faults are healed, the cluster gets ready, and all {data} are read back")
 
 
-def _recorded_claims(load: LoadPhase) -> Claims:
+def _get_claims_and_record_differences(load: LoadPhase) -> Claims:
     """Return the running system's guarantees (claims), and record how it differs from the user's deployment."""
     nodes_by_group = {group.name: group.nodes for group in load.cluster.topology.groups}
     claims = load.cluster.system.claims(nodes_by_group)
@@ -142,7 +142,10 @@ def _unpublished_messages(load: LoadPhase) -> HeldMessages | None:
 def _key_reader(
     cluster: TestCluster, workers: PhaseRecordingWorkers
 ) -> Callable[[int, int], Awaitable[tuple[bool, str]]] | None:
-    """Return the function for the final read of a key-value workload; None if the workload sends messages."""
+    """Return the function for the final read of a key-value workload; None if the workload sends messages.
+
+    The function takes (round number, deadline in ns) and returns (ok, description).
+    """
     key_workload = cluster.system.abilities.calls
     return None if key_workload is None else partial(read_keys, cluster, workers, key_workload.traits)
 

@@ -60,7 +60,7 @@ class ReadinessPoller:
             if wait.has_succeeded():
                 return
             self.is_catching_up = wait.is_catching_up()
-            if wait.unready_groups() and self._gives_up(wait, poll):
+            if wait.unready_groups() and self._should_give_up(wait, poll):
                 return
             self._show_unready(wait)
             await asyncio.sleep(self.poll_s)
@@ -110,7 +110,7 @@ class ReadinessPoller:
                 by_group[name] = descriptions
         return by_group
 
-    def _gives_up(self, wait: ReadinessWait, poll: _Poll) -> bool:
+    def _should_give_up(self, wait: ReadinessWait, poll: _Poll) -> bool:
         """Return whether to stop waiting for the groups that are not ready.
 
         The wait ends at once if they only lack nodes that cannot start. Otherwise it ends at its timeout, but not while

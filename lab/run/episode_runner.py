@@ -91,7 +91,7 @@ class EpisodeRunner:
         self._state = state
         self._rng = rng
         self._target_chooser = Aiming(tolerated, rng)
-        self._faults_until_end: list[tuple[InjectedFault, int]] = []  # with the times of their beginnings
+        self._faults_to_heal_at_end: list[tuple[InjectedFault, int]] = []  # with the times of their beginnings
         self._last_trigger = _Trigger(at_ns=0)  # the event from which the next episode's delay counts
         self._tails: list[tuple[str, LogTails]] = []  # log readers of healed nodes, with the kinds of their faults
         self.recover_s = min(cluster.system.declaration.recover_s, LONGEST_S)  # the longest wait for a recovery
@@ -116,7 +116,7 @@ class EpisodeRunner:
 
     async def heal_lasting_faults(self) -> None:
         """Wait for the time limit, and heal the faults that were to last until then, unless the load has stopped."""
-        for injected, begun_ns in self._faults_until_end:
+        for injected, begun_ns in self._faults_to_heal_at_end:
             is_load_running = await self._clock.wait_until_unless_stopped(self._cluster.plan.time_limit.ns)
             if is_load_running:  # asked for each fault, since the load may stop during a healing
                 injected.lasting_s = (self._clock.now() - begun_ns) / 1e9
@@ -223,7 +223,10 @@ class EpisodeRunner:
             self._state.release(entry.id)
 
     def _groups_to_fail_over(self, step: Step, fault: AimedFault) -> Sequence[Group]:
-        """Return the groups whose leader a fault hits, if it is to last until they have elected a new one."""
+        """Return the replica groups that must elect a new leader before this fault is healed.
+
+        These are the groups led by its targets, if the step asks for that wait and the system has automatic failover.
+        """
         awaits_failover = step.outlasts_failover and self._tolerated.fails_over
         return self._state.led_by(fault.nodes) if awaits_failover else []
 
@@ -234,13 +237,13 @@ class EpisodeRunner:
 
         A fault that is permanent or has no duration is left active.
         """
-        begun_ns = self._note_begin(injected, due.progress, record)
+        begun_ns = self._announce_start(injected, due.progress, record)
         if due.step.lasting_s is None or record.permanent:
             self._leave_unhealed(injected, begun_ns, due.group, is_permanent=record.permanent)
             return
         self._reserve_hit_nodes(due, injected)
         planned_end_ns = begun_ns + int(due.step.lasting_s * 1e9)
-        await self._await_elections(due, injected, failing_over, planned_end_ns)
+        await self._await_and_record_failover(due, injected, failing_over, planned_end_ns)
         await self._heal_when_due(due, injected, begun_ns, planned_end_ns)
 
     def _reserve_hit_nodes(self, due: _DueStep, injected: InjectedFault) -> None:
@@ -253,7 +256,7 @@ class EpisodeRunner:
         if _reserves_targets(due.step, injected.fault) and lab_chose_targets:
             self._state.hold(injected.id, due.progress.nodes)
 
-    async def _await_elections(
+    async def _await_and_record_failover(
         self, due: _DueStep, injected: InjectedFault, groups: Sequence[Group], planned_end_ns: int
     ) -> None:
         """Wait for new leaders of these groups. If all get one, note for a replay that the fault has waited."""
@@ -283,12 +286,12 @@ class EpisodeRunner:
         """
         planned = FaultPlan(entry.id, entry.fault.spec, at_ns=0, heal_ns=None)  # `inject_now` ignores both times
         # A rolling restart returns only at its end. This callback wakes the steps that wait for its start (`progress`).
-        note_begin = partial(self._note_begin, entry, progress)
+        note_begin = partial(self._announce_start, entry, progress)
         record = await self._scheduler.inject_now(planned, {"leaders": sorted(leaders)}, note_begin)
         entry.record = record
         return record
 
-    def _note_begin(self, injected: InjectedFault, progress: StepProgress, record: Record) -> int:
+    def _announce_start(self, injected: InjectedFault, progress: StepProgress, record: Record) -> int:
         """Mark a step's fault as injected, which wakes the steps that wait for it; return when it took effect."""
         progress.fault_id = injected.id
         progress.nodes = injected.fault.nodes or record.targets  # some faults find their targets only as they strike
@@ -299,7 +302,7 @@ class EpisodeRunner:
     def _leave_unhealed(self, injected: InjectedFault, begun_ns: int, group: Group, *, is_permanent: bool) -> None:
         """Let a fault stay while the next ones run. It is healed at the end of the run, unless it `is_permanent`."""
         if not is_permanent:
-            self._faults_until_end.append((injected, begun_ns))
+            self._faults_to_heal_at_end.append((injected, begun_ns))
         self._last_trigger = self._trigger_of_unhealed(injected, begun_ns)
         self._state.forget_answers(group.nodes)  # they may name another leader by now
 

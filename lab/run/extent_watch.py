@@ -74,7 +74,7 @@ class ExtentWatch:
         self._record = record
         self._now_ns = now_ns
         self._tasks: list[asyncio.Task[None]] = []
-        self._running_removals = 0  # how many such commands are running
+        self._removing_command_count = 0  # how many such commands are running
         self._fault_change_count = 0  # of the injections and healings so far
         self._asleep_since: dict[_CommandSleep, int] = {}  # a command whose process sleeps cannot remove anything
 
@@ -109,13 +109,13 @@ class ExtentWatch:
         while the command runs."""
         reading = self._start_task(self._read_until_up_to_date())
         await asyncio.wait([reading], timeout=PATIENCE_S)  # a slow reading goes on, but does not delay the command
-        self._running_removals += 1  # until after_removal()
+        self._removing_command_count += 1  # until after_removal()
         self._start_task(self._read_while_removing())
 
     async def after_removal(self) -> None:
         """Record what a command has left in the topic. Repeat that a few times in the background, since the brokers may
         remove the messages later."""
-        self._running_removals -= 1
+        self._removing_command_count -= 1
         await asyncio.wait([self._start_task(self._read_until_end_is_known())], timeout=PATIENCE_S)
         self._start_task(self._read_after(LATER_PAUSES_S))
 
@@ -150,7 +150,7 @@ class ExtentWatch:
         """Record readings for as long as a command runs that may remove messages."""
         for pause_s in RUNNING_PAUSES_S:
             await asyncio.sleep(pause_s)
-            if not self._running_removals:
+            if not self._removing_command_count:
                 return
             await self._read()
 
@@ -199,11 +199,11 @@ class ExtentWatch:
 
         A command that has run since the last call has a new key in `sleeps`, so its time starts again.
         """
-        sleeps = self._present_sleeps()
+        sleeps = self._sleeping_commands()
         now_ns = self._now_ns()
         self._asleep_since = {sleep: self._asleep_since.get(sleep, now_ns) for sleep in sleeps}
 
-    def _present_sleeps(self) -> list[_CommandSleep]:
+    def _sleeping_commands(self) -> list[_CommandSleep]:
         """Return the admin commands whose processes sleep. The counts of context switches tell two sleeps apart."""
         commands = self._cluster.commands
         if commands is None:

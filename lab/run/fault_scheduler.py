@@ -283,8 +283,10 @@ class FaultScheduler:
         return now_ns - elapsed_ns
 
     async def _carry_out(self, fault: FaultPlan, load_clock: LoadClock, zero_ns: int = 0) -> None:
-        """Wait until a fault is due and no earlier one blocks it, then inject and heal it. Its planned time counts from
-        ``zero_ns``. However this ends, the faults that wait for it go on."""
+        """Wait until a fault is due and no earlier one blocks it; then inject and heal it, unless `_may_begin` vetoes.
+
+        Its planned time counts from ``zero_ns``. In any case, the faults that wait for it are woken at the end.
+        """
         progress = self._progress_by_id[fault.id]
         try:
             is_due = await self._await_time(fault, load_clock, zero_ns)
@@ -329,12 +331,12 @@ class FaultScheduler:
         if fault.during or not self._blocking_faults(fault):  # a fault with `during` is meant to meet others
             return not load_clock.stopped.is_set()
         self._progress_by_id[fault.id].is_postponed = True
-        await self._keep_planned_distances(fault, load_clock)
+        await self._wait_out_planned_gaps(fault, load_clock)
         while blocking := self._blocking_faults(fault):
             await blocking[0].over.reached.wait()
         return not load_clock.stopped.is_set()
 
-    async def _keep_planned_distances(self, fault: FaultPlan, load_clock: LoadClock) -> None:
+    async def _wait_out_planned_gaps(self, fault: FaultPlan, load_clock: LoadClock) -> None:
         """Keep the planned gaps between postponed faults: if this one was planned 3 s after another that is still
         blocked, wait until 3 s after that one is unblocked."""
         postponed = []
@@ -360,7 +362,7 @@ class FaultScheduler:
             return True
         return _needs_healing_of(fault, other, is_earlier_injected=progress.begun.reached.is_set())
 
-    async def _await_cluster(self, fault: FaultPlan, load_clock: LoadClock) -> Mapping[str, object]:
+    async def _await_preconditions(self, fault: FaultPlan, load_clock: LoadClock) -> Mapping[str, object]:
         """Do the waits that a fault asks for before its injection, and return their results by name; {} without any.
 
         It can wait for a full recovery, and for sends to succeed (service). In a scripted series of faults (episode), a
@@ -402,7 +404,9 @@ class FaultScheduler:
 
         The fault is left out if the load stops during that wait, or a failed recovery has cancelled all further faults.
         """
-        wait_results = await self._await_cluster(fault, load_clock)  # {} if it did not wait; may set `_has_given_up`
+        wait_results = await self._await_preconditions(
+            fault, load_clock
+        )  # {} if it did not wait; may set `_has_given_up`
         was_stopped_while_waiting = bool(wait_results) and load_clock.stopped.is_set()
         if self._has_given_up or was_stopped_while_waiting:
             return
@@ -439,7 +443,7 @@ class FaultScheduler:
 
     async def _heal_when_due(self, fault: FaultPlan, injection: _Injection, load_clock: LoadClock) -> None:
         """Wait for the end of an injected fault and heal it, unless the load stops first."""
-        deadline_ns = await self._await_outlasted_faults(fault, injection, load_clock)
+        deadline_ns = await self._await_others_and_get_heal_time(fault, injection, load_clock)
         notes = await self._await_end(fault, injection, deadline_ns, load_clock)
         if load_clock.stopped.is_set():
             return
@@ -449,7 +453,7 @@ class FaultScheduler:
         if self._service is not None and not has_only_paused_load:
             await self._service.after_fault(injection.record)
 
-    async def _await_outlasted_faults(
+    async def _await_others_and_get_heal_time(
         self, fault: FaultPlan, injection: _Injection, load_clock: LoadClock
     ) -> int | None:
         """Wait for the healing of the faults that this one must outlast. Return when to heal it; None if not planned.

@@ -64,7 +64,10 @@ class HeldMessages:
         )
 
     def record_overdue(self, now: float) -> None:
-        """End a wait, and record each group that was healthy and has held messages back for too long."""
+        """Record each healthy group that has not published its delayed or uncommitted messages in time.
+
+        Only groups with such messages have a timer in `_healthy_since_by_group`. All timers are cleared afterwards.
+        """
         for group, since in self._healthy_since_by_group.items():
             if now - since >= self._release_limit_s:
                 self._record_event(STILL_HELD, {"group": group, "waited_s": round(now - since, 1)})

@@ -37,7 +37,7 @@ REJECTING: Final = {"reconsume_share": 0.3}
 PUSHED: Final = {"consume": "push"}
 SLOW_HANDLING: Final = {"handling": "1s"}
 """Push consumers work on many messages at once, and so hold them like those of `HOLDING`."""
-_WAYS_TO_REJECT: Final[tuple[Tables, ...]] = (
+_LOAD_OPTIONS_FOR_REJECTING: Final[tuple[Tables, ...]] = (
     REJECTING,
     {**REJECTING, **PUSHED, **SLOW_HANDLING},
     {**REJECTING, **PUSHED},
@@ -123,10 +123,10 @@ class LoadMaker:
         rejecting = self._with_rejections(plain) or consuming  # ordinary consumers, if none can reject
         others, left_out = self._other_workloads(plain)
         return Loads(
-            plain=self._search_load(plain),
-            with_consumers=self._search_load(consuming),
-            with_retries=self._search_load(retrying),
-            with_rejections=self._search_load(rejecting),
+            plain=self._to_search_load(plain),
+            with_consumers=self._to_search_load(consuming),
+            with_retries=self._to_search_load(retrying),
+            with_rejections=self._to_search_load(rejecting),
             others=tuple(others),
             left_out=left_out,
             why_no_consumers=why_no_consumers,
@@ -153,13 +153,13 @@ class LoadMaker:
         names.pop(plan.load.workload, None)
         for name in names:
             try:
-                loads.append(self._search_load(self._with_workload(plain, name)))
+                loads.append(self._to_search_load(self._with_workload(plain, name)))
             except (PlanError, SetupError) as refusal:
                 last_line = str(refusal).splitlines()[-1].strip()
                 left_out[name] = last_line.removeprefix(f"{OPTIONS}: ").removesuffix(".")
         return loads, left_out
 
-    def _search_load(self, draft: _Draft) -> SearchLoad:
+    def _to_search_load(self, draft: _Draft) -> SearchLoad:
         """Convert a draft into a finished load, with what a search must know to choose faults for it."""
         plan = draft.plan
         tolerated_faults = self._envelope_of(plan)
@@ -222,7 +222,7 @@ class LoadMaker:
 
     def _with_rejections(self, plain: _Draft) -> _Draft | None:
         """Return the user's (`plain`) load with consumers that reject some messages; None if no way to do so works."""
-        for keys in _WAYS_TO_REJECT:
+        for keys in _LOAD_OPTIONS_FOR_REJECTING:
             with contextlib.suppress(PlanError):  # the client does not support these keys, so try the next
                 rejecting = self._with_defaults(plain, table="load", keys=keys)
                 draft, why_no_consumers = self._with_consumers(rejecting)
@@ -237,7 +237,7 @@ class LoadMaker:
         """
         if not draft.claims.consuming_removes:
             return self._with_defaults(draft, table="load", keys=HOLDING)  # a small, fixed lag
-        load_table = {**draft.tables["load"], **_backlog_keys(draft)}
+        load_table = {**draft.tables["load"], **_slow_consumer_options(draft)}
         slowed = _Draft({**draft.tables, "load": load_table}, draft.checked)
         return self._with_defaults(slowed, table="drain", keys=BACKLOG_DRAIN)  # time to consume the backlog at the end
 
@@ -264,13 +264,13 @@ class LoadMaker:
 def with_named_consumers(tables: Tables) -> Tables:
     """Return the user's TOML tables with consumers added, if they have none but name a fault that needs them."""
     plan, mistakes = plan_from_tables(tables)
-    if mistakes or not _names_consumer_fault(plan) or plan.load.consumes:
+    if mistakes or not _requests_consumer_fault(plan) or plan.load.consumes:
         return tables
     return {**tables, "load": {**_LAGGING_CONSUMERS, **tables.get("load", {})}}
 
 
-def _names_consumer_fault(plan: Plan) -> bool:
-    """Return whether a fault that the user asks a search for hits a consumer, or deploys new consumers."""
+def _requests_consumer_fault(plan: Plan) -> bool:
+    """Return whether the user has requested a fault that hits a consumer or deploys new consumers."""
     requested_faults = narrowed(plan).nemesis.faults
     return any(CONSUMER in fault or kind_of(fault) == DEPLOY for fault in requested_faults)
 
@@ -292,7 +292,7 @@ def _tolerates_consumer_faults(draft: _Draft) -> bool:
     return handles_messages and not _lacking_consumer_settings(draft) and not load.traits.in_transactions
 
 
-def _backlog_keys(draft: _Draft) -> Mapping[str, Any]:
+def _slow_consumer_options(draft: _Draft) -> Mapping[str, Any]:
     """Return the keys of [load] that make the consumers slower than the producers."""
     plan = draft.plan
     system_guarantees = product_of(plan).stated_claims(plan, draft.checked.settings)

@@ -81,7 +81,7 @@ class RunChooser:
         progress = _Progress(finished=[run for run in runs if not run.is_repetition], running=running)
         load, choice = self._choose(seed, progress)
         plan = self._plan_with_accepted_size(load, choice, seed, progress.finished)
-        return DrawnRun(_with_search_options(plan, load, seed), _with_load_details(choice, load, plan))
+        return DrawnRun(_with_seed_stop_and_repair(plan, load, seed), _with_load_details(choice, load, plan))
 
     def _plan_with_accepted_size(self, load: SearchLoad, choice: Choice, seed: int, runs: Sequence[SearchRun]) -> Plan:
         """Draw a plan. If the cluster refused its message size in earlier `runs`, draw again with smaller messages."""
@@ -103,7 +103,7 @@ class RunChooser:
         usual = self._loads.with_retries  # the first choice for scenarios: it has consumers and retries
         if any(_fits(situation, load) for load in (usual, self._loads.with_rejections, *self._loads.others)):
             return ""
-        return situation.refusal(usual.envelope) or _lack(situation, usual)
+        return situation.refusal(usual.envelope) or _missing_load_feature(situation, usual)
 
     def _why_not_requested(self, situation: Situation) -> str:
         """Return how the user's options rule out a fault scenario (`situation`); "" if they do not."""
@@ -219,7 +219,7 @@ class RunChooser:
         """
         load = _least_used(self._loads.others, progress)
         fitting = [situation for situation in rarest if _fits(situation, load)]
-        chosen = next_situations(fitting) if fitting and _uses_of(load, progress) % 2 == 0 else ()
+        chosen = next_situations(fitting) if fitting and _run_count_of(load, progress) % 2 == 0 else ()
         return load, Choice(purpose=Purpose.OTHER_WORKLOAD, situations=tuple(situation.id for situation in chosen))
 
     def _load_of_turn(self, turn: int) -> SearchLoad:
@@ -230,14 +230,14 @@ class RunChooser:
         """
         loads = self._loads
         index = turn - self._first_seed
-        if self._is_for_crashes_or_operation(turn):
+        if self._is_reserved_turn(turn):
             # The plain load comes first: without consumers, crashes reach the message files sooner.
             round_number = index // ROUND
             return loads.plain if round_number % 2 == 0 else loads.with_consumers
         rotation = (loads.with_retries, loads.with_consumers, loads.with_retries, loads.plain)
         return rotation[index % len(rotation)]
 
-    def _is_for_crashes_or_operation(self, turn: int) -> bool:
+    def _is_reserved_turn(self, turn: int) -> bool:
         """Return whether run number `turn` is reserved for one special test instead of mixed random faults.
 
         That test is either crashing nodes at file system calls, or an admin action that needs a whole run: a promotion.
@@ -309,7 +309,7 @@ def _with_messages_below(load: SearchLoad, refused_bytes: int) -> SearchLoad:
     return dataclasses.replace(load, base=plan)
 
 
-def _with_search_options(plan: Plan, load: SearchLoad, seed: int) -> Plan:
+def _with_seed_stop_and_repair(plan: Plan, load: SearchLoad, seed: int) -> Plan:
     """Return the plan with its seed, set to stop at a violation and to repair nodes if the system has a way to.
 
     A run with promotions does not stop early, since only the former leader's return shows the cause of its loss.
@@ -323,14 +323,14 @@ def _with_search_options(plan: Plan, load: SearchLoad, seed: int) -> Plan:
 
 def _fits(situation: Situation, load: SearchLoad) -> bool:
     """Return whether a fault situation can be tested with this load, within what the system promises."""
-    return not situation.refusal(load.envelope) and not _lack(situation, load)
+    return not situation.refusal(load.envelope) and not _missing_load_feature(situation, load)
 
 
 def _all_fit(situations: Sequence[Situation], load: SearchLoad) -> bool:
     return all(_fits(situation, load) for situation in situations)
 
 
-def _lack(situation: Situation, load: SearchLoad) -> str:
+def _missing_load_feature(situation: Situation, load: SearchLoad) -> str:
     """Return which feature a load lacks to test a fault scenario (`situation`); "" if none."""
     traits = load.base.load.traits
     needs = situation.needs - situation.optional_needs
@@ -380,13 +380,13 @@ def _tried_too_rarely(situations: Sequence[Situation], progress: _Progress) -> I
             yield situation
 
 
-def _uses_of(load: SearchLoad, progress: _Progress) -> int:
+def _run_count_of(load: SearchLoad, progress: _Progress) -> int:
     """Return how many runs so far have this load's workload."""
     return [choice.workload for choice in progress.choices].count(load.workload)
 
 
 def _least_used(loads: Sequence[SearchLoad], progress: _Progress) -> SearchLoad:
-    return min(loads, key=lambda load: _uses_of(load, progress))
+    return min(loads, key=lambda load: _run_count_of(load, progress))
 
 
 def _refused_bytes(runs: Sequence[SearchRun], workload: str) -> int:

@@ -77,7 +77,7 @@ class UnsyncedChanges:
         self.written_across_end.discard(inode)
 
     def sync_all(self) -> None:
-        """Record a sync of the whole file system."""
+        """Forget all unsynced changes, since a sync of the whole file system has made them durable."""
         self.names.clear()
         self.truncations.clear()
         self.destinations.clear()

@@ -159,12 +159,12 @@ def retry_across_leaders(timeline: Timeline) -> bool:
     leader_changes = timeline.faults_with(Effect.TRANSFERS_LEADERSHIP, Effect.ENDS_PROCESS)
     for partition, change in product(partitions, leader_changes):
         unanswered = Span(begin=partition.active, end=change.begin)  # from the first drop to the leader change
-        if change.begin < partition.end and _has_send_across_takeover(timeline, unanswered):
+        if change.begin < partition.end and _has_send_acked_after_takeover(timeline, unanswered):
             return True
     return False
 
 
-def _has_send_across_takeover(timeline: Timeline, period: Span) -> bool:
+def _has_send_acked_after_takeover(timeline: Timeline, period: Span) -> bool:
     """Return whether a send began in this period, and was acknowledged only after a later takeover."""
     sends = [send for send in timeline.acknowledged if period.begin < send.begin < period.end]
     return any(timeline.takeovers_in(period.end, send.end) for send in sends)

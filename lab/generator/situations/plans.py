@@ -38,9 +38,9 @@ def _can_share_load(one: Situation, other: Situation) -> bool:
 
 
 def _spread_over_runs(situations: Sequence[Situation]) -> list[list[Situation]]:
-    """Divide fault scenarios evenly among as few runs as possible, with at most `MOST_PER_RUN` each.
+    """Divide fault scenarios (situations) evenly among as few runs as possible, at most `MOST_PER_RUN` each.
 
-    A scenario with `ends_run` must come last in its run, so no run gets two of those.
+    No run gets two scenarios with `ends_run`. The order within a run is left to the caller.
     """
     runs = [[situation] for situation in situations if situation.ends_run]
     while len(runs) * MOST_PER_RUN < len(situations):
@@ -89,7 +89,7 @@ def _with_fitting_load(plan: Plan, envelope: Envelope, situations: Sequence[Situ
     # Without a promotion, sends may have to wait until the leader has restarted.
     restarts_leader = any(PROMOTE not in situation.kinds(envelope) for situation in situations)
     timeout = send_timeout(envelope, restarts_leader=restarts_leader)
-    return replace(plan, load=_replace_defaults(load, operation_timeout=timeout))
+    return replace(plan, load=_set_where_default(load, operation_timeout=timeout))
 
 
 def _with_filled_stores(plan: Plan) -> Plan:
@@ -113,8 +113,8 @@ def _load_for(load: Load, needs: frozenset[LoadNeed]) -> Load:
     """Return the load with the message size, rate, clients and times that `needs` call for. Only keys that still have
     their defaults are changed."""
     size = largest_bytes(load) if LoadNeed.LARGE_MESSAGES in needs else min(MESSAGE_BYTES)
-    load = _replace_defaults(load, message_bytes=size)
-    load = _replace_defaults(load, rate=rate_for(load.message_bytes))
+    load = _set_where_default(load, message_bytes=size)
+    load = _set_where_default(load, rate=rate_for(load.message_bytes))
     load = _with_producers_for(load, needs)
     return _with_busy_consumers(load) if LoadNeed.CONSUMERS in needs and load.consumes else load
 
@@ -122,18 +122,18 @@ def _load_for(load: Load, needs: frozenset[LoadNeed]) -> Load:
 def _with_producers_for(load: Load, needs: frozenset[LoadNeed]) -> Load:
     """Return the load with the number of producers and the send timeout that `needs` call for."""
     if LoadNeed.SMALL_MESSAGES in needs:  # these cross a slowed link, so it takes more producers to keep up the rate
-        return _replace_defaults(load, clients=CLIENTS, operation_timeout=RETRYING_TIMEOUT)
+        return _set_where_default(load, clients=CLIENTS, operation_timeout=RETRYING_TIMEOUT)
     if LoadNeed.RETRIES in needs:
-        return _replace_defaults(load, operation_timeout=RETRYING_TIMEOUT)
+        return _set_where_default(load, operation_timeout=RETRYING_TIMEOUT)
     return load
 
 
 def _with_busy_consumers(load: Load) -> Load:
     """Return the load with a handling time per message that keeps each consumer busy for `BUSY_SHARE` of the time."""
     handling_s = round(BUSY_SHARE * load.consumers / load.rate, 3)
-    return _replace_defaults(load, handling=Duration.seconds(handling_s))
+    return _set_where_default(load, handling=Duration.seconds(handling_s))
 
 
-def _replace_defaults(load: Load, **values: object) -> Load:
+def _set_where_default(load: Load, **values: object) -> Load:
     """Return the load with these values, but only for the keys that still have their defaults."""
     return with_unset(load, defaults=Load(), **values)

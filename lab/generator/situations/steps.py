@@ -35,7 +35,7 @@ RELEASE_S: Final = 12.0  # until a broker has released the messages that waited 
 
 
 class _QuorumTimes(NamedTuple):
-    """The schedule of `_smallest_voting_quorum`. Instants count from the slowing of the leader's link."""
+    """The schedule of `_bare_majority_steps`. Instants count from the slowing of the leader's link."""
 
     link_delay_s: float
     cut_at_s: float
@@ -48,7 +48,7 @@ class _QuorumTimes(NamedTuple):
 def leader_cut_off(group: InitialGroup) -> list[FaultStep]:
     """Return steps that cut the leader off from all but the clients, and later make it the leader again, so that
     clients read what it has kept."""
-    isolate_leader = _until_rerouted(group, name="away", fault=_isolation(group.leader))
+    isolate_leader = _step_until_rerouted(group, name="away", fault=_isolation(group.leader))
     return _then_transfer_to(group, node=group.leader, fault=isolate_leader)
 
 
@@ -57,17 +57,17 @@ def leader_paused(group: InitialGroup) -> list[FaultStep]:
 
     `window=replication` first stops its replication, so that it is frozen with unreplicated messages.
     """
-    return [_until_rerouted(group, LAST_STEP_ID, f"pause:{group.leader},window=replication")]
+    return [_step_until_rerouted(group, LAST_STEP_ID, f"pause:{group.leader},window=replication")]
 
 
 def smallest_quorum(group: InitialGroup) -> list[FaultStep]:
     """Return steps that let only a minimal quorum get the newest messages, and then kill the leader."""
     if group.claims.successor == "in-sync":  # the next leader comes from the in-sync replicas
-        return _smallest_in_sync_set(group)
-    return _smallest_voting_quorum(group)
+        return _shrunk_in_sync_set_steps(group)
+    return _bare_majority_steps(group)
 
 
-def _smallest_in_sync_set(group: InitialGroup) -> list[FaultStep]:
+def _shrunk_in_sync_set_steps(group: InitialGroup) -> list[FaultStep]:
     """Return fault steps that shrink the in-sync set and then force a failover.
 
     1. Isolate some followers (the step "stale").
@@ -86,7 +86,7 @@ def _smallest_in_sync_set(group: InitialGroup) -> list[FaultStep]:
     return [_step("stale", _isolation(*stale_followers), until=kill_leader.id), kill_leader]
 
 
-def _smallest_voting_quorum(group: InitialGroup) -> list[FaultStep]:
+def _bare_majority_steps(group: InitialGroup) -> list[FaultStep]:
     """Return fault steps after which only the election rules protect the newest acknowledged messages.
 
     1. `slow`: delay the followers' confirmations. The other steps are timed from here.
@@ -333,7 +333,7 @@ def _retry_across_transfer(group: InitialGroup) -> list[FaultStep]:
 def promotion_during_lag(group: InitialGroup) -> list[FaultStep]:
     """Stop the replication for longer than a client waits, kill the leader, and promote a follower."""
     stop_replication = _cut_between(group.leader, group.followers)
-    return _failover_after(group, stop_replication, kill_after_s=LAG_S + group.load.operation_timeout.s)
+    return _lagging_failover_steps(group, stop_replication, kill_after_s=LAG_S + group.load.operation_timeout.s)
 
 
 def pending_at_failover(group: InitialGroup) -> list[FaultStep]:
@@ -344,10 +344,10 @@ def pending_at_failover(group: InitialGroup) -> list[FaultStep]:
     """
     periodic_copy = group.claims.periodic_copy
     if periodic_copy is None:
-        return _failover_after(group, _cut_between(group.leader, group.followers), kill_after_s=DOWNTIME_S)
+        return _lagging_failover_steps(group, _cut_between(group.leader, group.followers), kill_after_s=DOWNTIME_S)
     # Long enough for the release and one copy, unless the followers would fall out of sync.
     lag_s = _lag_within_sync(group, wanted_s=periodic_copy.period_s + RELEASE_S)
-    return _failover_after(group, f"block:brokers,port={periodic_copy.log_port}", kill_after_s=lag_s)
+    return _lagging_failover_steps(group, f"block:brokers,port={periodic_copy.log_port}", kill_after_s=lag_s)
 
 
 def _lag_within_sync(group: InitialGroup, wanted_s: float) -> float:
@@ -360,7 +360,7 @@ def _lag_within_sync(group: InitialGroup, wanted_s: float) -> float:
 
 def rejected_at_failover(group: InitialGroup) -> list[FaultStep]:
     """Stop the replication while consumers reject messages, and fail over before the leader has redelivered those."""
-    return _failover_after(group, _cut_between(group.leader, group.followers), kill_after_s=LAG_S)
+    return _lagging_failover_steps(group, _cut_between(group.leader, group.followers), kill_after_s=LAG_S)
 
 
 def sends_until_compaction(load: Load) -> int:
@@ -368,7 +368,7 @@ def sends_until_compaction(load: Load) -> int:
     return min(math.ceil(COMPACTED_BYTES / load.message_bytes), LONGEST_FILLING_S * load.rate)
 
 
-def _failover_after(group: InitialGroup, stop_replication: str, kill_after_s: float) -> list[FaultStep]:
+def _lagging_failover_steps(group: InitialGroup, stop_replication: str, kill_after_s: float) -> list[FaultStep]:
     """Return fault steps that stop replication, kill the leader `kill_after_s` later, and let a follower take over.
 
     `stop_replication` is the text of a fault, such as a partition. It is healed last (`LAST_STEP_ID`), since the dead
@@ -376,7 +376,7 @@ def _failover_after(group: InitialGroup, stop_replication: str, kill_after_s: fl
     """
     elects_leader = group.envelope.fails_over
     if not elects_leader:
-        return _promotion_after(group, stop_replication, kill_after_s)
+        return _manual_failover_steps(group, stop_replication, kill_after_s)
     stop_step = _step(LAST_STEP_ID, stop_replication, at_s=BACKLOG_BUILD_UP_S)
     timeout_s = _failover_timeout(group).s
     # The leader stays down until the election, at most for `timeout_s`.
@@ -384,7 +384,7 @@ def _failover_after(group: InitialGroup, stop_replication: str, kill_after_s: fl
     return _nested(outer=stop_step, inner=kill_leader)
 
 
-def _promotion_after(group: InitialGroup, stop_replication: str, kill_after_s: float) -> list[FaultStep]:
+def _manual_failover_steps(group: InitialGroup, stop_replication: str, kill_after_s: float) -> list[FaultStep]:
     """Return the fault steps of a manual failover to a lagging follower.
 
     1. Inject `stop_replication`, a fault such as a partition.
@@ -437,7 +437,7 @@ def _step_until_sends_succeed(group: InitialGroup, name: str, fault: str, **keys
     return _step(name, fault, lasting_s=_failover_timeout(group).s, until=SENDS, **keys)
 
 
-def _until_rerouted(group: InitialGroup, name: str, fault: str) -> FaultStep:
+def _step_until_rerouted(group: InitialGroup, name: str, fault: str) -> FaultStep:
     """Return a step whose fault lasts until sends succeed again, at most for a failover and the clients' rerouting.
 
     It is for faults that leave the leader's connections open, so that clients notice them late.
