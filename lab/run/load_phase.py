@@ -123,7 +123,7 @@ class LoadPhase:
         self.cluster = cluster
         self.recording = recording
         self.pool = pool
-        self.show = show
+        self.show = show  # the progress display
         self.threads = threads_of(cluster.plan, cluster.topology)
         self.observers = Observers(cluster, recording, show)  # status polls and the user's monitoring
         self.waits = Waits(cluster.clock)  # what the run is waiting for, for the status line
@@ -299,12 +299,14 @@ class LoadPhase:
         self.clock = LoadClock(self.clock.begin, self.cluster.clock)
 
     async def await_gates(self) -> None:
-        """Wait until as many sends were acknowledged after the last healing as a verdict needs, or the time for that is
-        over. Return at once if no group can get a leader any more."""
+        """Keep the load running until it has the acknowledged sends that a verdict needs (`gates`), or time is up.
+
+        Return at once if no replica group can ever get a leader again, since no send could succeed.
+        """
         groups = self.cluster.topology.groups
         are_all_leaderless_for_good = all(lost_leader(self.cluster, self.cluster.roles, group) for group in groups)
         if not are_all_leaderless_for_good:
-            # The gates are the minimum counts of sends, and `waits` shows the wait in the status line.
+            # `waits` shows this wait in the status line.
             await self._overtime.wait(self.clock, gates=self.gates, groups=len(groups), waits=self.waits)
 
     async def run_overtime(

@@ -148,7 +148,10 @@ class LocalInfrastructure:
         return self._supervisor
 
     async def _watch_file_operations(self) -> None:
-        """Intercept the nodes' system calls on files if the plan needs that; writes only if it needs those, too."""
+        """Intercept the nodes' system calls on files, if the plan needs that. The interceptor is kept in `files`.
+
+        Writes are included if a planned fault needs them, or if manual faults may wait for any call (`file_moments`).
+        """
         if watches_files(self._plan):
             with_writes = self._plan.cluster.file_moments or has_effect(self._plan, Need.WATCHED_WRITES)
             self.files = await self._open_syscall_watcher(SYSTEM_CALLS if with_writes else WITHOUT_WRITES)
@@ -181,12 +184,12 @@ class LocalInfrastructure:
         self.failing_disks = self._stores.failing
         await self._watch_ignored_syncfs(self._stores)
 
-    async def _watch_ignored_syncfs(self, stores: StoreDisks) -> None:
-        """Intercept the nodes' syncfs(2) calls if one of their disks ignores that call, and the machine allows it.
+    async def _watch_ignored_syncfs(self, disks: StoreDisks) -> None:
+        """Intercept the nodes' syncfs(2) calls if a FUSE mount ignores them and the machine allows interception.
 
-        A power cut must know which nodes have relied on syncfs(2).
+        A power cut is refused for a node that has made such a call, since it would lose data that the node has synced.
         """
-        ignores_syncfs = any(map(stores.power.ignores_syncfs, self._topology.nodes))
+        ignores_syncfs = any(map(disks.power.ignores_syncfs, self._topology.nodes))
         is_intercepted = self._syscall_watcher is not None
         if ignores_syncfs and not is_intercepted and await asyncio.to_thread(can_hold_calls):
             await self._open_syscall_watcher([SYNCFS])
@@ -205,10 +208,10 @@ class LocalInfrastructure:
             await self.files.take_counts()  # this resets the counts of file operations
 
     def store_of(self, node: str) -> Path | None:
-        """Return the path by which the lab reads a node's store on its own disk or in its container; None if the store
-        is a plain folder of the run."""
+        """Return a path through which the lab can read a node's mounted store; None if the store is an ordinary
+        folder."""
         # Only the nodes see their mounts. `seen` and `view` return paths that lead into their mount namespace.
-        if self._stores is not None:
+        if self._stores is not None:  # each node has its own disk
             return self._stores.seen(node)
         if self._supervisor is not None and node in self._supervisor.containers:
             return self._supervisor.parent_thread.view(self._folder.node(node) / "store")
@@ -246,6 +249,7 @@ class LocalInfrastructure:
         await self._close_components()
         self.abandon()  # removes the hosts
         if self._syscall_watcher is not None and self._syscall_watcher.has_failed:
+            # `ENDED` says that the watching process has ended.
             raise SetupError(f"{ENDED} early, which made these operations fail; the run says nothing about the system")
 
     async def _end_processes(self) -> None:

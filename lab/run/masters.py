@@ -55,9 +55,10 @@ class Masters:
         self._cluster = cluster
 
     async def leaders(self) -> tuple[list[str], list[str]]:
-        """Return the node that leads each group, and the reasons why groups do not serve yet.
+        """Return two lists: the leader of each replica group, and the reasons why groups do not serve yet.
 
-        In a system without name servers, a group's first broker stands in for a missing leader.
+        Name servers, if the system has any, must agree with the brokers. Without name servers, a group's first broker
+        is listed in place of a missing leader.
         """
         cluster = self._cluster
         if cluster.system.abilities.routes is not None:  # the system has name servers
@@ -68,8 +69,8 @@ class Masters:
         reasons = []
         for group in cluster.topology.groups:
             reasons += cluster.roles.reasons_not_ready(group, statuses[group.name], {})  # {}: no routes to compare
-            leading = _serving_masters_of(cluster, group, statuses)
-            leaders.append(leading[0].node if leading else group.nodes[0])
+            serving_leaders = _serving_masters_of(cluster, group, statuses)
+            leaders.append(serving_leaders[0].node if serving_leaders else group.nodes[0])
         return leaders, reasons
 
     async def create_topics(self, topics: Iterable[str], queues: int | None = None) -> None:

@@ -110,12 +110,13 @@ class Members:
         return configurations
 
     def _is_committed(self, status: View) -> bool:
-        """Return whether the membership in a node's status is committed (`is_settled`).
+        """Return whether the member list in a node's status is committed (`is_settled`).
 
-        Some systems list a new member before it has caught up. There, a node that knows no leader is not believed.
+        Where the lab has only the nodes' own reports, a node may list a new member too early. Its list then counts only
+        if it also knows a leader.
         """
-        lists_members_early = self._cluster.system.declaration.leaders_are_claimed
-        if lists_members_early and not status.leader:
+        has_only_self_reports = self._cluster.system.declaration.leaders_are_claimed
+        if has_only_self_reports and not status.leader:
             return False
         return status.is_settled
 

@@ -158,16 +158,13 @@ def _plan_gates(plan: Plan) -> dict[str, float]:
 
 
 def _traits(cluster: TestCluster) -> Traits:
-    """Return the properties (traits) of the workload that the checks must know.
-
-    A key-value workload adds its consistency model. One with its own topics and subscriptions adds them as `routes`.
-    """
+    """Return the properties (traits) of the workload that the checks must know."""
     workload = cluster.plan.load.declared
     traits = workload.traits
     key_value_workload = cluster.system.abilities.calls
     if key_value_workload is not None:
-        traits = msgspec.structs.replace(traits, model=key_value_workload.traits)
-    if workload.has_routes:
+        traits = msgspec.structs.replace(traits, model=key_value_workload.traits)  # its consistency model
+    if workload.has_routes:  # it defines its own topics and subscriptions
         traits = msgspec.structs.replace(traits, routes=routes_with_members(cluster.plan, cluster.topology))
     return traits
 

@@ -84,12 +84,12 @@ class Run:
         self._faults = fault_schedule(plan, checked.seed)
         self.cluster = TestCluster(checked, folder, infrastructure=infrastructure)
         self.recording = RunRecording(self.cluster, awaits_meta=True)  # holds events back until the header is written
-        self._align_displayed_times()
+        self._count_displayed_times_from_recording_start()
         self._load = self._make_load(pool or WorkerPool(self.cluster.clock))
-        self._interruption = Interruption(self._load)
+        self._interruption = Interruption(self._load)  # reacts to signals and fatal errors
         self._closed = False
 
-    def _align_displayed_times(self) -> None:
+    def _count_displayed_times_from_recording_start(self) -> None:
         """Let a display that prints times count them from the start of the recording, as the run's report does."""
         if isinstance(self.show, Plain | Live):
             self.show.count_from(self.recording.journal.start_ns / 1e9, self.cluster.clock.monotonic)
@@ -225,7 +225,10 @@ class Run:
         self.timings.load_ended = self._elapsed_s()
 
     def _make_service_watch(self) -> ServiceWatch | None:
-        """Return the object that waits until the cluster serves its clients; None if the plan has no such waits."""
+        """Return the object that waits until the cluster serves its clients; None if the plan has no such waits.
+
+        Its three callbacks read the workers' counts, record a node's replacement, and tell whether the load is paused.
+        """
         load = self._load
         if self.plan.awaits_service or self.plan.nemesis.situations:  # situations are scripted sequences of faults
             return ServiceWatch(self.cluster, load.pool.progress.values, load.report_operator, load.pool.is_idle)
@@ -275,6 +278,7 @@ class Run:
 
         adaptive_faults = AdaptiveFaults(self.cluster, scheduler, load.clock, load.acknowledged, load.gates, load.waits)
         await adaptive_faults.run()
+        # `schedule` returns the plan with the faults that were chosen.
         replay_plan = adaptive_faults.schedule(with_copied_system_file(self.plan, self.folder))
         self.folder.schedule.write_text(write_plan(replay_plan), "utf-8")
 

@@ -50,9 +50,10 @@ class _CheckResult(NamedTuple):
 
 
 def _check_without_starting(tables: Mapping[str, Any], source: Source) -> _CheckResult:
-    """Check a plan without starting anything; return remarks on it, or what this machine lacks. Raises PlanError.
+    """Validate a plan's TOML ``tables`` without starting anything. Raises PlanError.
 
-    For a docker-compose file, also return the checked plan, since the check has filled in the file's services.
+    The result has either what this machine lacks (`missing`), or remarks for the user. If the plan uses a docker-
+    compose file, it also has the plan with that file's services filled in.
     """
     try:
         checked = check_tables(tables, source, may_start=False)
@@ -68,14 +69,14 @@ def _check_without_starting(tables: Mapping[str, Any], source: Source) -> _Check
 
 
 def preview(plan: Plan, *, as_json: bool = False, missing: str = "", remarks: Sequence[str] = ()) -> str:
-    """Return a plan as runnable TOML with masked passwords, or as JSON.
+    """Return a plan as runnable TOML or as JSON, both with masked passwords.
 
     Comments at the TOML's end show the nodes, the faults' schedule, the remarks, and what this machine is ``missing``.
     """
     seed = seed_of(plan)
     seeded_plan = msgspec.structs.replace(plan, seed=seed)
     faults = fault_schedule(seeded_plan, seed)
-    if plan.fault:  # overlapping faults that each choose a random replica group may hit different ones
+    if plan.fault:  # it lists fixed steps; warn if overlapping ones each pick a replica group at random
         remarks = [*remarks, *drawn_group_warnings(topology_of(seeded_plan), faults)]
     if as_json:
         return _json_preview(seeded_plan, faults, remarks, missing)

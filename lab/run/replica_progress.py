@@ -35,19 +35,19 @@ class ReplicaProgress:
         self._answers: dict[str, dict[str, _Answer]] = {}  # by node and group
 
     def note(self, node: str, incarnation: int, views: Views, now_s: float) -> None:
-        """Store how far a node's log has got in each replica group, and whether it lags behind the leader there.
+        """Update a node's replication progress from its status in each replica group (``views``).
 
-        ``views`` has the node's status by group, and ``incarnation`` counts its starts.
+        ``incarnation`` counts the node's starts, so that a restart between two reports can be noticed.
         """
         progress_by_group = self._answers.setdefault(node, {})
         for group, status in views.items():
-            end = _end_of(status)
-            if end is None or _is_outside_group(node, status):
+            log_end = _end_of(status)
+            if log_end is None or _is_outside_group(node, status):
                 progress_by_group.pop(group, None)  # it has no replica there that could lag
-            elif not _is_placeholder(end, status):  # an end of 0 without a known leader means nothing
+            elif not _is_placeholder(log_end, status):  # a 0 without a known leader keeps the old progress
                 if status.leads:  # its end is what the other replicas are compared with
-                    self._note_leader_end(group, status.term or 0, end, now_s)
-                progress_by_group[group] = self._compared_with_leader(node, group, incarnation, end, now_s)
+                    self._note_leader_end(group, status.term or 0, log_end, now_s)
+                progress_by_group[group] = self._compared_with_leader(node, group, incarnation, log_end, now_s)
 
     def _compared_with_leader(self, node: str, group: str, incarnation: int, end: int, now_s: float) -> _Answer:
         """Return a replica's newly reported log ``end``, with whether it is behind and whether it is catching up."""

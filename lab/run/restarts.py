@@ -69,12 +69,15 @@ class NodeRestarts:
         folder: RunDir,
         is_supervised: Callable[[str], bool],
     ) -> None:
-        """Begin with no node changed or crashed. Events are dropped until the caller sets ``record``."""
+        """Track each node's configuration (its own copy of the plan), its crashes and its failed starts.
+
+        Events are dropped until the caller sets ``record``.
+        """
         self._cluster = cluster
         self._roles = roles
-        self._members = members
+        self._members = members  # None if the system cannot add or remove members
         self._folder = folder
-        self._is_supervised = is_supervised
+        self._is_supervised = is_supervised  # whether a node is restarted automatically
         self.record: Callable[[str, object], object] = lambda event_name, value: None
 
         # Changes of versions and settings
@@ -86,7 +89,7 @@ class NodeRestarts:
 
         # Crashes and failed starts
         self._last_crash_by_node: dict[str, _LastCrash] = {}  # only nodes that have kept their store
-        self._log_sizes_at_start: dict[tuple[str, int], dict[Path, int]] = {}  # by node and incarnation
+        self._log_sizes_at_start: dict[tuple[str, int], dict[Path, int]] = {}  # by node and number of its start
         self._failed_incarnations: dict[str, int] = {}  # by node: its last start that has failed
         self._unstartable_nodes: set[str] = set()
         self.awaiting_repair: set[str] = set()  # exited nodes that `NodeRepairs` is about to start
@@ -179,7 +182,7 @@ class NodeRestarts:
         """
         old_levels = await self.features(node)
         new_levels = await self._features().finalize(node)
-        is_unchanged = new_levels.items() <= old_levels.items()
+        is_unchanged = new_levels.items() <= old_levels.items()  # every feature had this level before
         if not is_unchanged:
             running_versions = {self.version(node) for node in self._cluster.topology.nodes}
             self._no_rollback_to = self._former_versions - running_versions
@@ -439,10 +442,10 @@ class NodeRestarts:
         """Record a failed start if a node has exited with an error while it was recovering from a crash."""
         if self._is_supervised(ended.node):  # its supervisor tries again
             return
-        has_failed_in_recovery = bool(self.crash_before(ended))
+        has_failed_in_recovery = bool(self.crash_before(ended))  # a fault's id; "" for any other exit
         if has_failed_in_recovery:
             crash = self._last_crash_by_node[ended.node]
-            # Only the first start after a crash is made by the fault's healing, and so belongs to that fault.
+            # `incarnation` counts starts. The first one after a crash heals the fault; later ones have no fault ("").
             is_first_start = ended.incarnation == crash.incarnation + 1
             self.report_failed_start(ended.node, fault_id=crash.fault_id if is_first_start else "")
 

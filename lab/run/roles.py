@@ -224,8 +224,10 @@ class Roles:
         return any(role.is_observed for role in self._cluster.system.declaration.roles if role.name == role_name)
 
     def _node_report(self, node: str, survey: _Survey) -> RoleReport:
-        """Return a node's role and liveness, by which faults choose their targets. ``survey`` has the nodes' latest
-        answers. The fields that only brokers have stay empty."""
+        """Return a node's role and liveness, by which faults choose their targets. Fields for brokers stay empty.
+
+        A node is alive if it has answered the latest poll (``survey``). One without a status request only has to run.
+        """
         topology = self._cluster.topology
         is_running = node in survey.running
         statuses = survey.answers.get(node, {}).values()
@@ -237,7 +239,7 @@ class Roles:
             epoch=None,
             alive=node in survey.answers if self._reports_status(node) else is_running,
             running=is_running,
-            gave_up=any(status.gave_up for status in statuses),
+            gave_up=any(status.gave_up for status in statuses),  # it runs, but needs a restart to serve again
             site=topology.site_of(node),
             kind=topology.role_of(node),  # the system's own name for the role
             parts=survey.controllers.get(node) or self._roles_in_groups(node),  # where it leads or follows
@@ -322,8 +324,9 @@ class Roles:
         # Fixed steps, and the faults from which random ones are drawn.
         planned = [*(f"{step.kind}:{step.target}" for step in plan.fault), *plan.nemesis.faults]
         has_planned_faults = bool(planned) or plan.nemesis.adaptive  # adaptive: drawn during the run
-        if not has_planned_faults:  # a person or a program may request any fault
+        if not has_planned_faults:  # faults then come on request, and may be of any kind
             return True
+        # `unplanned_faults` are those that a program has requested during the run.
         return any(re.search(pattern, fault) for fault in (*planned, *self.unplanned_faults))
 
     def _roles_in_groups(self, node: str) -> tuple[Part, ...]:

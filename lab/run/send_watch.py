@@ -94,24 +94,25 @@ class _Watch:
         self._acknowledged_from_before_watch = 0
 
     def look(self) -> SendsSeen:
-        """Read the clients' new events; return when each watched send began, and how many are acknowledged.
+        """Read the clients' new events, and return the start times of sends and the counts of acknowledgements.
 
-        In a key-value workload (`CALL`), each write counts as a send, with the id "PROCESS/NUMBER".
+        Acknowledgements of sends that began before this watch are counted separately.
         """
         for event in self._tails.new_events():
             if event["f"] in _SENDS:  # `f` is the operation, and `value` identifies the message
-                self._count_event(event, str(event["value"]))
-            elif event["f"] == CALL:
+                self._note_start_or_ack(event, str(event["value"]))
+            elif event["f"] == CALL:  # a key-value operation; a write counts as a send
                 operation_name = event["value"][0]
                 if operation_name in self._read_operation_names:
                     continue
+                # A write has no message id, so it is identified as "PROCESS/NUMBER".
                 process = event["process"]
                 if event["type"] == "invoke":
                     self._calls_by_process[process] += 1
-                self._count_event(event, f"{process}/{self._calls_by_process[process]}")
+                self._note_start_or_ack(event, f"{process}/{self._calls_by_process[process]}")
         return SendsSeen(tuple(self._begun_ns.values()), self._acknowledged, self._acknowledged_from_before_watch)
 
-    def _count_event(self, event: Event, send_id: str) -> None:
+    def _note_start_or_ack(self, event: Event, send_id: str) -> None:
         """Note when a send begins ("invoke"), or count its acknowledgement ("ok").
 
         Sends to unwatched replica groups are dropped. Sends that began before the watch are counted separately.

@@ -31,10 +31,10 @@ SENDS_PER_ROUND: Final = 4
 """Each group may have to wait for so many of its sends, because clients choose the queues at random."""
 
 UNLIMITED_NS: Final = 2**62
-_STEADY_SERVICE_NS: Final = SERVING.ns
+_MIN_SEND_STREAK_NS: Final = SERVING.ns
 """A cluster serves when every group has acknowledged sends for so long."""
 
-_FULL_DISK_REACTION_NS: Final = 2 * _STEADY_SERVICE_NS
+_FULL_DISK_REACTION_NS: Final = 2 * _MIN_SEND_STREAK_NS
 
 GroupLeaderPairs = frozenset[tuple[str, str]]
 Counts = Callable[[], Mapping[str, int]]
@@ -48,14 +48,14 @@ class SteadyCounts:
     """
 
     def __init__(self, counts: Counts, from_ns: int, longest_round_ns: int) -> None:
-        """Track for how long the ``counts`` of all replica groups keep growing (a streak), from ``from_ns`` on.
+        """Track for how long the message counts of all replica groups keep growing (a streak), from ``from_ns`` on.
 
         The streak ends if it takes longer than ``longest_round_ns`` until every count has grown again.
         """
         self._read_counts = counts
         self._from_ns = from_ns
         self._longest_gap_ns = longest_round_ns
-        self._baseline = counts()
+        self._baseline = counts()  # by group: the count to exceed next
         self._streak_began_at_ns: int | None = None  # None while there is no streak
         self._last_growth_at_ns = 0
 
@@ -261,10 +261,10 @@ class ServiceWatch:
         """Wait until sends succeed steadily, in all replica groups or by avoiding a failed one; False at the deadline.
 
         A paused (idle) load sends nothing. Then wait for new leaders (``check_new_leaders``) instead, and for at least
-        `_STEADY_SERVICE_NS` unless a failover was already seen.
+        `_MIN_SEND_STREAK_NS` unless a failover was already seen.
         """
         other_groups_serve = self._watch_rerouted_sends(clock)
-        earliest_return_if_paused_ns = 0 if after_failover else clock.now() + _STEADY_SERVICE_NS
+        earliest_return_if_paused_ns = 0 if after_failover else clock.now() + _MIN_SEND_STREAK_NS
 
         def is_over() -> bool:
             """Return whether sends succeed steadily; while the load is paused, whether the groups have new leaders."""
@@ -280,7 +280,7 @@ class ServiceWatch:
         The fault is healed next, so also wait until sends have worked for `STABLE_SERVICE_NS`. With a shorter gap, the
         checks would count failures at the healing as part of the first outage.
         """
-        sends_work_since_ns = clock.now() - _STEADY_SERVICE_NS  # the caller has just seen sends work for so long
+        sends_work_since_ns = clock.now() - _MIN_SEND_STREAK_NS  # the caller has just waited for this streak
         earliest_healing_ns = min(deadline_ns, sends_work_since_ns + STABLE_SERVICE_NS)
         has_deliveries = await _poll_until(clock, self._watch_deliveries(clock), deadline_ns)
         await clock.wait_until_unless_stopped(earliest_healing_ns)
@@ -498,7 +498,7 @@ class ServiceWatch:
         """Return the number of acknowledged sends by queue, summed over all workers."""
         return sum((Counter(worker.acknowledged) for worker in self._progress()), Counter[str]())
 
-    def _watch_absence_of_failures(self, clock: LoadClock, length_ns: int = _STEADY_SERVICE_NS) -> Callable[[], bool]:
+    def _watch_absence_of_failures(self, clock: LoadClock, length_ns: int = _MIN_SEND_STREAK_NS) -> Callable[[], bool]:
         """Return a function to poll, which tells whether the count of failed sends has not changed for
         ``length_ns``."""
         unchanged_failures = _UnchangedCount(lambda: sum(map(self._failure_count, self._progress())), clock)
@@ -524,7 +524,7 @@ class ServiceWatch:
     def _watch_sends(self, clock: LoadClock) -> Callable[[], bool]:
         """Return a function to poll, which tells whether every replica group keeps acknowledging sends steadily."""
         counts = _track_growth(self._acknowledged_by_group, clock, longest_gap_ns=self._longest_gap_ns)
-        return lambda: counts.have_grown_for(_STEADY_SERVICE_NS, clock.now())
+        return lambda: counts.have_grown_for(_MIN_SEND_STREAK_NS, clock.now())
 
     def _watch_deliveries(self, clock: LoadClock) -> Callable[[], bool]:
         """Return a function to poll, which tells whether consumers have received new messages from every replica group.
@@ -583,7 +583,7 @@ def _groups_led_by_others(nodes: Collection[str], leaders: GroupLeaderPairs) -> 
 def _longest_healthy_gap_ns(cluster: TestCluster) -> int:
     """Return how long a healthy group may go without an acknowledgement. Low rates and many groups need longer."""
     sends_to_reach_all_groups = SENDS_PER_ROUND * len(cluster.topology.groups)
-    return _STEADY_SERVICE_NS + int(1e9 * sends_to_reach_all_groups / cluster.plan.load.rate)
+    return _MIN_SEND_STREAK_NS + int(1e9 * sends_to_reach_all_groups / cluster.plan.load.rate)
 
 
 def _have_all_grown(counts: Mapping[str, int], earlier: Mapping[str, int]) -> bool:

@@ -118,12 +118,12 @@ def _error_or_last_line(recent_lines: Sequence[str], earlier_counts: Counter[str
 
 
 def _without_routine_lines(lines: Sequence[str], earlier_counts: Counter[str]) -> list[str]:
-    """Return the log lines of a failed start without the routine ones, which earlier starts have logged more often.
+    """Return the log lines of a failed start, without those that the node logs routinely.
 
-    The last message belongs to the failure, so its count is the threshold: if "bad checksum" ends the log and was seen
-    once before, a "listening" that was seen 5 times is dropped. ``earlier_counts`` ignores numbers in lines.
+    A line is routine if it was logged more often before than the last message, which belongs to the failure. If the log
+    ends with "bad checksum" (seen once before), then "listening" (seen 5 times) is dropped.
     """
     messages = [line for line in lines if is_message(line)]  # other lines, such as stack frames, are always kept
-    times_logged = {line: earlier_counts[_NUMBER.sub("", line)] for line in messages}
-    threshold = times_logged[messages[-1]] if messages else 0
-    return [line for line in lines if times_logged.get(line, 0) <= threshold]
+    times_logged = {line: earlier_counts[_NUMBER.sub("", line)] for line in messages}  # ignoring numbers
+    count_of_last_message = times_logged[messages[-1]] if messages else 0
+    return [line for line in lines if times_logged.get(line, 0) <= count_of_last_message]

@@ -56,7 +56,7 @@ class ClusterStartup:
         """
         own_procedure = self._cluster.system.abilities.start
         if roles and own_procedure is not None:
-            # That procedure restarts nodes itself, so their exits are no failures.
+            # The procedure restarts nodes itself. An exit of a node in `retried` does not fail the start.
             self.retried |= set(self._cluster.topology.nodes)
             await asyncio.gather(*(work() for work in meanwhile), own_procedure(self._cluster.supervisor))
         elif roles or meanwhile:

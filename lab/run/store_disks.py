@@ -52,9 +52,9 @@ class StoreDisks:
         self._disks_folder = folder.path / "disks"
         self._disks = Disks(parent_thread, self._disks_folder)
         self._nodes: tuple[str, ...] = ()
-        self.failing = FailingDisks(parent_thread) if fails else None
+        self.failing = FailingDisks(parent_thread) if fails else None  # injects the disk errors
         self.power = self._make_power_cuts()
-        self._install_supervisor_hooks()
+        self._install_supervisor_hooks()  # lets it sync a disk, and suspend disk faults during a kill
 
     def _make_power_cuts(self) -> PowerCuts:
         """Return the object that cuts the disks' power. Its last argument looks up the FUSE layer that injects a node's
@@ -64,10 +64,12 @@ class StoreDisks:
         return PowerCuts(self._parent_thread, self._disks, self._supervisor, self.failing.layer)
 
     def _install_supervisor_hooks(self) -> None:
-        """Give the process supervisor two callbacks: to sync a container's disk, and to suspend a disk's faults
-        (`eased`) while its node is killed."""
+        """Give the process supervisor two callbacks: to sync a container's disk, and to suspend disk faults (`eased`).
+
+        A kill needs the latter, since a process that waits for a hung disk cannot end.
+        """
         self._supervisor.containers.sync_disk = self._sync
-        if self.failing is not None:
+        if self.failing is not None:  # the injector of disk errors
             self._supervisor.eased = self.failing.eased
 
     async def open(self, nodes: Sequence[str]) -> None:
@@ -100,14 +102,19 @@ class StoreDisks:
         await self.power.plug_in(node)
         self._nodes += (node,)
 
-    async def _mount_store(self, failing: FailingDisks, node: str, disk_folder: Path, store: Path) -> None:
-        """Mount a folder of a node's disk at ``store``: through FUSE, which can inject errors, or else as a bind mount,
-        for which only the node's logs tell whether it has run out of space."""
+    async def _mount_store(self, fault_injector: FailingDisks, node: str, disk_folder: Path, store: Path) -> None:
+        """Mount a folder of a node's disk at ``store``.
+
+        A FUSE mount can inject errors. A plain bind mount sees no errors, so the node's logs are watched for a full
+        disk.
+        """
         get_log_patterns = self._log_files  # given only for disks without FUSE
         if get_log_patterns is None:
-            await failing.lay(node, disk_folder, store)  # the FUSE mount
+            await fault_injector.lay(node, disk_folder, store)  # the FUSE mount
         else:
-            await failing.bind(node, disk_folder, store, lambda: LogTails(self._folder.node(node), get_log_patterns()))
+            await fault_injector.bind(
+                node, disk_folder, store, lambda: LogTails(self._folder.node(node), get_log_patterns())
+            )
 
     async def settle(self) -> None:
         """Sync each node's disk, so that the first power cut does not lose the settings and topics of the set-up.

@@ -67,10 +67,10 @@ async def store_evidence(cluster: TestCluster, run: str) -> dict[str, Any]:
     restarted to test whether the data survives; they are left dead then.
     """
     key_value_workload = cluster.system.abilities.calls
-    if key_value_workload is None:
+    if key_value_workload is None:  # the run sent messages, whose bodies begin with "RUN/"
         return await evidence_of_bodies(cluster, beginnings=[f"{run}/".encode()])
-    can_read_keys = results_probe(cluster, key_value_workload)
-    return await _evidence(cluster, texts=[key_suffix(run).encode()], probe=can_read_keys, noun="keys")
+    read_keys_back = results_probe(cluster, key_value_workload)
+    return await _evidence(cluster, texts=[key_suffix(run).encode()], probe=read_keys_back, noun="keys")
 
 
 async def evidence_of_bodies(cluster: TestCluster, beginnings: Sequence[bytes]) -> dict[str, Any]:
@@ -150,9 +150,9 @@ class _MessageSearch:
         if probe is not None and not found_in:
             brokers_with_data = [node for node in self.brokers if node in nodes_with_data]
             location = await self.locate(probe, brokers_with_data)
-            if location is not None:
+            if location is not None:  # None: there was no store to test
                 return (brokers_with_data if location.is_in_stores else []), location.how
-        return found_in, f"the {noun} were looked for in the files of each store"
+        return found_in, f"the {noun} were looked for in the files of each store"  # "messages" or "keys"
 
     async def locate(self, probe: Probe, brokers_with_data: Sequence[str]) -> _Conclusion | None:
         """Find out whether the stores hold the messages in a form that a text search misses, such as compressed.

@@ -31,9 +31,9 @@ class RolledFiles:
                 self._names_by_folder[path.parent].add(path.name)  # kept across calls: old segments may be deleted
                 if self._rolls_under_same_name and self._is_new_file(store, path):
                     return str(path)
-        return self._last_of_several_files()
+        return self._last_file_of_folder_with_several()
 
-    def _last_of_several_files(self) -> str:
+    def _last_file_of_folder_with_several(self) -> str:
         """Return the highest-numbered file of a folder in which several were seen; empty if there is no such folder."""
         for folder, names in self._names_by_folder.items():
             if len(names) > 1:

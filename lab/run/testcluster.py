@@ -249,9 +249,9 @@ class TestCluster:
         await infrastructure.open(lambda ended: self._handle_exit(ended))
         self.system.store_of = self._store_of  # a store may lie on a disk that the infrastructure has mounted
         try:
-            await startup.start_nodes(early_roles, self._prepare_spares_and_network)  # both run concurrently
+            await startup.start_nodes(early_roles, self._prepare_spares_and_network)  # prepares while they start
             on_started()
-            await self._delay_zone_links()
+            await self._delay_zone_links()  # adds the plan's network latency between zones
             await startup.set_up()  # creates the topics
             await startup.start_nodes(roles_after_topics)
             await infrastructure.settle()  # syncs what the nodes have written so far

@@ -91,8 +91,9 @@ class TopicOperator:
         return "consumer group" if change.is_of_group else self._cluster.system.declaration.words.topic
 
     def _brokers_in_use(self) -> list[str]:
-        """Return the brokers of the groups in use, even those without a replica, but no destroyed or removed ones."""
+        """Return the brokers of the replica groups in use, except destroyed (`excluded`) and removed (`left`) ones."""
         groups = self._roles.used_groups()
+        # `group.nodes` are the initial brokers, with or without a replica. `members` adds the spares that have joined.
         nodes = dict.fromkeys(node for group in groups for node in (*group.nodes, *self._roles.members(group)))
         return [node for node in nodes if node not in self._roles.excluded() and node not in self._roles.left]
 

@@ -38,16 +38,17 @@ async def add(leader: Node, node: Node, topic: str) -> None:
 async def remove(leader: Node, node: Node, topic: str) -> None:
     """Remove a server from the NATS cluster, and then lower the stream's replica count by one.
 
-    Raises RuntimeError if it cannot finish yet; the caller retries. Every server has a replica at first, so fewer
-    servers than replicas mean that an earlier attempt has removed the server.
+    Raises RuntimeError if it cannot finish yet, as when the server first has to step down as leader. The caller
+    retries.
     """
     config, server_count = stream_and_servers(leader, topic)
     _refuse_unsupported_removal(leader, server_count, replica_count=config["num_replicas"])
     await _step_down_if_leaving(leader, node, topic)
-    is_still_in_cluster = server_count == config["num_replicas"]  # false on such a retry
+    # Every server has a replica. With 2 servers and 3 replicas, an earlier attempt has already removed this one.
+    is_still_in_cluster = server_count == config["num_replicas"]
     if is_still_in_cluster:
         await _remove_server(leader, node)
-    # Once the stream has dropped the server's replica, it is one short, and its status lists no members.
+    # The status lists members only while the stream still has its full number of replicas.
     is_removal_pending = bool(status_of(leader, topic).members)
     if is_removal_pending:
         raise RuntimeError(f"{node.name} is removed from the cluster, but the stream still has a replica on it")

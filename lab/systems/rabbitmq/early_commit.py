@@ -76,16 +76,20 @@ def _leaderships(trace: LossTrace) -> Iterator[_Leadership]:
 
 
 def _lines_of_early_commit(trace: LossTrace, leadership: _Leadership) -> list[LogEntry]:
-    """Return the four log lines that prove that a Raft leader committed without a majority; [] if one is missing."""
-    # A follower had to overwrite its log, yet the leader believed that a follower had all committed entries.
+    """Return the four log lines that prove that a Raft leader committed without a majority; [] if one is missing.
+
+    1. A follower has to overwrite the end of its log ("term mismatch").
+    2. A candidate that lacks committed entries gets a vote.
+    3. The leader steps down (`last_line`).
+    4. Its `match_index` shows that it believed a follower to have those entries.
+    """
     mismatch = next(_follower_lines(trace, leadership, "term mismatch"), None)
     match_index_line = _line_with_match_index(trace, leadership)
     if mismatch is None or match_index_line is None:
         return []
     mismatch_at, _, mismatch_line = mismatch
-    if trace.first_sent < mismatch_at:  # the loss began earlier, so this is not its cause
+    if trace.first_sent < mismatch_at:  # the failure began before the mismatch, so it has another cause
         return []
-    # Then a candidate without those entries got a vote, and the leader stepped down (`last_line`).
     vote_line = _vote_for_shorter_log(trace, leadership, since=mismatch_at)
     if vote_line is None:
         return []

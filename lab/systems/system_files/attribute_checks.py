@@ -43,14 +43,14 @@ def switch_value(attribute: Attributes, name: str) -> Any:
 
 
 def attribute_needs(attribute: Attributes) -> list[tuple[str, str]]:
-    """Validate the attributes of the user's class ``System``, which ``attribute(name, default)`` reads.
+    """Validate the attributes of the user's class ``System``. ``attribute(name, default)`` works like getattr on it.
 
-    Return (name, what the system needs instead) for each invalid attribute.
+    Return a pair for each invalid attribute: its name, and a phrase that says what is needed instead.
     """
     errors = [
         (name, f"True or False as {name}") for name in SWITCHES if type(switch_value(attribute, name)) is not bool
     ]
-    election_s = attribute("election_s", "")  # it is required: None is valid, so the default is an invalid ""
+    election_s = attribute("election_s", "")  # if it is missing, "" fails the test below; None would pass
     if election_s is not None and not is_duration(election_s):
         errors.append(("election_s", "election_s, the seconds that an election may take, or None without elections"))
     if not is_duration(attribute("start_s", START_S)):

@@ -113,14 +113,13 @@ class FileSource:
         return CallFailedError(text, is_mistake=True)
 
     def error_text(self, error: BaseException, method: str = "", place: str = "") -> str:
-        """Return an exception as one line without passwords: ``FILE:LINE: method(): Type: message``.
+        """Return an exception as one printable line without passwords: ``FILE:LINE: method(): Type: message``.
 
-        `place` replaces ``FILE:LINE`` if the traceback does not pass this file. For a driver that the lab ships, only
-        the message is returned, unless the exception looks like a bug.
+        ``place`` is the location to show if the traceback does not pass through the user's file.
         """
         message, raised_at = self._message_and_place(error)
-        if self._is_expected_driver_error(error):
-            return visible_line(self._masked_excerpt(_plain_message(error, message, method)))
+        if self._is_expected_driver_error(error):  # from a built-in driver, and no bug: the message is enough
+            return visible_line(self._masked_excerpt(_message_for_users(error, message, method)))
         location = raised_at or place or self.name
         parts = (location, f"{method}()" if method else "", _type_name(error), self._masked_excerpt(message))
         return visible_line(": ".join(filter(None, parts)))
@@ -211,7 +210,7 @@ def _type_name(error: BaseException) -> str:
     return "TimeoutError" if isinstance(error, NoReturnError) else type(error).__name__
 
 
-def _plain_message(error: BaseException, text: str, method: str) -> str:
+def _message_for_users(error: BaseException, text: str, method: str) -> str:
     """Return an exception's message for users. Without a text, a class such as ``NoLeader`` gives "no leader"."""
     if isinstance(error, TimeoutError):
         return f"the request {method!r} timed out" + (f": {text}" if text else "")

@@ -14,12 +14,14 @@ _TOPIC_AND_CLIENT_FACTORIES: Final = ("create", "declare", "client", "consumer")
 
 
 def with_possible_routes(file: SystemFile, plan: Plan) -> Plan:
-    """Return the plan with two options limited to what the system supports: whether consumers filter messages
-    (``load.filters``), and how consumer groups share a topic (``load.sharing``)."""
+    """Return the plan with its subscription options reduced to what the system supports.
+
+    ``load.filters`` says whether consumers filter messages, and ``load.sharing`` how consumer groups share a topic.
+    """
     if not plan.load.declared.has_routes:  # this workload uses neither option
         return plan
     promise = file.promise(plan)  # the system's declared guarantees
-    has_retention_limit = bool(promise.limits)  # its checks need consumers that get all messages
+    has_retention_limit = bool(promise.limits)  # checking retention needs unfiltered consumers
     filters = plan.load.filters and _can_filter(file) and not has_retention_limit
     sharing = _usable_sharing(file, plan, _supported_sharing(promise), has_filters=filters)
     return replace(plan, load=replace(plan.load, filters=filters, sharing=sharing))
@@ -35,12 +37,12 @@ def _supported_sharing(promise: Promise) -> str:
 
 
 def _usable_sharing(file: SystemFile, plan: Plan, supported: str, *, has_filters: bool) -> str:
-    """Return how consumer groups share a topic: the stricter of the plan's mode and the system's (``supported``).
+    """Return a mode in which consumer groups can share a topic, given the plan's mode and the system's (``supported``).
 
-    From loose to strict: with overlapping filters, with a queue for each group that is `BOUND` to an exchange, with
-    disjoint filters, or not at all (`UNSHARED`).
+    Normally the stricter mode wins. `BOUND` (each group binds its own queue to an exchange) works only if both sides
+    allow it; otherwise the groups share no topic (`UNSHARED`).
     """
-    stricter = max(plan.load.sharing, supported, key=SHARINGS.index)  # listed from loose to strict
+    stricter = max(plan.load.sharing, supported, key=SHARINGS.index)  # overlapping < bound < disjoint < unshared
     if stricter == supported == BOUND:  # the system shares by bindings, and the plan allows that
         return BOUND if has_filters and _can_bind(file, plan) else UNSHARED  # the filters are the binding keys
     if BOUND in (stricter, supported):  # one side needs bindings, and the other rules them out

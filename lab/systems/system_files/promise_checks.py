@@ -17,14 +17,16 @@ ADVICE: Final = ("to_sync", "to_write", "to_copy", "to_stop_eviction", "to_ackno
 def promise_mistakes(
     promise: Promise, settings: Settings, node_count: int, is_setting: Callable[[str], bool]
 ) -> Iterator[str]:
-    """Validate the guarantees that a system file's promise() has returned, and yield a message for each invalid field.
-    ``is_setting`` tells which names of settings exist, and may thus be advised as a remedy."""
+    """Yield a message for each invalid field of the guarantees (``promise``) that a system's driver declares.
+
+    The subject of each message is the driver's promise(). ``is_setting`` tells whether a setting's name exists.
+    """
     yield from _replication_mistakes(promise, node_count)
     yield from _needed_node_mistakes(promise, settings, node_count)
     yield from _type_mistakes(promise)
     for name in ADVICE:  # fields such as `to_sync`, which name the settings for a stronger guarantee
         advice = getattr(promise, name)
-        if not _is_valid_remedy(advice, is_setting):
+        if not _is_valid_advice(advice, is_setting):
             yield f"advises {short(advice)}; a table of its `settings` is expected"
     if promise.stall_s is not None and not is_duration(promise.stall_s):  # optional; None by default
         yield f"says stall_s={short(promise.stall_s)}; seconds up to a day are expected"
@@ -85,16 +87,16 @@ def _are_valid_node_counts(needs: object, counts: Mapping[str, int]) -> bool:
     return all(role in counts and _is_between(count, 0, counts[role]) for role, count in needs.items())
 
 
-def _is_valid_remedy(advice: object, is_setting: Callable[[str], bool]) -> bool:
+def _is_valid_advice(advice: object, is_setting: Callable[[str], bool]) -> bool:
     """Return whether ``advice`` is a valid table of recommended changes to a cluster.
 
     Its keys are either settings, which must exist, or parts of the topology, whose counts must be numbers.
     """
     if not isinstance(advice, Mapping):
         return False
-    remedy = Remedy.from_table({str(key): value for key, value in advice.items()})
-    count_texts = [text for key, text in remedy.topology.items() if key != MODE]  # the mode is a name
-    return all(text.isdecimal() for text in count_texts) and all(map(is_setting, remedy.settings))
+    parsed_advice = Remedy.from_table({str(key): value for key, value in advice.items()})
+    count_texts = [text for key, text in parsed_advice.topology.items() if key != MODE]  # a mode is no count
+    return all(text.isdecimal() for text in count_texts) and all(map(is_setting, parsed_advice.settings))
 
 
 def _is_list_of(values: object, is_item: Callable[[object], bool]) -> bool:

@@ -41,10 +41,10 @@ def repair_cut_at_loaded_damage(trace: LossTrace) -> Sequence[LogEntry] | None:
     """Recognize this defect: the server loads a value that a crash has filled with zeros, and appends more messages.
     Later the repair tool truncates the append-only file at that value, which loses them.
 
-    Return None without a match. A match returns its log lines, of which this defect has none.
+    Return None if the defect does not explain the loss in ``trace``.
     """
     is_match = any(_truncated_at_zeros_of_crash(trace, repair) for repair in _repairs_after_sends(trace))
-    return () if is_match else None
+    return () if is_match else None  # (): a match, with no log lines to quote
 
 
 def _truncated_at_zeros_of_crash(trace: LossTrace, repair: _Truncation) -> bool:

@@ -49,10 +49,12 @@ def progress_ahead_of_log(copy_lines: CopyLines, trace: LossTrace) -> Sequence[L
 
 
 def _last_copy_before_promotion(trace: LossTrace, copy_pattern: re.Pattern[str]) -> Sequence[LogEntry] | None:
-    """Return the log line in which a lagging slave last copied its master's progress (``copy_pattern``), between the
-    first lost send and its own promotion; None if there is none."""
+    """Return, as a list of one, the last log line in which a lagging slave copied its master's delivery progress.
+
+    The copy must lie between the first lost send and the slave's promotion. Return None if there is no such line.
+    """
     for node, promoted_at in _promotions_during_lag(trace):
-        # Messages that consumers rejected match only if their retries were waiting on this slave.
+        # A consumer rejected the messages (`NEVER_HANDLED`): only a slave that held their retries can be the cause.
         if trace.outcome == NEVER_HANDLED and not _took_over_waiting_retries(trace, node, promoted_at):
             continue
         lines = [line for time, _, line in trace.logged(node, copy_pattern) if trace.first_sent <= time <= promoted_at]
@@ -104,7 +106,7 @@ def _distinct_record_counts(trace: LossTrace, node: str) -> set[int]:
     """Return how often the affected messages occur in a node's final log: {2} if each occurs twice, {1, 2} if some
     occur only once. The set is empty if a message is missing."""
     records_by_message = Counter(copy.sent for copy in trace.copies.get(node, ()))  # the send's time identifies it
-    has_all_messages = len(records_by_message) == trace.messages
+    has_all_messages = len(records_by_message) == trace.messages  # the number of affected messages
     return set(records_by_message.values()) if has_all_messages else set()
 
 

@@ -85,11 +85,11 @@ class LocalTransactions:
 
         At random, some are rolled back, and some do not tell the broker their decision (``is_silent``).
         """
-        context = self._context
-        rng = random_stream(context.seed, "transactions", process.thread)
-        schedule = self._recover_from_kill(process.thread, clocks, schedule)
-        async for op in due_operations(clocks.load, schedule, context.tally):
-            message_id = value_of(context.run, process.thread, op.counter)
+        worker_context = self._context
+        rng = random_stream(worker_context.seed, "transactions", process.thread)
+        schedule = self._roll_back_after_killed_worker(process.thread, clocks, schedule)  # returns the same sends
+        async for op in due_operations(clocks.load, schedule, worker_context.tally):
+            message_id = value_of(worker_context.run, process.thread, op.counter)
             commits = rng.random() >= ROLLBACK_SHARE
             is_silent = rng.random() < SILENT_SHARE
             operation_name = "send" if commits else "rollback"
@@ -97,10 +97,10 @@ class LocalTransactions:
             with calls.context():
                 completion = await self._transact(calls, op.queue, message_id, commits=commits, is_silent=is_silent)
             process.complete(operation_name, message_id, completion, queue=str(op.queue), attempts=calls.attempts)
-            if commits:
-                count_send(context, completion, op.queue)
+            if commits:  # an intended rollback does not count as a send
+                count_send(worker_context, completion, op.queue)
 
-    def _recover_from_kill(self, thread: int, clocks: Clocks, schedule: Iterator[Op]) -> Iterator[Op]:
+    def _roll_back_after_killed_worker(self, thread: int, clocks: Clocks, schedule: Iterator[Op]) -> Iterator[Op]:
         """If this worker replaces a killed one, roll back the transactions that the killed worker may have left open.
 
         These are the sends scheduled before this worker joined. Return an unconsumed copy of ``schedule``.

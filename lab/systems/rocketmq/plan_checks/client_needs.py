@@ -20,9 +20,10 @@ def unmet_needs(plan: Plan) -> dict[ClientNeed, str]:
 
 
 def _unmet_by_consumers(load: Load) -> dict[ClientNeed, str]:
-    """Return the workload features that RocketMQ's POP consumers lack; {} for other consumers.
+    """Return why POP consumers cannot provide each workload feature; {} if the load uses other consumers.
 
-    Each text is the reason in an error message, and follows a phrase such as "workload log reads by position".
+    With RocketMQ's POP, the broker hands out messages and tracks the offsets. Each text ends an error message that
+    begins like "workload log reads by position".
     """
     if not load.pops:
         return {}

@@ -34,19 +34,20 @@ def message_kind_mistakes(plan: Plan) -> Iterator[Mistake]:
     A `Mistake` takes its text, the path of the wrong key in the plan, and the paths of related keys.
     """
     load = plan.load
-    yield from _client_flaw_mistakes(plan)
+    yield from _ineffective_planted_bug_mistakes(plan)
+    # Late clients are those that start in the middle of the load.
     if load.late_clients and (load.traits.is_delayed or load.traits.in_transactions):
         text = f"late clients send plain messages, which workload {load.workload} does not use"
         yield Mistake(text, ("load", "late_clients"), (WORKLOAD,))
-    names_queue = load.traits.is_delayed or load.traits.in_transactions or load.traits.is_ordered
-    if load.retries != Load().retries and load.client == "java" and names_queue:  # `Load()` has the defaults
+    sends_to_fixed_queue = load.traits.is_delayed or load.traits.in_transactions or load.traits.is_ordered
+    if load.retries != Load().retries and load.client == "java" and sends_to_fixed_queue:  # `Load()` has the defaults
         text = f"load.retries has no effect: workload {load.workload} names the queue, and client java then tries once"
         yield Mistake(text, ("load", "retries"), (WORKLOAD,))
     if load.traits.in_transactions:
-        yield from _check_back_mistakes(plan)
+        yield from _transaction_check_limit_mistakes(plan)
 
 
-def _client_flaw_mistakes(plan: Plan) -> Iterator[Mistake]:
+def _ineffective_planted_bug_mistakes(plan: Plan) -> Iterator[Mistake]:
     """Yield a mistake for each planted bug of the clients (flaw) that would have no effect with the plan's load."""
     for flaw, need in NEED_OF_FLAW.items():
         if flaw in plan.client_flaws and need not in plan.load.declared.needs:
@@ -56,7 +57,7 @@ def _client_flaw_mistakes(plan: Plan) -> Iterator[Mistake]:
         yield Mistake(f"client flaw {ClientFlaw.CONCURRENT_LISTENER} affects push consumers only", ("client_flaws",))
 
 
-def _check_back_mistakes(plan: Plan) -> Iterator[Mistake]:
+def _transaction_check_limit_mistakes(plan: Plan) -> Iterator[Mistake]:
     """Yield a mistake if brokers could stop asking about an open transaction before the run is over."""
     # The plan overrides the lab's defaults.
     settings = {key: str(value) for key, value in CHECK_BACKS.items()} | values_of(plan)

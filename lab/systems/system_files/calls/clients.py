@@ -103,20 +103,22 @@ class CallClients(Clients):
         return Unread()
 
     async def _call_loop(self, thread: Thread, clocks: Clocks) -> None:
-        """Run one client thread: at each time of its schedule (turn), make the next call that the workload
-        generates."""
+        """Run one client thread: at each scheduled time (`turn`), take the next step from the workload's generator.
+
+        A step is a pause, or an operation to call on a broker.
+        """
         context = self.context
         process = self._processes[thread]
         unique_numbers = self._unique_numbers(thread, clocks)
         pauses = _Pauses()
         schedule = pauses.remaining(send_schedule(context.plan, context.seed, thread, self._overtime_ns))
-        operations: Operations | None = None  # the workload's generator; None: start a new one
+        generator: Operations | None = None  # None: start a new one
         broker_choice = _BrokerChoice(self._nodes, thread.number)
         async for turn in due_operations(clocks.load, schedule, context.tally):
             node = broker_choice.at(turn.at_ns)
-            if operations is None:
-                operations = self._operations(process, clocks, unique_numbers)
-            step = operations.next_step()
+            if generator is None:
+                generator = self._operations(process, clocks, unique_numbers)
+            step = generator.next_step()
             if step is None:  # the generator has ended
                 return
             if isinstance(step, Pause):
@@ -125,9 +127,9 @@ class CallClients(Clients):
             # The history gets the scheduled time, and how many turns were skipped in pauses since the last call.
             reply = await process.call(node, step, intended=clocks.zero_ns + turn.at_ns, paused=pauses.turns or None)
             pauses.turns = 0
-            operations.outcome = Outcome(reply.is_ok, reply.result)  # the generator gets it at its next step
-            if reply.completion.unknown:  # as in Jepsen, a new logical process takes over
-                operations = None
+            generator.outcome = Outcome(reply.is_ok, reply.result)  # the generator gets it at its next step
+            if reply.completion.unknown:  # it may still take effect, so a new process takes over, as in Jepsen
+                generator = None
 
     def _unique_numbers(self, thread: Thread, clocks: Clocks) -> Iterator[int]:
         """Return endless numbers that no other thread gets: with 3 threads, the first one gets 1, 4, 7 and so on.

@@ -74,7 +74,8 @@ class Operations:
         """
         for _ in range(SKIPS_MAX):
             step = self._resume(self.outcome)
-            # The default: a pause succeeds, and a skipped write fails. The caller overwrites it after an operation.
+            # What the generator is told next: a pause has succeeded, and a skipped write has failed.
+            # If the caller runs the step as an operation, it stores the real outcome here.
             self.outcome = Outcome(ok=isinstance(step, Pause))
             is_write = isinstance(step, Operation) and step.name not in self._workload.reads
             if not (is_write and self._only_reads):

@@ -14,13 +14,15 @@ from lab.workload_catalogue.lookup import WORKLOADS
 
 
 def with_default_workload(plan: Plan, file: SystemFile) -> Plan:
-    """Return the plan with the system file's only workload if the system cannot send messages, as with a key-value
-    store. A plan that asks for anything but plain messages stays unchanged."""
+    """Return the plan with a default workload for a system that cannot send messages, such as a key-value store.
+
+    This applies if the system's driver (``file``) defines exactly one workload, and the plan asks for plain messages.
+    """
     can_send_messages = file.has("client")
     if can_send_messages or not plan.load.declared.is_plain or len(file.workloads) != 1:
         return plan
     (name,) = file.workloads
-    # The number of clients gets another default, unless the plan has changed it.
+    # Such histories are slow to check, so the usual default (`Load().clients`) gives way to fewer clients.
     clients = DEFAULT_CLIENTS if plan.load.clients == Load().clients else plan.load.clients
     return replace(plan, load=replace(plan.load, workload=name, clients=clients))
 

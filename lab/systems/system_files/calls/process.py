@@ -46,7 +46,8 @@ class CallProcess(RecordedProcess):
     ) -> Reply:
         """Run an operation on a node, and write its beginning and its end to the history.
 
-        ``schedule`` has timing fields for the first event. Raises SetupError for a bug in the user's workload.
+        ``round_number`` is given for the run's final reads. ``schedule`` has timing fields for the first event, such as
+        the `intended` start. Raises SetupError for a bug in the user's workload.
         """
         connection = self._connection_to(node)
         fields = _event_fields(node, operation, round_number)

@@ -30,7 +30,7 @@ class FileWorkload:
     def __init__(self, file: FileSource, definition: Any) -> None:
         """Instantiate the user's workload and its consistency model if they are classes, and validate them.
 
-        Raises PlanError, also for an exception in the user's code (`call_now`).
+        Raises PlanError. `call_now(label, function)` calls the user's code, and turns its exceptions into that error.
         """
         self.file = file
         self.digest = digest_of(file.source)
