@@ -149,9 +149,10 @@ def _mutable_nodes(
 
 def _fault_verifying_functions(tree: ast.Module) -> set[str]:
     """Return the names of a file's functions that verify that a fault took effect, and of their helpers in the file."""
-    functions = dict(functions_in(tree))
-    names = [name for name in functions if PROOF_NAME.search(name)]
+    functions = dict(functions_in(tree))  # by qualified name, such as "Class.method"
+    names = [name for name in functions if PROOF_NAME.search(name)]  # such as `prove` or `_check_healed`
     for caller in names:  # the list grows, so indirect callees are visited too
+        # The caller's plain names (`id`) and attribute names (`attr`).
         used = {getattr(node, "id", None) or getattr(node, "attr", None) for node in ast.walk(functions[caller])}
         names.extend([name for name, function in functions.items() if function.name in used and name not in names])
     return set(names)
@@ -159,9 +160,8 @@ def _fault_verifying_functions(tree: ast.Module) -> set[str]:
 
 def mutants_of(source: Source) -> Iterator[Mutant]:
     """Yield every mutant of a file's functions; in `nemesis/`, only of those that verify that a fault took effect."""
-    only_functions = (
-        _fault_verifying_functions(source.tree) if source.path.startswith("nemesis/") else None
-    )  # None: all
+    # None stands for all functions.
+    only_functions = _fault_verifying_functions(source.tree) if source.path.startswith("nemesis/") else None
     for place, statement in source.statements():
         if only_functions is not None and place.function not in only_functions:
             continue

@@ -75,7 +75,10 @@ def _stored_coverage(folder: Path) -> Iterator[tuple[Reach, _Masks]]:
 
 
 def _measured_tests(items: list[pytest.Item], folder: Path) -> Iterator[MeasuredTest]:
-    """Yield each test with its stored coverage, oldest first, if it passed then and has not been edited since."""
+    """Yield each test with its recorded coverage, if it passed then and has not been edited since.
+
+    Coverage is stored as a compressed bit set of the executed statements. `masks` maps statements to those bits.
+    """
     checksums = {item.nodeid: checksum_of(item) for item in items}
     by_name = {item.nodeid: item for item in items}
     for stored, masks in _stored_coverage(folder):

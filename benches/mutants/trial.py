@@ -87,14 +87,16 @@ class Trials:
         outcome = Outcome(
             str(mutant), mutant.source.path, mutant.kind, caught_by="", tests_run=0, tests_reaching=len(tests)
         )
+        # Leave out the tests that earlier trials have shown to fail even without a mutant.
         remaining = [test for test in tests if self.passes_without_mutant.get(test.item.nodeid, True)]
         while remaining:
-            passed, failed = self._first_failure(mutant, remaining)
-            outcome.tests_run += passed
-            if failed is None:
+            passed_count, failed_test = self._first_failure(mutant, remaining)
+            outcome.tests_run += passed_count
+            if failed_test is None:
                 break
-            if self._catches(failed, mutant, ran_first=passed == 0):
-                outcome.caught_by = failed.item.nodeid
+            # A test that did not run first is repeated alone, since an earlier test may have disturbed it.
+            if self._catches(failed_test, mutant, ran_first=passed_count == 0):
+                outcome.caught_by = failed_test.item.nodeid
                 break
-            remaining = remaining[passed + 1 :]
+            remaining = remaining[passed_count + 1 :]
         return outcome

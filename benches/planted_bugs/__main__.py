@@ -47,13 +47,15 @@ def _run_searches(searches: Sequence[Search]) -> bool:
     return all(search.stored_score() for search in searches)
 
 
-def _run_plans(subject: Subject, out: Path) -> bool:
-    """Run the fixed plans that trigger a server's bug, and print each result. Return whether all ended as expected:
-    with the bug found, or valid on a server without it."""
+def _run_plans(server: Subject, out: Path) -> bool:
+    """Run fixed test plans on a server, print each result, and tell whether all ended as expected.
+
+    A server with a bug must show that bug. A server without one must pass.
+    """
     as_expected = []
-    for plan in plan_runs_of(subject):
-        # A server without a bug runs the plans that were written for the servers with one.
-        title = subject.name if plan.bug is subject else f"{subject.name} with the plan of {plan.bug.name}"
+    for plan in plan_runs_of(server):
+        # `plan.bug` is the buggy server that the plan was written for.
+        title = server.name if plan.bug is server else f"{server.name} with the plan of {plan.bug.name}"
         try:
             run = plan.carry_out(out)
         except LabError as error:
@@ -99,11 +101,11 @@ def main(
         raise click.UsageError("run this as root: otherwise a search cuts no power, and misses the bugs that need it")
     with sigterm_as_interrupt():
         if plans:
-            expected = [_run_plans(subject, out.resolve()) for subject in subjects]
-            raise SystemExit(0 if all(expected) else 1)
+            ended_as_expected = [_run_plans(subject, out.resolve()) for subject in subjects]
+            raise SystemExit(0 if all(ended_as_expected) else 1)
         try:
             raise SystemExit(0 if _run_searches(searches) else 1)
-        finally:
+        finally:  # print the table even after an interruption
             click.echo(render_scores(searches))
 
 

@@ -144,14 +144,17 @@ class JavaMethod:
     result: str
 
     def build(self, cluster: Cluster, scratch: Path) -> None:
-        """Copy the release to ``scratch/server``, and replace the method in its jar with Javassist."""
+        """Copy the release to ``scratch/server``, and patch one method in its jar.
+
+        ReplaceMethod.java (`sources[0]`) uses Javassist to make `method` of the class `owner` always return `result`.
+        """
         jar = scratch / f"server/{self.jar}-{cluster.release}.jar"
         shutil.copytree(_download_release(cluster), jar.parent)
         javassist = scratch / "javassist"
         javassist.mkdir()
         copy_dependencies(JAVASSIST_POM, javassist)
-        program = [java(), "-cp", f"{javassist}/server/*", str(CHANGES / self.sources[0])]
-        tool_output([*program, str(jar), self.owner, self.method, self.result], scratch)
+        patch_command = [java(), "-cp", f"{javassist}/server/*", str(CHANGES / self.sources[0])]
+        tool_output([*patch_command, str(jar), self.owner, self.method, self.result], scratch)
 
 
 @dataclass(frozen=True, slots=True)
@@ -163,12 +166,15 @@ class ErlangFunction:
     definition: str
 
     def build(self, cluster: Cluster, scratch: Path) -> None:
-        """Copy RabbitMQ to ``scratch/server``, and replace the function in its compiled module."""
+        """Copy RabbitMQ to ``scratch/server``, and replace the function in its compiled module.
+
+        replace_function.escript (`sources[0]`) rewrites the module's .beam file with the new `definition`.
+        """
         original = _download_release(cluster) / "lib"
         libraries = scratch / "server/lib"
         shutil.copytree(original / "rabbitmq", libraries / "rabbitmq", symlinks=True)
         erlang = original / "erlang"
-        (libraries / "erlang").symlink_to(erlang)
+        (libraries / "erlang").symlink_to(erlang)  # the runtime stays unchanged, so it needs no copy
         (beam,) = libraries.glob(f"rabbitmq/plugins/*/ebin/{self.module}.beam")
         command = [str(erlang / "bin/escript"), str(CHANGES / self.sources[0]), str(beam), self.definition]
         tool_output(command, scratch, {"ERL_ROOTDIR": str(erlang)})
@@ -221,7 +227,8 @@ def _build_nats_program(subject: Subject) -> Path:
 
     One cached build makes the programs for all bugs.
     """
-    install_library(NATS_SERVER.module, NATS_SERVER.requirement)  # the client, which otherwise comes with a download
+    # NATS is compiled here, so the usual download does not run and install the client library.
+    install_library(NATS_SERVER.module, NATS_SERVER.requirement)
     names = tuple(_nats_program_name(other) for other in SUBJECTS if other.cluster == NATS)
     return _build_cached(NatsMutants(names), NATS) / _nats_program_name(subject)
 

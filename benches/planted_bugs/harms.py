@@ -25,18 +25,18 @@ class Harm:
         """
         if run.verdict != "invalid":
             return []
-        if self.defects:
-            recognized_defects = run.known_losses
+        if self.defects:  # a vendor's bug
+            recognized_defects = run.known_losses  # the ids of the known defects that the run shows
             return [defect for defect in recognized_defects if defect in self.defects]
         return self._expected_violations(run) if self._can_be_blamed(run, accepted) else []
 
     def _can_be_blamed(self, run: ExaminedRun, accepted_defects: Collection[str]) -> bool:
         """Tell whether the planted bug can be the cause of a failed run.
 
-        It cannot if the run shows one of the vendor's `accepted_defects`, or if no verified fault had the effect that
-        triggers the bug (`needs`), such as the loss of unsynced data.
+        The run must show none of the vendor's `accepted_defects`. If the bug `needs` a trigger, such as the loss of
+        unsynced data, a fault with that effect must have verifiably happened.
         """
-        if any(defect in accepted_defects for defect in run.known_losses):
+        if any(defect_id in accepted_defects for defect_id in run.known_losses):
             return False
         proven_fault_kinds = run.proven.keys()
         return self.needs is None or any(kind in proven_fault_kinds for kind in kinds_with(self.needs))

@@ -18,13 +18,16 @@ def seconds_to_find(search: Search, score: Score) -> float:
 
 
 def render_result(search: Search, score: Score) -> str:
-    """Render whether a search found its bug in time or, for a server without one (control), how much else it found."""
+    """Render a search's result, such as "found after …", "too late, after …" or "missed in …".
+
+    A server without a planted bug (`CONTROL`) gets its number of findings instead.
+    """
     limit = render_span(search.within_s)
     if search.subject.kind is Kind.CONTROL:
         return f"{many(len(score.other_findings), 'finding')} in {limit}"
     if score.found is None:
         return f"missed in {limit}"
-    word = "found" if math.isfinite(seconds_to_find(search, score)) else "too late,"
+    word = "found" if math.isfinite(seconds_to_find(search, score)) else "too late,"  # infinite beyond the limit
     return f"{word} after {render_span(score.found.after_s)}"
 
 

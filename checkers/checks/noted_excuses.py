@@ -34,14 +34,15 @@ _SOURCES: Final = {
 def noted_excuses(facts: Facts, record: Record) -> Iterator[Excuse]:
     """Yield a summary (`Excuse`) for each type of finding that a check tolerated, such as duplicates after retries.
 
-    `record` is the check's result. Only its notes with events as evidence (`ops`) count.
+    `record` is the check's result, in which tolerated findings have the severity NOTE. Only those with events as
+    evidence (`ops`) count.
     """
     notes = [anomaly for anomaly in record.anomalies if anomaly.severity is Severity.NOTE and anomaly.ops]
-    for kind, finding_types in _FINDING_TYPES_BY_EXCUSE.items():
+    for excuse_kind, finding_types in _FINDING_TYPES_BY_EXCUSE.items():
         for finding_type in finding_types:
-            examples = [note for note in notes if note.type == finding_type]
-            if examples:
-                yield _excuse_for(facts, record, kind, examples)
+            notes_of_type = [note for note in notes if note.type == finding_type]
+            if notes_of_type:
+                yield _excuse_for(facts, record, excuse_kind, notes_of_type)
 
 
 def _excuse_for(facts: Facts, record: Record, kind: ExcuseKind, examples: list[Anomaly]) -> Excuse:
@@ -50,16 +51,16 @@ def _excuse_for(facts: Facts, record: Record, kind: ExcuseKind, examples: list[A
     The record counts all of them, but keeps only some `examples`. These give the evidence and the span of time.
     """
     finding_type = examples[0].type
-    count = record.counts.get(f"{finding_type} (note)", len(examples))
+    count = record.counts.get(f"{finding_type} (note)", len(examples))  # notes are counted under this key
     events = sorted(set(chain.from_iterable(note.ops for note in examples)))
     values = tuple(chain.from_iterable(note.values for note in examples))
     first_ns = facts.history.time_of(events[0])
     last_ns = facts.history.time_of(events[-1])
     return Excuse(
         kind=kind,
-        source=_SOURCES[kind],
+        source=_SOURCES[kind],  # why it is tolerated, such as "a repeated send"
         harm=f"{count:,} × {finding_type} in {record.name}",
-        evidence=tuple(events[:LISTED]),
+        evidence=tuple(events[:LISTED]),  # the report lists only the first few
         values=values[:LISTED],
         span_s=span_s(first_ns, last_ns),
     )

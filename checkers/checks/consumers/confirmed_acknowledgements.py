@@ -89,7 +89,7 @@ def _forgotten_acks(
     for ack, redelivery in _deliveries_after_confirmation(
         acks, _without_duplicated_messages(deliveries, offsets_by_message)
     ):
-        received_ns = history.time_of(redelivery.received)
+        received_ns = history.time_of(redelivery.received)  # `received` is the index of an event
         if not ack_lookup.has_ack_below(redelivery.position, begin_ns=ack.invoked.time, end_ns=received_ns):
             yield ack, redelivery
 
@@ -111,11 +111,11 @@ class _AckTable:
 
 
 def _without_duplicated_messages(
-    deliveries: list[_Delivery], positions_by_value: dict[str, set[int]]
+    deliveries: list[_Delivery], offsets_by_message: dict[str, set[int]]
 ) -> list[_Delivery]:
     """Keep the deliveries of messages with exactly one known position. A second copy may rightly be delivered too."""
     return [
-        delivery for delivery in deliveries if delivery.position >= 0 and len(positions_by_value[delivery.value]) == 1
+        delivery for delivery in deliveries if delivery.position >= 0 and len(offsets_by_message[delivery.value]) == 1
     ]
 
 
@@ -141,11 +141,11 @@ def _first_confirmed_by_value(acks: list[Operation]) -> dict[str, Operation]:
 
 
 def _offsets_by_message(deliveries: list[_Delivery]) -> dict[str, set[int]]:
-    """Return for each message the positions in the queue from which it was delivered."""
-    positions: dict[str, set[int]] = {}
+    """Return for each message the offsets in the queue from which it was delivered."""
+    offsets: dict[str, set[int]] = {}
     for delivery in deliveries:
-        positions.setdefault(delivery.value, set()).add(delivery.position)
-    return positions
+        offsets.setdefault(delivery.value, set()).add(delivery.position)
+    return offsets
 
 
 def _latest_effect_ns(history: History, ack: Operation) -> int:
@@ -155,19 +155,19 @@ def _latest_effect_ns(history: History, ack: Operation) -> int:
 
 
 def _deliveries(history: History, group: str, queue: str) -> Iterator[_Delivery]:
-    """Yield each message that a group polled from a queue, with a lower bound for when the server delivered it.
+    """Yield each message that a group polled from a queue, with an event that certainly preceded its delivery.
 
-    Clients prefetch, so a delivery may precede its poll. But it follows the start of the client, and the sends of all
-    messages that the client got before. The bound is the index of the latest of these events.
+    The poll cannot be that event, since clients prefetch. It is the client's start or, if later, the newest send among
+    the messages that the client got before.
     """
-    lower_bound_by_process = _client_start_events(history)
+    preceding_event_by_process = _client_start_events(history)
     send_event_by_value = dict(zip(history.sends.value.tolist(), history.sends.invoked.tolist(), strict=True))
     for entry in _polled_entries(history, group, queue):
-        process = int(history.reads.process[history.entries.read[entry]])
-        lower_bound = lower_bound_by_process[process]
+        process = int(history.reads.process[history.entries.read[entry]])  # the client that made the poll
+        preceding_event = preceding_event_by_process[process]
         send_event = send_event_by_value.get(int(history.entries.value[entry]), -1)  # -1: never sent
-        lower_bound_by_process[process] = max(lower_bound, send_event)  # for the client's next message
-        yield _delivery_of(history, entry, lower_bound)
+        preceding_event_by_process[process] = max(preceding_event, send_event)  # for the client's next message
+        yield _delivery_of(history, entry, preceding_event)
 
 
 def _delivery_of(history: History, entry: int, after_event: int) -> _Delivery:

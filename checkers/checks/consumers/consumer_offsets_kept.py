@@ -41,7 +41,11 @@ _NO_OFFSET: Final = -1
 
 
 def check_consumer_offsets(facts: Facts) -> Record:
-    """Check that each consumer group finds its committed offsets again, also after faults."""
+    """Check that each consumer group finds its committed offsets again, also after faults.
+
+    There are two tests: fetched offsets must match the commits, and a message must not be redelivered after the server
+    has confirmed its acknowledgement. If the run allows neither test, the check is undecided (`doubt`).
+    """
     findings = Findings(NAME, TITLE)
     group_queues = _judge_group_queues(facts, findings)
     findings.counts["fetched"] = sum(group_queue.judged for group_queue in group_queues)
@@ -160,11 +164,12 @@ def _seconds_until_correct(fault: Window, answers: list[_Answer]) -> list[float 
 
     That moment lies between the last wrong answer and the next answer. "At most" is None if there is no next one.
     """
+    # The injection and each fetch take time, so the bounds use the narrowest and the widest gap between them.
     least_s = 0.0
-    if wrong := [answer for answer in answers if not answer.right]:
-        last_wrong = wrong[-1].begin_ns
-        least_s = max(0.0, (last_wrong - fault.inject_end) / 1e9)
-        answers = [answer for answer in answers if answer.begin_ns > last_wrong]
+    if wrong_answers := [answer for answer in answers if not answer.right]:
+        last_wrong_ns = wrong_answers[-1].begin_ns
+        least_s = max(0.0, (last_wrong_ns - fault.inject_end) / 1e9)
+        answers = [answer for answer in answers if answer.begin_ns > last_wrong_ns]
     most_s = round((answers[0].end_ns - fault.inject_begin) / 1e9, 3) if answers else None
     return [round(least_s, 3), most_s]
 
@@ -256,10 +261,13 @@ class _GroupQueue:
         self.commits_during_fetch[fetch.invoked.index] = set(self.open_commits.values())
 
     def _end_fetch(self, fetch: Operation, answer: Any) -> None:
-        """Judge and record the answer to a fetch. A fetch that did not succeed counts as a wrong answer."""
+        """Judge and record the answer to a fetch of a group's offset.
+
+        A failed fetch is recorded as not correct, so that it counts towards the time to recover from a fault.
+        """
         last_commit = self.commit_before_fetch.pop(fetch.invoked.index)
-        right = fetch.type == "ok" and self._judge_fetch(fetch, answer, last_commit)
-        self._record_answer(fetch, right=right)
+        is_correct = fetch.type == "ok" and self._judge_fetch(fetch, answer, last_commit)
+        self._record_answer(fetch, right=is_correct)
         del self.commits_during_fetch[fetch.invoked.index]  # only now, since `_judge_fetch` reads it
 
     def _record_answer(self, operation: Operation, *, right: bool) -> None:
@@ -286,8 +294,8 @@ class _GroupQueue:
     def _begin_commit(self, commit: Operation, offset: int) -> None:
         """Record the start of an offset commit, and which answers it makes legal for fetches of the offset.
 
-        A commit with an unknown outcome ("info"), or one that overlaps another, may be applied late and overwrite a
-        newer one. An overlap also makes the check undecided.
+        The run is over, so the commit's outcome (`type`) is known. A commit without an answer ("info") may be applied
+        late and overwrite a newer one. So may overlapping commits, which also make the check undecided.
         """
         if commit.type != "fail":
             self._allow_as_answer(offset)
@@ -299,7 +307,7 @@ class _GroupQueue:
             self.findings.doubt(
                 f"{self.group} had two commits to {self.queue} under way at once: their order is not known"
             )
-        if commit.end < NEVER:  # only commits with a known outcome count as under way
+        if commit.end < NEVER:  # a commit without an answer would stay open forever
             self.open_commits[commit.invoked.index] = offset
 
     def _allow_as_answer(self, offset: int) -> None:
@@ -312,7 +320,8 @@ class _GroupQueue:
     def _allow_clamping(self, commit: Operation, offset: int) -> None:
         """If a commit lies beyond the end of the queue, record that the broker may clamp it to that end.
 
-        Fetches may then return an offset below `lowering_limit` although nobody committed it.
+        After a commit of 10 to a queue of 7 messages, fetches may return an uncommitted offset below 10
+        (`lowering_limit`). Nothing is recorded if the queue's length is unknown (None).
         """
         if self.queue_lengths is not None and offset > self._max_queue_length_at(commit.begin):
             self.lowering_limit = max(self.lowering_limit, offset)
@@ -324,27 +333,30 @@ class _GroupQueue:
         if commit.type == "ok":
             self.last_commit = _StoredOffset(offset, commit)  # a later commit counts, even of a smaller offset
             # A broker may clamp a commit to the end of the queue, which excuses fetched offsets below `lowering_limit`.
-            # This commit overwrites the earlier ones, so they excuse nothing above it any more.
+            # Earlier commits are overwritten now, so only offsets below this one can still result from clamping.
             self.lowering_limit = min(self.lowering_limit, offset)
 
-    def _max_queue_length_at(self, position: int) -> int:
-        """Return the queue's greatest possible length at a moment of the run (a `position` in the order of events).
+    def _max_queue_length_at(self, history_position: int) -> int:
+        """Return an upper bound of the queue's length at a point in the history.
 
-        Unacknowledged messages that the queue lost later do not count.
+        `queue_lengths` has two parallel lists: where in the history each send began, and the bound from then on.
         """
         assert self.queue_lengths is not None
         send_positions, lengths = self.queue_lengths
-        last_send = bisect_left(send_positions, position) - 1
+        last_send = bisect_left(send_positions, history_position) - 1
         return lengths[last_send] if last_send >= 0 else 0
 
     def _judge_fetch(self, fetch: Operation, answer: Any, last_commit: _StoredOffset | None) -> bool:
-        """Report what is wrong with the offset that a fetch answered, and return whether it was right. `last_commit` is
-        the last one that was acknowledged before the fetch."""
+        """Report what is wrong with the offset that a fetch answered, and return True if it is known to be correct.
+
+        An `answer` of None means that the group has no offset. `last_commit` is the last acknowledged commit before the
+        fetch.
+        """
         offset = _NO_OFFSET if answer is None else as_integer(answer)
         if offset is None:  # the answer is not a number
             self.findings.doubt(f"a fetch-offset of {self.group} on {self.queue} ended with no offset")
             return False
-        self.judged += 1
+        self.judged += 1  # for the report's count of fetches
         is_wrong = self._report_if_wrong(fetch, offset, last_commit)
         self._note_if_below_queue_start(fetch, offset)  # only a note: a right offset may point at an expired message
         return not is_wrong
@@ -360,7 +372,10 @@ class _GroupQueue:
         return self.finding_count > findings_before
 
     def _report_if_below_commit(self, fetch: Operation, offset: int, last_commit: _StoredOffset) -> None:
-        """Report a fetched offset below the last commit, and expect the lower one from now on to report it once."""
+        """Report a fetched offset below the last commit: as vanished if it is 0 or absent (-1), else as a rollback.
+
+        Later fetches are compared with the lower offset, so that one loss is reported only once.
+        """
         if offset >= last_commit.offset:
             return
         if offset <= 0 < last_commit.offset:  # the group has no offset any more
@@ -398,7 +413,7 @@ class _GroupQueue:
         """
         if offset <= 0 or offset in self.committed_offsets:
             return
-        # No commit to this queue so far, and the history may lack some, as with auto-commit.
+        # Undecided: the client may have made commits that the history lacks, as with auto-commit.
         if self.highest_committed < 0 and not self.commits_recorded:
             self.findings.doubt(f"{self.group} found offsets of which no commit is recorded")
         elif self._may_be_clamped_commit(fetch, offset):
@@ -445,12 +460,13 @@ class _GroupQueue:
             self._report("before-begin", Severity.NOTE, fetch, text)
 
     def _reported_start_offset(self, fetch: Operation) -> tuple[int, int] | None:
-        """Return the queue's highest start offset that was reported before a fetch, and its event; None if none was."""
-        if self.begins is None:
+        """Return (the queue's start offset before a fetch, the event in which a node reported it), or None if
+        unknown."""
+        if self.begins is None:  # computed on first use
             self.begins = reported_begins(self.facts, self.queue)
-        times, highest_by_then = self.begins
-        last_report = bisect_left(times, self.facts.history.time_of(fetch.invoked.index)) - 1
-        return highest_by_then[last_report] if last_report >= 0 else None
+        report_times, offsets_and_events = self.begins
+        last_report = bisect_left(report_times, self.facts.history.time_of(fetch.invoked.index)) - 1
+        return offsets_and_events[last_report] if last_report >= 0 else None
 
     def _lower_expected_offset(self, offset: int, fetch: Operation) -> None:
         """Compare later answers with the offset that a rollback left, so that one rollback makes one finding."""
@@ -499,20 +515,23 @@ class _GroupQueue:
         answer_text: str,
         last_commit: _StoredOffset | None = None,
     ) -> None:
-        """Add a finding about the answer to a fetch, and attribute it to the last fault that began before. Pass
-        `last_commit` if the answer contradicts it."""
-        self.finding_count += 1
+        """Add a finding such as "g asked for its offset of q at 3 s and was answered 5, 2 less".
+
+        `answer_text` is the part from "answered" on. Pass `last_commit` if the answer contradicts it. The finding names
+        the last fault that began before the fetch.
+        """
+        self.finding_count += 1  # tells `_report_if_wrong` that something was reported
         when = self.facts.history.time_of(fetch.invoked.index)
-        node = f" by {fetch.field('node')}" if fetch.field("node") else ""
-        text = f"{self.group} asked for its offset of {self.queue} at {seconds_text(when)} and was{node} {answer_text}"
-        ops = fetch.ops
+        by = f" by {fetch.field('node')}" if fetch.field("node") else ""
+        text = f"{self.group} asked for its offset of {self.queue} at {seconds_text(when)} and was{by} {answer_text}"
+        events = fetch.ops
         if last_commit is not None:
-            committed, commit = last_commit
-            text += f"; {committed} had been committed before"
-            ops = (*commit.ops, *fetch.ops)
-        ops = tuple(sorted(ops))
+            committed_offset, commit = last_commit
+            text += f"; {committed_offset} had been committed before"
+            events = (*commit.ops, *fetch.ops)
+        events = tuple(sorted(events))
         fault = _last_fault_id(self.facts, when)
-        self.findings.found(Anomaly(kind, severity, text, scope=self.queue, ops=ops, core=ops, fault=fault))
+        self.findings.found(Anomaly(kind, severity, text, scope=self.queue, ops=events, core=events, fault=fault))
 
 
 def _last_fault_id(facts: Facts, time_ns: int) -> str | None:
@@ -529,7 +548,7 @@ def _invocations_and_completions(facts: Facts, calls: Iterable[_OffsetCall]) -> 
         events.append((operation.begin, False, call))
         if operation.end < NEVER:
             events.append((operation.end, True, call))
-        elif operation.returned is not None:  # it returned with an unknown outcome
+        elif operation.returned is not None:  # it returned with an unknown outcome, for which `end` is NEVER
             events.append((int(facts.history.events.position[operation.returned.index]), True, call))
     return sorted(events, key=lambda event: event[:2])
 

@@ -61,7 +61,7 @@ def check_delivery(facts: Facts) -> Record:
     if groups:
         findings.counts[NEVER_HANDLED] = unhandled_count
         findings.details[NEVER_HANDLED] = table_of_causes
-    elif facts.history.meta.bounds.redelivered is None:  # with such a limit, `_judge_redeliveries` decides
+    elif facts.history.meta.bounds.redelivered is None:  # with a limit on redeliveries, it is undecided instead
         findings.judged_nothing = "the run had no consumer group"
     _judge_redeliveries(facts, groups, findings)
     return findings.record()
@@ -128,7 +128,7 @@ def _handling_kind(history: History, group: str) -> int:
     return HANDLE if plan_sets_handling_time or is_handler_call.any() else POLL
 
 
-def _handled_values(history: History, group: str, final_state: dict[str, Any] | None) -> Mask:
+def _is_handled_by_message(history: History, group: str, final_state: dict[str, Any] | None) -> Mask:
     """Return a mask by message number: the group handled the message, or its retry or dead-letter topic has it."""
     handlings = occurrences(history, group, _handling_kind(history, group))
     is_handled = handlings.mask(history)
@@ -150,13 +150,14 @@ def _subscribed_topics(history: History, group: str, final_state: dict[str, Any]
 
 
 def _subscribed_queues(facts: Facts, topics: set[str]) -> Mask:
-    """Mark the queues of these topics, except those that hold duplicates, such as retry queues.
+    """Mark the queues that may hold messages for a consumer group of these topics. Retry queues never count.
 
-    The topics are ignored if there are none, or if the run records subscriptions: the caller then filters each send.
+    All topics count if none is given, or if the run has exact subscriptions (`routes`). Those are applied later, to
+    each single message.
     """
     is_original: Mask = ~facts.logs.holds_duplicates_by_queue
-    records_subscriptions = facts.history.meta.traits.routes is not None
-    if not topics or records_subscriptions:
+    is_filtered_later = facts.history.meta.traits.routes is not None
+    if not topics or is_filtered_later:
         return is_original
     is_in_topics: Mask = np.array([split_queue(name).topic in topics for name in facts.history.queues], dtype=bool)
     return is_in_topics & is_original
@@ -173,8 +174,8 @@ def _judge_group(facts: Facts, group: str, final: dict[str, Any] | None, finding
     # Some messages need not be handled, such as those that the broker lost.
     is_required = is_for_group & ~_exempt_sends(facts, _waited_until_ns(facts, group))
     unhandled_sends = _count_and_find_unhandled(facts, findings, group, final, is_required)
-    _report_foreign_retries(facts, findings, group, final)  # retried messages that nobody sent
-    return _judge_unhandled(facts, findings, group, unhandled_sends, has_caught_up=has_caught_up)
+    _report_retries_never_sent(facts, findings, group, final)
+    return _report_undecided_and_keep_proven(facts, findings, group, unhandled_sends, has_caught_up=has_caught_up)
 
 
 def _sends_for_group(facts: Facts, group: str, final_state: dict[str, Any] | None) -> Mask:
@@ -196,20 +197,20 @@ def _count_and_find_unhandled(
     The group's counts go to `findings`, as do the messages whose handling has an unknown outcome. `final_state` lists
     the group's retries and dead letters at the end of the run, which count as handled.
     """
-    handled = _handled_values(facts.history, group, final_state)
+    handled = _is_handled_by_message(facts.history, group, final_state)  # this mask and the next: by message number
     perhaps_handled = unknown_outcomes(facts, group, _handling_kind(facts.history, group))
     for name, count in _group_counts(facts, group, final_state, is_required, handled).items():
         findings.counts[f"{group} {name}"] = count
     return _certainly_unhandled(facts, findings, group, is_required, handled, perhaps_handled)
 
 
-def _judge_unhandled(
+def _report_undecided_and_keep_proven(
     facts: Facts, findings: Findings, group: str, send_rows: Int, *, has_caught_up: bool
 ) -> list[Unhandled]:
     """Return those of a group's unhandled messages that will never come, and report the others as undecided.
 
-    If the group has no lag left (`has_caught_up`), and the redelivery timeout of such a message was still running when
-    the lab stopped waiting, also report that the run was too short.
+    A group without lag (`has_caught_up`) can get a message only by redelivery. If the lab stopped waiting before a
+    redelivery was overdue, also report that the run was too short.
     """
     waited_until = _waited_until_ns(facts, group)
     never_coming, undecided = _proven_and_undecided(facts, group, send_rows, waited_until, has_caught_up=has_caught_up)
@@ -224,14 +225,14 @@ def _judge_catching_up(
 ) -> bool:
     """Tell whether a consumer group read all queues with messages for it (`is_for_group`, by send) to the end.
 
-    If that is not certain, the check becomes undecided. The answer is also stored as the check's coverage of the group.
+    `final_state` has the group's lag after the run. If the answer is no, the check becomes undecided (`doubt`).
     """
     queue_by_send = delivering_queues(facts.history, facts.send_queue, group)
     reason = _why_not_caught_up(facts, group, final_state, queues=queue_by_send[is_for_group])
     if reason:
         findings.doubt(f"group {group}: {reason}")
     has_caught_up = not reason
-    findings.coverage[group] = float(has_caught_up)
+    findings.coverage[group] = float(has_caught_up)  # the share that can be checked: all or nothing
     return has_caught_up
 
 
@@ -261,20 +262,24 @@ def _exempt_sends(facts: Facts, waited_until: int) -> Mask:
     These are end-of-queue markers (sentinels) that came after the lab stopped waiting for the group, messages that the
     broker lost, and messages that an operator's command excuses.
     """
+    # `unowed` is a mask by message number, and `sends.value` has each send's message number.
     is_excused_by_command = facts.retention.by_commands.unowed[facts.history.sends.value]
     is_exempt: Mask = _late_end_markers(facts, waited_until) | _is_lost_by_send(facts) | is_excused_by_command
     return is_exempt
 
 
 def _report_perhaps_handled(facts: Facts, findings: Findings, group: str, count: int) -> None:
-    """Note `count` messages whose handling has no known outcome. If the plan sets a handling time, the work may have
-    been broken off, so the check is undecided."""
+    """Count, as notes, the messages that a consumer got without ever reporting success or failure.
+
+    If the test plan makes handlers take time (`handling_ns`), they may have been interrupted, so the check is
+    undecided.
+    """
     findings.more("perhaps-handled", Severity.NOTE, count)
     if count and facts.history.meta.handling_ns is not None:
         findings.doubt(f"group {group}: a handling has no outcome, and its message did not come again")
 
 
-def _report_foreign_retries(facts: Facts, findings: Findings, group: str, final: dict[str, Any] | None) -> None:
+def _report_retries_never_sent(facts: Facts, findings: Findings, group: str, final: dict[str, Any] | None) -> None:
     """Make the check undecided if a group's retry or dead-letter topic holds messages that nobody sent."""
     if never_sent := _never_sent(facts, _retried_or_dead(final)):
         findings.doubt(
@@ -311,8 +316,8 @@ def _skipped_before_first_fault(facts: Facts, group: str, is_candidate: Mask) ->
     A message is skipped if it was acknowledged, the group read beyond it, and the group never received it.
     """
     send_rows: Int = np.flatnonzero(is_candidate & _is_never_received(facts, group))
-    read_past_ns = passed_by_consumers(facts.history, facts.send_queue, send_rows, group)
-    # For so long, a message that the group has read past may still come as a redelivery.
+    read_past_ns = passed_by_consumers(facts.history, facts.send_queue, send_rows, group)  # a time for each send
+    # A message may still come within the redelivery timeout, which counts as at least one second.
     margin_ns = max(1.0, facts.history.meta.claims.redelivery_s or 0) * 1e9
     first_fault_or_deployment = facts.windows[0]
     return send_rows[read_past_ns < first_fault_or_deployment.inject_begin - margin_ns]
@@ -381,11 +386,10 @@ def _why_wait_is_incomplete(facts: Facts, group: str) -> str:
     return "it was not waited for until it had caught up (D9)"
 
 
-def _late_end_markers(facts: Facts, finished: int) -> Mask:
-    """Mark the sentinels (messages that mark the end of a queue) whose sends had no answer yet at the time `finished`,
-    when the lab stopped waiting for a group."""
+def _late_end_markers(facts: Facts, until_ns: int) -> Mask:
+    """Mark the sends of end-of-queue markers that had no answer yet at `until_ns`."""
     sends = facts.history.sends
-    is_answered = (sends.returned >= 0) & (facts.history.events.time[sends.returned] <= finished)
+    is_answered = (sends.returned >= 0) & (facts.history.events.time[sends.returned] <= until_ns)
     late: Mask = sends.is_end_marker & ~is_answered
     return late
 
@@ -394,13 +398,13 @@ def _is_lost_by_send(facts: Facts) -> Mask:
     """Mark the sends that count as lost: all certain losses, and the possible losses that nobody ever read."""
     lost = facts.lost
     sends = facts.history.sends
-    gone = np.zeros(len(sends), dtype=bool)
-    gone[lost.never_read_sends] = True
-    gone[lost.read_then_lost_sends] = True
+    is_lost = np.zeros(len(sends), dtype=bool)
+    is_lost[lost.never_read_sends] = True
+    is_lost[lost.read_then_lost_sends] = True
     # `undecided` has the indices of the sends that may be lost.
     was_read = facts.logs.was_read_by_value[sends.value[lost.undecided]]
-    gone[lost.undecided] = ~was_read
-    return gone
+    is_lost[lost.undecided] = ~was_read
+    return is_lost
 
 
 def _never_sent(facts: Facts, names: list[Any]) -> list[Any]:

@@ -60,10 +60,10 @@ class ProgressExcuses:
         copies, lost unsynced data, a deleted topic, a deposed leader that still served, or a log that lost messages."""
         yield from self._storage_losses(redelivery)
         for command in self._deletions:
-            if _strikes_between(command, redelivery):
+            if _is_between_ack_and_redelivery(command, redelivery):
                 yield f"{command.title} has deleted the topic"
-        if any(self._may_depose(fault, redelivery) for fault in self._faults):
-            deposed = self._deposed_leader(redelivery)
+        if any(self._may_leave_stale_leader(fault, redelivery) for fault in self._faults):
+            deposed = self._stale_leader(redelivery)
             if deposed:
                 yield f"{deposed} had been replaced by then, and still acted as the leader"
         if self._has_lost_messages:
@@ -72,14 +72,14 @@ class ProgressExcuses:
     def _storage_losses(self, redelivery: Redelivery) -> Iterator[str]:
         """Yield a text for each fault that was allowed to erase a consumer's acknowledgement before the redelivery.
 
-        Either as many nodes have lost their data as the system guarantees copies, or the fault dropped unsynced data
-        and the system guarantees no fsync.
+        Either all guaranteed copies may be destroyed, or unsynced data was dropped and no fsync is guaranteed. Each
+        text continues "the server had confirmed its acknowledgement, but …".
         """
         guarantees = self._meta.claims
         nodes_without_copy: set[str] = set()
         for fault in self._faults:
             took_effect = fault.is_injection_proven
-            if not (took_effect and _strikes_between(fault, redelivery)):
+            if not (took_effect and _is_between_ack_and_redelivery(fault, redelivery)):
                 continue
             if fault.has(*_DESTROYS_COPY):
                 nodes_without_copy.update(fault.targets)
@@ -93,12 +93,15 @@ class ProgressExcuses:
         for fault in self._faults:
             if _may_erase_ack(fault, redelivery):
                 yield f"it is not known whether the group's progress had to survive {_fault_text(fault)}"
-            elif self._may_depose(fault, redelivery):
+            elif self._may_leave_stale_leader(fault, redelivery):
                 yield f"the delivery may have come from a leader that {_fault_text(fault)} had deposed"
 
-    def _may_depose(self, fault: Window, redelivery: Redelivery) -> bool:
-        """Tell whether a fault may have cut off a leader from before an acknowledgement until the redelivery. Such a
-        leader does not learn of its successor, and goes on delivering."""
+    def _may_leave_stale_leader(self, fault: Window, redelivery: Redelivery) -> bool:
+        """Tell whether a redelivery may have come from an old leader that a fault had cut off.
+
+        Such a leader misses the consumer's acknowledgement and delivers until it steps down. So the fault must begin
+        before the acknowledgement, and the redelivery must be possible before the leader has to step down.
+        """
         if not _may_isolate_node(fault) or self._meta.claims.replicas == 1:
             return False
         began_before_ack = fault.disturbs_from <= redelivery.ack_confirmed_ns
@@ -110,7 +113,7 @@ class ProgressExcuses:
         grace_ns = max(MAX_EFFECT_DELAY_NS, self._meta.recovery_ns)
         return end_of(fault) + grace_ns
 
-    def _deposed_leader(self, redelivery: Redelivery) -> str:
+    def _stale_leader(self, redelivery: Redelivery) -> str:
         """Return a stale leader: one that was replaced before the acknowledgement, and still led at the redelivery.
 
         Returns "" if there is none. `first` and `last` are the first and the last time at which a node acted as leader.
@@ -136,7 +139,7 @@ def _may_isolate_node(fault: Window) -> bool:
     return fault.loses_packets or fault.has(Effect.FREEZES_PROCESS, *DEGRADES)
 
 
-def _strikes_between(fault: Window, redelivery: Redelivery) -> bool:
+def _is_between_ack_and_redelivery(fault: Window, redelivery: Redelivery) -> bool:
     """Tell whether a fault's injection overlaps the time from a message's acknowledgement to its redelivery."""
     return redelivery.ack_sent_ns <= fault.inject_end and fault.inject_begin <= redelivery.received_ns
 
@@ -152,7 +155,7 @@ def _may_erase_ack(fault: Window, redelivery: Redelivery) -> bool:
     if fault.has(Effect.FAILS_DISK):  # writes may be lost for as long as it lasts
         return redelivery.ack_sent_ns <= end_of(fault)
     drops_data_at_once = fault.has(Effect.LOSES_UNSYNCED, *TAKES_STORE)  # such as a power cut or a wiped disk
-    return drops_data_at_once and _strikes_between(fault, redelivery)
+    return drops_data_at_once and _is_between_ack_and_redelivery(fault, redelivery)
 
 
 def _fault_text(fault: Window) -> str:

@@ -30,21 +30,21 @@ def reported_begins(facts: Facts, queue: str) -> tuple[list[int], list[tuple[int
 
 
 def queue_lengths(facts: Facts, queue: str) -> tuple[Sequence[int], Sequence[int]] | None:
-    """Return two parallel lists: where in the history each send to a queue began, and the queue's greatest possible
-    length from then on. Offsets 0, 2, 1 in the order of their sends give the lengths 1, 3, 3.
+    """Return how a queue grew, as two parallel lists: (each send's position in the history, the length after it).
 
-    Returns None if the queue was not read to its end, or holds a message whose send is unknown.
+    The length is an upper bound: the highest offset of any message sent so far, plus 1. Returns None if the queue was
+    not read to its end, or holds a message whose send is unknown.
     """
-    log_rows = _complete_log_rows(facts, queue)
+    log_rows = _log_rows_if_fully_read(facts, queue)  # one for each stored message
     if log_rows is None:
         return None
-    send_rows = _sends_of_values(facts, facts.logs.value[log_rows])
+    send_rows = _sends_of_values(facts, facts.logs.value[log_rows])  # the send of each; -1 if unknown
     if (send_rows < 0).any():
         return None
     return _running_lengths(sent_at=facts.history.sends.begin[send_rows], offsets=facts.logs.offset[log_rows])
 
 
-def _complete_log_rows(facts: Facts, queue: str) -> Int | None:
+def _log_rows_if_fully_read(facts: Facts, queue: str) -> Int | None:
     """Return the rows of a queue's messages in `facts.logs`, except those that a failover was allowed to discard.
 
     Returns None if the queue is unknown, or if the final read (`drain`) may have missed messages.
@@ -52,9 +52,9 @@ def _complete_log_rows(facts: Facts, queue: str) -> Int | None:
     number = facts.history.queue_numbers.get(queue, -1)
     if number < 0 or not facts.drain.is_conclusive_by_queue[number]:
         return None
-    rows: Int = np.arange(*facts.logs.span(number))
+    rows: Int = np.arange(*facts.logs.span(number))  # `span` is the queue's (start, stop) in the table
     if facts.logs.may_be_truncated_by_queue[number]:
-        return rows[facts.logs.keeps_offset_by_row[rows]]
+        return rows[facts.logs.keeps_offset_by_row[rows]]  # the messages that were not discarded
     return rows
 
 

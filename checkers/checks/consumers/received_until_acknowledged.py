@@ -103,11 +103,16 @@ def _extent_ns(spans: list[tuple[int, int]]) -> int:
 
 
 def check_received(facts: Facts) -> Record:
-    """Check that each message is redelivered until it is acknowledged, and to one consumer at a time."""
+    """Check that each message is redelivered until it is acknowledged, and to one consumer at a time.
+
+    Also report messages that nobody sent, delayed messages that came before or long after their due time, and ordered
+    messages that came out of order.
+    """
     findings = Findings(NAME, TITLE)
     consumption = _Consumption(facts)
     is_undisturbed = _undisturbed_predicate(facts)
     _report_never_sent(facts, consumption, findings)
+    # Unreadable messages have the key None, and are left out.
     first_deliveries = {value: deliveries[0] for value, deliveries in consumption.deliveries.items() if value}
     report_early(facts, first_deliveries, findings)
     _report_missing(facts, consumption, findings)
@@ -262,36 +267,44 @@ def _redelivered_and_stored_once(facts: Facts, consumption: _Consumption) -> Ite
     """
     history = facts.history
     logs = facts.logs
-    values_read = logs.value[logs.observed & (logs.value >= 0)]  # one message number for each offset; -1 is unreadable
-    copies_by_value = np.bincount(values_read, minlength=len(history.values))
-    for value, deliveries in consumption.deliveries.items():
-        if value is None or len(deliveries) < 2 or value not in history.value_numbers:
+    numbers_read = logs.value[logs.observed & (logs.value >= 0)]  # one message number for each offset; -1 is unreadable
+    copies_by_number = np.bincount(numbers_read, minlength=len(history.values))
+    for message, deliveries in consumption.deliveries.items():
+        if message is None or len(deliveries) < 2 or message not in history.value_numbers:
             continue
-        if copies_by_value[history.value_numbers[value]] == 1:
-            yield value, deliveries
+        if copies_by_number[history.value_numbers[message]] == 1:
+            yield message, deliveries
 
 
 def _report_overtaking(
     facts: Facts, consumption: _Consumption, is_undisturbed: Callable[[int, int], bool], findings: Findings
 ) -> None:
-    """Report ordered messages that overtook their predecessor. It is only a note around a fault or an election."""
-    arrival_rank = {value: rank for rank, value in enumerate(consumption.deliveries)}  # keys are in order of arrival
-    for value, previous, previous_sent_ns in _with_predecessors(facts):
-        if value in arrival_rank and _has_overtaken(consumption, value, previous, arrival_rank):
-            delivery = consumption.deliveries[value][0]
+    """Report messages that were delivered before a consumer had acknowledged the producer's previous message.
+
+    Near a fault or an election this is only a note.
+    """
+    arrival_rank = {
+        message: rank for rank, message in enumerate(consumption.deliveries)
+    }  # keys are in order of arrival
+    for message, previous, previous_sent_ns in _with_predecessors(facts):
+        if message in arrival_rank and _came_before_ack_of_previous(consumption, message, previous, arrival_rank):
+            delivery = consumption.deliveries[message][0]
             severity = Severity.VIOLATION if is_undisturbed(previous_sent_ns, delivery.end_ns) else Severity.NOTE
             text = f"came before {previous} was acknowledged"
-            _report(findings, "overtook", severity, value, text, ops=delivery.ops)
+            _report(findings, "overtook", severity, message, text, ops=delivery.ops)
 
 
-def _has_overtaken(consumption: _Consumption, value: str, previous: str, arrival_rank: dict[str | None, int]) -> bool:
-    """Tell whether the message `value` was delivered before a consumer began to acknowledge the `previous` one.
+def _came_before_ack_of_previous(
+    consumption: _Consumption, message: str, previous: str, arrival_rank: dict[str | None, int]
+) -> bool:
+    """Tell whether `message` was delivered before a consumer began to acknowledge the producer's `previous` one.
 
-    It does not count if both came in one batch, in the right order.
+    It does not count if one receive call returned both in the right order. `arrival_rank` numbers all messages in the
+    order of their first deliveries.
     """
-    first_receive = consumption.deliveries[value][0]
+    first_receive = consumption.deliveries[message][0]
     receives_of_previous = consumption.deliveries.get(previous, ())
-    if first_receive in receives_of_previous and arrival_rank[previous] < arrival_rank[value]:
+    if first_receive in receives_of_previous and arrival_rank[previous] < arrival_rank[message]:
         return False
     previous_ack_ns = consumption.first_ack_ns.get(previous)  # None: nobody began to acknowledge it
     return previous_ack_ns is None or previous_ack_ns >= first_receive.end_ns

@@ -27,15 +27,18 @@ BY_FAULT: Final = "redeliveries"
 
 
 def count_redeliveries(facts: Facts, groups: Sequence[str], findings: Findings) -> None:
-    """Count the redeliveries to these consumer groups, and report a violation above the test plan's limit (`bound`)."""
+    """Count the redeliveries to these consumer groups, and report a violation above the test plan's limit (`bound`).
+
+    The report also gets a table with the number of redelivered "messages" for each "group" and "fault".
+    """
     history = facts.history
     table: list[dict[str, Any]] = []
     examples = []  # (message number, event) of each group's first redelivery
     for group in groups:
-        repeated = deliveries_to(history, group).repetitions()
-        table += _rows_by_fault(facts, group, repeated.value, history.events.time[repeated.event])
-        if len(repeated.event):
-            examples.append((int(repeated.value[0]), int(repeated.event[0])))
+        redeliveries = deliveries_to(history, group).repetitions()
+        table += _rows_by_fault(facts, group, redeliveries.value, history.events.time[redeliveries.event])
+        if len(redeliveries.event):
+            examples.append((int(redeliveries.value[0]), int(redeliveries.event[0])))
     total = sum(row["messages"] for row in table)
     findings.counts[REDELIVERED] = total
     findings.details[BY_FAULT] = table
@@ -64,6 +67,7 @@ def _rows_by_fault(facts: Facts, group: str, values: Int, times: Int) -> list[di
     """
     faults = disruptions(facts.windows)
     id_by_number = {number: fault.id for number, fault in enumerate(faults, start=1)}  # 0 stands for no fault
+    # The count of faults that began by a redelivery is the number of the last of them.
     fault_numbers = np.searchsorted([fault.inject_begin for fault in faults], times, side="right")
     fault_numbers[_was_refused_before(facts, group, values, times)] = 0
     counts = enumerate(np.bincount(fault_numbers).tolist())

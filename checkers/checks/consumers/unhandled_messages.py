@@ -45,19 +45,19 @@ class Unhandled:
 
 
 def unknown_outcomes(facts: Facts, group: str, kind: int) -> Mask:
-    """Return a mask by message number: the group's poll or handler call (`kind`) has an unknown outcome (`INFO`).
+    """Return a mask by message number of the messages that a consumer group may or may not have handled.
 
-    A call that a kill of the client interrupted does not count: it acknowledged nothing, so the message must come
-    again.
+    Their poll or handler call (`kind`) has an unknown outcome (`INFO`). Calls that ended during a kill of clients are
+    left out: they acknowledged nothing, so the message must come again.
     """
     history = facts.history
-    calls = occurrences(history, group, kind, INFO)
+    calls = occurrences(history, group, kind, INFO)  # parallel arrays: message number (`value`) and `event`
     end_ns_by_call = history.events.time[calls.event]
-    is_cut_off = np.zeros(len(end_ns_by_call), dtype=bool)
+    ended_in_kill = np.zeros(len(end_ns_by_call), dtype=bool)
     for kill in client_kills(facts):
-        is_cut_off |= (kill.inject_begin <= end_ns_by_call) & (end_ns_by_call <= kill.heal_end)
+        ended_in_kill |= (kill.inject_begin <= end_ns_by_call) & (end_ns_by_call <= kill.heal_end)
     is_perhaps_handled = np.zeros(len(history.values), dtype=bool)
-    is_perhaps_handled[calls.value[~is_cut_off]] = True
+    is_perhaps_handled[calls.value[~ended_in_kill]] = True
     return is_perhaps_handled
 
 
@@ -88,20 +88,20 @@ def _with_cause(facts: Facts, kills: Sequence[Window], send_row: int, receipt: i
         return Unhandled(send_row, receipt, NOT_RECEIVED)
     if refusal >= receipt:
         return Unhandled(send_row, refusal, REFUSED)
-    kill = _kill_after_receipt(facts, kills, receipt)
+    kill = _kill_of_receiver(facts, kills, receipt)
     return Unhandled(send_row, receipt, RECEIVED if kill is None else KILLED, kill)
 
 
-def _kill_after_receipt(facts: Facts, kills: Sequence[Window], receipt: int) -> Window | None:
-    """Return the fault that killed the consumer which got a message in the event `receipt`, or None.
+def _kill_of_receiver(facts: Facts, kills: Sequence[Window], receipt_event: int) -> Window | None:
+    """Return the fault that killed the consumer which got a message in the event `receipt_event`, or None.
 
     That is the first kill after the receipt, or else an earlier kill whose restart had not finished by then.
     """
-    received_ns = facts.history.time_of(receipt)
-    consumer_kills = _kills_of_process(facts.history, kills, process=int(facts.history.events.process[receipt]))
-    later = [kill for kill in consumer_kills if received_ns <= kill.inject_end]
-    unhealed = [kill for kill in consumer_kills if kill.covers(received_ns)]
-    return next(iter(later + unhealed), None)
+    received_ns = facts.history.time_of(receipt_event)
+    consumer_kills = _kills_of_process(facts.history, kills, process=int(facts.history.events.process[receipt_event]))
+    later_kills = [kill for kill in consumer_kills if received_ns <= kill.inject_end]
+    ongoing_kills = [kill for kill in consumer_kills if kill.covers(received_ns)]
+    return next(iter(later_kills + ongoing_kills), None)  # a later kill takes precedence
 
 
 def _kills_of_process(history: History, kills: Sequence[Window], process: int) -> list[Window]:
@@ -112,12 +112,13 @@ def _kills_of_process(history: History, kills: Sequence[Window], process: int) -
 def is_overdue(facts: Facts, message: Unhandled, until_ns: int) -> bool:
     """Tell whether it is pointless to wait beyond `until_ns` for a message that a group has not handled.
 
-    That is so if retention or a consumer has removed it from its queue, or if the redelivery timeout has passed.
+    That is so in three cases: retention deleted the message and no consumer still has it; the system deletes consumed
+    messages and this one is gone; or the redelivery timeout has passed.
     """
-    value = facts.history.sends.value[message.row]
-    if facts.retention.removed[value] and not _may_be_at_consumer(facts, message):
+    message_number = facts.history.sends.value[message.row]
+    if facts.retention.removed[message_number] and not _may_be_at_consumer(facts, message):
         return True
-    if facts.history.meta.claims.consuming_removes and not facts.logs.in_final_read_by_value[value]:
+    if facts.history.meta.claims.consuming_removes and not facts.logs.in_final_read_by_value[message_number]:
         queue = facts.send_queue[message.row]
         return bool(facts.drain.is_conclusive_by_queue[queue])  # only a complete final read proves that it has left
     return _has_redelivery_time_passed(facts, message, until_ns)
@@ -150,11 +151,14 @@ def _last_event_ns(history: History, message: Unhandled) -> int:
 
 
 def _may_be_at_consumer(facts: Facts, message: Unhandled) -> bool:
-    """Tell whether a consumer may still hold a message: it got it after all killed clients had been restarted."""
+    """Tell whether a live consumer may still be working on a message.
+
+    That is assumed if the message was last seen at a consumer after every killed client had restarted (`heal_end`).
+    """
     if not message.was_received:
         return False
-    received_ns = _last_event_ns(facts.history, message)
-    return all(kill.heal_end < received_ns for kill in client_kills(facts))
+    last_seen_ns = _last_event_ns(facts.history, message)
+    return all(kill.heal_end < last_seen_ns for kill in client_kills(facts))
 
 
 def report_unhandled(
@@ -182,7 +186,7 @@ def _unhandled_anomaly(facts: Facts, kind: str, severity: Severity, group: str, 
     fault_id = None
     if message.kill is not None:
         fault_id = message.kill.id
-        events += (message.last_seen, *message.kill.ops)
+        events += (message.last_seen, *message.kill.ops)  # the events of the receipt and of the kill
         text += f"a consumer had received it before {message.kill.kind} ({fault_id}); "
     elif message.cause == EXPIRED:
         # `settings` names the retention setting for each of an array of messages.

@@ -119,14 +119,14 @@ def _count_sends(facts: Facts, findings: Findings) -> None:
     lost = facts.lost
     sends = facts.history.sends
     findings.counts["attempted"] = len(sends)
-    findings.counts["SEND_OK"] = _count(facts.is_acknowledged_by_send)
-    findings.counts["weaker status"] = _count(facts.weak)
+    findings.counts["SEND_OK"] = _count(facts.is_acknowledged_by_send)  # fully acknowledged
+    findings.counts["weaker status"] = _count(facts.weak)  # such as a flush timeout
     findings.counts["failed"] = _count(sends.type == FAIL)
     findings.counts["unknown outcome"] = _count(sends.type == INFO)
-    if len(lost.removed):
+    if len(lost.removed):  # deleted by retention
         findings.counts["removed by a limit"] = len(lost.removed)
-    if count := facts.excused_count:
-        findings.counts["removed by a command"] = count
+    if deleted_by_operator := facts.excused_count:
+        findings.counts["removed by a command"] = deleted_by_operator
     if (undelivered := undelivered_loss_count(facts)) is not None:
         findings.counts["lost and never delivered"] = undelivered
     findings.details["by status"] = status_table(facts)
@@ -136,12 +136,15 @@ def _count_sends(facts: Facts, findings: Findings) -> None:
 
 
 def status_table(facts: Facts) -> list[dict[str, object]]:
-    """Return a table row for each status of sends, with the numbers of messages sent, kept, lost and undecided."""
+    """Return a table row for each status of sends, with the numbers of messages sent, kept, lost and undecided.
+
+    "promise" says what the status guarantees: "must survive", "nothing" or "must not appear". Rows are in that order.
+    """
     is_kept, is_lost, is_undecided = _kept_lost_and_undecided(facts)
     table: list[dict[str, object]] = []
     for outcome, status, has_status in _sends_by_status(facts):
         is_promised = bool(facts.is_acknowledged_by_send[has_status].all())
-        lost_count = _count(has_status & is_lost) if outcome == OK else 0
+        lost_count = _count(has_status & is_lost) if outcome == OK else 0  # only a successful send can be lost
         table.append(
             {
                 "status": status,
@@ -295,9 +298,9 @@ def _judge_copies(facts: Facts, findings: Findings) -> None:
     """Count at how many offsets readers found each message (`value`), record the totals, and report the duplicates."""
     is_readable = facts.logs.value >= 0
     seen_log_rows = np.flatnonzero(facts.logs.observed & is_readable)
-    # A value that was read has at least one copy, even if it came from a retry topic, which the logs leave out.
+    # The logs leave out retry topics, so a message that was read anywhere counts as at least one copy (True is 1).
     copies_by_value = np.maximum(_copy_counts(facts, seen_log_rows), facts.logs.was_read_by_value)
-    _count_deliveries(facts, findings, copies_by_value)
+    _record_copy_totals(facts, findings, copies_by_value)
     _report_duplicates(facts, findings, copies_by_value, seen_log_rows)
 
 
@@ -322,7 +325,7 @@ def _forbidden_and_allowed_duplicates(facts: Facts, copies_by_value: Int) -> tup
     return values[~is_allowed].tolist(), values[is_allowed].tolist()
 
 
-def _count_deliveries(facts: Facts, findings: Findings, copies: Int) -> None:
+def _record_copy_totals(facts: Facts, findings: Findings, copies: Int) -> None:
     """Record how many messages were delivered: in all, and without duplicates and messages that nobody sent.
 
     `copies` has the number of delivered copies by message number.
@@ -337,22 +340,25 @@ def _count_deliveries(facts: Facts, findings: Findings, copies: Int) -> None:
     findings.counts.update({"delivered": delivered, "delivered ok": ok})
 
 
-def _duplicate_anomaly(facts: Facts, kind: str, severity: Severity, value: int, seen_log_rows: Int) -> Anomaly:
-    """Return the finding for a value that readers found in several of the logs' `seen_log_rows`."""
+def _duplicate_anomaly(facts: Facts, kind: str, severity: Severity, message_number: int, seen_log_rows: Int) -> Anomaly:
+    """Return the finding for a message that is stored more than once.
+
+    `facts.logs` has a row for each (queue, offset, message), and `seen_log_rows` are the rows that readers got.
+    """
     history = facts.history
     logs = facts.logs
-    rows = seen_log_rows[logs.value[seen_log_rows] == value]
-    send = int(logs.send_by_value[value])
+    copy_rows = seen_log_rows[logs.value[seen_log_rows] == message_number]
+    send = int(logs.send_by_value[message_number])
     events = history.sends.events_of(send)
-    for row in rows[:2].tolist():  # two copies are enough as evidence
+    for row in copy_rows[:2].tolist():  # two copies are enough as evidence
         events += events_of_row(facts, row)
     evidence = tuple(dict.fromkeys(events))
-    name = value_text(history, value)
-    queue = facts.queue_name(int(logs.queue[rows[0]]))
-    offsets = tuple(logs.offset[rows].tolist())
+    name = value_text(history, message_number)
+    queue = facts.queue_name(int(logs.queue[copy_rows[0]]))
+    offsets = tuple(logs.offset[copy_rows].tolist())
     text = (
         f"{name} was sent with {int(history.sends.attempts[send])} attempt(s), and "
-        f"readers found it at {history.meta.words.position}s {_places_text(facts, rows)}"
+        f"readers found it at {history.meta.words.position}s {_places_text(facts, copy_rows)}"
     )
     return Anomaly(kind, severity, text, scope=queue, values=(name,), offsets=offsets, ops=evidence, core=evidence)
 
@@ -396,7 +402,11 @@ def _report_unstable_drains(facts: Facts, findings: Findings) -> None:
 
 
 def _report_incomplete_restart(facts: Facts, findings: Findings) -> None:
-    """Make the check undecided if the lab tried to restart all nodes before the final read, and failed."""
+    """Make the check undecided if the lab tried to restart all nodes before the final read, and failed.
+
+    `drain.step` looks up the recorded result for the whole cluster (`EVERYTHING`): True, False, or None if no restart
+    was tried. D8 is the number of this rule in the documentation.
+    """
     if facts.drain.step(DrainRule.RESTARTED, EVERYTHING) is False:
         detail = facts.drain.detail(DrainRule.RESTARTED, EVERYTHING)
         findings.doubt(f"not everything was restarted before the last reading (D8): {detail}")

@@ -102,7 +102,7 @@ def _add_doubts(facts: Facts, judge: _SurvivalJudge, findings: Findings) -> None
     without_group = np.count_nonzero(facts.is_acknowledged_by_send & (judge.group_of_send < 0))
     if without_group:
         findings.doubt(f"{without_group} {meta.words.acknowledgements} belong to no broker group that the run names")
-    if not len(facts.lost.undecided):  # possibly lost messages are judged one by one elsewhere
+    if not len(facts.lost.undecided):  # otherwise `_report_losses` judges each possibly lost message
         doubt_undrained_queues(facts, findings)
 
 
@@ -143,10 +143,10 @@ def _group_of_sends(facts: Facts, groups: list[str]) -> Int:
     return np.array(group_of_queue, dtype=np.int64)[facts.send_queue]
 
 
-def _last_acknowledgements(facts: Facts) -> dict[str, list[tuple[int, str]]]:
-    """Return by broker group a list of (start time of the last send that a node acknowledged, that node)."""
+def _last_acked_send_times(facts: Facts) -> dict[str, list[tuple[int, str]]]:
+    """Return by broker group a list of (start time of the last send that a node fully acknowledged, that node)."""
     acks = acknowledgements(facts)
-    group_names, node_names = acks.groups, acks.nodes
+    group_names, node_names = acks.groups, acks.nodes  # the columns `group` and `node` index these
     is_full_ack_of_known_node = acks.strong & (acks.node >= 0)
     by_group = {}
     for number, name in enumerate(group_names):
@@ -187,20 +187,20 @@ class _SurvivalJudge:
         self.facts = facts
         self.group_names = sorted(facts.history.meta.groups)
         self.group_of_send = _group_of_sends(facts, self.group_names)
-        self._last_acknowledgements = _last_acknowledgements(facts)
+        self._last_acked_send_times = _last_acked_send_times(facts)
         self._leader_changes = _leader_changes(facts)
         self._two_leader_spans = [possible_splits(facts, name) for name in self.group_names]
         self._allowed_loss_reasons = _allowed_loss_reasons(facts)
-        self._cache_period_ends = self._decisive_times()
-        self._decisions: dict[_CacheKey, tuple[bool, str]] = {}
+        self._cache_period_ends = self._period_boundaries()
+        self._decisions: dict[_CacheKey, tuple[bool, str]] = {}  # a cache of (had to survive, reason)
 
-    def _decisive_times(self) -> list[int]:
+    def _period_boundaries(self) -> list[int]:
         """Return all times with which this class compares the time of a send, sorted. Sends between the same two of
         them can share a cached decision."""
         times: set[int] = set()
         for fault in self.facts.windows:
             times.update((fault.inject_end, fault.heal_end))
-        for times_and_nodes in (*self._leader_changes.values(), *self._last_acknowledgements.values()):
+        for times_and_nodes in (*self._leader_changes.values(), *self._last_acked_send_times.values()):
             times.update(time for time, _node in times_and_nodes)
         return sorted(times)
 
@@ -279,20 +279,20 @@ class _SurvivalJudge:
             return self._must_survive_with_replicas(level, row, group, meta, acked_ns)
         return self._must_survive_with_one_copy(level, row, group, meta, acked_ns)
 
-    def _earliest_ack_ns(self, row: int) -> int:
+    def _earliest_ack_ns(self, send_row: int) -> int:
         """Return the earliest time at which the broker may have acknowledged a send.
 
-        The answer takes up to `IN_FLIGHT_NS` to reach the client, and a fault may strike meanwhile.
+        That is up to `IN_FLIGHT_NS` before the answer reached the client, but not before the send began.
         """
         history = self.facts.history
-        sent = history.time_of(int(history.sends.invoked[row]))
-        acked_ns = history.time_of(int(history.sends.returned[row]))
-        return max(sent, acked_ns - IN_FLIGHT_NS)
+        sent_ns = history.time_of(int(history.sends.invoked[send_row]))
+        answer_received_ns = history.time_of(int(history.sends.returned[send_row]))
+        return max(sent_ns, answer_received_ns - IN_FLIGHT_NS)
 
-    def _destroyed_copies(self, group: GroupMeta, stored_ns: int, flushed: bool) -> dict[str, Window]:
+    def _destroyed_copies(self, group: GroupMeta, stored_ns: int, is_synced: bool) -> dict[str, Window]:
         """Return {node: fault} for the nodes of a group that may have lost a message stored at `stored_ns`."""
         destructive_effects: list[Effect] = [*TAKES_STORE, Effect.CORRUPTS_STORE]  # data deleted or damaged
-        if not flushed:  # the message need not have been synced to disk
+        if not is_synced:  # a power cut may lose the copy
             destructive_effects.append(Effect.LOSES_UNSYNCED)
             if not self.facts.history.meta.claims.written:  # the copy may be only in the memory of the process
                 destructive_effects.extend(KILLS)
@@ -313,7 +313,7 @@ class _SurvivalJudge:
         excuse = self._election_excuse(send_row, group, meta, acked_ns)
         if excuse:
             return False, excuse
-        destroyed = self._destroyed_copies(meta, stored_ns=self._earliest_ack_ns(send_row), flushed=level.flushed)
+        destroyed = self._destroyed_copies(meta, stored_ns=self._earliest_ack_ns(send_row), is_synced=level.flushed)
         if destroyed:
             return self._must_survive_disk_loss(send_row, group, meta, sorted(destroyed))
         return self._must_survive_with_all_disks(group, meta, acked_ns)
@@ -351,7 +351,7 @@ class _SurvivalJudge:
 
         The loss is allowed if so few nodes had to store the message (`copies`) that one without it could be elected.
         """
-        successor = self._next_reported_leader(group, acked_ns)
+        successor = self._possible_successor(group, acked_ns)
         if successor and self._may_elect_node_without_copy(group, meta):
             return f"{successor} took over, which need not have been one of the {meta.copies} holders"
         return ""
@@ -368,7 +368,11 @@ class _SurvivalJudge:
     def _must_survive_disk_loss(
         self, send_row: int, group: str, group_meta: GroupMeta, destroyed: list[str]
     ) -> tuple[bool, str]:
-        """Tell whether a replicated message had to survive although the `destroyed` nodes lost their data, and why."""
+        """Tell whether a replicated message had to survive although the `destroyed` nodes lost their data, and why.
+
+        It had to if the election is by "majority" and every quorum still has a copy; if it is "leaderless" and a copy
+        is left; or if an operator picks the leader ("by-hand"), all nodes had a copy, and one is left.
+        """
         election_rule = self.facts.history.meta.elects(group)
         if election_rule == "majority":
             return _must_survive_majority_election(group_meta, destroyed)
@@ -388,11 +392,13 @@ class _SurvivalJudge:
     def _must_survive_with_one_copy(
         self, level: Level, send_row: int, group: str, meta: GroupMeta, acked_ns: int
     ) -> tuple[bool, str]:
-        """Tell whether a message with only one promised copy had to survive, and why. In general it had to, unless its
-        node lost its disk or another node took over."""
+        """Return (whether a message had to survive, the reason), given that only one copy was guaranteed.
+
+        It had to, unless its node lost its disk or a node that was not required to be in sync took over.
+        """
         if meta.unclean:
             return False, "one copy promises nothing where unclean elections are allowed"
-        destroyed = self._destroyed_copies(meta, stored_ns=self._earliest_ack_ns(send_row), flushed=level.flushed)
+        destroyed = self._destroyed_copies(meta, stored_ns=self._earliest_ack_ns(send_row), is_synced=level.flushed)
         if not destroyed and self._only_in_sync_nodes_took_over(meta, acked_ns):
             return True, "it was on every replica in sync, only those may take over, and no disk of the group was lost"
         node = self._answering_node(send_row)
@@ -426,10 +432,10 @@ class _SurvivalJudge:
     ) -> tuple[bool, str]:
         """Return (whether a message had to survive, the reason), given that a single, unknown node stored it.
 
-        Any new leader excuses its loss, and so does any node that lost data. The reason names one such node.
+        Any new leader may lack the message, and any node that lost data may have been the one that stored it.
         """
-        new_leader = self._promoted_by_hand(meta, acked_ns) or self._next_reported_leader(group, acked_ns)
-        node = new_leader or min(nodes_with_lost_data.keys(), default="")
+        new_leader = self._promoted_by_hand(meta, acked_ns) or self._possible_successor(group, acked_ns)
+        node = new_leader or min(nodes_with_lost_data.keys(), default="")  # "": neither happened
         if node:
             return False, f"nobody knows which node held the only promised copy, and {node} lost its copy or took over"
         return True, "the node that held the only promised copy is not known, and no disk of the group was lost"
@@ -442,13 +448,13 @@ class _SurvivalJudge:
 
     def _later_acknowledger(self, group: str, node: str | None, acked_ns: int) -> str:
         """Return a node of the group, other than `node`, that acknowledged a send made after `acked_ns`; else ""."""
-        for last_send_ns, other in self._last_acknowledgements.get(group, ()):
+        for last_send_ns, other in self._last_acked_send_times.get(group, ()):
             if other != node and last_send_ns > acked_ns:
                 return other
         return ""
 
-    def _next_reported_leader(self, group: str, acked_ns: int) -> str:
-        """Return a node that may have replaced the leader that gave an acknowledgement; empty if there is none."""
+    def _possible_successor(self, group: str, acked_ns: int) -> str:
+        """Return the group's first new leader whose predecessor may have been active until `acked_ns`, or else ""."""
         for old_leader_active_until_ns, new_leader in self._leader_changes.get(group, ()):
             if acked_ns <= old_leader_active_until_ns:
                 return new_leader
@@ -466,18 +472,17 @@ class _SurvivalJudge:
     def _may_all_have_been_down(self, meta: GroupMeta, acked_ns: int) -> bool:
         """Tell whether all replicas may have been down at one instant after an acknowledgement.
 
-        The set of down nodes grows only when an outage starts, so it is enough to look at those instants
-        (`inject_end`).
+        It is enough to count the down nodes whenever an outage has just taken effect (`inject_end`).
         """
-        unhealed = [fault for fault in self.facts.windows if fault.heal_end >= acked_ns]
+        faults_after_ack = [fault for fault in self.facts.windows if fault.heal_end >= acked_ns]
         # Faults that kill, pause, wipe or remove a node.
-        outages = [fault for fault in unhealed if fault.has(*SILENCES, *TAKES_STORE)]
-        for starting in outages:
-            down: set[str] = set()
+        outages = [fault for fault in faults_after_ack if fault.has(*SILENCES, *TAKES_STORE)]
+        for new_outage in outages:
+            down_nodes: set[str] = set()
             for fault in outages:
-                if fault.covers(starting.inject_end):
-                    down.update(fault.targets or meta.nodes)  # no targets: all nodes
-            if down.issuperset(meta.nodes):
+                if fault.covers(new_outage.inject_end):
+                    down_nodes.update(fault.targets or meta.nodes)  # no targets: all nodes
+            if down_nodes.issuperset(meta.nodes):
                 return True
         return False
 
@@ -485,12 +490,11 @@ class _SurvivalJudge:
 def _must_survive_majority_election(group: GroupMeta, destroyed: list[str]) -> tuple[bool, str]:
     """Return (whether a message had to survive, the reason) after the `destroyed` nodes lost their data.
 
-    It had to if every quorum (`votes` of the `electors`) still includes a node with a copy. With 4 copies and a quorum
-    of 3 of 5, one copy may be destroyed; `spare_disks` computes that number.
+    It had to if every quorum (`votes` of the `electors`) still includes a node with a copy.
     """
     names = ", ".join(destroyed)
     quorum = f"{group.votes} of {len(group.electors)}"
-    if len(destroyed) > spare_disks(group):
+    if len(destroyed) > spare_disks(group):  # the most copies that may be lost with one left in every quorum
         return False, f"{names} lost its copy, and {quorum} that never held it may elect each other"
     damage = f"of {group.copies} copies at most {len(destroyed)} were destroyed ({names})"
     return True, f"{damage}, and every quorum of {quorum} still meets a holder"
@@ -537,14 +541,14 @@ def _table_order(group_and_level: tuple[int, Level]) -> tuple[int, int]:
 def _sends_by_group_and_level(facts: Facts, judge: _SurvivalJudge) -> dict[tuple[int, Level], Mask]:
     """Group the successful sends by (number of the broker group, durability `Level`). Each key gets a mask of sends."""
     masks: dict[tuple[int, Level], Mask] = {}
-    for example_row, is_alike in _alike_sends(facts, judge.group_of_send):  # faster than a level for each send
+    for example_row, is_alike in _sends_with_same_group_and_answer(facts, judge.group_of_send):
         group = int(judge.group_of_send[example_row])
-        level = judge.level(example_row)
-        masks[group, level] = is_alike | masks.get((group, level), False)  # different answers can mean one level
+        level = judge.level(example_row)  # the same for all sends in the mask `is_alike`
+        masks[group, level] = is_alike | masks.get((group, level), False)  # merge answers with the same level
     return masks
 
 
-def _alike_sends(facts: Facts, group_of_send: Int) -> Iterator[tuple[int, Mask]]:
+def _sends_with_same_group_and_answer(facts: Facts, group_of_send: Int) -> Iterator[tuple[int, Mask]]:
     """Partition the successful sends by broker group and answer. Yield the first row and a mask of each part."""
     is_answered = (facts.history.sends.type == OK) & (group_of_send >= 0)
     keys = _group_and_answer_keys(facts, group_of_send)

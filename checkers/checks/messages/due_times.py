@@ -129,7 +129,7 @@ def _report_too_late(facts: Facts, findings: Findings, worst_first: list[_Arriva
     """
     pauses = machine_pauses(facts)
     for arrival in worst_first:
-        least_s, most_s = arrival.lateness_s
+        least_s, most_s = arrival.lateness_s  # a range, since the client rounds the due time up to a second
         if most_s <= bound_s:
             break
         if least_s > bound_s:

@@ -23,11 +23,15 @@ from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
 
 
 def check_release(facts: Facts) -> Record:
-    """Check that the broker makes each delayed or committed message visible to consumers, and none before its time."""
+    """Check that the broker makes each delayed or committed message visible to consumers, and none before its time.
+
+    Messages that became visible more than once are noted.
+    """
     findings = Findings(CHECKER.name, CHECKER.title)
     _report_stuck(facts, findings)
     _report_repeated(facts, findings)
-    has_pop_consumers = bool(facts.history.meta.invisible_ns)  # only they have a visibility timeout
+    # RocketMQ's POP consumers receive and acknowledge as in SQS. Only they have a visibility timeout.
+    has_pop_consumers = bool(facts.history.meta.invisible_ns)
     if facts.history.meta.delay_ns and not has_pop_consumers:  # another check covers POP consumers
         _judge_delivery_times(facts, findings)
     return findings.record()

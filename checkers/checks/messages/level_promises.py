@@ -35,12 +35,12 @@ def level_promise_text(level: Level, meta: GroupMeta, elects: str, claims: Claim
     """
     if level.kind == WEAK:  # less than a full acknowledgement
         return "nothing"
-    faults = _survived_faults_text(level, meta, claims)
-    if not faults:
+    faults_text = _survived_faults_text(level, meta, claims)
+    if not faults_text:  # the message is only in memory, and a split brain is possible
         return "nothing: a kill may lose it, and a pause or a partition may leave two leaders"
     if level.kind == LOCAL:  # only one copy is guaranteed
-        return _local_promise_text(level, meta, claims, faults)
-    return _replicated_promise_text(level, meta, election_rule=elects, claims=claims, faults=faults)
+        return _local_promise_text(level, meta, claims, faults_text)
+    return _replicated_promise_text(level, meta, election_rule=elects, claims=claims, faults=faults_text)
 
 
 def _survived_faults_text(level: Level, group: GroupMeta, claims: Claims) -> str:
@@ -59,16 +59,16 @@ def _survived_faults_text(level: Level, group: GroupMeta, claims: Claims) -> str
     return f"kills, pauses, partitions{power_loss}"
 
 
-def _local_promise_text(level: Level, meta: GroupMeta, claims: Claims, faults: str) -> str:
+def _local_promise_text(level: Level, group: GroupMeta, claims: Claims, faults: str) -> str:
     """Return the report's answer to "what is guaranteed?" for a message that only one node had to store.
 
     `faults` is a text such as "kills, pauses, partitions", and `claims` are the system's guarantees.
     """
-    if meta.unclean:
+    if group.unclean:
         return "nothing: unclean elections are allowed"
     caveat = "" if level.flushed else _unsynced_copy_caveat(claims)
-    successor_has_all_messages = claims.successor_has_all
-    if successor_has_all_messages:  # only in-sync replicas are elected, but the leader may be the only one
+    elects_only_in_sync_replicas = claims.successor_has_all
+    if elects_only_in_sync_replicas:  # but the leader may be the only replica in sync
         return f"on every replica in sync, which may be one: survives {faults}, if these keep their disks{caveat}"
     return f"survives {faults}, if its node returns with its disk and nobody else takes over{caveat}"
 
@@ -96,9 +96,10 @@ def _replicated_promise_text(level: Level, group: GroupMeta, election_rule: str,
 
 
 def _takeover_condition(group: GroupMeta, election_rule: str) -> str:
-    """Return the condition that ends a text such as "on 2 nodes: survives kills", if a new leader may lack the message.
+    """Return a caveat for the end of a guarantee such as "on 2 nodes: survives kills", or "" if none is needed.
 
-    Otherwise return "". Under the rule "any" every replica may become leader; under "by-hand" an operator picks one.
+    One is needed when a node without the message can become leader. Under the rule "any" every replica can; under
+    "by-hand" an operator picks one.
     """
     some_node_may_lack_it = group.copies < len(group.nodes)
     in_sync_node_may_lack_it = group.partial  # a send waits for only a part of the in-sync replicas

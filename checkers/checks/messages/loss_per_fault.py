@@ -95,9 +95,9 @@ class _MissingSends:
 
 def losses(facts: Facts) -> list[Loss]:
     """Return a summary of the lost messages for each fault. Losses that no fault explains come last."""
-    missing = _missing_by_fault(facts)
+    missing = _missing_by_fault(facts)  # a defaultdict: empty for a fault that lost nothing
     faults_by_id = {fault.id: fault for fault in facts.windows}
-    unattributed_ids = missing.keys() - faults_by_id.keys()
+    unattributed_ids = missing.keys() - faults_by_id.keys()  # the placeholder id for "no fault", if it is used
     fault_ids = [*faults_by_id, *unattributed_ids]
     return [_measure_loss(facts, faults_by_id.get(fault_id), missing[fault_id]) for fault_id in fault_ids]
 
@@ -133,16 +133,16 @@ def _measure_loss(facts: Facts, fault: Window | None, missing: _MissingSends) ->
     fault_id = fault.id if fault else UNATTRIBUTED
     lost_sends = np.array(missing.acknowledged, dtype=np.int64)
     acked_ns = facts.history.events.time[facts.history.sends.returned[lost_sends]]
-    acked_during_fault_ns = acked_ns[acked_ns >= fault.inject_end] if fault else np.empty(0, np.int64)
+    acked_after_fault_ns = acked_ns[acked_ns >= fault.inject_end] if fault else np.empty(0, np.int64)
     return Loss(
         fault=fault_id,
-        promised=len(missing.acknowledged),
-        weak=len(missing.weakly_acknowledged),
+        promised=len(missing.acknowledged),  # lost after a full acknowledgement
+        weak=len(missing.weakly_acknowledged),  # lost after a weaker answer, such as a flush timeout
         undecided=len(missing.undecided),
-        age=_oldest_age_s(acked_ns, fault) if fault else (0.0, 0.0),
-        acked_during=len(acked_during_fault_ns),
-        acked_during_span=_first_and_last_s(acked_during_fault_ns),
-        longest_run=_longest_run(facts, lost_sends),
+        age=_oldest_age_s(acked_ns, fault) if fault else (0.0, 0.0),  # (at least, at most)
+        acked_during=len(acked_after_fault_ns),
+        acked_during_span=_first_and_last_s(acked_after_fault_ns),
+        longest_run=_longest_run(facts, lost_sends),  # of consecutive lost messages
         shared_with=missing.other_blamed_faults(fault_id),
         is_proven=missing.is_cause_proven(),
     )
@@ -223,14 +223,17 @@ def _judge_loss(facts: Facts, findings: Findings, loss: Loss) -> None:
 
 
 def _doubt_incomplete_drain(facts: Facts, findings: Findings) -> None:
-    """Make the check undecided (`doubt`) if the final read (the drain) was too incomplete to count the losses."""
+    """Make the check undecided (`doubt`) if the final read (the drain) was too incomplete to count the losses.
+
+    The reason gives the number of possibly lost messages or, if there are none, of incompletely read queues.
+    """
     _doubt_weak_losses(facts, findings)  # for messages with less than a full acknowledgement
     missing_count = len(facts.lost.undecided)
     if missing_count:
         text = f"{missing_count} acknowledged messages are missing where the drain proves nothing"
         findings.doubt(text, ReasonKind.NOT_READ_BACK)
     else:
-        doubt_undrained_queues(facts, findings)  # with no message to report, report incompletely read queues, if any
+        doubt_undrained_queues(facts, findings)
 
 
 def _doubt_weak_losses(facts: Facts, findings: Findings) -> None:
@@ -261,7 +264,11 @@ def _leader_changes_with_loss(facts: Facts) -> list[dict[str, Any]]:
 
 
 def _sends_lost_by_leader_change(facts: Facts) -> Iterator[tuple[int, Cause]]:
-    """Yield each send that a change of leader lost, and that change, labelled with the last fault blamed for it."""
+    """Yield (index of the send, change of leader) for each message that was lost in a change of leader.
+
+    `cause` says how a message was lost, and `blame` lists the faults involved. The report has room for one fault per
+    change, so the change gets the last one.
+    """
     rows = proven_lost_sends(facts)
     for row, cause, blame in zip(rows.tolist(), loss_causes(facts, rows), blames(facts, rows), strict=True):
         if cause.at is not None:  # only a change of leader has a time

@@ -29,15 +29,18 @@ NOBODY_READ: Final = "nobody read a message under load"
 
 
 def check_dirty_reads(facts: Facts) -> Record:
-    """Check that every message that a client has read is still in the log at the end."""
+    """Check that every message that a client has read is still in the log at the end.
+
+    An entry is one message that a read returned. Entries of the lab's own final read are not judged.
+    """
     findings = Findings(NAME, TITLE)
     findings.counts["entries judged"] = 0
     is_read_by_client = _is_before_final_read(facts)
     if not is_read_by_client.any():
-        findings.judged_nothing = NOBODY_READ
+        findings.judged_nothing = NOBODY_READ  # a remark for the report
     if len(facts.history.entries):
         _judge_entries(facts, findings, is_read_by_client)
-    elif facts.history.meta.abilities.commits_by_majority:  # it promises committed reads, which stay untested
+    elif facts.history.meta.abilities.commits_by_majority:  # no entries at all, so its committed reads stay untested
         findings.doubt("nothing was read, so nothing could be taken back")
     return findings.record()
 
@@ -54,6 +57,7 @@ def _judge_entries(facts: Facts, findings: Findings, is_read_by_client: Mask) ->
     All arrays have one element for each message that a read returned (entry). A queue is checked only if its final read
     (`drain`) was complete.
     """
+    # `facts.logs` has a row for each (queue, offset, message) ever seen, even if the message was lost later.
     has_log_row = is_read_by_client & (facts.logs.row_by_entry >= 0)
     queue_by_entry = facts.history.reads.queue[facts.history.entries.read]
     is_judged = has_log_row & facts.drain.is_conclusive_by_queue[queue_by_entry]

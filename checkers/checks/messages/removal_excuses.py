@@ -53,27 +53,27 @@ def _excuse_for(facts: Facts, removed: Mask, source: str, command: Window | None
     send_rows = np.flatnonzero(facts.is_acknowledged_by_send & removed[history.sends.value])
     if not len(send_rows):
         return
-    values = history.sends.value[send_rows]
+    message_numbers = history.sends.value[send_rows]
     # If the queue had shrunk before the command ran, no event proves that the command removed them.
-    evidence = () if _is_removal_contradicted(facts, values) else _removal_events(facts, removed, command)
+    evidence = () if _shrank_before_command(facts, message_numbers) else _removal_events(facts, removed, command)
     yield Excuse(
         kind=ExcuseKind.MAY_REMOVE if command else ExcuseKind.RETENTION,
         source=source,
-        harm=f"the absence of {many(len(send_rows), 'acknowledged message')}",
+        harm=f"the absence of {many(len(send_rows), 'acknowledged message')}",  # what the record explains
         evidence=evidence[:LISTED],  # a report lists only the first few
         steps=(command.id,) if command else (),
         messages=len(send_rows),
-        values=tuple(history.values[value] for value in values[:LISTED]),
+        values=tuple(history.values[number] for number in message_numbers[:LISTED]),
         span_s=_sending_span_s(history, send_rows),
-        rivals=_other_possible_causes(facts, values),  # such as faults that may have lost them
+        rivals=_other_possible_causes(facts, message_numbers),  # such as faults that may have lost them
     )
 
 
-def _is_removal_contradicted(facts: Facts, values: Int) -> bool:
+def _shrank_before_command(facts: Facts, values: Int) -> bool:
     """Tell whether a queue had already shrunk before the command that supposedly deleted these messages (`values`).
 
-    That fact is not stored. But a deletion is marked as `contested` for only two reasons: the queue shrank too early,
-    or a fault or another command may have lost the message. So it is enough to rule out the second.
+    A deletion is marked `contested` if the queue shrank too early, or if the loss has another possible cause. So a
+    contested deletion without another cause means that the queue shrank.
     """
     return bool(facts.retention.contested[values].any()) and not _other_possible_causes(facts, values)
 
@@ -90,9 +90,13 @@ def _other_possible_causes(facts: Facts, values: Int) -> tuple[str, ...]:
     return tuple(step for step, endangered in endangered_by_step.items() if np.isin(endangered, values).any())
 
 
-def _removal_events(facts: Facts, removed: Mask, command: Window | None) -> tuple[int, ...]:
-    """Return the indices of the events that prove a removal by an operator's `command`, or by retention (None)."""
-    observations = facts.retention.events_showing(removed)
+def _removal_events(facts: Facts, is_removed_by_message: Mask, command: Window | None) -> tuple[int, ...]:
+    """Return the indices of the events that prove a removal by an operator's `command`, or by retention (None).
+
+    Besides the observations of the removal, these are the command's own events (`ops`). Retention has no events of its
+    own, so the ends of the final reads are used.
+    """
+    observations = facts.retention.events_showing(is_removed_by_message)
     if command:
         return (*command.ops, *observations)
     ends_of_final_reads = facts.history.reads.returned[facts.drain.is_final_by_read]
@@ -100,14 +104,14 @@ def _removal_events(facts: Facts, removed: Mask, command: Window | None) -> tupl
 
 
 def _recreated_queue_excuses(facts: Facts) -> Iterator[Excuse]:
-    """Yield an excuse for each queue that a command deleted and that was created again, so that its offsets repeat."""
+    """Yield a record (`Excuse`) that explains reused offsets for each queue that was deleted and created again."""
     for recreation in facts.logs.recreations:
-        command = recreation.command
+        command = recreation.command  # the operator's deletion
         yield Excuse(
             kind=ExcuseKind.NEW_TOPIC,
             source=f"the {command.title}",
             harm=f"the reuse of {facts.history.meta.words.position}s in {facts.queue_name(recreation.queue)}",
-            evidence=(*command.ops, recreation.evidence),
+            evidence=(*command.ops, recreation.evidence),  # indices of events
             steps=(command.id,),
             span_s=span_s(command.inject_begin, facts.history.time_of(recreation.evidence)),
         )

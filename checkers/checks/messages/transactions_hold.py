@@ -125,14 +125,17 @@ def _lost_commits(facts: Facts) -> Iterator[_WrongOutcome]:
 
 
 def _visible_rollbacks(facts: Facts, rolled_back: dict[str, tuple[int, ...]]) -> Iterator[_WrongOutcome]:
-    """Yield the rolled-back messages that somebody read."""
-    for value, events in rolled_back.items():
-        number = facts.history.value_numbers.get(value)
+    """Yield the rolled-back messages that somebody read.
+
+    The finding's text says whether the message is in its topic, or is only known to have reached a reader.
+    """
+    for message, events in rolled_back.items():
+        number = facts.history.value_numbers.get(message)
         if number is not None and facts.logs.was_read_by_value[number]:
             # With check-backs (RocketMQ), a message can be read only after the broker has moved it to its topic.
             is_in_topic = _uses_check_backs(facts) or facts.logs.in_final_read_by_value[number]
             ending = "is in its topic" if is_in_topic else "a reader got it"
-            yield _WrongOutcome("rolled-back-visible", value, f"was rolled back, and {ending}", events)
+            yield _WrongOutcome("rolled-back-visible", message, f"was rolled back, and {ending}", events)
 
 
 def _note_failed_commits_and_rollbacks(facts: Facts, findings: Findings) -> None:
@@ -209,6 +212,7 @@ def _judge_pipeline(facts: Facts, findings: Findings, transactions: Sequence[Tra
         # Every input for which an output was sent, or that was committed.
         for offset in sorted({*outputs_by_offset, *(committed_inputs or ())}):
             outputs = outputs_by_offset.get(offset, [])
+            # Adds 1 if an output is stored.
             findings.counts["inputs processed"] += any(output.is_there for output in outputs)
             for anomaly in _input_anomalies(facts, stage, offset, outputs, committed_inputs):
                 findings.found(anomaly)
@@ -270,9 +274,10 @@ def _commit_mismatches(
 
 
 def _severity_of_uncommitted_input(facts: Facts, outputs: Sequence[Part]) -> Severity:
-    """Return how severe it is that a pipeline stored these outputs without committing the offset of their input.
+    """Return how severe it is that a read-process-write loop stored outputs without committing their input's offset.
 
-    It is a violation if the system guarantees atomic transactions, or if the commit of an output succeeded (`OK`).
+    It is a violation if the system guarantees atomic transactions, or if an output's transaction was committed. A
+    transactional send has the type `OK` only after its commit.
     """
     is_atomic = facts.history.meta.claims.transactions == "atomic"
     sends = facts.history.sends

@@ -53,15 +53,18 @@ def _is_offset_rightly_reused(facts: Facts) -> Mask:
     logs = facts.logs
     may_be_truncated = logs.may_be_truncated_by_queue[logs.queue]
     acknowledged_count = _count_at_same_offset(facts, logs.is_acknowledged_by_row)
-    wrongly_discarded_count = _count_at_same_offset(facts, _is_wrongly_discarded(facts))
+    wrongly_discarded_count = _count_at_same_offset(facts, _is_unacked_and_wrongly_gone(facts))
     is_right: Mask = may_be_truncated & (acknowledged_count <= 1) & (wrongly_discarded_count == 0)
     return is_right
 
 
-def _is_wrongly_discarded(facts: Facts) -> Mask:
-    """Mark the log rows of unacknowledged messages that are gone, though no fault allowed that (`revocable`)."""
+def _is_unacked_and_wrongly_gone(facts: Facts) -> Mask:
+    """Mark the log rows of unacknowledged messages that are gone, though no fault allowed that (`revocable`).
+
+    A log row is a (queue, offset, message). The caller counts acknowledged messages separately.
+    """
     logs = facts.logs
-    is_gone = ~logs.in_final_read_by_value[logs.value]
+    is_gone = ~logs.in_final_read_by_value[logs.value]  # `logs.value` is each row's message number
     return is_gone & ~logs.is_acknowledged_by_row & ~logs.revocable
 
 
@@ -106,7 +109,7 @@ def _repeated_rows(facts: Facts) -> Int:
     """Return the log rows of duplicates: the same message (`value`) is also at a lower offset of the same queue."""
     logs = facts.logs
     rows = np.flatnonzero(logs.value >= 0)  # -1 is an unreadable message
-    # By message, then queue, then offset.
+    # Sort by message, then queue, then offset (`lexsort` takes the main key last).
     sorted_rows: Int = rows[np.lexsort((logs.offset[rows], logs.queue[rows], logs.value[rows]))]
     repeats_previous = equals_next(logs.value[sorted_rows]) & equals_next(logs.queue[sorted_rows])
     return sorted_rows[1:][repeats_previous]  # the mask has one element for each row but the first
@@ -118,10 +121,10 @@ def _has_wrong_acknowledged_offset(facts: Facts) -> Mask:
     For example, a message was sent once and acknowledged at offset 5, but readers found it only at offset 6.
     """
     logs = facts.logs
-    if facts.history.meta.allows_copies:  # then both offsets may be right
+    if facts.history.meta.allows_copies:  # duplicates are allowed, so both offsets may be right
         return np.zeros(len(logs.value), dtype=bool)
     is_only_from_ack = (logs.value >= 0) & ~logs.observed  # a row comes from a read (`observed`) or from an ack
-    suspect_rows = np.flatnonzero(is_only_from_ack & _is_value_finally_in_queue(facts))
+    suspect_rows = np.flatnonzero(is_only_from_ack & _is_in_final_read_of_queue(facts))
     is_wrong = _has_two_offsets_from_one_attempt(facts, logs.value[suspect_rows])
     return mask_of(suspect_rows[is_wrong], len(logs.value))
 
@@ -133,7 +136,7 @@ def _has_two_offsets_from_one_attempt(facts: Facts, values: Int) -> Mask:
     return has_two_offsets & (attempts <= 1)
 
 
-def _is_value_finally_in_queue(facts: Facts) -> Mask:
+def _is_in_final_read_of_queue(facts: Facts) -> Mask:
     """Mark the log rows (queue, offset, value) whose value the final read found in that queue, at any offset."""
     final_queue_by_row = _final_queue_by_value(facts)[facts.logs.value]
     is_same_queue: Mask = final_queue_by_row == facts.logs.queue
@@ -155,7 +158,7 @@ def events_of_row(facts: Facts, row: int) -> tuple[int, ...]:
     history = facts.history
     logs = facts.logs
     first_send = np.flatnonzero(logs.row_by_send == row)[:1]  # each has one element, or none
-    first_entry = np.flatnonzero(logs.row_by_entry == row)[:1]
+    first_entry = np.flatnonzero(logs.row_by_entry == row)[:1]  # an entry is one message in a read's result
     first_read = history.entries.read[first_entry]
     return (*history.sends.returned[first_send].tolist(), *history.reads.returned[first_read].tolist())
 
@@ -172,11 +175,14 @@ def _send_status_text(facts: Facts, value: int) -> str:
 
 
 def report_clashes(facts: Facts, findings: Findings) -> None:
-    """Report offsets that hold two values."""
+    """Report offsets at which two different messages were seen. It is only a note if a failover explains the reuse."""
     clashes = find_clashes(facts)
-    violations = _without_wrong_acknowledgements(facts, clashes.violations)  # `report_copies` reports those
-    for rows, severity in ((violations, Severity.VIOLATION), (clashes.notes, Severity.NOTE)):
-        report_capped(findings, (_clash_anomaly(facts, severity, row) for row in rows.tolist()), total=len(rows))
+    # If an acknowledgement merely named a wrong offset, `report_copies` reports that instead.
+    violations = _without_wrong_acknowledgements(facts, clashes.violations)
+    for log_rows, severity in ((violations, Severity.VIOLATION), (clashes.notes, Severity.NOTE)):
+        report_capped(
+            findings, (_clash_anomaly(facts, severity, row) for row in log_rows.tolist()), total=len(log_rows)
+        )
 
 
 def _without_wrong_acknowledgements(facts: Facts, rows: Int) -> Int:
@@ -239,7 +245,7 @@ def _reused_offset_excuse(facts: Facts) -> str:
 def report_copies(facts: Facts, findings: Findings) -> None:
     """Report messages that are stored twice in one queue, or at another offset than their acknowledgement named.
 
-    A duplicate that a retried send explains is only a note.
+    Both show as one message with several offsets (`copies`). A duplicate that a retried send explains is only a note.
     """
     copies = find_copies(facts)
     is_misplaced = _is_misplaced(facts, facts.logs.value[copies.violations])
@@ -281,9 +287,9 @@ def _copy_anomaly(facts: Facts, kind: str, severity: Severity, row: int) -> Anom
 
 def _wrong_offset_text(facts: Facts, queue: str, rows: Int) -> str:
     """Describe a message with two log rows: one that only its acknowledgement named, and one that readers observed."""
-    unobserved_first = rows[np.argsort(facts.logs.observed[rows])]
+    unobserved_first = rows[np.argsort(facts.logs.observed[rows])]  # False sorts before True
     acked_offset, read_offset = facts.logs.offset[unobserved_first]
-    offset_word = facts.history.meta.words.position
+    offset_word = facts.history.meta.words.position  # the system's own word for "offset"
     return f"was acknowledged at {offset_word} {acked_offset} of {queue}, and readers found it at {read_offset}"
 
 
@@ -341,17 +347,17 @@ def _wrong_queue_anomaly(facts: Facts, row: int, target: int) -> Anomaly:
 def report_lost_writes(facts: Facts, findings: Findings) -> None:
     """Report acknowledged messages that nobody ever read although readers went past their offsets.
 
-    Messages that retention may have deleted are exempt, and so are systems in which consuming removes a message.
+    After a weaker answer, such as a flush timeout, it is only a note. Systems that delete consumed messages are exempt.
     """
     if not len(facts.history.entries) or facts.history.meta.claims.consuming_removes:
         return
-    read_in_order = _entries_read_in_order(facts)
+    read_in_order = _deliveries_showing_progress(facts)  # a mask of the deliveries to sequential readers
     is_lost = _is_skipped_by_readers(facts, read_in_order)
     for kind, severity, rows in (
         ("lost-write", Severity.VIOLATION, np.flatnonzero(is_lost & facts.is_acknowledged_by_send)),
         ("lost-write-weak", Severity.NOTE, np.flatnonzero(is_lost & ~facts.is_acknowledged_by_send)),
     ):
-        for row in rows[:KEPT_PER_TYPE].tolist():
+        for row in rows[:KEPT_PER_TYPE].tolist():  # the first few in full; the rest are only counted
             findings.found(_lost_write_anomaly(facts, kind, severity, row, read_in_order))
         findings.count_beyond_kept(kind, severity, total=len(rows))
 
@@ -368,12 +374,12 @@ def _is_skipped_by_readers(facts: Facts, read_in_order: Mask) -> Mask:
     return has_offset & ~was_read & ~may_have_expired & _is_in_range_read(facts, read_in_order)
 
 
-def _entries_read_in_order(facts: Facts) -> Mask:
+def _deliveries_showing_progress(facts: Facts) -> Mask:
     """Mark the deliveries (`entries`) that show how far a reader has come in its queue.
 
     The read must be sequential, and the message must not have lost its offset in a failover.
     """
-    is_of_ordered_read = _is_ordered_read(facts)[facts.history.entries.read]
+    is_of_ordered_read = _is_ordered_read(facts)[facts.history.entries.read]  # `read`: the index of each one's read
     return is_of_ordered_read & keeps_offset(facts, facts.logs.row_by_entry)
 
 
@@ -437,14 +443,14 @@ def _lost_write_anomaly(facts: Facts, kind: str, severity: Severity, send: int, 
     sends = history.sends
     queue = int(sends.queue[send])
     offset = int(sends.offset[send])
-    # The evidence (`ops`) is the send, and the first read of a higher offset in the same queue, if any.
+    # The evidence is the send, and the first read of a higher offset in the same queue, if any.
     reads_beyond = history.entries.read[read_in_order & (history.entries.offset > offset)]
     reads_beyond = reads_beyond[history.reads.queue[reads_beyond] == queue]
-    ops = (*sends.events_of(send), *history.reads.returned[reads_beyond[:1]].tolist())
+    events = (*sends.events_of(send), *history.reads.returned[reads_beyond[:1]].tolist())
     value = value_text(history, int(sends.value[send]))
     queue_name = facts.queue_name(queue)
     text = (
         f"{value} was acknowledged at {history.meta.words.position} {offset} of {queue_name}; "
         "readers went beyond it and nobody ever saw it"
     )
-    return Anomaly(kind, severity, text, scope=queue_name, values=(value,), offsets=(offset,), ops=ops, core=ops)
+    return Anomaly(kind, severity, text, scope=queue_name, values=(value,), offsets=(offset,), ops=events, core=events)

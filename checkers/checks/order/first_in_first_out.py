@@ -112,9 +112,10 @@ def _report_decision(facts: Facts, findings: Findings, result: _JudgedStream) ->
         for witness in decision.witnesses:
             findings.found(_anomaly(facts, result, witness))
     # Only some violations come with a counter-example (witness). The others are just counted.
-    for anomaly, count in decision.counts.items():
-        reported = sum(witness.anomaly == anomaly for witness in decision.witnesses)
-        findings.more(CLASSES.get(anomaly, "order"), Severity.VIOLATION, count - reported)
+    for anomaly_name, count in decision.counts.items():
+        reported = sum(witness.anomaly == anomaly_name for witness in decision.witnesses)
+        # `CLASSES` translates the checker's name of an anomaly to this check's type of finding.
+        findings.more(CLASSES.get(anomaly_name, "order"), Severity.VIOLATION, count - reported)
     if decision.validity is Validity.UNKNOWN:
         reasons = "; ".join(decision.reasons)
         findings.doubt(f"{stream.queue_name} as {stream.consumer} read it could not be decided: {reasons}")
@@ -251,7 +252,8 @@ def _entries_of_reads(facts: Facts, reads: Int) -> tuple[Int, Int]:
 def _seeks_past_unread(facts: Facts, reads: Int) -> bool:
     """Tell whether a consumer skipped messages by a seek, or by starting in the middle of the queue.
 
-    For example, it read messages 0 to 4, made a seek, and got message 8 next.
+    For example, it read messages 0 to 4, made a seek, and got message 8 next. The first read counts as following a
+    seek.
     """
     lowest_ranks, highest_ranks = _rank_ranges(facts, reads)  # by read; a rank is a message's index in its queue
     has_messages = highest_ranks >= 0  # -1: an empty read
@@ -324,7 +326,7 @@ def _stream_of(facts: Facts, queue: int, consumer: str, reads: Int) -> Stream | 
         value=distinct_values,
         # Positions in the history, for the check of the order:
         begin=facts.history.reads.begin[first_begun_reads],
-        end=_certain_ends(facts.history, first_ended_reads),
+        end=_certain_ends(facts.history, first_ended_reads),  # NEVER for a read that did not succeed
         # Indices of the same events, for the report:
         asked=facts.history.reads.invoked[first_begun_reads].astype(np.int64),
         answered=facts.history.reads.returned[first_ended_reads].astype(np.int64),
@@ -362,8 +364,8 @@ def _delivered_values(facts: Facts, reads: Int) -> tuple[Int, Int]:
 
 
 def _was_discarded(facts: Facts, entries: Int) -> Mask:
-    """Mark the entries (messages that reads returned) that a failover has rightly discarded from their log."""
-    log_rows = facts.logs.row_by_entry[entries]
+    """Mark the delivered messages (`entries`) that lost their offset because a failover legally truncated the log."""
+    log_rows = facts.logs.row_by_entry[entries]  # each one's (queue, offset, message) in the logs; -1: none
     was_in_log: Mask = log_rows >= 0
     return was_in_log & ~keeps_offset(facts, log_rows)
 
@@ -373,6 +375,7 @@ def _judge_stream(facts: Facts, stream: Stream) -> _JudgedStream:
     without a full acknowledgement counts as never completed."""
     sends = facts.history.sends
     send_rows = _sends_to_queue(facts, stream)
+    # A retried send may have left a copy here, although it was acknowledged for another queue.
     is_acknowledged = facts.is_acknowledged_by_send[send_rows] & (facts.send_queue[send_rows] == stream.queue)
     send_ends = np.where(is_acknowledged, sends.end[send_rows], NEVER)
     # Each column has first the sends, and then the deliveries.
@@ -497,11 +500,11 @@ class _StreamOperations:
 def _anomaly(facts: Facts, result: _JudgedStream, witness: Witness) -> Anomaly:
     """Convert a counter-example of the linearizability checker to a finding, with its values and events."""
     operations = _StreamOperations(facts, result)
-    rows = [int(row) for row in witness.rows]
+    rows = [int(row) for row in witness.rows]  # the sends and deliveries that contradict FIFO order
     events = operations.distinct_events(rows)
     queue = result.stream.queue_name
     return Anomaly(
-        type=CLASSES.get(witness.anomaly, "order"),
+        type=CLASSES.get(witness.anomaly, "order"),  # "fresh" (delivered before any send) or "order"
         severity=Severity.VIOLATION,
         text=f"in {queue}, {_anomaly_text(operations, witness, rows)}",
         scope=queue,

@@ -47,14 +47,14 @@ def _judge_group(facts: Facts, group: str, findings: Findings) -> None:
 
 
 def _first_handling_by_value(history: History, group: str) -> dict[int, _Handling]:
-    """Return by message number (value) when a consumer group first handled the message.
+    """Return {message number: its first successful handler call} for a consumer group.
 
-    Each item is (index among all of the group's handlings, message number, index of the event).
+    A call is (its index among the group's calls, message number, index of its event), so calls sort by their order.
     """
-    handlings = occurrences(history, group, HANDLE)
-    values, ranks = np.unique(handlings.value, return_index=True)
-    firsts = zip(ranks.tolist(), values.tolist(), handlings.event[ranks].tolist(), strict=True)
-    return dict(zip(values.tolist(), firsts, strict=True))
+    calls = occurrences(history, group, HANDLE)  # parallel arrays: message number (`value`) and `event`
+    messages, first_indices = np.unique(calls.value, return_index=True)
+    first_calls = zip(first_indices.tolist(), messages.tolist(), calls.event[first_indices].tolist(), strict=True)
+    return dict(zip(messages.tolist(), first_calls, strict=True))
 
 
 def _overtaking_anomaly(history: History, group: str, newer: _Handling, older: _Handling) -> Anomaly:

@@ -35,10 +35,10 @@ BUDGET: Final = Budget(wall_ms=None, memory_mb=500, nodes=1_000_000)
 
 
 def check_set(facts: Facts) -> Record:
-    """Check that no read of a set has elements that nobody added, and that each node's last read lacks none.
+    """Check that reads of a set return only added elements, and that each node's last read has all acknowledged ones.
 
-    Each read and its `add` operations form a small history, which the linearizability checker tests against its model
-    "set". Without a successful read the check is undecided.
+    The linearizability checker tests each read separately, together with the adds of the elements concerned. Without a
+    successful read the check is undecided.
     """
     findings = Findings(SET_KEEPS_ELEMENTS.name, SET_KEEPS_ELEMENTS.title)
     reads = sorted(_operations(facts, SET_READ), key=lambda read: read.invoked)
@@ -58,10 +58,10 @@ def _adds_by_element(facts: Facts) -> dict[Any, list[Operation]]:
 def _histories_of_reads(
     reads: list[Operation], adds: dict[Any, list[Operation]], findings: Findings
 ) -> list[Operation]:
-    """Return the input for the set checker: each read with the adds of its elements, under a separate key per read.
+    """Return the input for the set checker: for each read, a small history of that read and the adds of its elements.
 
-    A node's last read must be complete. So it also gets the earlier acknowledged adds that it lacks, which the checker
-    then finds to be lost. If it lacks later ones, `findings` becomes undecided.
+    A node's last read must be complete, so its history also gets all adds that were acknowledged before it began. If it
+    lacks an element that was acknowledged after that, `findings` becomes undecided.
     """
     last_read_by_node = {read.node: read for read in reads if read.outcome == "ok"}
     operations: list[Operation] = []
@@ -69,7 +69,7 @@ def _histories_of_reads(
         elements_to_check = {canonical(element) for element in read.result}
         if last_read_by_node.get(read.node) is read:
             absent = {element: adds[element] for element in adds if element not in elements_to_check}
-            elements_to_check |= _judge_absent_elements(read, absent, findings)
+            elements_to_check |= _find_lost_and_doubt_late(read, absent, findings)
         operations += _history_of_one_read(read, elements_to_check, adds)
     return operations
 
@@ -77,16 +77,19 @@ def _histories_of_reads(
 def _history_of_one_read(
     read: Operation, elements: set[Any], adds_by_element: dict[Any, list[Operation]]
 ) -> list[Operation]:
-    """Return copies of a read and of the adds of `elements` under a new key, so that they are judged as one set."""
+    """Return copies of a read of a set, and of the adds of the `elements` to compare it with, under a new key.
+
+    The checker treats each key as a separate set, so this read is judged apart from all others.
+    """
     key = f"line {read.invoked_line}"  # its line in the history identifies the read
-    # What a read returned was in the set, even if the read did not complete. So it is judged as successful.
+    # Even a partial result shows elements that were in the set, so the read is judged as successful.
     operations = [replace(read, outcome="ok", key=key)]
     for element in elements:
         operations += [replace(add, key=key) for add in adds_by_element.get(element, ())]
     return operations
 
 
-def _judge_absent_elements(last_read: Operation, absent: dict[Any, list[Operation]], findings: Findings) -> set[Any]:
+def _find_lost_and_doubt_late(last_read: Operation, absent: dict[Any, list[Operation]], findings: Findings) -> set[Any]:
     """Return the lost elements of a set: they were acknowledged before the last read began, and the read lacks them.
 
     `absent` has the adds of each element that the read lacks. One that was acknowledged later makes the check
@@ -104,7 +107,7 @@ def _first_acknowledged(adds: Sequence[Operation]) -> int:
 
 
 def check_set_full(facts: Facts) -> Record:
-    """Check that once an element is known to be in the set, all reads from some read on have it."""
+    """Check that no element disappears from a set for good once it is known to be there, as Jepsen's set-full does."""
     findings = Findings(SET_ELEMENTS_STAY.name, SET_ELEMENTS_STAY.title)
     return _judge(findings, [*_operations(facts, "add"), *_operations(facts, SET_READ)], "set-full")
 

@@ -72,7 +72,8 @@ def _completed_and_appends_per_queue(ops: Ranged) -> Iterator[tuple[Int, Int]]:
     `ops` is a table of appends and reads. A queue is skipped if either array would be empty.
     """
     completed_by_queue = _rows_by_queue(ops, np.flatnonzero(ops.end < NEVER))  # NEVER: no known end
-    is_append = ops.hi < _UNBOUNDED  # only appends have an upper bound (`hi`) on the log's length
+    # A read may lag behind, so only an append puts an upper bound (`hi`) on the log's size.
+    is_append = ops.hi < _UNBOUNDED
     for queue, appends in _rows_by_queue(ops, np.flatnonzero(is_append)).items():
         completed = completed_by_queue.get(queue)
         if completed is not None:
@@ -111,17 +112,17 @@ def _last_value_before(instants: Int, *, times: Int, values: Int) -> Int:
     return np.where(last >= 0, values[last], -1)
 
 
-def _state_while_appending(offsets: Int) -> Int:
+def _log_size_during_append(offsets: Int) -> Int:
     """Return the size of a log during the append at each offset, in half messages: 6 before offset 3, 7 during it."""
     return 2 * offsets + 1
 
 
-def _state_after_appending(offsets: Int) -> Int:
+def _log_size_after_append(offsets: Int) -> Int:
     """Return the size of a log after the append at each offset, in half messages: 7 during offset 3, 8 after it."""
-    return _state_while_appending(offsets) + 1
+    return _log_size_during_append(offsets) + 1
 
 
-def _kept_rows_with_sends(facts: Facts) -> tuple[Int, Int]:
+def _stored_messages_and_sends(facts: Facts) -> tuple[Int, Int]:
     """Return two parallel arrays: the rows of the stored messages in `facts.logs`, and the rows of their sends.
 
     Messages are left out if a failover discarded them, if they are unreadable, or if their send is unknown.
@@ -136,13 +137,13 @@ def _kept_rows_with_sends(facts: Facts) -> tuple[Int, Int]:
 def _appends_with_log_bounds(facts: Facts) -> Ranged:
     """Return a table with an append for each stored message: when its send ran, and how long the log was at its write.
 
-    A copy without an acknowledgement may have been written at any later time, so its append never ends.
+    An unacknowledged message may have been written at any later time, so its append never ends.
     """
     sends = facts.history.sends
-    log_rows, send_rows = _kept_rows_with_sends(facts)  # parallel: each stored message and its send
+    log_rows, send_rows = _stored_messages_and_sends(facts)  # parallel: each stored message and its send
     is_acknowledged = _is_acknowledged_copy(facts, log_rows, send_rows)
     offsets = facts.logs.offset[log_rows]
-    log_size = _state_while_appending(offsets)  # exact, so it is both the lower (`lo`) and the upper bound (`hi`)
+    log_size = _log_size_during_append(offsets)  # exact, so it is both the lower (`lo`) and the upper bound (`hi`)
     return Ranged(
         queue=facts.logs.queue[log_rows].astype(np.int64),
         begin=sends.begin[send_rows],
@@ -170,7 +171,7 @@ def _is_acknowledged_copy(facts: Facts, log_rows: Int, send_rows: Int) -> Mask:
     return is_acknowledged
 
 
-def _highest_kept_offsets(facts: Facts) -> Int:
+def _highest_untruncated_offsets(facts: Facts) -> Int:
     """Return for each read the highest offset that it returned and that no failover can have discarded, or -1."""
     entries = facts.history.entries
     kept = _certainly_kept_entries(facts)
@@ -186,21 +187,23 @@ def _certainly_kept_entries(facts: Facts) -> Int:
     """
     log_rows = facts.logs.row_by_entry  # the (queue, offset, message) of each delivery, as a row of the logs
     kept: Int = np.flatnonzero(keeps_offset(facts, log_rows))
-    may_be_discarded = _may_be_discarded_copies(facts, log_rows[kept], read_rows=facts.history.entries.read[kept])
+    may_be_discarded = _may_be_truncated_and_rewritten(
+        facts, log_rows[kept], read_rows=facts.history.entries.read[kept]
+    )
     return kept[~may_be_discarded]
 
 
-def _may_be_discarded_copies(facts: Facts, rows: Int, read_rows: Int) -> Mask:
+def _may_be_truncated_and_rewritten(facts: Facts, log_rows: Int, read_rows: Int) -> Mask:
     """Mark the messages that may have been read, truncated by a failover, and stored at the same offset by a retry.
 
-    The arrays are parallel: the read `read_rows[i]` returned the message in the log row `rows[i]`.
+    The arrays are parallel: the read `read_rows[i]` returned the message in the log row `log_rows[i]`.
     """
     logs = facts.logs
     if facts.history.meta.claims.abilities.reads_committed or logs.keeps_offset_by_row.all():
-        return np.zeros(len(rows), dtype=bool)  # readers see only committed messages, or nothing was truncated
-    first_discarded_offset = _lowest_discarded_offsets(facts)[logs.queue[rows]]
-    is_in_truncated_tail: Mask = logs.offset[rows] > first_discarded_offset
-    return is_in_truncated_tail & _may_be_resent_after(facts, logs.value[rows], read_rows)
+        return np.zeros(len(log_rows), dtype=bool)  # readers see only committed messages, or nothing was truncated
+    first_discarded_offset = _lowest_discarded_offsets(facts)[logs.queue[log_rows]]
+    is_in_truncated_tail: Mask = logs.offset[log_rows] > first_discarded_offset
+    return is_in_truncated_tail & _may_be_resent_after(facts, logs.value[log_rows], read_rows)
 
 
 def _may_be_resent_after(facts: Facts, values: Int, read_rows: Int) -> Mask:
@@ -218,7 +221,10 @@ def _may_be_resent_after(facts: Facts, values: Int, read_rows: Int) -> Mask:
 
 
 def _lowest_discarded_offsets(facts: Facts) -> Int:
-    """Return for each queue the lowest offset whose message a failover has rightly discarded, or NEVER."""
+    """Return for each queue the lowest offset that a failover legally truncated, or a huge number (NEVER) if none.
+
+    `logs` has a row for each (queue, offset, message) ever seen. A truncated message does not keep its offset.
+    """
     logs = facts.logs
     lowest = np.full(int(logs.queue.max()) + 1, NEVER, dtype=np.int64)
     is_in_truncated_queue = logs.may_be_truncated_by_queue[logs.queue]
@@ -233,13 +239,13 @@ def _reads(facts: Facts) -> Ranged:
     A read of offset n proves at least n + 1 messages. It sets no upper limit, since reads may lag behind.
     """
     reads = facts.history.reads
-    highest = _highest_kept_offsets(facts)  # an offset for each read; -1: none
+    highest = _highest_untruncated_offsets(facts)  # an offset for each read; -1: none
     rows = np.flatnonzero((highest >= 0) & (reads.kind != HANDLE))  # the call of a handler does not read the log
     return Ranged(
         queue=reads.queue[rows].astype(np.int64),
         begin=reads.begin[rows],
         end=reads.end[rows],
-        lo=_state_after_appending(highest[rows]),
+        lo=_log_size_after_append(highest[rows]),
         hi=np.full(len(rows), _UNBOUNDED, dtype=np.int64),
         event=reads.invoked[rows].astype(np.int64),
         offset=highest[rows],
@@ -312,11 +318,14 @@ def _report_inversions(facts: Facts, findings: Findings, ops: Ranged) -> None:
 
 
 def _record_coverage(facts: Facts, findings: Findings) -> None:
-    """Record the share of queues that could be judged, and that of acknowledgements that named an offset."""
+    """Record the share of queues that could be judged, and that of acknowledgements that named an offset.
+
+    Each queue that could not be judged already has one finding "unreliable-offsets".
+    """
     if queue_count := len(np.unique(facts.logs.queue)):
         findings.coverage["queues"] = 1 - findings.count(Severity.UNDECIDED, "unreliable-offsets") / queue_count
     if acknowledged_count := int(np.count_nonzero(facts.is_acknowledged_by_send)):
-        has_offset = facts.is_acknowledged_by_send & (facts.logs.row_by_send >= 0)
+        has_offset = facts.is_acknowledged_by_send & (facts.logs.row_by_send >= 0)  # -1: the answer named no offset
         findings.coverage["promised messages"] = int(np.count_nonzero(has_offset)) / acknowledged_count
 
 

@@ -118,7 +118,7 @@ def _check_linearizability(calls: Sequence[Call], model: Any, findings: Findings
     `model` is the name of a built-in model, or a user's own object. Returns None if it does not fit the calls, or if
     the user's model raises an exception.
     """
-    budget = _budget(calls, model)
+    budget = _budget(calls, model)  # limits the checker's search
     try:
         with garbage_collection_paused():  # for speed: this makes many objects, and no cycles
             converted = model_operations(calls, model if isinstance(model, str) else None)
@@ -214,10 +214,10 @@ def _doubt_unread_keys(facts: Facts, calls: Sequence[Call], traits: ModelTraits,
 
 
 def _unread_keys(facts: Facts, calls: Sequence[Call], traits: ModelTraits) -> set[Any]:
-    """Return the written keys that were never read back.
+    """Return the written keys whose stored state no answer shows.
 
-    If the workload names its read operations (`traits.reads`), a key needs a read after all writes and faults. If not,
-    every successful call counts as a write, and any answer that reveals the state (as of a compare-and-set) will do.
+    If the workload names its read operations (`traits.reads`), a key needs a read after all writes and faults.
+    Otherwise any answer that depends on the state is enough, such as that of a compare-and-set.
     """
     writes = [call for call in calls if call.kind == OK and call.f not in traits.reads]  # `f` is the operation's name
     written_keys = {call.key for call in writes}

@@ -41,17 +41,18 @@ def _has_messages(reads: Reads) -> Mask:
     return reads.stop > reads.start
 
 
-def _follows_removal(facts: Facts, entries: Int, gap_starts: Int) -> Mask:
-    """Mark the entries (messages that reads returned) that follow a gap which a retention limit or an operator's
-    command explains: its last message may have been removed by then, and no other is known to have been there.
+def _is_gap_deleted(facts: Facts, entries: Int, gap_starts: Int) -> Mask:
+    """Mark the gaps in what readers got that retention or an operator's command explains.
 
-    `gap_starts` has the first log row of each gap, which is in the entry's queue; -1 if there is no gap.
+    A gap's last message must possibly have been deleted by the time of the read, and none of the others certainly
+    present. Gap i runs from the log row `gap_starts[i]` (-1: no gap) to the delivered message `entries[i]`.
     """
     if not _may_remove_messages(facts) or not len(facts.logs.value):
         return np.zeros(len(entries), dtype=bool)
     gap_stops = facts.logs.row_by_entry[entries]
     read_ns = read_times_ns(facts.history, entries)
     last_values = np.where(gap_starts >= 0, _values_of_previous_rows(facts, gap_stops), -1)
+    # `perhaps_gone` has for each message the earliest time at which it may have been deleted.
     is_explained: Mask = (last_values >= 0) & (facts.retention.perhaps_gone[last_values] <= read_ns)
     groups = facts.history.reads.group[facts.history.entries.read[entries]]
     for group in np.unique(groups[is_explained]).tolist():
@@ -88,15 +89,14 @@ def _values_of_previous_rows(facts: Facts, log_rows: Int) -> Int:
     return np.where(log_rows > 0, facts.logs.value[np.maximum(log_rows - 1, 0)], -1)
 
 
-def _follows_consumed(facts: Facts, entries: Int) -> Mask:
-    """Mark the gaps in batches that consumers explain: they received, and so removed, every message of the gap.
+def _is_gap_consumed(facts: Facts, after_gap: Int) -> Mask:
+    """Mark the gaps in polled batches whose messages were all consumed, in a system that deletes consumed messages.
 
-    `history.entries` has a row for each delivered message, and `entries` are the rows just after the gaps. Nothing is
-    marked in a system that keeps consumed messages.
+    `after_gap` has the index of the delivered message that follows each gap, such as offset 7 in the batch [3, 4, 7].
     """
     if not facts.history.meta.claims.consuming_removes:
-        return np.zeros(len(entries), dtype=bool)
-    return _are_all_marked_between(facts, _is_consumed_by_row(facts), earlier=entries - 1, later=entries)
+        return np.zeros(len(after_gap), dtype=bool)
+    return _is_whole_gap_skippable(facts, _is_consumed_by_row(facts), earlier=after_gap - 1, later=after_gap)
 
 
 def _is_consumed_by_row(facts: Facts) -> Mask:
@@ -106,20 +106,20 @@ def _is_consumed_by_row(facts: Facts) -> Mask:
     return np.isin(facts.logs.value, history.entries.value[is_read_by_group])
 
 
-def _are_all_marked_between(facts: Facts, is_marked_by_row: Mask, *, earlier: Int, later: Int) -> Mask:
-    """Tell for each pair of delivered messages (`earlier[i]`, `later[i]`) whether all log rows between them are marked.
+def _is_whole_gap_skippable(facts: Facts, is_skippable_by_row: Mask, *, earlier: Int, later: Int) -> Mask:
+    """Tell for each gap between two delivered messages (`earlier[i]`, `later[i]`) whether all of it may be skipped.
 
-    The log is sorted by queue and offset, so a running count of unmarked rows must not grow across the gap. Rows that a
-    failover discarded do not count.
+    The log has a row for each message, sorted by queue and offset. A row is required if it is not skippable and no
+    failover discarded it. The running count of required rows must not grow across the gap.
     """
-    unmarked_so_far = np.cumsum(facts.logs.keeps_offset_by_row & ~is_marked_by_row)
+    required_so_far = np.cumsum(facts.logs.keeps_offset_by_row & ~is_skippable_by_row)
     row_before_gap = facts.logs.row_by_entry[earlier]
     last_row_of_gap = facts.logs.row_by_entry[later] - 1
-    has_no_unmarked: Mask = unmarked_so_far[last_row_of_gap] == unmarked_so_far[row_before_gap]
-    return has_no_unmarked
+    has_no_required: Mask = required_so_far[last_row_of_gap] == required_so_far[row_before_gap]
+    return has_no_required
 
 
-def _has_only_filtered_between(facts: Facts, earlier: Int, later: Int) -> Mask:
+def _is_gap_filtered_out(facts: Facts, earlier: Int, later: Int) -> Mask:
     """Mark the gaps that a consumer group's filter explains, since it rejects every message in the gap.
 
     Gap i lies between the delivered messages `earlier[i]` and `later[i]`, which are rows of `history.entries`.
@@ -128,9 +128,9 @@ def _has_only_filtered_between(facts: Facts, earlier: Int, later: Int) -> Mask:
     is_explained = np.zeros(len(later), dtype=bool)
     if not history.meta.traits.routes:  # no group has a filter
         return is_explained
-    group_by_gap = history.reads.group[history.entries.read[later]]
+    group_by_gap = history.reads.group[history.entries.read[later]]  # the group whose read has the gap
     for number, name in enumerate(history.groups):
-        all_rejected = _are_all_marked_between(facts, _is_rejected_by_filter(facts, name), earlier=earlier, later=later)
+        all_rejected = _is_whole_gap_skippable(facts, _is_rejected_by_filter(facts, name), earlier=earlier, later=later)
         is_explained |= all_rejected & (group_by_gap == number)
     return is_explained
 
@@ -161,7 +161,7 @@ def _indices_largest_first(marked: Mask, distances: Int) -> Int:
     return indices[np.argsort(-np.abs(distances[indices]), kind="stable")]
 
 
-def _indices_by_severity(facts: Facts, wrong_reads: Int) -> list[tuple[Severity, Int]]:
+def _split_violations_and_notes(facts: Facts, wrong_reads: Int) -> list[tuple[Severity, Int]]:
     """Divide the indices of `wrong_reads` into violations and notes. A jump of a subscribing consumer is only a note,
     since a rebalance may have moved its position."""
     is_subscribed = facts.history.reads.mode[wrong_reads] == MODE_SUBSCRIBE
@@ -169,28 +169,32 @@ def _indices_by_severity(facts: Facts, wrong_reads: Int) -> list[tuple[Severity,
 
 
 def report_inside_polls(facts: Facts, findings: Findings) -> None:
-    """Report neighbours in one batch that skip messages, go backwards, or have unused offsets between them."""
+    """Report consecutive messages of one polled batch that skip messages, go backwards, or leave offsets unused.
+
+    Offset 4 followed by 7 is a skip if the queue has a message at 5 or 6, and a hole if not. "int-" means inside a
+    batch.
+    """
     entries = facts.history.entries
     if len(entries) < 2:
         return
     offset_step = np.diff(entries.offset)
-    skips, goes_back, has_hole = _wrong_steps_in_batches(facts, offset_step)
+    skips, goes_back, has_hole = _order_errors_in_batches(facts, offset_step)
     for kind, is_wrong, description in (
         ("int-poll-skip", skips, "skips messages that stand between them"),
         ("int-nonmonotonic-poll", goes_back, "goes backwards"),
         ("hole", has_hole, "leaves offsets between them that nobody ever saw filled"),
     ):
         wrong = _indices_largest_first(is_wrong, offset_step)
-        for entry in wrong[:KEPT_PER_TYPE].tolist():
+        for entry in wrong[:KEPT_PER_TYPE].tolist():  # the worst few in full; the rest are only counted
             findings.found(_batch_anomaly(facts, kind, description, entry))
         findings.count_beyond_kept(kind, Severity.VIOLATION, total=len(wrong))
 
 
-def _wrong_steps_in_batches(facts: Facts, offset_step: Int) -> tuple[Mask, Mask, Mask]:
+def _order_errors_in_batches(facts: Facts, offset_step: Int) -> tuple[Mask, Mask, Mask]:
     """Compare each message of a polled batch with the next one, and return the masks (skips, goes back, has a hole).
 
-    Offsets 4 and 7 have an `offset_step` of 3. That is a skip if the queue has a message at 5 or 6. If it has none, the
-    two are 1 message apart, with a hole between them.
+    Offsets 4 and 7 (an `offset_step` of 3) are a skip if the queue has a message at 5 or 6. Otherwise they are a hole,
+    which is wrong only in a system that uses every offset.
     """
     messages_apart, must_be_adjacent = _distances_in_batches(facts)
     # Skipping deleted messages is allowed.
@@ -205,12 +209,12 @@ def _distances_in_batches(facts: Facts) -> tuple[Int, Mask]:
     """Compare each delivered message (entry) with the next one, and return two arrays over these pairs.
 
     The first has their distance in the queue, in messages (1 for neighbours). The second marks the pairs that must be
-    neighbours, because they came in one batch that may have no gaps.
+    neighbours, because they came in one batch that must be gapless.
     """
-    index_in_queue = ranks_of(facts, facts.logs.row_by_entry)
+    index_in_queue = ranks_of(facts, facts.logs.row_by_entry)  # by entry; -1 if unknown
     is_known = index_in_queue >= 0
     are_both_known = is_known[:-1] & is_known[1:]
-    return np.diff(index_in_queue), _must_precede_next(facts) & are_both_known
+    return np.diff(index_in_queue), _shares_gapless_batch_with_next(facts) & are_both_known
 
 
 def _without_excused_skips(facts: Facts, is_before_gap: Mask) -> Mask:
@@ -221,11 +225,11 @@ def _without_excused_skips(facts: Facts, is_before_gap: Mask) -> Mask:
     before_gap = np.flatnonzero(is_before_gap)
     after_gap = before_gap + 1
     gap_starts = facts.logs.row_by_entry[before_gap] + 1
-    is_excused = _follows_removal(facts, after_gap, gap_starts) | _follows_consumed(facts, after_gap)
+    is_excused = _is_gap_deleted(facts, after_gap, gap_starts) | _is_gap_consumed(facts, after_gap)
     return mask_of(before_gap[~is_excused], len(is_before_gap))
 
 
-def _must_precede_next(facts: Facts) -> Mask:
+def _shares_gapless_batch_with_next(facts: Facts) -> Mask:
     """Mark the pairs of delivered messages (entries i and i + 1) that must be neighbours in their queue.
 
     They must if one read returned both, and that read is not allowed to skip messages.
@@ -262,26 +266,32 @@ def _batch_anomaly(facts: Facts, kind: str, description: str, entry: int) -> Ano
 
 
 def report_between_polls(facts: Facts, findings: Findings) -> None:
-    """Report polls that skip messages or go backwards, compared with the process's previous poll of that queue."""
+    """Report polls that skip messages or go backwards, compared with the process's previous poll of that queue.
+
+    Queues that hold duplicates by design, such as retry queues, are not checked.
+    """
     reads = facts.history.reads
     polls = np.flatnonzero((reads.kind == POLL) & ~facts.logs.holds_duplicates_by_queue[reads.queue])
     if not len(polls):
         return
-    previous, current = _consecutive_polls(facts, polls)
-    distances, skips, goes_back = _compare_consecutive_polls(facts, previous, current)
+    earlier_polls, later_polls = _consecutive_polls(facts, polls)
+    distances, skips, goes_back = _compare_consecutive_polls(facts, earlier_polls, later_polls)
     for kind, is_wrong in (("poll-skip", skips), ("nonmonotonic-poll", goes_back)):
-        wrong = _indices_largest_first(is_wrong, distances)
-        _report_jumps(facts, findings, kind, previous[wrong], current[wrong])
+        wrong_pairs = _indices_largest_first(is_wrong, distances)
+        _report_jumps(facts, findings, kind, earlier_polls[wrong_pairs], later_polls[wrong_pairs])
 
 
 def _report_jumps(facts: Facts, findings: Findings, kind: str, previous: Int, current: Int) -> None:
     """Report polls that did not continue where the consumer's previous poll had ended.
 
-    `previous[i]` and `current[i]` are one such pair of polls, as rows of `history.reads`.
+    `previous[i]` and `current[i]` are one such pair of polls, as rows of `history.reads`. For a subscribing consumer it
+    is only a note, since a rebalance may have moved its position.
     """
-    for severity, pairs in _indices_by_severity(facts, current):
-        anomalies = (_jump_anomaly(facts, kind, severity, int(previous[pair]), int(current[pair])) for pair in pairs)
-        report_capped(findings, anomalies, total=len(pairs))
+    for severity, indices in _split_violations_and_notes(facts, current):
+        anomalies = (
+            _jump_anomaly(facts, kind, severity, int(previous[index]), int(current[index])) for index in indices
+        )
+        report_capped(findings, anomalies, total=len(indices))
 
 
 def _compare_consecutive_polls(facts: Facts, previous: Int, current: Int) -> tuple[Int, Mask, Mask]:
@@ -298,8 +308,8 @@ def _compare_consecutive_polls(facts: Facts, previous: Int, current: Int) -> tup
     distance = index_in_queue[first_entry] - index_in_queue[last_entry]
     has_gap = are_both_known & (distance > 1)
     gap_starts = np.where(has_gap, facts.logs.row_by_entry[last_entry] + 1, -1)
-    is_filtered = _has_only_filtered_between(facts, last_entry, first_entry)
-    skips = has_gap & ~is_filtered & ~_follows_removal(facts, first_entry, gap_starts)
+    is_filtered = _is_gap_filtered_out(facts, last_entry, first_entry)
+    skips = has_gap & ~is_filtered & ~_is_gap_deleted(facts, first_entry, gap_starts)
     goes_back = are_both_known & (distance < 1)
     return distance, skips, goes_back
 
@@ -315,38 +325,42 @@ def _consecutive_polls(facts: Facts, polls: Int) -> tuple[Int, Int]:
     has_messages = _has_messages(reads)[polls]
     # For each poll, two indices into the sorted `polls`: the last success before it (-1: none), and the last reset up
     # to it. The first poll of each process and queue counts as a reset, so no pair crosses that border.
-    previous_success = _previous_marked_index(has_messages & (reads.type[polls] == OK))
-    last_reset = _last_marked_index(_resets_position(reads, polls))
+    previous_success = _last_true_before(has_messages & (reads.type[polls] == OK))
+    last_reset = _last_true_at_or_before(_is_first_or_after_seek(reads, polls))
     is_paired = has_messages & (previous_success >= last_reset)
     return polls[previous_success[is_paired]], polls[is_paired]
 
 
-def _resets_position(reads: Reads, polls: Int) -> Mask:
+def _is_first_or_after_seek(reads: Reads, polls: Int) -> Mask:
     """Given polls sorted by process and queue, mark the first of each process and queue, and those after a seek."""
+    # One element for each poll but the first: it has the process and the queue of the poll before it.
     is_same_reader = equals_next(reads.process[polls]) & equals_next(reads.queue[polls])
     is_first_of_reader: Mask = np.concatenate([[True], ~is_same_reader])
-    follows_seek: Mask = reads.clear[polls] == 1
+    follows_seek: Mask = reads.clear[polls] == 1  # `clear`: the consumer's position was reset
     return is_first_of_reader | follows_seek
 
 
-def _previous_marked_index(marked: Mask) -> Int:
+def _last_true_before(marked: Mask) -> Int:
     """Return for each element the index of the last True before it, or -1: [False, True, True] gives [-1, -1, 1]."""
-    return np.concatenate([[-1], _last_marked_index(marked)[:-1]])
+    return np.concatenate([[-1], _last_true_at_or_before(marked)[:-1]])
 
 
-def _last_marked_index(marked: Mask) -> Int:
+def _last_true_at_or_before(marked: Mask) -> Int:
     """Return for each element the index of the last True up to it, or -1: [False, True, False] gives [-1, 1, 1]."""
     return np.maximum.accumulate(np.where(marked, np.arange(len(marked)), -1))
 
 
-def _jump_anomaly(facts: Facts, kind: str, severity: Severity, previous_poll: int, current: int) -> Anomaly:
-    """Return the finding for a consumer that skipped messages or went back between two consecutive polls."""
+def _jump_anomaly(facts: Facts, kind: str, severity: Severity, previous_poll: int, poll: int) -> Anomaly:
+    """Return the finding for a consumer that skipped messages or went back between two consecutive polls.
+
+    `previous_poll` and `poll` are rows of `history.reads`.
+    """
     history = facts.history
     reads = history.reads
     entry_before = int(reads.stop[previous_poll]) - 1  # a poll returned the rows `start:stop` of `history.entries`
-    entry_after = int(reads.start[current])
+    entry_after = int(reads.start[poll])
     offsets = (int(history.entries.offset[entry_before]), int(history.entries.offset[entry_after]))
-    queue = int(reads.queue[current])
+    queue = int(reads.queue[poll])
     name = facts.queue_name(queue)
     skipped = _values_between(facts, queue, *offsets)  # empty if it went back
     values = tuple(value_text(history, value) for value in skipped[:8].tolist())  # a few examples
@@ -355,11 +369,11 @@ def _jump_anomaly(facts: Facts, kind: str, severity: Severity, previous_poll: in
     else:
         description = "going backwards"
     text = (
-        f"process {int(reads.process[current])} read {name} up to {_entry_text(facts, entry_before)} and then went on "
+        f"process {int(reads.process[poll])} read {name} up to {_entry_text(facts, entry_before)} and then went on "
         f"with {_entry_text(facts, entry_after)}, {description}"
     )
-    ops = _read_events(facts, previous_poll) + _read_events(facts, current)
-    return Anomaly(kind, severity, text, scope=name, values=values, offsets=offsets, ops=ops, core=ops)
+    events = _read_events(facts, previous_poll) + _read_events(facts, poll)
+    return Anomaly(kind, severity, text, scope=name, values=values, offsets=offsets, ops=events, core=events)
 
 
 def _values_between(facts: Facts, queue: int, after: int, before: int) -> Int:
@@ -375,6 +389,7 @@ def report_requested_offsets(facts: Facts, findings: Findings) -> None:
     read_rows = _gapless_reads_from_offset(facts)
     if not len(read_rows):
         return
+    # By read: its first skipped message (-1: none), and whether it began too high or too low.
     skipped_log_rows, skips, goes_back = _compare_with_requested_offsets(facts, read_rows)
     _report_wrong_starts(facts, findings, "poll-skip", read_rows[skips], skipped_log_rows[skips])
     _report_wrong_starts(facts, findings, "nonmonotonic-poll", read_rows[goes_back], skipped_log_rows[goes_back])
@@ -397,7 +412,7 @@ def _compare_with_requested_offsets(facts: Facts, read_rows: Int) -> tuple[Int, 
 
 def _report_wrong_starts(facts: Facts, findings: Findings, kind: str, read_rows: Int, skipped_log_rows: Int) -> None:
     """Report reads that did not begin at their requested offset, each with the first log row that it skipped."""
-    for severity, indices in _indices_by_severity(facts, read_rows):
+    for severity, indices in _split_violations_and_notes(facts, read_rows):
         pairs = zip(read_rows[indices].tolist(), skipped_log_rows[indices].tolist(), strict=True)
         anomalies = (_wrong_start_anomaly(facts, kind, severity, read, skipped) for read, skipped in pairs)
         report_capped(findings, anomalies, total=len(indices))
@@ -406,16 +421,16 @@ def _report_wrong_starts(facts: Facts, findings: Findings, kind: str, read_rows:
 def _is_skip_allowed(facts: Facts, first_entries: Int, gap_starts: Int) -> Mask:
     """Mark the reads that were allowed to skip messages before their first one (`first_entries`).
 
-    Retention may have deleted the skipped messages. Or they did not exist yet: an old leader left offset 5 unused and
-    served 6, and its successor discarded 6 and wrote 5.
+    Retention may have deleted the skipped messages. Or, where offsets may stay unused, they may not have existed yet: a
+    new leader discarded the read's first message, and then wrote to the unused offsets below it.
     """
-    follows_removal = _follows_removal(facts, first_entries, gap_starts)
+    is_gap_deleted = _is_gap_deleted(facts, first_entries, gap_starts)
     uses_every_offset = facts.history.meta.abilities.dense_positions
     if uses_every_offset:
-        return follows_removal
+        return is_gap_deleted
     # A discarded message has no index (rank) in its queue.
-    was_discarded = ranks_of(facts, facts.logs.row_by_entry[first_entries]) < 0
-    return follows_removal | was_discarded
+    was_first_discarded = ranks_of(facts, facts.logs.row_by_entry[first_entries]) < 0
+    return is_gap_deleted | was_first_discarded
 
 
 def _gapless_reads_from_offset(facts: Facts) -> Int:
@@ -423,6 +438,7 @@ def _gapless_reads_from_offset(facts: Facts) -> Int:
     reads = facts.history.reads
     is_read_or_poll = (reads.kind == POLL) | (reads.kind == READ)
     has_messages = (reads.type == OK) & _has_messages(reads)
+    # Reads with a filter, for example, may have gaps. Retry queues and the like are not checked.
     must_not_skip = (reads.gaps_allowed == 0) & ~facts.logs.holds_duplicates_by_queue[reads.queue]
     return np.flatnonzero(is_read_or_poll & (reads.requested_offset >= 0) & has_messages & must_not_skip)
 
@@ -477,9 +493,8 @@ def report_send_order(facts: Facts, findings: Findings) -> None:
     """
     if not len(facts.history.sends) or _gets_offsets_later(facts):
         return
-    queue_by_send, rank_by_send = _queue_and_rank_by_send(
-        facts
-    )  # a rank is the message's index in its queue; -1: unknown
+    # A rank is the message's index in its queue, or -1 if that is unknown.
+    queue_by_send, rank_by_send = _queue_and_rank_by_send(facts)
     earlier_sends, later_sends = _consecutive_sends(facts, queue_by_send, is_stored=rank_by_send >= 0)
     for kind, severity, is_wrong_by_pair in _misordered_pairs(facts, earlier_sends, later_sends, rank_by_send):
         pairs = zip(earlier_sends[is_wrong_by_pair].tolist(), later_sends[is_wrong_by_pair].tolist(), strict=True)
@@ -514,12 +529,15 @@ def _misordered_pairs(facts: Facts, earlier: Int, later: Int, rank: Int) -> Iter
 
 
 def _queue_and_rank_by_send(facts: Facts) -> tuple[Int, Int]:
-    """Return for each send the queue that holds its message, and the message's index there; -1 if they are unknown."""
+    """Return for each send the queue that holds its message, and the message's index there; -1 if they are unknown.
+
+    Unlike an offset, the index (rank) has no gaps. Of several copies, the first that no failover discarded counts.
+    """
     log_rows = _first_kept_row_by_value(facts)[facts.history.sends.value]
     is_stored = log_rows >= 0
     queues = np.full(len(log_rows), -1, dtype=np.int64)
     queues[is_stored] = facts.logs.queue[log_rows[is_stored]]
-    return queues, ranks_of(facts, log_rows)
+    return queues, ranks_of(facts, log_rows)  # `ranks_of` keeps -1 as it is
 
 
 def _first_kept_row_by_value(facts: Facts) -> Int:

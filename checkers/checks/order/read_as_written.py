@@ -35,20 +35,23 @@ TITLE: Final = "queues read as they were written"
 
 
 def check_read_as_written(facts: Facts) -> Record:
-    """Check that all readers see the same log of each queue, in order and without gaps."""
+    """Check that all readers see the same log of each queue, in order and without gaps.
+
+    Also measure the readers' lag, and count the messages (entries) that were stored and read.
+    """
     findings = Findings(NAME, TITLE)
-    report_clashes(facts, findings)
-    report_copies(facts, findings)
+    report_clashes(facts, findings)  # two messages at one offset
+    report_copies(facts, findings)  # one message at two offsets
     report_wrong_queues(facts, findings)
     report_lost_writes(facts, findings)
     _report_never_read(facts, findings)
-    report_inside_polls(facts, findings)
-    report_between_polls(facts, findings)
+    report_inside_polls(facts, findings)  # gaps or disorder within one batch
+    report_between_polls(facts, findings)  # the same from one batch to the next
     report_requested_offsets(facts, findings)
     report_send_order(facts, findings)
-    _report_aborted_reads(facts, findings)
+    _report_aborted_reads(facts, findings)  # reads of messages whose send failed
     _report_reads_before_send(facts, findings)
-    _count_handlings(facts, findings)
+    _count_handler_calls_per_message(facts, findings)
     measure_lag(facts, findings)
     findings.counts["distinct entries"] = len(facts.logs.queue)
     findings.counts["entries read"] = len(facts.history.entries)
@@ -60,8 +63,8 @@ def _report_never_read(facts: Facts, findings: Findings) -> None:
 
     Those that are certainly lost (`never_read_sends`) are only counted, since another check reports them.
     """
-    possibly_lost = facts.lost.undecided
-    was_read = facts.logs.was_read_by_value[facts.history.sends.value[possibly_lost]]
+    possibly_lost = facts.lost.undecided  # indices of sends
+    was_read = facts.logs.was_read_by_value[facts.history.sends.value[possibly_lost]]  # `value`: the message's number
     unread = possibly_lost[~was_read].tolist()
     findings.counts["unseen"] = len(unread) + len(facts.lost.never_read_sends)
     report_capped(findings, (_unseen_anomaly(facts, send_row) for send_row in unread), total=len(unread))
@@ -88,7 +91,10 @@ def _report_reads(facts: Facts, findings: Findings, kind: str, matching: Int, ex
 
 
 def _read_anomaly(facts: Facts, kind: str, entry: int, explanation: str) -> Anomaly:
-    """Return the violation for a message that a read should not have returned, with its send and that read."""
+    """Return the violation for a message that a read should not have returned, with its send and that read.
+
+    `entry` is a row of `history.entries`, which has one for each message that a read returned.
+    """
     history = facts.history
     reads = history.reads
     message_number = int(history.entries.value[entry])
@@ -100,7 +106,7 @@ def _read_anomaly(facts: Facts, kind: str, entry: int, explanation: str) -> Anom
     when = seconds_text(history.time_of(return_event))
     text = f"process {int(reads.process[read_row])} read {name} from {queue} by {when}, {explanation}"
     evidence = history.sends.events_of(int(facts.logs.send_by_value[message_number]))
-    evidence += tuple(event for event in (int(reads.invoked[read_row]), return_event) if event >= 0)
+    evidence += tuple(event for event in (int(reads.invoked[read_row]), return_event) if event >= 0)  # -1: no event
     return Anomaly(
         kind, Severity.VIOLATION, text, scope=queue, values=(name,), offsets=(offset,), ops=evidence, core=evidence
     )
@@ -127,7 +133,8 @@ def _report_reads_before_send(facts: Facts, findings: Findings) -> None:
     sends = facts.history.sends
     if not len(sends) or not len(entries):
         return
-    send_rows = _send_rows_of_entries(facts)
+    send_rows = _send_rows_of_entries(facts)  # for each delivered message (entry); -1: no send
+    # `read_end` and `sends.begin` are positions in the order of all events.
     read_end = facts.history.events.position[reads.returned[entries.read]]
     is_before_send = (send_rows >= 0) & (read_end < sends.begin[send_rows])
     _report_reads(facts, findings, "future-read", np.flatnonzero(is_before_send), "before it was sent")
@@ -140,10 +147,11 @@ def _send_rows_of_entries(facts: Facts) -> Int:
     return np.where(values >= 0, send_row_by_value[values], -1)
 
 
-def _count_handlings(facts: Facts, findings: Findings) -> None:
+def _count_handler_calls_per_message(facts: Facts, findings: Findings) -> None:
     """Store for each consumer group a histogram of how often it handled each message, and add a note on repetitions.
 
-    Repetitions are no violation, since delivery is at least once.
+    The history records a handler's call as a read of the kind `HANDLE`. Repetitions are no violation, since delivery is
+    at least once.
     """
     history = facts.history
     reads = history.reads
@@ -151,11 +159,11 @@ def _count_handlings(facts: Facts, findings: Findings) -> None:
     is_handler_success = (reads.kind == HANDLE) & (reads.type == OK)  # by read
     for group in np.unique(reads.group[is_handler_success]).tolist():
         is_handled_entry = (is_handler_success & (reads.group == group))[entries.read] & (entries.value >= 0)
-        count_by_value = np.bincount(entries.value[is_handled_entry])
+        calls_by_message = np.bincount(entries.value[is_handled_entry])
         name = history.groups[group] if group >= 0 else "?"  # -1: no group was recorded
-        findings.details.setdefault("handled times", {})[name] = _histogram(count_by_value)
-        if (count_by_value > 1).any():
-            findings.found(_repeated_handling_note(facts, name, is_handled_entry, count_by_value))
+        findings.details.setdefault("handled times", {})[name] = _histogram(calls_by_message)
+        if (calls_by_message > 1).any():
+            findings.found(_repeated_handling_note(facts, name, is_handled_entry, calls_by_message))
 
 
 def _histogram(counts: Int) -> dict[str, int]:
@@ -171,10 +179,10 @@ def _repeated_handling_note(facts: Facts, group: str, of_group: Mask, count_by_v
     """
     history = facts.history
     most_frequent = int(np.argmax(count_by_value))
-    handlings = np.unique(history.entries.read[of_group & (history.entries.value == most_frequent)])
+    handler_calls = np.unique(history.entries.read[of_group & (history.entries.value == most_frequent)])
     evidence: tuple[int, ...] = ()
-    for row in handlings[:4]:  # a few are enough as evidence
-        evidence += (int(history.reads.invoked[row]), int(history.reads.returned[row]))
+    for call in handler_calls[:4]:  # the start and end events of a few calls are enough as evidence
+        evidence += (int(history.reads.invoked[call]), int(history.reads.returned[call]))
     repeated = np.count_nonzero(count_by_value > 1)
     example = value_text(history, most_frequent)
     text = f"group {group} handled {repeated} messages more than once, {example} {count_by_value[most_frequent]} times"

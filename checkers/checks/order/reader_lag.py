@@ -26,10 +26,13 @@ def read_times_ns(history: History, entries: Int) -> Int:
 
 
 def largest_lags(facts: Facts) -> Iterator[tuple[int, int, int]]:
-    """Yield (queue, largest lag in ns, time of that read). A read's lag is the age of the oldest unread message."""
+    """Yield (queue, largest lag in ns, time of that read). A read's lag is the age of the oldest unread message.
+
+    A message's age counts from when any client first saw it, in an acknowledgement or a read.
+    """
     first_seen_by_row = _first_seen_ns(facts)
-    for queue, last_offsets, read_ns in _reader_progress_by_queue(facts):
-        log_rows = slice(*facts.logs.span(queue))
+    for queue, last_offsets, read_ns in _reader_progress_by_queue(facts):  # both arrays are by read
+        log_rows = slice(*facts.logs.span(queue))  # this queue's part of the table of messages
         offsets = facts.logs.offset[log_rows]
         if len(offsets):
             oldest_unread_ns = _oldest_unread_ns(last_offsets, offsets=offsets, seen_ns=first_seen_by_row[log_rows])

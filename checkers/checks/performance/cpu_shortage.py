@@ -28,14 +28,15 @@ class CpuTimes:
     operation took."""
 
     def __init__(self, all_samples: Sequence[NodeSamples], done: Int, clients: Collection[str]) -> None:
-        """Group the CPU samples of all processes by node.
+        """Group the CPU samples by node, and remember which of the sampled processes are clients.
 
-        `done` has the end times of the run's operations, and `clients` the names of the client hosts.
+        `all_samples` has one series for each process. `done` has the end times of the run's operations, and `clients`
+        the names of the client hosts.
         """
-        self._clients = {samples.index for samples in all_samples if samples.node in clients}
+        self._clients = {process.index for process in all_samples if process.node in clients}
         self._samples_by_node: dict[str, list[NodeSamples]] = {}
-        for samples in all_samples:
-            self._samples_by_node.setdefault(samples.node, []).append(samples)
+        for process in all_samples:
+            self._samples_by_node.setdefault(process.node, []).append(process)
         self._operation_ends = done
 
     def explains_growth(self, times: ResponseTimes, asked: Int, grown_ms: float) -> bool:
@@ -45,7 +46,7 @@ class CpuTimes:
         has the start times of the requests.
         """
         added_wait_ms = self._added_cpu_wait_ms(times, request_times=asked)
-        waits_per_answer = TURNS
+        waits_per_answer = TURNS  # a node may have to be scheduled this often for one answer
         has_more_work = self._computes_more(times.node, request_times=asked, grown_ms=grown_ms)
         return grown_ms <= waits_per_answer * added_wait_ms and not has_more_work
 
@@ -62,10 +63,10 @@ class CpuTimes:
         The later half of the requests must cost `DEARER` times as much CPU time each as the earlier half, and the added
         CPU time must account for a minimum share of the added delay.
         """
-        first_half, second_half = _halves(request_times)
-        clearly_higher_cost = DEARER * self.cost(node, *first_half)
-        costs_more_cpu = self.cost(node, *second_half) >= clearly_higher_cost
-        added_cpu_ms = self._added_cpu_ms(node, before=first_half, after=second_half)
+        early_span, late_span = _halves(request_times)  # each is (begin, end) in ns
+        clearly_higher_cost = DEARER * self.cost(node, *early_span)
+        costs_more_cpu = self.cost(node, *late_span) >= clearly_higher_cost
+        added_cpu_ms = self._added_cpu_ms(node, before=early_span, after=late_span)
         return costs_more_cpu and added_cpu_ms >= _least_added_cpu_ms(grown_ms, len(request_times))
 
     def _added_cpu_ms(self, node: str, before: Span, after: Span) -> float:
@@ -85,10 +86,12 @@ class CpuTimes:
         return [samples for samples in chain(*self._samples_by_node.values()) if samples.index in indices]
 
     def explains(self, node: str, begin: int, end: int) -> float:
-        """Return how many milliseconds of a response time a shortage of CPUs may explain: the node's wait for a CPU
-        between `begin` and `end`, times the number of such waits that one answer may need (`TURNS`)."""
+        """Return how many milliseconds of a node's response time a shortage of CPUs may explain between two times.
+
+        One answer may need `TURNS` waits for a CPU. A restarted node has several processes; the longest wait counts.
+        """
         return TURNS * max(
-            (samples.wait_ms(begin, end) for samples in self._samples_by_node.get(node, ())), default=0.0
+            (process.wait_ms(begin, end) for process in self._samples_by_node.get(node, ())), default=0.0
         )
 
     def costs(self, samples: NodeSamples, done: Int) -> tuple[Int, Float]:
@@ -105,7 +108,8 @@ class CpuTimes:
     def _machine_slowdown(self, block_edges: Int) -> Float:
         """Return by which factor (at least 1) the machine has slowed down in each block of equally many operations.
 
-        The measure is the clients' CPU time in the block, relative to its median in the first quarter of the blocks.
+        The clients do the same work in every block, so a rise of their CPU time is blamed on the machine. The baseline
+        is the first quarter of the blocks. `block_edges` has the `BLOCKS` + 1 times that delimit them.
         """
         clients_ms = _cpu_ms_between(block_edges, self._samples_of(self._clients))
         first_quarter_ms = float(np.median(clients_ms[: BLOCKS // 4]))
@@ -113,19 +117,22 @@ class CpuTimes:
         return slowdown
 
     def cost(self, node: str, begin: int, end: int) -> float:
-        """Return a node's CPU milliseconds between two times, divided by the number of operations that ended then."""
-        count = int(np.count_nonzero((self._operation_ends >= begin) & (self._operation_ends <= end)))
+        """Return a node's CPU milliseconds per operation between two times in ns.
+
+        A restarted node has several processes; the busiest one counts.
+        """
+        operation_count = int(np.count_nonzero((self._operation_ends >= begin) & (self._operation_ends <= end)))
         cpu_s_per_ns = max(
-            (samples.rate("cpu_s", begin, end) for samples in self._samples_by_node.get(node, ())), default=0.0
+            (process.rate("cpu_s", begin, end) for process in self._samples_by_node.get(node, ())), default=0.0
         )
-        return cpu_s_per_ns * (end - begin) * 1e3 / max(count, 1)
+        return cpu_s_per_ns * (end - begin) * 1e3 / max(operation_count, 1)
 
 
 def _least_added_cpu_ms(grown_ms: float, request_count: int) -> float:
-    """Return how much more CPU time a node must have used for computation to count as the cause of its slowdown.
+    """Return the least extra CPU time with which a node's slowdown counts as caused by computation.
 
-    Its response time grew by `grown_ms` over the requests. The result is a fixed fraction (`COMPUTED`) of the total
-    time that the later half of the requests took longer than the earlier half.
+    It is a fixed fraction (`COMPUTED`) of the total extra response time in the later half of the requests. The response
+    time grew by `grown_ms` from the first request to the last.
     """
     mean_increase_ms = grown_ms / 2  # a linear rise from 0 to 8 ms gives halves with means of 2 and 6 ms
     later_requests = request_count / 2

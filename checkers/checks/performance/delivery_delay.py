@@ -57,7 +57,8 @@ def _wait_begin_events(history: History, polls: Int, ready_events: Int) -> Int:
 def _next_poll_events(history: History, polls: Int, from_events: Int) -> Int:
     """Return for each i when the process of `polls[i]` first polled the same queue at or after `from_events[i]`.
 
-    Times are indices of events. Where there is no such poll, the result is meaningless.
+    Times are indices of events, and only polls of assigned queues count. The caller must ignore the elements for which
+    there is no such poll.
     """
     # A key is `process_and_queue * event_count + event`, so one binary search serves all processes and queues.
     all_poll_keys = _sorted_keys_of_assigned_polls(history)
@@ -113,7 +114,10 @@ def _concatenate(tables: list[_Waits]) -> _Waits:
 
 
 def _deliveries_of_node(history: History, waits: _Waits, node: int) -> Delivered:
-    """Select the readers' waits for the messages that one node stored, in the order in which they began."""
+    """Return the delivery delays of one node's messages, sorted by when the consumer began to wait (`since`).
+
+    `waits` is a table of parallel arrays, with a row for each message of any node.
+    """
     rows = np.flatnonzero(waits.node == node)
     rows = rows[np.argsort(waits.since[rows], kind="stable")]
     address = history.nodes[node]
@@ -134,7 +138,7 @@ def _waits_of_group(facts: Facts, is_undisturbed: Mask, is_poll_of_group: Mask) 
     is_same_reader = process_by_read[polls] == process_by_read[previous_polls]
     has_waited_under_load = (waits.since < waits.received_at) & (waits.received_at <= facts.span.load_end)
     is_measured = is_same_reader & has_waited_under_load & is_undisturbed[waits.sent]  # `sent` is an event
-    return _Waits(*(column[is_measured] for column in waits))
+    return _Waits(*(column[is_measured] for column in waits))  # keeps only the measured rows of the table
 
 
 def _waits_for_sends(history: History, send_rows: Int, polls: Int, previous_polls: Int) -> _Waits:
@@ -201,12 +205,16 @@ def _received_in_order(history: History, is_selected_read: Mask) -> tuple[Int, I
 
 
 def held_back_messages(delivered: Iterable[Delivered], all_times: Iterable[ResponseTimes]) -> list[UnansweredRequest]:
-    """Return the messages for which a consumer waited long although their node was answering sends, oldest first."""
+    """Return the messages for which a consumer waited long although their node was answering sends, oldest first.
+
+    `delivered` has one table of delivery delays for each node. Each wait of at least `HELD_NS` is returned as a request
+    that the consumer made at `asked_at`.
+    """
     sends_by_node = {times.node: times for times in all_times if times.kind == SENT}
     held_back: list[UnansweredRequest] = []
-    for messages in delivered:
-        if messages.node in sends_by_node:
-            held_back += _held_back_by_node(messages, sends_by_node[messages.node])
+    for node_delays in delivered:
+        if node_delays.node in sends_by_node:
+            held_back += _held_back_by_node(node_delays, sends_by_node[node_delays.node])
     return sorted(held_back, key=lambda wait: (wait.asked_at, wait.index))
 
 
