@@ -21,16 +21,19 @@ class BackgroundProcess:
     """A process that runs a cluster, and ends with the calling process at the latest."""
 
     def __init__(self, checked: CheckedPlan, topics: Sequence[str], out: Path) -> None:
-        """Start the cluster in a new folder below ``out``, and return when it has these topics. Raises SetupError."""
+        """Start a cluster in a new folder below ``out``, create these topics, and leave it running.
+
+        Raises SetupError.
+        """
         self._out = out
         self.is_stopped = False
         with start_cluster(checked, out, Owner.this_process()) as folder:  # stops the cluster only if this block fails
             self.folder = folder
             self.location = self.ask(LocateHost("client-1"))  # the host on which the test's clients run
             self._create_missing_topics(checked, topics)
-            self._remember_initial_state()
+            self._remember_initial_state()  # the cluster is reset to this state between tests
         self._differences = LoggedDifferences(self.folder.nodes)  # calls that Apache RocketMQ would treat differently
-        self._reported_count = 0
+        self._reported_difference_count = 0
 
     def _create_missing_topics(self, checked: CheckedPlan, topics: Sequence[str]) -> None:
         """Create those of the topics that the cluster's plan has not already created."""
@@ -54,10 +57,12 @@ class BackgroundProcess:
         return bool(self._differences.read())
 
     def new_differences(self) -> list[str]:
-        """Return a sentence for each newly logged client call that Apache RocketMQ would treat differently from our
-        nodes."""
-        texts = self._differences.read()[self._reported_count :]
-        self._reported_count += len(texts)
+        """Return the compatibility warnings that the nodes have logged since the last call.
+
+        The lab's own brokers imitate Apache RocketMQ, and log each client call that it would treat differently.
+        """
+        texts = self._differences.read()[self._reported_difference_count :]
+        self._reported_difference_count += len(texts)
         return texts
 
     def stop(self) -> None:

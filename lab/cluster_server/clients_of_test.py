@@ -16,8 +16,12 @@ class ClientsOfTest:
     ``acknowledge`` is called for each acknowledged message."""
 
     def __init__(self, process: BackgroundProcess, ask: Ask, acknowledge: Acknowledge) -> None:
-        """`ask` sends a request to the background process. `acknowledge` is called for each acknowledged message."""
-        location = process.location
+        """Prepare to create a test's producers and consumers, and start the thread with their event loop.
+
+        `ask` sends a request to the cluster's background process. `acknowledge` is called for each acknowledged
+        message.
+        """
+        location = process.location  # how clients reach the cluster
         self._send_request = ask
         self._on_acknowledged = acknowledge
         self._uses_system_clients = location.sends  # the background process sends for systems other than RocketMQ
@@ -37,8 +41,11 @@ class ClientsOfTest:
         return BlockingProducer(self._thread, group, self._on_acknowledged)
 
     def consumer(self, topic: str, group: str, expression: str) -> BlockingConsumer | SystemConsumer:
-        """Return the open consumer of a group, or a new one. Raises PlanError if it consumes something else."""
-        has_filter = expression != SystemConsumer.expression  # which matches all messages
+        """Return the open consumer of a consumer group, or a new one. `expression` is a RocketMQ message filter.
+
+        Raises PlanError for a filter on another system, and if the open consumer has a different topic or filter.
+        """
+        has_filter = expression != SystemConsumer.expression  # that default matches all messages
         if has_filter and self._uses_system_clients:
             raise PlanError("consumer() takes no expression on this system: spawn() a program with its library")
         consumer = self._existing_or_new_consumer(topic, group, expression)

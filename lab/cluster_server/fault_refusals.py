@@ -97,9 +97,13 @@ class FaultRefusals:
             raise PlanError(mistakes[0].words)
 
     def _mistakes_as_step(self, spec: FaultSpec, earlier: Sequence[FaultStep]) -> list[Mistake]:
-        """Return why a fault cannot follow the `earlier` ones in a plan, and why a simulated cluster cannot run it."""
+        """Validate a fault by putting it into two trial plans, and return the mistakes.
+
+        `after_earlier` tests whether it may follow the `earlier` faults. `alone` tests whether it can be simulated; on
+        a real cluster, `not_simulated` yields nothing.
+        """
         step = FaultStep(kind=spec.text, at=Duration(0))
-        alone = replace(self._cluster.plan, fault=(step,), nemesis=Nemesis())
+        alone = replace(self._cluster.plan, fault=(step,), nemesis=Nemesis())  # without random faults
         after_earlier = replace(alone, fault=(*earlier, step))
         return [*fault_mistakes(spec.text, after_earlier), *not_simulated(alone)]
 
@@ -111,13 +115,13 @@ class FaultRefusals:
     def _missing_storage(self, spec: FaultSpec, world: World) -> Lack | None:
         """Return what the cluster lacks if a fault needs separate disks or watched file operations; None if nothing."""
         plan = self._cluster.plan
-        effects = spec.effects
+        effects = spec.effects  # what the fault does, and also what it needs
         if effects.has(Need.DISK_WITHOUT_FUSE) and not has_effect(plan, Need.DISK_WITHOUT_FUSE):
             return _lack_of_preparation(spec, "the nodes have no disks that they use without FUSE")
         if effects.has(Need.OWN_DISK) and world.disks is None:
             return NO_DISKS
         watches_writes = plan.cluster.file_moments or has_effect(plan, Need.WATCHED_WRITES)
-        if effects.has(Need.WATCHED_FILES) and world.files is None:
+        if effects.has(Need.WATCHED_FILES) and world.files is None:  # it is triggered by a file operation
             return NO_FILE_MOMENTS
         if effects.has(Need.WATCHED_WRITES) and not watches_writes:
             return NO_FILE_MOMENTS
@@ -126,7 +130,7 @@ class FaultRefusals:
     def _missing_spare(self, spec: FaultSpec, world: World) -> Lack | None:
         """Return what the cluster lacks for a fault that adds a broker group, a node or a consumer; None if nothing.
 
-        Each of these must have been set aside as a spare when the cluster started.
+        Each must have been set aside as a spare when the cluster started. A spare group is one without the topic.
         """
         target_groups = spec.names
         if spec.effects.has(Effect.ADDS_GROUP) and self._groups_without_topic().isdisjoint(target_groups):

@@ -32,7 +32,7 @@ class FaultsOfTest:
         It hits the given `programs` of the user, or else the cluster. A spec such as "kill:client-1" hits the user's
         programs on that host, unless only the lab's own load is running.
         """
-        self._experiment.refuse_after_verdict()
+        self._experiment.refuse_after_verdict()  # raises PlanError if the run is already judged
         if programs:
             return self._hit_programs(spec, programs)
         client_fault = None if self._only_load_runs() else split_client_fault(spec)
@@ -72,9 +72,12 @@ class FaultsOfTest:
         return armed
 
     def _await_armed(self, fault_id: str, asked_ns: int) -> Fault:
-        """Wait until the background process has injected an armed fault; record and return it."""
+        """Wait until a fault that was set to fire at a trigger (armed) has been injected; record and return it.
+
+        `asked_ns` is when the test requested the fault.
+        """
         injection = self._process.ask(AwaitArmed(fault_id))
-        return self._recorded_fault(injection, programs=(), asked_ns=asked_ns)
+        return self._recorded_fault(injection, programs=(), asked_ns=asked_ns)  # it hits none of the user's programs
 
     def heal_all(self) -> None:
         """Heal all open faults, the newest first. Raises UnprovenError if the cluster's state does not confirm that."""
@@ -114,7 +117,10 @@ class FaultsOfTest:
         return Fault(self._process.folder, entry, self._refresh_program_processes, injection.targets)
 
     def _entry_for(self, injection: Injection, programs: Sequence[Program], asked_ns: int) -> FaultTimes:
-        """Convert the background process's answer about a fault into an entry of the test's recording."""
+        """Convert the cluster's report of an injected fault into an entry of the test's recording.
+
+        `programs` are the user's applications that it hit, if any. `asked_ns` is when the test requested it.
+        """
         description_with_relative_paths = injection.done.replace(f"{self._process.folder.path}/", "")
         return FaultTimes(
             id=injection.id,

@@ -215,7 +215,7 @@ class RequestHandlers:
         self._topics.created.update(request.names)
 
     async def _empty(self, request: EmptyTopics) -> None:
-        """Reset the cluster's topics for the next test, which gets the requested ones without messages."""
+        """Delete the previous test's topics, and create the requested ones anew, so that the next test starts empty."""
         self._topics.follow_first()  # faults aim at the leaders of the plan's topic again
         topics_to_delete = {*self._topics.created, *request.names}
         await self._reset.empty(topics_to_delete, topics=request.names)  # on the brokers
@@ -235,9 +235,12 @@ class RequestHandlers:
         return read
 
     async def _other_topics(self, request: ListOtherTopics) -> TopicNames:
-        """Return the names of the applications' topics, except the one in the request."""
-        known = {*self._topics.created, *self._topics.incomplete()}
-        return await other_topics(self._cluster, known, request.topic)
+        """Return the names of all non-internal topics, except the one in the request.
+
+        If the brokers cannot list their topics, those that the lab knows of are used instead.
+        """
+        fallback_names = {*self._topics.created, *self._topics.incomplete()}  # `incomplete`: not fully readable
+        return await other_topics(self._cluster, fallback_names, request.topic)
 
     async def _send(self, request: SendMessage) -> SendOutcome:
         """Send a test's message and return the outcome. A topic that does not exist is created first."""
@@ -247,7 +250,7 @@ class RequestHandlers:
         return await send_message(self._cluster, request)
 
     async def _examine_stores(self, request: ExamineStores) -> StoreDoubts:
-        """Return a sentence for each disk fault, such as a power cut, that may have missed the files with messages."""
+        """Return a warning for each disk fault, such as a power cut, that may not have affected any message file."""
         # This may be the last request before the verdict, which reads the recorded file operations.
         await self._cluster.infrastructure.write_file_operations()
         record_evidence = partial(self.run.recording.record.note, "stores")

@@ -62,7 +62,8 @@ class Spawner:
     ) -> Program:
         """Start an admin command, and record it as a step that a plan can replay. Raises PlanError.
 
-        The step has the `target` node, the expected `exit_code`, and a word for the messages that it `may_remove`.
+        The step has the `target` node and the expected `exit_code`. `may_remove` says which messages the command may
+        delete without that counting as a loss, such as "consumed" or "all".
         """
         request = self._request(launch, self._environment_with_tools(launch))
         request.step = self._experiment.command_step(_replayable_argv(launch, request), target, exit_code, may_remove)
@@ -92,9 +93,12 @@ class Spawner:
         return StartProgram(name, argv, launch.host, environment, str(folder), launch.supervision)
 
     def _start(self, request: StartProgram, acknowledged: str | None, handled: str | None) -> Program:
-        """Start a program, record it and return it. `acknowledged` and `handled` are patterns for keys in its
-        output."""
-        program = Program(self._process.folder, request.name, request, acknowledged, handled)
+        """Start a user's program, add it to the test's recording, and return it.
+
+        `acknowledged` and `handled` are regular expressions. They find in its output the keys of the messages that it
+        has sent successfully, and of those that it has consumed.
+        """
+        program = Program(self._process.folder, request.name, request, acknowledged, handled)  # starts the process
         self._recording.programs.append(program)
         return program
 

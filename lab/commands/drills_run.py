@@ -48,13 +48,15 @@ def run_drills(
     as_markdown: bool,
     **of_system: Any,
 ) -> tuple[ExitCode, str]:
-    """Run the drills that an interrupted call has not run yet; return the exit code and the results as text.
+    """Run the predefined failure scenarios (drills); return the exit code and the results as text.
 
-    `of_system` has the `RunOptions` system, version and simulated. Raises PlanError and SetupError.
+    An interrupted command is resumed, unless `fresh` is set. `of_system` has the options system, version and simulated.
+    Raises PlanError and SetupError.
     """
     options = RunOptions(**of_system)
+    # `carry_out` runs one plan. Simulated runs call it in a forked process, which starts sooner than a new one.
     execution = Execution(jobs, scheduler, fresh, simulate=carry_out if options.simulated else None)
-    execution.refuse_shared_cores()
+    execution.refuse_shared_cores()  # real runs on this machine need a CPU core for each job
     drills = _DrillSuite(drills_named(only), options, execution)
     runs = drills.run(out, repeat)
     if runs.interrupted:
@@ -66,15 +68,18 @@ class _DrillSuite:
     """The drills on one system. The system is a column of the result table, and each drill a cell in it."""
 
     def __init__(self, drills: Sequence[Drill], options: RunOptions, execution: Execution) -> None:
-        """Make each drill's plan, and an empty column of the result table with a cell for each. Raises PlanError."""
+        """Make a plan and a cell of the result table for each failure scenario (drill). Raises PlanError.
+
+        The tested system is the table's column. A simulation leaves out the drills that it cannot run.
+        """
         self._options = options
         self._execution = execution
         self._drills = {drill.name: drill for drill in drills}
         self._plans = _possible_plans(list(self._drills.values()), options)
         any_plan = next(iter(self._plans.values()))
         self._column = Column(version=any_plan.cluster.version, simulated=options.simulated, figures={})
-        system = column_title(self._column)
-        self._cells = [_cell(self._drills[name], plan, system, execution) for name, plan in self._plans.items()]
+        system_title = column_title(self._column)
+        self._cells = [_cell(self._drills[name], plan, system_title, execution) for name, plan in self._plans.items()]
 
     def run(self, out: Path, repeat: int | None) -> TableRuns:
         """Run each drill `repeat` times below `out`, continuing an interrupted call, and return all runs."""
@@ -107,9 +112,12 @@ class _DrillSuite:
         return {cell.scenario: worst_run(runs.of(cell)).outcome for cell in self._cells if runs.of(cell)}
 
     def _identity(self, repeat: int | None) -> Suite:
-        """Return what identifies a call that can be continued: its drills, options and a digest of the nodes' code."""
-        keys = tuple(cell.key for cell in self._cells)
-        return Suite(cells=keys, repeat=repeat, options=option_words(self._options), nodes=digest())
+        """Return what must be unchanged for an interrupted command to be resumed.
+
+        That is its drills (one table cell each), its options, and a hash of the nodes' code (`digest`).
+        """
+        drill_keys = tuple(cell.key for cell in self._cells)
+        return Suite(cells=drill_keys, repeat=repeat, options=option_words(self._options), nodes=digest())
 
     def _plan_of_cell(self, cell: Cell, seed: int, rate: int) -> Plan:
         """Return the plan of the drill in a cell of the result table, with this seed and rate."""
@@ -154,8 +162,11 @@ def _possible_plans(drills: Sequence[Drill], options: RunOptions) -> dict[str, P
 
 
 def _cell(drill: Drill, plan: Plan, system: str, execution: Execution) -> Cell:
-    """Return the cell of the result table for one drill on one system, with its resource demand if scheduling needs
-    it."""
+    """Return the result table's cell for one failure scenario (`drill`) on one system.
+
+    A cell describes the run that will fill it. It includes the run's CPU and memory demand if the machine's free
+    resources decide how many runs go on at once.
+    """
     cell = Cell(
         scenario=drill.name,
         text=drill.texts[ENGLISH].question,

@@ -18,9 +18,12 @@ OPERATIONS_NAMED: Final = 6
 
 
 def missing_model_text(path: Path) -> str:
-    """Return the error message that asks for --model, and suggests the models that know a history's operations. It is
-    empty for a history of the lab, and for a file that cannot be read as any history."""
-    operations = _operation_names(path)
+    """Return the error message for a history file that needs --model; "" for the lab's own or an unreadable file.
+
+    It suggests the consistency models that support all operations in the file: by their exact names (`functions`), or
+    else by synonyms.
+    """
+    operations = _operation_names(path)  # empty for the lab's own or an unreadable file
     if not operations:
         return ""
     operations_text = visible_line(listed([name[:40] for name in operations[:OPERATIONS_NAMED]]))

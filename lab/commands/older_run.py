@@ -30,7 +30,7 @@ def _newer_work(shown: Path, runs: Path) -> Iterator[str]:
         yield f"the cluster {cluster.path.name} is still up, and {next_step}"
     newest_results = max((runs / SEARCH).glob("*/results.jsonl"), key=_changed_s, default=None)
     if newest_results is not None and _changed_s(newest_results) > shown_changed_s:
-        # The search's HTML page, of several the last by name; its folder if it has none.
+        # Point to the search's HTML page, or to its folder if it has none. `max` picks one of several by name.
         search_page = max(newest_results.parent.glob(f"*/{INDEX}"), default=newest_results.parent)
         yield f"a search has run since: {shlex.quote(str(search_page))}"
 

@@ -60,8 +60,10 @@ def run_model(name: str | None, history: Path) -> Any:
 
 
 def _model_in_file(path: Path, workload: str) -> Any:
-    """Execute a user's Python file, and return the consistency model of `System().workloads[workload]` in it, or else
-    that of its class `Workload`. Raises PlanError."""
+    """Execute a user's Python file, and return the consistency model of a workload in it. Raises PlanError.
+
+    The file's class `Workload` is the default, and `System().workloads[workload]` overrides it.
+    """
     from lab.systems.system_files.calls.workload import FileWorkload
     from lab.systems.system_files.failure_texts import FileSource
     from lab.systems.system_files.source_files import executed_module, source_of
@@ -71,6 +73,7 @@ def _model_in_file(path: Path, workload: str) -> Any:
     definition = getattr(module, "Workload", None)
     system_class = getattr(module, "System", None)
     if callable(system_class):
+        # `call_now` turns an exception in the user's code into a PlanError with the line number.
         workloads_by_name = file.call_now("workloads", lambda: dict(getattr(system_class(), "workloads", {})))
         definition = workloads_by_name.get(workload, definition)
     if definition is None:

@@ -29,15 +29,15 @@ def node_log_lines(run: RunDir, node: str, should_follow: Callable[[], bool]) ->
     run = RunDir(run.path.resolve())
     folder = _node_folder(run, node)
     secrets = secrets_of_run(run.path)
-    tails: dict[Path, LogTails] = {}
+    reader_by_path: dict[Path, LogTails] = {}
     previous_path = None
     try:
         while True:
             is_last_round = not should_follow()  # asked before the reading, so that the last lines are not missed
-            _open_new_logs(tails, run, folder)
-            for path, tail in tails.items():
-                for line in tail.all_fresh(with_incomplete=is_last_round):
-                    if path != previous_path and len(tails) > 1:
+            _open_new_logs(reader_by_path, run, folder)  # adds a reader for each file that has appeared
+            for path, reader in reader_by_path.items():
+                for line in reader.all_fresh(with_incomplete=is_last_round):  # the lines since the last round
+                    if path != previous_path and len(reader_by_path) > 1:
                         yield visible(f"==> {path.relative_to(folder)} <==")
                     previous_path = path
                     yield visible(masked_text(line.decode(errors="replace").removesuffix("\r"), secrets))
@@ -45,8 +45,8 @@ def node_log_lines(run: RunDir, node: str, should_follow: Callable[[], bool]) ->
                 return
             time.sleep(POLL_S)
     finally:
-        for tail in tails.values():
-            tail.close()
+        for reader in reader_by_path.values():
+            reader.close()
 
 
 def _open_new_logs(tails: dict[Path, LogTails], run: RunDir, node_folder: Path) -> None:

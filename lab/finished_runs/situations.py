@@ -30,7 +30,7 @@ def occurred_situations(folder: RunDir) -> tuple[str, ...]:
 
 def timelines(history: History, load: Load) -> list[Timeline]:
     """Return a timeline for each replica group: the faults that took effect, leader changes, sends and deliveries."""
-    all_faults = windows(history, phases(history))
+    all_faults = windows(history, phases(history))  # each fault with the period in which it was active
     faults = [_proven_fault(fault) for fault in all_faults if fault.is_injection_proven]
     statuses = observe(history)  # the nodes' answers to role polls
     is_acknowledged = promises(history)  # one boolean for each send
@@ -63,11 +63,12 @@ def _timeline(
         acknowledged=_sends(history, is_of_group & is_acknowledged),
         unanswered=_sends(history, is_of_group & is_unanswered),
         held=_held_messages(history, queues) if load.handling_s else (),  # delivered, and not yet handled
+        # The periods from a rejection to the redelivery, if consumers reject a share of the messages.
         rejected=_redelivery_waits(history, is_of_group & is_acknowledged) if load.reconsume_share else (),
         clients=frozenset(history.meta.clients),
         message_bytes=load.message_bytes if load.sends_messages else 0,
-        waiting_ns=_waiting_ns(load),
-        periodic_copy_ns=_periodic_copy_ns(history.meta.claims),
+        waiting_ns=_waiting_ns(load),  # how long the broker may hold a delayed or uncommitted message
+        periodic_copy_ns=_periodic_copy_ns(history.meta.claims),  # the shortest replication lag that counts
     )
 
 
@@ -77,10 +78,10 @@ def _queue_numbers(history: History, group_name: str) -> list[int]:
 
 
 def _periodic_copy_ns(claims: Claims) -> int:
-    """Return the interval at which followers copy the leader's metadata. A tested replication lag must last that long.
+    """Return how long replication must stall so that followers copy the leader's metadata once in the meantime.
 
-    Return 0 (no minimum) without such copies, and with automatic failover, where a follower that lags for so long might
-    not be elected.
+    Return 0 (no minimum) if the system declares no such `periodic_copy`. Also return 0 with automatic failover, where a
+    follower that lags for so long might not be elected.
     """
     if claims.periodic_copy and not claims.fails_over:
         return int(claims.periodic_copy.period_s * NS_PER_S)

@@ -55,16 +55,19 @@ def _places_about_messages(plan: Plan) -> Iterator[Place]:
 
 
 def _message_only_load_keys(load: Load) -> Iterator[Place]:
-    """Yield the path of each key of [load] that is set, except the `LOAD_KEYS`, which apply to any workload."""
+    """Yield the path of each [load] option that the user has set and that makes sense only for messages.
+
+    These are all options except `LOAD_KEYS`, which apply to any workload.
+    """
     default_loads = (Load(**SYSTEM_FILE_DEFAULTS["load"]), Load())  # of other systems, and of RocketMQ
     for key in Load.__struct_fields__:
-        is_set = all(getattr(load, key) != getattr(default, key) for default in default_loads)
-        if is_set and key not in LOAD_KEYS:
+        differs_from_defaults = all(getattr(load, key) != getattr(default, key) for default in default_loads)
+        if differs_from_defaults and key not in LOAD_KEYS:
             yield ("load", key)
 
 
 def _message_only_judge_keys(plan: Plan) -> Iterator[Place]:
     """Yield the path of each limit in [judge] that needs messages. Only the `BOUNDS` can be measured without them."""
     yield from (("judge", "bounds", bound) for bound in plan.judge.bounds if bound not in BOUNDS)
-    if plan.judge.gates.get("deliveries"):
+    if plan.judge.gates.get("deliveries"):  # a required minimum of deliveries
         yield ("judge", "gates", "deliveries")

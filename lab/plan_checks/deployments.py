@@ -59,19 +59,26 @@ def _why_no_removal(deployment: Deployment, plan: Plan) -> str:
 
 
 def _planned_deployments(plan: Plan) -> list[Deployment]:
-    """Return the deployments that a plan lists, may draw at random, or prepares its cluster for."""
+    """Return the consumer deployments, such as ``deploy:roll``, that a plan may carry out.
+
+    They are written like faults: as scheduled steps (`fault`), among the random faults (`nemesis`), or in
+    `prepare_for`.
+    """
     return _deployments([*map(spec_of, plan.fault), *plan.nemesis.faults, *plan.cluster.prepare_for])
 
 
 def _why_filter_cannot_change(deployment: Deployment, plan: Plan) -> str:
-    """Return why a deployment cannot change which message labels (tags) its consumers subscribe to; else empty."""
+    """Return why newly deployed consumers cannot switch to another filter; "" if they can or keep the old one.
+
+    A filter is the set of message tags (`labels`) that a consumer subscribes to.
+    """
     if not deployment.labels:
         return ""
-    fitted = product_of(plan).with_possible_load(plan)  # reduced to the filters that this system supports
+    supported_plan = product_of(plan).with_possible_load(plan)  # reduced to the filters that this system supports
     return (
-        _why_labels_unavailable(deployment.labels, fitted.load)
-        or _why_group_cannot_change(deployment, fitted.load)
-        or _why_filters_conflict(deployment, _planned_deployments(plan), fitted)
+        _why_labels_unavailable(deployment.labels, supported_plan.load)
+        or _why_group_cannot_change(deployment, supported_plan.load)
+        or _why_filters_conflict(deployment, _planned_deployments(plan), supported_plan)
     )
 
 
@@ -100,9 +107,10 @@ def _why_labels_unavailable(wanted: Iterable[str], load: Load) -> str:
 def _why_group_cannot_change(deployment: Deployment, load: Load) -> str:
     """Return why a deployment's consumer group, by default the first, cannot get a new filter; empty if it can."""
     group = deployment.group or routes_of(load).groups[0]
-    reading_groups = list(_initial_filters(load))
+    reading_groups = list(_initial_filters(load))  # the keys of {consumer group: filter}
     if group not in reading_groups:
         return f"{group} does not read {load.topic} here; choose {' or '.join(reading_groups)}"
+    # An added member would run beside members with the old filter, whereas deploy:roll replaces them all.
     if load.sharing != OVERLAPPING and deployment.change is ConsumerChange.ADD:
         return "all members of a group have the same filter here; write deploy:roll"
     return ""
@@ -111,7 +119,7 @@ def _why_group_cannot_change(deployment: Deployment, load: Load) -> str:
 def _why_filters_conflict(deployment: Deployment, others: list[Deployment], plan: Plan) -> str:
     """Return why a consumer group cannot switch to the message labels (tags) of this `deployment`; "" if it can.
 
-    The `others` change filters too, so only the labels that a group keeps through all deployments are certain.
+    The `others` change subscriptions too. `always_kept` has for each group the labels that no deployment takes away.
     """
     default_group = routes_of(plan.load).groups[0]
     group = deployment.group or default_group

@@ -54,14 +54,18 @@ def _why_load_unfit(situation: Situation, plan: Plan, envelope: Envelope) -> str
 
 
 def _step_mistakes(plan: Plan) -> Iterator[Mistake]:
-    """Yield the mistakes in the keys by which a plan's fault steps depend on sends, the leader and each other."""
+    """Yield the mistakes in a plan's fault steps.
+
+    These are: a count of `sends` that the step does not wait for, an unknown leader, an unknown id in `outlasts` (the
+    faults to be healed first), and steps that wait for each other.
+    """
     ids = _step_ids(plan)
-    unrepeated_ids = [name for name, step in zip(ids, plan.fault, strict=True) if not _is_repeated(step)]
+    one_time_ids = [name for name, step in zip(ids, plan.fault, strict=True) if not _is_repeated(step)]
     for index, step in enumerate(plan.fault):
         if step.sends is not None and step.until != SENDS:
             yield Mistake(f'sends needs until = "{SENDS}"', at=("fault", index, "sends"))
         yield from _unknown_leader(step, index, plan)
-        yield from _unknown_outlasted_faults(step, index, unrepeated_ids)
+        yield from _unknown_outlasted_faults(step, index, one_time_ids)
     yield from _deadlock(plan, ids)
 
 

@@ -17,19 +17,20 @@ _NOT_INHERITED: Final = ("name", "text")
 
 
 def with_base_plans(source: Source) -> Source:
-    """Return the source of a plan with its tables laid over those of the plans that it is based on.
+    """Return a plan's source with the TOML tables of its base plans merged in; its own values win.
 
-    Only shipped plans can be a base, so a plan never makes the lab read another file. Raises PlanError for other names.
+    A base must be a plan or a fragment (`PARTIAL_PLANS`) that ships with the lab, so that a plan cannot make the lab
+    read arbitrary files. Any other name raises PlanError.
     """
     if BASED_ON not in source.tables:
         return source
     for name in _base_names(source.tables):
         if name not in PARTIAL_PLANS and not (isinstance(name, str) and is_shipped(name)):
-            meant = meant_word(str(name), shipped_plans())
-            hint = did_you_mean(meant) if meant else "; `lab new --list` names them"
+            closest_name = meant_word(str(name), shipped_plans())
+            hint = did_you_mean(closest_name) if closest_name else "; `lab new --list` names them"
             mistake = Mistake(f"{BASED_ON}: {name!r} is not a shipped plan{hint}", (BASED_ON,))
             raise refusal([*source.mistakes, mistake], source)
-    return replace(source, tables=_complete_tables(source.tables))
+    return replace(source, tables=_merged_with_bases(source.tables))
 
 
 def _base_names(tables: Mapping[str, Any]) -> list[Any]:
@@ -37,12 +38,12 @@ def _base_names(tables: Mapping[str, Any]) -> list[Any]:
     return names if isinstance(names, list) else [names]
 
 
-def _complete_tables(tables: Mapping[str, Any]) -> dict[str, Any]:
+def _merged_with_bases(tables: Mapping[str, Any]) -> dict[str, Any]:
     """Return a plan's tables merged over those of its `based_on` plans, recursively. Later bases override earlier
     ones."""
     merged: dict[str, Any] = {}
     for name in dict.fromkeys(_base_names(tables)):
-        merged = _overlaid(merged, _complete_tables(_read_base_plan(name)))
+        merged = _overlaid(merged, _merged_with_bases(_read_base_plan(name)))
     for key in _NOT_INHERITED:
         merged.pop(key, None)
     merged = _overlaid(merged, tables)

@@ -15,10 +15,12 @@ _PROPERTY_TABLES: Final = ("broker", *ROLE_TABLES)
 
 
 def place_in_plan(tables: Mapping[str, Any], name: str) -> tuple[str, ...] | None:
-    """Return the path in a plan for a name of --set, such as ``("load", "rate")`` for ``load.rate``; None if the name
-    is a setting of the broker."""
+    """Return the path in a plan that a name of --set refers to: ``("load", "rate")`` for ``load.rate``.
+
+    Return None if the name is a broker setting instead, which depends on the system under test.
+    """
     system = system_named(str(value_at(tables, SYSTEM) or OWN_NODES))  # by default the lab's own brokers
-    path = tuple(name.split(".", 2))
+    path = tuple(name.split(".", 2))  # at most (table, key, subkey); a subkey may contain dots
     is_plan_key = _is_top_level_key(name, system) if len(path) == 1 else _is_key_of_table(path, system)
     return path if is_plan_key else None
 
@@ -37,8 +39,8 @@ def _is_key_of_table(path: tuple[str, ...], system: str) -> bool:
     table, _, *subkey = path
     if table == "fault":  # a list, whose entries have no names
         return False
-    declaration = _key_at(path)
-    if declaration is None:
+    declaration = _key_at(path)  # looks up only (table, key)
+    if declaration is None:  # a typo or a broker setting, depending on the system
         return _takes_undeclared_keys(table, system)
     takes_dict = isinstance(declaration.example, dict)  # its example value shows the key's type
     return takes_dict or not subkey

@@ -49,6 +49,7 @@ def _supported_routes(load: Load, *, has_filters: bool) -> Routes:
     `has_filters` says whether consumers select messages by label (tag). `BOUND` and `DISJOINT` need that to divide a
     topic's messages among the groups.
     """
+    # A load without consumers has no subscriptions.
     routes = load.declared.routes if load.consumes else replace(load.declared.routes, subscriptions=())
     if load.sharing == OVERLAPPING:  # several groups may get the same message
         return routes
@@ -94,14 +95,14 @@ def _with_filter(subscription: Subscription, labels: Sequence[str]) -> Subscript
 
 
 def _with_one_group_per_topic(routes: Routes) -> Routes:
-    """Split each topic that several consumer groups read into one topic for each group, and point the subscriptions at
-    the new topics."""
+    """Give each consumer group its own topic: split the shared topics, and point the subscriptions at the parts."""
     topics: list[LoadTopic] = []
     subscriptions: list[Subscription] = []
     for topic in routes.topics:
-        readers = [one for one in routes.subscriptions if one.topic == topic.name]
+        readers = [one for one in routes.subscriptions if one.topic == topic.name]  # one for each consumer group
         parts = _parts_of(topic, readers) if len(readers) > 1 else [topic]
         topics += parts
+        # There is one part for each reader, in order. Only a topic without readers has a part left over.
         subscriptions += (replace(reader, topic=part.name) for reader, part in zip(readers, parts, strict=False))
     return Routes(topics=tuple(topics), subscriptions=tuple(subscriptions))
 
@@ -114,7 +115,7 @@ def _parts_of(topic: LoadTopic, readers: Sequence[Subscription]) -> list[LoadTop
     parts: list[LoadTopic] = []
     label_count = sum(len(reader.labels) for reader in readers)
     for reader in readers:
-        name = _joined(topic.name, reader.group) if parts else topic.name
+        name = _joined(topic.name, reader.group) if parts else topic.name  # `parts` is empty for the first
         weight = max(1, topic.weight * len(reader.labels) // label_count)
         parts.append(LoadTopic(name=name, weight=weight, labels=reader.labels))
     return parts

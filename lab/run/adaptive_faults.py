@@ -70,15 +70,15 @@ class AdaptiveFaults:
         self._warm_up_sends = needed_sends(gates, "warm_send_ok", len(cluster.topology.groups))
         seed = cluster.plan.seed or 0
         self._tolerated = envelope_of(cluster.plan)
-        self._rng = random_stream(seed, "aiming")
+        self._rng = random_stream(seed, "aiming")  # for choosing targets
         self._episodes = Episodes(cluster.plan, self._tolerated, seed)  # random faults
         self._operations = OperationEpisodes(cluster.plan, self._tolerated, seed)  # an operator's actions
-        self._steps_of_past_scenarios: list[list[FaultStep]] = []  # the predefined faults that have run
+        self._steps_of_started_scenarios: list[list[FaultStep]] = []  # the predefined faults that have run
         self._state = PresentState(cluster)
         self._runner = EpisodeRunner(
             cluster, scheduler, clock, waits, tolerated=self._tolerated, state=self._state, rng=self._rng
         )
-        self._first_leader = ""
+        self._first_leader = ""  # the leader at the start, for the plan that replays this run
 
     async def run(self) -> None:
         """Inject and heal faults until the time limit has come or the load is stopped.
@@ -87,21 +87,21 @@ class AdaptiveFaults:
         """
         self._first_leader = self._state.leader(self._cluster.topology.groups[0]) or ""  # for a replay
         if self._cluster.plan.nemesis.situations:
-            episodes = self._run_situations()
+            fault_coroutine = self._run_situations()
         elif has_only_crashes(self._cluster.plan):
-            episodes = self._run_crash_episodes()
+            fault_coroutine = self._run_crash_episodes()
         else:
-            episodes = self._run_episodes()
+            fault_coroutine = self._run_random_and_closing_episodes()
         try:
-            await self._scheduler.while_loaded(episodes, self._clock)
+            await self._scheduler.while_loaded(fault_coroutine, self._clock)
         finally:
             self._runner.collect_log_patterns()  # also closes the log readers
 
     def schedule(self, plan: Plan) -> Plan:
-        """Return a plan that replays this run: its predefined episodes if it had any, or else its random faults."""
-        if self._steps_of_past_scenarios:
+        """Return a plan that replays this run: its scripted scenarios if it had any, or else its random faults."""
+        if self._steps_of_started_scenarios:
             no_random_faults = Nemesis(skip_missed=True)  # a step whose trigger never comes is left out
-            return with_episodes(replace(plan, nemesis=no_random_faults), self._steps_of_past_scenarios)
+            return with_episodes(replace(plan, nemesis=no_random_faults), self._steps_of_started_scenarios)
         return schedule_plan(plan, self._runner.injected, self._first_leader, ended_s=self._clock.now() / 1e9)
 
     async def _run_situations(self) -> None:
@@ -110,13 +110,17 @@ class AdaptiveFaults:
             if not await self._await_recovery():
                 return
             steps = self._steps_of(situation=BY_ID[name])
-            self._steps_of_past_scenarios.append(steps)
+            self._steps_of_started_scenarios.append(steps)
             await self._run_fixed_steps(steps)
 
     def _steps_of(self, situation: Situation) -> list[FaultStep]:
-        """Return a situation's fault steps for a random group. The first names the present leader, for a replay."""
+        """Return the fault steps of a scripted scenario (`situation`), aimed at a random replica group.
+
+        Their numbers continue those of earlier scenarios. The first step names the present leader, so that a replay can
+        swap the targets if another node leads then.
+        """
         group = self._roles_in_random_group()
-        earlier_step_count = sum(map(len, self._steps_of_past_scenarios))
+        earlier_step_count = sum(map(len, self._steps_of_started_scenarios))
         first, *others = numbered(situation.steps(group), first_number=earlier_step_count + 1)
         return [replace(first, episode_leader=group.leader), *others]
 
@@ -127,7 +131,7 @@ class AdaptiveFaults:
         self._state.forget_answers(self._cluster.topology.brokers)  # their roles may have changed
 
     def _roles_in_random_group(self) -> InitialGroup:
-        """Choose a random replica group for the next faults, and return the present roles of its nodes."""
+        """Choose a random replica group, and return the roles with which its nodes begin the next fault scenario."""
         group = self._random_group()
         leader, followers = self._leader_and_shuffled_followers(group)
         group_count = len(self._cluster.plan.cluster.nodes)  # the plan has one entry for each group
@@ -137,11 +141,14 @@ class AdaptiveFaults:
             leader,
             followers,
             spare=next(iter(group.spares), ""),
-            group=group.name if group_count > 1 else "",
+            group=group.name if group_count > 1 else "",  # a fault need not name the only group
         )
 
     def _random_group(self) -> Group:
-        """Draw a group that faults may hit. If several groups (partitions) share its nodes, return the first one."""
+        """Return a random replica group of the main topic (`aimed_groups`).
+
+        Groups that run on the same nodes, such as partitions, are all represented by the first of them.
+        """
         drawn = self._rng.choice(self._cluster.topology.aimed_groups)
         first_on_same_nodes = self._cluster.topology.group_of(drawn.nodes[0])
         assert first_on_same_nodes is not None
@@ -155,7 +162,7 @@ class AdaptiveFaults:
         self._rng.shuffle(followers)
         return leader, tuple(followers)
 
-    async def _run_episodes(self) -> None:
+    async def _run_random_and_closing_episodes(self) -> None:
         """Run random episodes (sets of related faults), and then the faults and operations that end a run."""
         await self._run_random_episodes()
         await self._runner.heal_lasting_faults()
@@ -165,10 +172,12 @@ class AdaptiveFaults:
     async def _run_random_episodes(self) -> None:
         """Run one random set of related faults (episode) after another, until time runs out or recovery fails.
 
-        Each episode returns the `condition` that the next one must wait for, or None to stop.
+        Each waits for a `condition`, such as a total of acknowledged sends (`send_goal`). The previous episode sets it,
+        and the episode's own needs can tighten it.
         """
         condition: _StartCondition | None = _StartCondition(send_goal=self._warm_up_sends)
         while condition is not None:
+            # The log patterns let a fault strike when a recovering node logs a certain line.
             episode = self._episodes.next(self._clock.now() / 1e9, self._runner.log_patterns)
             if episode is None:
                 return
@@ -184,7 +193,8 @@ class AdaptiveFaults:
         is_goal_waived_or_met = earlier.may_skip_sends or self._acknowledged() >= send_goal
         return _StartCondition(
             send_goal,
-            may_skip_sends=is_goal_waived_or_met and not episode.needs_service,  # it can hit a cluster in an outage
+            # Only an episode that needs no working cluster (service) may start without new acknowledged sends.
+            may_skip_sends=is_goal_waived_or_met and not episode.needs_service,
             awaits_replicas=earlier.awaits_replicas or episode.needs_level,  # "level": all replicas have caught up
         )
 
@@ -225,21 +235,27 @@ class AdaptiveFaults:
         return max(self._warm_up_sends, self._acknowledged() + SERVED)
 
     async def _run_crash_episodes(self) -> None:
-        """Crash nodes at their file operations, each time as soon as the cluster serves again."""
+        """Crash nodes again and again until time runs out, each time at a file operation such as an fsync.
+
+        Between two crashes, `SERVED` more sends must be acknowledged. The faults kept for the end of a run follow.
+        """
         plan = self._cluster.plan
         send_goal = self._warm_up_sends
         crashes = CrashEpisodes(plan, self._tolerated, plan.seed or 0)
         while await self._try_next_crash(crashes, send_goal):
             await self._clock.sleep_unless_stopped(COUNT_LAG_S)  # earlier acknowledgements may not be counted yet
-            send_goal = self._acknowledged() + SERVED  # a few more sends show that the cluster serves again
+            send_goal = self._acknowledged() + SERVED
         await self._run_last_episodes()
 
     async def _try_next_crash(self, crashes: CrashEpisodes, send_goal: int) -> bool:
-        """Run the next crash once `send_goal` sends are acknowledged. Return False if time ran out before that."""
+        """Wait until `send_goal` sends are acknowledged, and run the next crash. Return False if that wait fails.
+
+        A crash with `needs_level` also waits until all replicas have caught up.
+        """
         episode = crashes.next()
         if not await self._await_start(episode, send_goal, awaits_replicas=episode.needs_level):
             return False
-        crash, *_ = await self._runner.run_episode(episode)
+        crash, *_ = await self._runner.run_episode(episode)  # the crash is the episode's first step
         crashes.note(crash.duration_s)  # the choice of later crashes depends on it
         return True
 
@@ -262,8 +278,11 @@ class AdaptiveFaults:
         return have_caught_up
 
     async def _run_closing_operations(self) -> None:
-        """Carry out the run's last administrative operations in one random group. Before each, the cluster must
-        acknowledge sends and all replicas must catch up; otherwise the rest is left out."""
+        """Run the admin operations that end a run, such as promotions and membership changes, in one random group.
+
+        Each operation (episode) waits for the cluster's recovery, and then pauses for `rest_s`. If a wait fails or the
+        load stops, the remaining ones are left out.
+        """
         episodes = self._operations.closing()
         group = self._rng.choice(self._cluster.topology.aimed_groups) if episodes else None
         for episode in episodes:

@@ -47,12 +47,13 @@ def alerts_in(body: bytes) -> Iterator[tuple[str, bool, str, str]]:
 
 
 def message_in(body: bytes) -> str:
-    """Return the text of a message without a state, as scripts post it to a chat or as a form; empty if it has none."""
+    """Return the free text in a webhook's JSON or form body, such as a script posts to a chat; "" if there is none."""
     try:
         value = msgspec.json.decode(body)
     except (msgspec.DecodeError, RecursionError):
         value = dict(urllib.parse.parse_qsl(body.decode(errors="replace")))
     while isinstance(value, dict):  # chats nest it, for example as {"text": {"content": …}}
+        # Descend into the first non-empty field that usually holds the text.
         value = next((value[key] for key in (*TEXTS, "markdown") if value.get(key)), None)
     return value if isinstance(value, str) else ""
 

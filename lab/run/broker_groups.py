@@ -74,12 +74,14 @@ class GroupOperator:
         deadline = cluster.clock.monotonic() + cluster.system.declaration.start_s + cluster.plan.cluster.ready_within.s
         while True:
             leader = await self._leader(group)
-            refusal = await cluster.system.create_topic(leader.node, load.topic, load.queues) if leader else "no leader"
-            if not refusal:
+            error_text = (
+                await cluster.system.create_topic(leader.node, load.topic, load.queues) if leader else "no leader"
+            )
+            if not error_text:
                 self._roles.unused_groups.discard(group)
                 return f"created the topic {load.topic} on {group}"
             if cluster.clock.monotonic() >= deadline:
-                raise LeverError(f"{group} did not get the topic {load.topic}: {refusal}")
+                raise LeverError(f"{group} did not get the topic {load.topic}: {error_text}")
             await asyncio.sleep(POLL_S)
 
     async def close(self, group: str) -> str:

@@ -67,7 +67,10 @@ class DiskWatch:
         await clock.wait_until_unless_stopped(min(deadline_ns, used_enough_at_ns))
 
     async def await_lack_of_room(self, clock: LoadClock, is_disturbed: Callable[[], bool], deadline_ns: int) -> bool:
-        """Wait until a full disk disturbs the service, and return whether it did. Give up if it seems harmless."""
+        """Wait until a full disk disturbs the service, at most until `deadline_ns`; return whether it did.
+
+        Give up early if the nodes do not touch the disk within `IDLE_NS`, or keep serving although their writes fail.
+        """
         first_use_deadline_ns = clock.now() + IDLE_NS
         while not is_disturbed():
             if await self._seems_harmless(clock, first_use_deadline_ns):
@@ -77,10 +80,10 @@ class DiskWatch:
         return True
 
     async def _seems_harmless(self, clock: LoadClock, first_use_deadline_ns: int) -> bool:
-        """Return whether to stop waiting for a full disk to disturb the nodes.
+        """Return whether a full disk seems not to affect the nodes. There are two cases:
 
-        That is so if they have not touched the disk by the deadline, or keep serving although writes fail with ENOSPC
-        (`no_space`). The second finding is also saved for the fault's record.
+        1. The nodes keep serving although writes fail with ENOSPC (`no_space`). This is saved for the fault's record.
+        2. The nodes have not touched the disk by the deadline.
         """
         disk_requests = await self._disk_requests_since_begin()
         # Each active queue must have acknowledged more messages than fit into an already allocated disk block.
@@ -100,7 +103,7 @@ class DiskWatch:
         }
 
     def _file_system_evidence(self) -> dict[str, object]:
-        """Return the type of the nodes' file system, if they use a real one directly and not through FUSE."""
+        """Return the nodes' file system type as a field for a fault's record; {} with FUSE or in a simulation."""
         plan = self._cluster.plan
         is_direct = has_effect(plan, Need.DISK_WITHOUT_FUSE) and not plan.simulated
         return {"file_system": disk_of(plan)} if is_direct else {}

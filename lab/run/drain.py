@@ -146,8 +146,8 @@ class DrainPhase:
         self._record_vanished = record_vanished  # records the topics and consumer groups that crashed nodes lack
         self._read_keys = read_keys
         self._is_healed_and_running = False  # all faults are healed, and all nodes run
-        self._marker_counter = 0
-        self._read_back_count = 0
+        self._marker_counter = 0  # keeps the message ids of end markers unique
+        self._read_back_count = 0  # how many final reads have begun; each restart of all nodes adds one
 
     async def run(self) -> Outcome:
         """Stop the load, heal all faults, read all messages back, and wait for the consumers.
@@ -162,7 +162,11 @@ class DrainPhase:
         return outcome
 
     async def _stop_load_and_heal(self) -> bool:
-        """Stop the load, heal all faults, and start the stopped nodes. Return whether the healing has succeeded."""
+        """Stop the load, heal all faults, and start the stopped nodes, recording the result of each step.
+
+        Return whether the healing succeeded. Whether all nodes also run is kept for the later check for vanished
+        topics.
+        """
         await self._run_step(DrainRule.LOAD_STOPPED, self._clients.stop_load())
         is_healed = await self._run_step(DrainRule.HEALED, self._cluster.heal_all())
         are_running = await self._run_step(DrainRule.ALL_RUNNING, self._cluster.revive())
@@ -170,7 +174,11 @@ class DrainPhase:
         return is_healed
 
     async def _read_with_suspended_consumers(self, *, is_healed: bool) -> Outcome:
-        """Suspend the consumers, read all messages back, and resume them. If they do not stop, nothing is read."""
+        """Suspend the consumers, read all messages back, and then let the consumers finish.
+
+        Consumers that miss the deadline get one extension. If they still do not stop, nothing is read. `is_healed` says
+        whether all faults were healed.
+        """
         deadline_ns = self._clock.monotonic_ns() + self._bounds.consume_within.ns
         stopped_in_time = await self._clients.suspend_consumers(deadline_ns)
         have_stopped = stopped_in_time or await self._suspend_late_consumers()
@@ -182,9 +190,10 @@ class DrainPhase:
         return outcome
 
     async def _give_up_reading(self, deadline_ns: int) -> Outcome:
-        """Record the final read as failed, because consumers are still emptying the queues.
+        """Record the final read as failed, and return only the replica groups' readiness and the consumers' lags.
 
-        Two reads of such a queue would differ, which would count against the system.
+        The consumers are still emptying the queues. The final read compares two passes, which would then differ through
+        no fault of the system.
         """
         ready = await self._readiness.wait_until_ready(self._remaining_s())
         self._record_step(DrainRule.READ_BACK, ok=False, detail=_LATE_CONSUMERS)
@@ -282,19 +291,20 @@ class DrainPhase:
 
         The results are stored in `outcome`.
         """
-        self._read_back_count += 1
+        self._read_back_count += 1  # numbers the reads, since a restart of all nodes adds another
         outcome.ready = await self._await_recovery(limits_s)
         is_any_ready = any(outcome.ready.values())
-        time_limit = await self._read_time_limit(is_any_ready=is_any_ready)
+        read_time_limit = await self._read_time_limit(is_any_ready=is_any_ready)
         if self._read_keys is None:
-            await self._read_messages(outcome, time_limit, marker_limit_s=max(limits_s.values()))
+            await self._read_messages(outcome, read_time_limit, marker_limit_s=max(limits_s.values()))
         else:  # a key-value workload; with no group ready, it gets only a short try
-            await self._read_all_keys(time_limit if is_any_ready else min(time_limit, LAST_TRY))
+            await self._read_all_keys(read_time_limit if is_any_ready else min(read_time_limit, LAST_TRY))
 
     async def _await_recovery(self, limits_s: Mapping[str, float]) -> dict[str, bool]:
-        """Wait for the groups, each for its time in `limits_s`, and return whether each is ready.
+        """Wait for the replica groups, each for its time in `limits_s`, and return whether each is ready.
 
-        Before the first read, also record what has vanished from the nodes that crashed.
+        On the first call, if all faults are healed and all nodes run, also record the topics and consumer groups that
+        crashed nodes have lost. These may still reappear until `deadline_s`.
         """
         deadline_s = self._clock.monotonic() + max(limits_s.values())
         ready = await self._readiness.wait_until_ready(limits_s)
@@ -326,7 +336,7 @@ class DrainPhase:
         """Read all queues as a client, and dump the replicas' logs once they have caught up."""
         self._waits.note("not everything is read back", deadline_ns)  # shown to the user until end()
         await self._read_queues_twice(outcome, deadline_ns)  # the checks compare the two reads
-        views = await self._statuses_after_catch_up(self._ready_groups_with_marker(outcome), deadline_ns)
+        views = await self._await_catch_up_and_get_statuses(self._ready_groups_with_marker(outcome), deadline_ns)
         self._waits.end()
         for group in self._topology.groups:
             await self._dump_replicas(group, views[group.name], self._awaited_markers(group, outcome))
@@ -346,7 +356,8 @@ class DrainPhase:
     async def _place_end_markers(self, outcome: Outcome, deadline_ns: int) -> None:
         """Send a last message (end marker, sentinel) to each queue, so that the final read knows where to stop.
 
-        Acknowledged markers replace those in `outcome`. Each queue without one is recorded as a failed step.
+        Ready replica groups get until the deadline, unready ones a short try, and leaderless ones none. Acknowledged
+        markers replace those in `outcome`. Each queue without one is recorded as a failed step.
         """
         leaderless = [queue for queue in self._topology.queues if queue.group in self._readiness.without_leader]
         placed, missing = await self._send_markers_to_ready(outcome.ready, deadline_ns)
@@ -375,16 +386,16 @@ class DrainPhase:
         if not queues:
             return (), ()
         short_deadline_ns = min(self._clock.monotonic_ns() + LAST_TRY.ns, deadline_ns)
-        self._waits.note("a last message is not acknowledged", short_deadline_ns)
+        self._waits.note("a last message is not acknowledged", short_deadline_ns)  # shown to the user while waiting
         return await self._clients.place_sentinels(queues, short_deadline_ns, self._marker_counter)
 
     def _record_end_markers(self, outcome: Outcome, placed: Sequence[Sentinel]) -> None:
-        """Add acknowledged end markers to the `outcome`, and record each in the history."""
+        """Add acknowledged end markers (sentinels) to the `outcome`, and record each in the history."""
         self._marker_counter += 1_000_000  # so that later end markers get other message ids
         for sentinel in placed:
             outcome.sentinels[sentinel.queue] = sentinel
-            place = "" if sentinel.offset is None else f" at offset {sentinel.offset}"
-            detail = f"end marker{place}, acknowledged {sentinel.ack}"
+            offset_text = "" if sentinel.offset is None else f" at offset {sentinel.offset}"
+            detail = f"end marker{offset_text}, acknowledged {sentinel.ack}"
             self._record_step(DrainRule.END_MARKER, ok=True, detail=detail, scope=str(sentinel.queue))
 
     async def _read_to_markers(self, round_number: int, sentinels: Sequence[Sentinel], deadline_ns: int) -> set[Queue]:
@@ -395,7 +406,10 @@ class DrainPhase:
         return set(incomplete)
 
     async def _read_queues_twice(self, outcome: Outcome, deadline_ns: int) -> None:
-        """Read each queue twice up to its end marker (sentinel), and record whether that succeeded."""
+        """Read each queue twice up to its end marker (sentinel), and record whether that succeeded.
+
+        The first read replaces markers that the broker has lost, and then sets a new deadline for the second.
+        """
         first_round = 2 * self._read_back_count - 1  # rounds are numbered 1 and 2, and after a restart 3 and 4
         unread_first, next_deadline_ns = await self._read_with_retry(outcome, first_round, deadline_ns)
         markers = tuple(outcome.sentinels.values())
@@ -431,19 +445,20 @@ class DrainPhase:
             detail = "read twice up to its end marker" if ok else "was not read up to its end marker"
             self._record_step(DrainRule.READ_BACK, ok, detail, scope=str(queue))
 
-    async def _statuses_after_catch_up(self, groups: Sequence[Group], deadline_ns: int) -> Mapping[str, Views]:
-        """Wait until the replicas of these groups have caught up; return the last status of all nodes, by group.
+    async def _await_catch_up_and_get_statuses(self, groups: Sequence[Group], deadline_ns: int) -> Mapping[str, Views]:
+        """Wait until the replicas of these groups have caught up or time is up; return all nodes' statuses by group.
 
-        They get at least `recover_within`, even past the deadline.
+        The wait may take `recover_within`, even past the deadline.
         """
         deadline_ns = max(deadline_ns, self._clock.monotonic_ns() + self._bounds.recover_within.ns)
         catch_up = ReplicaCatchUp(self._cluster, groups)
         while True:
-            views = await self._cluster.views()
-            if not catch_up.lagging_groups(views):
-                return catch_up.without_unindexed_records(views)  # cuts off only records written during this wait
+            statuses = await self._cluster.views()
+            if not catch_up.lagging_groups(statuses):
+                # Logs may have grown during the wait. Report each only as far as it is indexed.
+                return catch_up.without_unindexed_records(statuses)
             if self._clock.monotonic_ns() >= deadline_ns:
-                return views
+                return statuses
             self._waits.note("a replica does not answer, or lacks the last messages", deadline_ns)
             await asyncio.sleep(READY_POLL_S)
 
@@ -475,8 +490,10 @@ class DrainPhase:
     # --- D9, D10
 
     async def _await_consumers(self, outcome: Outcome, *, is_late: bool) -> None:
-        """Wait until the consumers have passed the end markers, and record the result for each queue. `is_late` says
-        that they have already missed an earlier deadline."""
+        """Wait until consumers have got rejected messages again and passed each queue's end marker; record their lags.
+
+        If they have already missed an earlier deadline (`is_late`), the redelivery step is recorded as failed.
+        """
         deadline_ns = await self._consumer_deadline_ns(has_end_markers=bool(outcome.sentinels))
         goal_offsets = {queue: (marker.offset or 0) + 1 for queue, marker in outcome.sentinels.items()}
         self._waits.note("the consumers have not handled everything", deadline_ns)  # shown to the user until end()
@@ -516,8 +533,8 @@ class DrainPhase:
         if len(self._readiness.without_leader) == len(self._topology.groups):
             return True
         members = {node for group in self._topology.groups for node in self._cluster.members(group)}
-        failed = self._cluster.failed()
-        return (bool(failed) and members.issubset(failed)) or self._lacks_topic(await self._cluster.views())
+        unstartable = self._cluster.failed()
+        return (bool(unstartable) and members.issubset(unstartable)) or self._lacks_topic(await self._cluster.views())
 
     def _record_retention(self, views: Mapping[str, Views]) -> None:
         """Record whether all queues still have their oldest messages. `views` has the nodes' answers by group."""

@@ -21,7 +21,10 @@ class ReplicaCatchUp:
         return [group for group in self._groups if self._is_lagging(group, views[group.name])]
 
     def without_unindexed_records(self, views: Mapping[str, Views]) -> Mapping[str, Views]:
-        """Return the nodes' answers by group, with the log of each awaited replica ending where its index ends."""
+        """Return the nodes' statuses (`views`) by replica group, each log end cut back to the last indexed record.
+
+        A broker may index a record some time after appending it. Only the groups of this wait are changed.
+        """
         indexed = dict(views)
         for group in self._groups:
             indexed[group.name] = {node: _up_to_index(view) for node, view in views[group.name].items()}

@@ -57,12 +57,14 @@ async def _record_store_evidence(cluster: TestCluster, recording: RunRecording) 
 
 
 def _record_samples(load: LoadPhase) -> None:
-    """Copy the samples of each process's CPU and memory use into the history; for a client worker, with the numbers of
-    its client threads."""
+    """Write one history event for each process, with a thinned-out series of its CPU and memory use.
+
+    The event of a client worker also has the ids of its client threads.
+    """
     recording = load.recording
-    for samples in thinned(load.cluster.folder.metrics, recording.journal.start_ns):
-        clients = load.thread_numbers(samples["node"])
-        recording.record.note("node-samples", {**samples, "clients": clients} if clients else samples)
+    for event in thinned(load.cluster.folder.metrics, recording.journal.start_ns):
+        client_ids = load.thread_numbers(event["node"])
+        recording.record.note("node-samples", {**event, "clients": client_ids} if client_ids else event)
 
 
 async def _read_back(load: LoadPhase) -> Outcome:
@@ -158,16 +160,16 @@ async def _record_consumer_group(cluster: TestCluster, recording: RunRecording, 
 
 
 def _record_logs(cluster: TestCluster, recording: RunRecording) -> None:
-    """Record the lines that the nodes must never log, and the elections that their logs report."""
+    """Scan the nodes' log files, and record in the history the forbidden lines (`log_patterns`) and the elections."""
     declaration = cluster.system.declaration
     record = recording.record
     record.patterns(cluster.folder, cluster.supervisor.nodes(), declaration.log_patterns, declaration.log_files)
-    if (logs := cluster.system.abilities.election_logs) is None:
+    if (logs := cluster.system.abilities.election_logs) is None:  # this system's logs are not parsed for elections
         return
     for group in cluster.topology.groups:
         for node in (*group.nodes, *group.spares):
-            for value in logs.events(node, recording.journal.start_ns, cluster.supervisor.starts.get(node, ())):
-                record.note("election", value)
+            for election in logs.events(node, recording.journal.start_ns, cluster.supervisor.starts.get(node, ())):
+                record.note("election", election)
 
 
 async def _journal_sizes(load: LoadPhase) -> dict[str, int]:

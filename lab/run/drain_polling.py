@@ -66,13 +66,16 @@ class ReadinessPoller:
             await asyncio.sleep(self.poll_s)
 
     async def _poll_readiness(self, wait: ReadinessWait) -> _Poll:
-        """Ask all nodes and name servers once, update `wait` with their answers, and return these."""
+        """Ask all nodes and name servers once, tell `wait` why each replica group is not ready, and return the answers.
+
+        Delayed or uncommitted messages that a leader has not published yet are such a reason, too.
+        """
         statuses, routed_leaders = await asyncio.gather(self.cluster.views(), self.cluster.routed_leaders())
         reasons = self._reasons_not_ready(statuses, routed_leaders)
-        unpublished = await self._unpublished_messages(reasons, statuses)  # delayed or uncommitted ones
-        all_reasons = {name: reasons[name] + unpublished.get(name, ()) for name in reasons}
+        unpublished_reasons = await self._unpublished_messages(reasons, statuses)
+        all_reasons = {name: reasons[name] + unpublished_reasons.get(name, ()) for name in reasons}
         self._update_wait(wait, all_reasons, statuses)
-        return _Poll(statuses, routed_leaders, groups_with_unpublished=set(unpublished))
+        return _Poll(statuses, routed_leaders, groups_with_unpublished=set(unpublished_reasons))
 
     def _reasons_not_ready(self, views: Mapping[str, Views], routed: RoutedLeaders) -> _ReasonsByGroup:
         """Return why each group is not ready, from the answers of brokers (`views`) and name servers (`routed`)."""
@@ -85,10 +88,10 @@ class ReadinessPoller:
         By group, `reasons` says why it is not ready, and `views` has its nodes' statuses.
         """
         self.without_leader = {group.name for group in self.topology.groups if self.cluster.cannot_get_leader(group)}
-        # A leaderless group will never be ready, so its reasons must not keep the wait going.
+        # A leaderless group will never be ready, so do not wait for its readiness.
         awaited_reasons = {name: () if name in self.without_leader else reasons[name] for name in reasons}
         lags = self._replication_lags(views)
-        # The amounts (of data per replica) let the wait go on while replicas still copy, even in a leaderless group.
+        # Do wait while its replicas, or those of any group, still copy: their amounts of stored data show that.
         wait.note_poll(self.clock.monotonic(), awaited_reasons, self._unsettled_amounts(views), lags)
 
     def _replication_lags(self, views: Mapping[str, Views]) -> dict[str, int | None]:
@@ -99,13 +102,18 @@ class ReadinessPoller:
     async def _unpublished_messages(
         self, other_reasons: _ReasonsByGroup, views: Mapping[str, Views]
     ) -> _ReasonsByGroup:
-        """Describe the delayed or uncommitted messages that each group's leader holds back. Groups without any are left
-        out. `other_reasons` says why else a group is not ready."""
+        """Return {replica group: sentences about the delayed or uncommitted messages that its leader still holds}.
+
+        Groups without any are left out. The tracker `held_back` also times their release, from when a group has no
+        `other_reasons` for not being ready.
+        """
         if self.held_back is None:
             return {}
         by_group = {}
-        for name, answers in views.items():
-            descriptions = await self.held_back.reasons(name, answers, other_reasons[name], self.clock.monotonic())
+        for name, node_statuses in views.items():
+            descriptions = await self.held_back.reasons(
+                name, node_statuses, other_reasons[name], self.clock.monotonic()
+            )
             if descriptions:
                 by_group[name] = descriptions
         return by_group
@@ -118,6 +126,7 @@ class ReadinessPoller:
         """
         if self._waits_in_vain(wait.unready_groups(), poll):
             return True
+        # Only groups that became healthy by the extended deadline get this extra time.
         if self.held_back is not None and self.held_back.may_release(wait.extended_deadline(), wait.now):
             return False
         return wait.has_timed_out()
@@ -131,7 +140,10 @@ class ReadinessPoller:
         self.waits.note(f"not ready: {'; '.join(descriptions)}", int(wait.next_deadline() * 1e9))
 
     def _report_readiness(self, group: Group, wait: ReadinessWait) -> bool:
-        """Record the result of the wait for a group, and return whether the group was ready at the last poll."""
+        """Record whether a replica group has stayed ready for long enough (`ok`).
+
+        Return a weaker result: whether it was ready at the last poll, which is enough to go on with the final read.
+        """
         ok, detail = self._result_of_wait(group, wait)
         self.record.step(DrainRule.READY, group.name, ok, detail, self.cluster.excluded())
         return group.name not in self.without_leader and not wait.reasons[group.name]
@@ -139,11 +151,11 @@ class ReadinessPoller:
     def _result_of_wait(self, group: Group, wait: ReadinessWait) -> tuple[bool, str]:
         """Return whether a group was ready for long enough without a break, with a description."""
         if group.name in self.without_leader:
-            return False, self.cluster.report_lost_leader(group)
-        reasons = wait.reasons[group.name]
-        if reasons or group.name not in wait.steady_groups():
-            return False, "; ".join(reasons) or f"was not ready for {self.bounds.ready_for} without a break"
-        return True, self._ready_text(unequal_log_ends=wait.amounts.get(group.name))
+            return False, self.cluster.report_lost_leader(group)  # also records the reason in the history
+        why_not_ready = wait.reasons[group.name]
+        if why_not_ready or group.name not in wait.steady_groups():
+            return False, "; ".join(why_not_ready) or f"was not ready for {self.bounds.ready_for} without a break"
+        return True, self._ready_text(unequal_log_ends=wait.amounts.get(group.name))  # None if the replicas agree
 
     def _ready_text(self, unequal_log_ends: list[int] | None) -> str:
         """Describe a group that is ready, with the log ends of its replicas if they differ."""
@@ -159,7 +171,7 @@ class ReadinessPoller:
         return bool(failed) and all(self._waits_only_for(failed, group, poll) for group in groups)
 
     def _waits_only_for(self, failed: set[str], group: Group, poll: _Poll) -> bool:
-        """Return whether a group consists of `failed` nodes, or lacks nothing but their answers to be ready."""
+        """Return whether nodes that cannot start (`failed`) are the only reason why a replica group is not ready."""
         members = set(self.cluster.members(group))
         if members.issubset(failed):
             return True

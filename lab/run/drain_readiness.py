@@ -21,9 +21,10 @@ class ReadinessWait:
     def __init__(self, bounds: Bounds, limits_s: Mapping[str, float], began: float) -> None:
         """Begin a wait for replica groups to become ready.
 
-        `limits_s` has each group's timeout, counted from `began`.
+        `limits_s` has each group's timeout, counted from `began`. `bounds` has the plan's other times, such as how long
+        a group must stay ready.
         """
-        self.now = began
+        self.now = began  # the time of the latest poll
         self.reasons: Mapping[str, Sequence[str]] = {}  # by group: why it is not Ready
         self.amounts: Mapping[str, list[int]] = {}  # by group that may still be copying: what each replica holds
         self._bounds = bounds
@@ -83,10 +84,10 @@ class ReadinessWait:
 
     def is_catching_up(self) -> bool:
         """Return whether a replica has recently reduced its lag, or changed the amount of data that it holds."""
-        has_lag_shrunk = not self._is_stalled()
-        recent_s = STALLED * self._limit_s()  # a share of the time limit of this wait
+        has_lag_shrunk_recently = not self._is_stalled()
+        recent_s = STALLED * self._limit_s()  # `STALLED` is a fraction of this wait's time limit
         has_amount_changed = bool(self.amounts) and self.now < self._amounts_changed_at + recent_s
-        return has_lag_shrunk or has_amount_changed
+        return has_lag_shrunk_recently or has_amount_changed
 
     def has_timed_out(self) -> bool:
         """Return whether the deadline has passed. While the lag of a replica shrinks, the extended one applies."""

@@ -98,7 +98,8 @@ class DrainTarget:
     async def _report_silent_nodes(self, started: Sequence[str], *, has_other_failures: bool) -> list[str]:
         """Return an error message for each node that runs or was just ``started``, but does not answer.
 
-        A crash loop is reported as final only if all other nodes are up, since a missing peer might be its cause.
+        Failed restarts are also recorded. A crash loop counts as hopeless (`is_final`) only if no other node is silent,
+        failed or removed (`excluded`), since a missing peer might be its cause.
         """
         silent = await self._silent_nodes(started)
         are_others_missing = len(silent) != 1 or has_other_failures or bool(self.excluded())
@@ -188,8 +189,10 @@ class DrainTarget:
     async def _restart(
         self, nodes: Sequence[str], stop: Callable[[str], Awaitable[str]]
     ) -> tuple[list[str], list[str]]:
-        """Stop those of the nodes that run, all at once, start all, and wait until they answer. Return what was done,
-        and what failed."""
+        """Stop these nodes in parallel with `stop`, start them one by one, and wait until they answer.
+
+        Return (descriptions of the stops and starts, error messages). A silent node is also recorded as a failed start.
+        """
         supervisor = self._cluster.supervisor
         done: list[str] = []
         failed: list[str] = []
@@ -264,8 +267,10 @@ class DrainTarget:
         return f"{stem}.jsonl.zst"
 
     async def settle(self, goal: Mapping[Queue, int], deadline_ns: int) -> tuple[bool, str]:
-        """Wait until each consumer group has received its rejected messages again. Return whether all have before the
-        deadline, with a description."""
+        """Wait until each consumer group has received its rejected messages again.
+
+        Return (whether all did in time, a description). `goal` has for each queue the offset that consumers must reach.
+        """
         groups = self._cluster.system.abilities.consumer_groups
         assert groups, "only a load with consumers waits for them"
         results = [await group.settle(self._cluster, goal, deadline_ns) for group in groups]
@@ -300,8 +305,10 @@ class DrainTarget:
         return f"{node} does not answer: {failure}"
 
     async def _survives_recovery(self, node: str, deadline: float) -> bool:
-        """Return False if a node exits while it recovers from a crash. Waits until it reports its state, or until
-        ``deadline`` on the monotonic clock."""
+        """Return False if a node exits while it recovers from a crash, and nothing will restart it (`is_supervised`).
+
+        Return True once it has recovered or answers a role query, and also at ``deadline`` on the monotonic clock.
+        """
         cluster = self._cluster
         while cluster.restarts.is_recovering(node):
             if cluster.supervisor.state(node) is NodeState.DEAD and not cluster.restarts.is_supervised(node):

@@ -82,7 +82,10 @@ class EpisodeRunner:
         state: PresentState,
         rng: Random,
     ) -> None:
-        """`tolerated` has the faults that the system promises to survive, and `state` the nodes' present roles."""
+        """Prepare to run sets of related faults (episodes), and to note them for a plan that replays the run.
+
+        `tolerated` has the faults that the system promises to survive, and `state` the nodes' present roles.
+        """
         self._cluster = cluster
         self._scheduler = scheduler
         self._clock = clock
@@ -103,7 +106,7 @@ class EpisodeRunner:
 
         All steps start as concurrent tasks and wait for each other as needed. Return the progress of each.
         """
-        self.collect_log_patterns()  # from the recovery after the previous episode
+        self.collect_log_patterns()  # lines logged since the previous episode, which can trigger later faults
         group = group or self._rng.choice(self._cluster.topology.aimed_groups)
         progress_of_all = [StepProgress() for _ in episode.steps]
         pairs = zip(episode.steps, progress_of_all, strict=True)
@@ -119,9 +122,9 @@ class EpisodeRunner:
         for injected, begun_ns in self._faults_to_heal_at_end:
             is_load_running = await self._clock.wait_until_unless_stopped(self._cluster.plan.time_limit.ns)
             if is_load_running:  # asked for each fault, since the load may stop during a healing
-                injected.lasting_s = (self._clock.now() - begun_ns) / 1e9
+                injected.lasting_s = (self._clock.now() - begun_ns) / 1e9  # for the plan that replays this run
                 await self._heal(injected)
-                self._state.forget_answers(injected.fault.nodes)  # their roles may have changed
+                self._state.forget_answers(injected.fault.nodes)  # their cached roles may be outdated
 
     def make_replay_await_recovery(self, episode: Sequence[StepProgress]) -> None:
         """Make the plan that replays this run wait for the cluster's recovery before this set of faults (`episode`).
@@ -129,7 +132,7 @@ class EpisodeRunner:
         The wait is attached to the episode's opening faults, whose predecessor belongs to an earlier episode.
         """
         own_ids = {progress.fault_id for progress in episode}
-        for fault in self.injected:
+        for fault in self.injected:  # the replay plan is later built from this list
             predecessor_id = fault.after or fault.during
             follows_earlier_episode = bool(predecessor_id) and predecessor_id not in own_ids
             if fault.id in own_ids and follows_earlier_episode:
@@ -148,7 +151,11 @@ class EpisodeRunner:
     async def _run_step(
         self, step: Step, progress: StepProgress, episode: Sequence[StepProgress], group: Group
     ) -> None:
-        """Run one step of an episode. The step's `after`, `during` and `outlasts` are indexes into `episode`."""
+        """Run one fault (`step`) of a set of related faults, after its predecessor if it has one.
+
+        `episode` has the progress of all steps. The step refers to them by index: it starts `after` one has ended or
+        `during` one, and is healed only after those that it `outlasts`.
+        """
         due = _DueStep(step, progress, group, outlasted=[episode[index].course for index in step.outlasts])
         predecessor_index = step.after if step.during is None else step.during
         try:
@@ -180,14 +187,14 @@ class EpisodeRunner:
             await self._choose_targets_and_run(due, trigger, earlier_targets=predecessor.nodes)
 
     async def _await_earlier_step(self, step: Step, earlier: StepProgress) -> _Trigger | None:
-        """Wait until an earlier fault is over or has begun, as `step` demands, and then for the step's delay.
+        """Wait until the `earlier` fault has begun (if `step.during` is set) or ended, and then for the step's delay.
 
         Return the awaited event; None if the earlier fault was never injected or the load has stopped.
         """
         awaits_end = step.during is None
         event = earlier.course.over if awaits_end else earlier.course.begun
         await event.reached.wait()
-        if not earlier.fault_id:
+        if not earlier.fault_id:  # a fault gets its id here only when it is injected
             return None
         is_load_running = await event.then(int(step.delay_s * 1e9), self._clock)  # sleeps until so long after the event
         if not is_load_running:
@@ -201,9 +208,10 @@ class EpisodeRunner:
     ) -> None:
         """Choose a step's target nodes by their present roles, and run its fault. Do nothing if no node fits.
 
-        A replay times the fault from the event `trigger`. `earlier_targets` are the nodes that the preceding step hit.
+        The fault is noted with its delay since the event `trigger`, so that the run can be reproduced.
+        `earlier_targets` are the nodes that the preceding step hit.
         """
-        roles = self._state.of(due.group)
+        roles = self._state.of(due.group)  # `roles.free` are the nodes without a fault
         fault = self._target_chooser.aimed(due.step, roles, earlier_targets)
         if fault is not None:
             entry = self._add_to_replay(fault, trigger)
@@ -212,13 +220,16 @@ class EpisodeRunner:
     async def _run_with_reserved_targets(
         self, due: _DueStep, entry: InjectedFault, healthy_leaders: frozenset[str]
     ) -> None:
-        """Inject a fault and see it to its end. Meanwhile its targets are reserved, so that other faults avoid them."""
-        failing_over = self._groups_to_fail_over(due.step, entry.fault)
+        """Inject the fault that `entry` describes, and heal it when its duration, if it has one, is over.
+
+        Meanwhile other faults must avoid its targets (`hold`), unless it has no duration or only slows them.
+        """
+        groups_losing_leader = self._groups_to_fail_over(due.step, entry.fault)
         self._state.hold(entry.id, entry.fault.nodes if _reserves_targets(due.step, entry.fault) else ())
         try:
             record = await self._inject(entry, due.progress, healthy_leaders)
             if not record.skipped:
-                await self._heal_or_leave(due, entry, record, failing_over)
+                await self._heal_or_leave_active(due, entry, record, groups_losing_leader)
         finally:
             self._state.release(entry.id)
 
@@ -230,7 +241,7 @@ class EpisodeRunner:
         awaits_failover = step.outlasts_failover and self._tolerated.fails_over
         return self._state.led_by(fault.nodes) if awaits_failover else []
 
-    async def _heal_or_leave(
+    async def _heal_or_leave_active(
         self, due: _DueStep, injected: InjectedFault, record: Record, failing_over: Sequence[Group]
     ) -> None:
         """Heal an injected fault once its duration is over and the groups `failing_over` have had their elections.
@@ -241,9 +252,9 @@ class EpisodeRunner:
         if due.step.lasting_s is None or record.permanent:
             self._leave_unhealed(injected, begun_ns, due.group, is_permanent=record.permanent)
             return
-        self._reserve_hit_nodes(due, injected)
+        self._reserve_hit_nodes(due, injected)  # so that other faults avoid them
         planned_end_ns = begun_ns + int(due.step.lasting_s * 1e9)
-        await self._await_and_record_failover(due, injected, failing_over, planned_end_ns)
+        await self._await_failover_and_update_replay(due, injected, failing_over, planned_end_ns)
         await self._heal_when_due(due, injected, begun_ns, planned_end_ns)
 
     def _reserve_hit_nodes(self, due: _DueStep, injected: InjectedFault) -> None:
@@ -256,20 +267,26 @@ class EpisodeRunner:
         if _reserves_targets(due.step, injected.fault) and lab_chose_targets:
             self._state.hold(injected.id, due.progress.nodes)
 
-    async def _await_and_record_failover(
+    async def _await_failover_and_update_replay(
         self, due: _DueStep, injected: InjectedFault, groups: Sequence[Group], planned_end_ns: int
     ) -> None:
-        """Wait for new leaders of these groups. If all get one, note for a replay that the fault has waited."""
+        """Wait until these replica groups, whose leaders a fault has hit, have leaders again.
+
+        If all do, the plan that replays this run may get the same wait before it heals the fault.
+        """
         await self._await_failover(due, groups)
         if groups and all(self._state.leader(group) for group in groups):
             self._note_awaited_election(due.step, injected, planned_end_ns)
 
     async def _heal_when_due(self, due: _DueStep, injected: InjectedFault, begun_ns: int, planned_end_ns: int) -> None:
-        """Wait for a fault's end, note its real duration, and heal it, unless the load has stopped."""
+        """Wait until a fault may be healed, note its real duration, and heal it, unless the load has stopped.
+
+        `due.outlasted` are other faults that must end first.
+        """
         is_load_running = await self._await_end(due.step, due.outlasted, due.group, planned_end_ns)
         if is_load_running:
             injected.lasting_s = (self._clock.now() - begun_ns) / 1e9
-            self._follow_logs(due.step.word.kind, due.progress.nodes)  # to learn what a recovering node logs
+            self._follow_logs(due.step.word.kind, due.progress.nodes)  # later faults can strike at these log lines
             await self._heal(injected)
 
     def _add_to_replay(self, fault: AimedFault, trigger: _Trigger) -> InjectedFault:
@@ -303,14 +320,14 @@ class EpisodeRunner:
         """Let a fault stay while the next ones run. It is healed at the end of the run, unless it `is_permanent`."""
         if not is_permanent:
             self._faults_to_heal_at_end.append((injected, begun_ns))
-        self._last_trigger = self._trigger_of_unhealed(injected, begun_ns)
-        self._state.forget_answers(group.nodes)  # they may name another leader by now
+        self._last_trigger = self._trigger_of_unhealed(injected, begun_ns)  # the next fault's delay counts from it
+        self._state.forget_answers(group.nodes)  # their cached roles may be outdated
 
     def _trigger_of_unhealed(self, injected: InjectedFault, begun_ns: int) -> _Trigger:
-        """Return the event from which a replay times the next fault, after a fault that gets no healing now.
+        """Return the event from which the next fault's delay is measured, if this fault is not healed now.
 
-        A rolling restart ends by itself and is over by now, so the next fault counts from its end (`after`). Any other
-        fault stays in effect, so the next one counts from its beginning (`during`).
+        A rolling restart has ended by itself, so the delay counts from now (`after`). Any other fault stays in effect,
+        so the delay counts from its beginning (`during`).
         """
         is_rolling_restart = effects_of(injected.fault.spec).has(Effect.RESTARTS_PROCESS)
         if is_rolling_restart:
@@ -331,8 +348,12 @@ class EpisodeRunner:
             injected.election_limit_s = self._failover_limit_s(step)  # a replay waits at most so long
 
     async def _await_end(self, step: Step, outlasted: Sequence[Course], group: Group, planned_end_ns: int) -> bool:
-        """Wait until a fault may be healed: the `outlasted` faults are over, the followers have caught up if the step
-        asks for that, and its planned end has come. Return False if the load has stopped."""
+        """Wait until a fault may be healed; return False if the load has stopped. The waits are, in order:
+
+        1. For the end of the other faults that must be over first (`outlasted`).
+        2. If the step asks for it, for the followers to catch up (`has_followers`). A timeout is ignored.
+        3. For the fault's planned end.
+        """
         for other_fault in outlasted:
             await other_fault.over.reached.wait()
         if step.awaits_followers:
@@ -345,11 +366,12 @@ class EpisodeRunner:
         self._last_trigger = _Trigger(self._clock.now(), after=injected.id)
 
     async def _await_failover(self, due: _DueStep, groups_losing_leader: Sequence[Group]) -> None:
-        """Wait until other nodes lead the groups whose leader a fault has hit, or until further faults prevent that.
+        """Wait until the groups whose leader a fault has hit have new leaders, cannot elect any, or time is up.
 
-        A node that has lost data must not return before, since it might vote for a replica that lacks messages.
+        This delays the healing: an old leader that returned early without its data might vote for a stale replica.
         """
         timeout_s = self._failover_limit_s(due.step)
+        # Shown to the user as the reason for the wait, until end().
         self._waits.note("no other node has taken over", self._cluster.clock.monotonic_ns() + int(timeout_s * 1e9))
         await self.poll_until(lambda: self._is_failover_decided(due, groups_losing_leader), timeout_s)
         self._waits.end()
@@ -386,13 +408,16 @@ class EpisodeRunner:
             self._tails.append((kind, LogTails(self._cluster.folder.node(nodes[0]), files)))
 
     def collect_log_patterns(self) -> None:
-        """Collect patterns of the lines that nodes have logged since their healing. Later faults may wait for them."""
-        for kind, tails in self._tails:
-            known_patterns = self.log_patterns.get(kind, ())
-            new_patterns = filter(None, map(line_pattern, tails.fresh()))
-            patterns = dict.fromkeys([*known_patterns, *new_patterns])
-            self.log_patterns[kind] = list(patterns)[:PATTERNS_MOST]
-            tails.close()
+        """Add what healed nodes have logged to `log_patterns`, and close the log readers.
+
+        Later faults can strike when a node logs such a line. Each kind of fault keeps at most `PATTERNS_MOST` patterns.
+        """
+        for fault_kind, log_reader in self._tails:
+            known_patterns = self.log_patterns.get(fault_kind, ())
+            new_patterns = filter(None, map(line_pattern, log_reader.fresh()))
+            unique_patterns = dict.fromkeys([*known_patterns, *new_patterns])
+            self.log_patterns[fault_kind] = list(unique_patterns)[:PATTERNS_MOST]
+            log_reader.close()
         self._tails.clear()
 
 

@@ -75,8 +75,9 @@ class ExtentWatch:
         self._now_ns = now_ns
         self._tasks: list[asyncio.Task[None]] = []
         self._removing_command_count = 0  # how many such commands are running
-        self._fault_change_count = 0  # of the injections and healings so far
-        self._asleep_since: dict[_CommandSleep, int] = {}  # a command whose process sleeps cannot remove anything
+        self._fault_change_count = 0  # injections and healings so far; each outdates a reading under way
+        # Since when each admin command's process has been idle. It cannot have removed messages in that time.
+        self._asleep_since: dict[_CommandSleep, int] = {}
 
     def start(self) -> None:
         """Start to record periodically what the topic holds, if it has a retention limit.
@@ -113,9 +114,12 @@ class ExtentWatch:
         self._start_task(self._read_while_removing())
 
     async def after_removal(self) -> None:
-        """Record what a command has left in the topic. Repeat that a few times in the background, since the brokers may
-        remove the messages later."""
-        self._removing_command_count -= 1
+        """Record what the topic holds after an admin command that may have removed messages.
+
+        That is repeated a few times in the background, since the brokers may remove the messages later.
+        """
+        self._removing_command_count -= 1  # at 0, the polling that before_removal() has started ends
+        # A reading that takes longer than the timeout goes on in the background.
         await asyncio.wait([self._start_task(self._read_until_end_is_known())], timeout=PATIENCE_S)
         self._start_task(self._read_after(LATER_PAUSES_S))
 
@@ -147,7 +151,10 @@ class ExtentWatch:
             await self._read_until_end_is_known()
 
     async def _read_while_removing(self) -> None:
-        """Record readings for as long as a command runs that may remove messages."""
+        """Record repeatedly what the topic holds while an admin command may be removing messages.
+
+        Stop when no such command runs any more, or the list of pauses is used up.
+        """
         for pause_s in RUNNING_PAUSES_S:
             await asyncio.sleep(pause_s)
             if not self._removing_command_count:
@@ -180,7 +187,10 @@ class ExtentWatch:
             return await self._extents_of_deleted_topics()
 
     def _record_extents(self, extents: Mapping[Queue, Extent], asked_ns: int) -> None:
-        """Write an event with what each queue holds, and since when each running admin command has been idle."""
+        """Write a history event for each queue with its offsets and message count (extent).
+
+        Each event also says since when each admin command has been idle, which rules it out as the cause of a removal.
+        """
         times: dict[str, object] = {"t_asked": asked_ns}
         if self._asleep_since:
             times["asleep_since"] = {sleep.step_id: since_ns for sleep, since_ns in self._asleep_since.items()}
@@ -195,9 +205,10 @@ class ExtentWatch:
         return {queue: NO_TOPIC for queue in queues if queue.topic in deleted}
 
     def _observe_commands(self) -> None:
-        """Update since when each running admin command has been asleep, and so cannot have removed messages.
+        """Update since when the process of each admin command has been idle (asleep), and so has removed no messages.
 
-        A command that has run since the last call has a new key in `sleeps`, so its time starts again.
+        A key is (command, its counts of context switches). A process that woke up in between has a new key, so its time
+        starts again.
         """
         sleeps = self._sleeping_commands()
         now_ns = self._now_ns()

@@ -153,20 +153,22 @@ class FaultScheduler:
         await asyncio.gather(*(self._carry_out(fault, load_clock, now_ns) for fault in faults))
 
     async def while_loaded(self, faults: Awaitable[object], load_clock: LoadClock) -> None:
-        """Await ``faults``. If the load stops meanwhile and the plan allows skipping, faults that still wait for their
-        trigger, such as an election, are told to give up."""
+        """Await the coroutine or future ``faults`` to its end, and watch meanwhile whether the client load stops.
+
+        If it does and the plan allows skipping (`skips_missed`), faults give up waiting for triggers such as elections.
+        """
 
         async def end_waiting() -> None:
             await load_clock.stopped.wait()
             if self._world.ledger.skips_missed:
                 self._world.ledger.end_waiting()
 
-        self._is_stopped = load_clock.stopped.is_set
-        ending = asyncio.ensure_future(end_waiting())
+        self._is_stopped = load_clock.stopped.is_set  # lets a rolling restart see the stop, too
+        stop_watcher = asyncio.ensure_future(end_waiting())
         try:
             await faults
         finally:
-            ending.cancel()
+            stop_watcher.cancel()
 
     async def inject_now(
         self,
@@ -180,12 +182,12 @@ class FaultScheduler:
         """
         if not fault.effects.has(Effect.STOPS_LOAD):
             self.has_begun = True  # a mere pause of the load does not count as a fault
-        fault_run = FaultRun(fault.id, self._make(fault), self._world)
+        fault_run = FaultRun(fault.id, self._make(fault), self._world)  # the executable form of the planned `fault`
         if isinstance(fault_run.fault, Roll):
             return await self._roll(fault_run, fault_run.fault, notes, on_step)
         record = await self._inject_and_print(fault_run, notes, title=f"{fault.id} {fault.spec}")
         if fault_run.fault.permanent and not record.skipped:
-            await self._finish_permanent_fault(record)
+            await self._finish_permanent_fault(record)  # it is never healed, so its end hooks run now
         return record
 
     async def _inject_and_print(self, fault_run: FaultRun, notes: Mapping[str, object] | None, *, title: str) -> Record:
@@ -200,8 +202,8 @@ class FaultScheduler:
         return record
 
     async def _finish_permanent_fault(self, record: Record) -> None:
-        """Call the hooks for the end of a fault. One that is never healed is over as soon as it is injected."""
-        self._note_healing(record)
+        """Treat a fault that is never healed, such as a promotion, as over right after its injection."""
+        self._note_healing(record)  # stores the end time and calls the hook that all ended faults get
         if self._after_permanent is not None:
             await self._after_permanent(record)
 
@@ -232,9 +234,10 @@ class FaultScheduler:
         unused_notes: Iterator[Mapping[str, object] | None],
         on_stop: Callable[[Record], object],
     ) -> Record:
-        """Stop (inject) or start (heal) one node of a rolling restart; print and return the record.
+        """Stop (`INJECT`) or start (`HEAL`) one node of a rolling restart; print and return the record.
 
-        The record of a stop gets the next of the ``unused_notes``, if any are left.
+        A stop is also reported to ``on_stop``. All stops share the one-item iterator ``unused_notes``, so only the
+        first gets those extra fields in its record.
         """
         title = f"{step.id} {step.fault.kind}:{step.fault.asked}"
         if action is Action.INJECT:
@@ -291,7 +294,7 @@ class FaultScheduler:
         try:
             is_due = await self._await_time(fault, load_clock, zero_ns)
             if is_due and await self._await_blocking_faults(fault, load_clock):
-                progress.unblocked.reach(load_clock.now())
+                progress.unblocked.reach(load_clock.now())  # sets an event that postponed faults wait for
                 if self._may_begin is None or await self._may_begin(fault):
                     await self._inject_and_heal(fault, load_clock)
         finally:
@@ -330,30 +333,35 @@ class FaultScheduler:
         """
         if fault.during or not self._blocking_faults(fault):  # a fault with `during` is meant to meet others
             return not load_clock.stopped.is_set()
-        self._progress_by_id[fault.id].is_postponed = True
+        self._progress_by_id[fault.id].is_postponed = True  # later postponed faults keep their gap to this one
         await self._wait_out_planned_gaps(fault, load_clock)
         while blocking := self._blocking_faults(fault):
             await blocking[0].over.reached.wait()
         return not load_clock.stopped.is_set()
 
     async def _wait_out_planned_gaps(self, fault: FaultPlan, load_clock: LoadClock) -> None:
-        """Keep the planned gaps between postponed faults: if this one was planned 3 s after another that is still
-        blocked, wait until 3 s after that one is unblocked."""
-        postponed = []
+        """Keep the planned gaps between faults that an overdue fault has postponed.
+
+        If this fault was planned 3 s after another that is still blocked, wait until 3 s after that one is unblocked.
+        """
+        postponed = []  # collected first, since faults get unblocked during the waits
         for earlier in self._faults:
             progress = self._progress_by_id[earlier.id]
             is_still_blocked = progress.is_postponed and not progress.unblocked.reached.is_set()
             if earlier.at_ns < fault.at_ns and is_still_blocked:
                 postponed.append((progress, fault.at_ns - earlier.at_ns))
-        for progress, distance_ns in postponed:
-            await progress.unblocked.then(distance_ns, load_clock)
+        for progress, gap_ns in postponed:
+            await progress.unblocked.then(gap_ns, load_clock)  # sleeps until `gap_ns` after that event
 
     def _blocking_faults(self, fault: FaultPlan) -> list[Course]:
         """Return the progress of the unfinished faults that must be over before this one may begin."""
         return [self._progress_by_id[other.id] for other in self._faults if self._must_wait_for(fault, other)]
 
     def _must_wait_for(self, fault: FaultPlan, other: FaultPlan) -> bool:
-        """Return whether ``other`` is unfinished, and ``fault`` depends on its change of members or on its healing."""
+        """Return whether ``other`` is unfinished, and ``fault`` depends on its change of members or on its healing.
+
+        A fault passes the stages `unblocked` (cleared to start), `begun` (injected) and `over`.
+        """
         progress = self._progress_by_id[other.id]
         if progress.over.reached.is_set():
             return False
@@ -394,9 +402,12 @@ class FaultScheduler:
         self._print_line(f"{fault.id} and all later faults are left out, since the cluster has not recovered")
 
     def _note_episode_leader(self, fault: FaultPlan, service: Service) -> None:
-        """If a fault begins a series that assumes a certain leader, remember which node really leads that group."""
+        """At the first fault of a scripted series (episode), remember the planned leader and the real one.
+
+        If they differ, the faults of the series are redirected to the real one.
+        """
         if fault.episode_leader:
-            actual_leader = service.leader_beside(fault.episode_leader)
+            actual_leader = service.leader_beside(fault.episode_leader)  # the leader of that node's replica group
             self._episode_leader = _EpisodeLeader(planned=fault.episode_leader, actual=actual_leader)
 
     async def _inject_and_heal(self, fault: FaultPlan, load_clock: LoadClock) -> None:
@@ -404,9 +415,8 @@ class FaultScheduler:
 
         The fault is left out if the load stops during that wait, or a failed recovery has cancelled all further faults.
         """
-        wait_results = await self._await_preconditions(
-            fault, load_clock
-        )  # {} if it did not wait; may set `_has_given_up`
+        # The result is {} if there was no wait. A failed recovery may set `_has_given_up`.
+        wait_results = await self._await_preconditions(fault, load_clock)
         was_stopped_while_waiting = bool(wait_results) and load_clock.stopped.is_set()
         if self._has_given_up or was_stopped_while_waiting:
             return
@@ -424,9 +434,11 @@ class FaultScheduler:
         The leaders are needed only to detect a failover, for a fault that lasts `until` some event.
         """
         leaders_before = self._service.leaders() if self._service is not None and fault.until else frozenset()
-        start = self._progress_by_id[fault.id].begun
+        start_event = self._progress_by_id[fault.id].begun
         # A rolling restart returns only at its end. So wake the faults that await its start once it has stopped a node.
-        record = await self.inject_now(fault, notes, on_step=lambda step: start.reach(self.done_ns(step, load_clock)))
+        record = await self.inject_now(
+            fault, notes, on_step=lambda step: start_event.reach(self.done_ns(step, load_clock))
+        )
         return _Injection(record, at_ns=self.done_ns(record, load_clock), leaders_before=leaders_before)
 
     def _note_injection(self, fault: FaultPlan, injection: _Injection, load_clock: LoadClock) -> None:
@@ -435,7 +447,8 @@ class FaultScheduler:
         If a rolling restart has failed, also mark it as abandoned, which cancels the faults planned after it.
         """
         progress = self._progress_by_id[fault.id]
-        # Verifying an injection takes time. A scripted series (episode) counts from now, so its short gaps survive.
+        # In a scripted series (episode), the start is now. Otherwise the time spent on verifying the injection would
+        # use up the short delays between its steps.
         is_in_episode = bool(self._episode_leader.planned)  # "" until an episode has begun
         progress.begun.reach(load_clock.now() if is_in_episode else injection.at_ns)
         has_failed = not injection.record.skipped and injection.record.verified is not Verified.TRUE
@@ -444,21 +457,22 @@ class FaultScheduler:
     async def _heal_when_due(self, fault: FaultPlan, injection: _Injection, load_clock: LoadClock) -> None:
         """Wait for the end of an injected fault and heal it, unless the load stops first."""
         deadline_ns = await self._await_others_and_get_heal_time(fault, injection, load_clock)
-        notes = await self._await_end(fault, injection, deadline_ns, load_clock)
+        seen_reaction = await self._await_end(fault, injection, deadline_ns, load_clock)
         if load_clock.stopped.is_set():
             return
         self._progress_by_id[fault.id].healing.reach(load_clock.now())  # wakes the faults that wait for this healing
-        await self.heal_now(fault.id, notes)
+        await self.heal_now(fault.id, seen_reaction)
         has_only_paused_load = fault.effects.has(Effect.STOPS_LOAD)
         if self._service is not None and not has_only_paused_load:
-            await self._service.after_fault(injection.record)
+            await self._service.after_fault(injection.record)  # cleans up, such as by demoting replaced leaders
 
     async def _await_others_and_get_heal_time(
         self, fault: FaultPlan, injection: _Injection, load_clock: LoadClock
     ) -> int | None:
-        """Wait for the healing of the faults that this one must outlast. Return when to heal it; None if not planned.
+        """Wait for the faults that must be healed before this one (`outlasts`), and return when to heal this one.
 
-        Its planned duration counts from the end of that wait, or from its real injection if it outlasts no fault.
+        Its planned duration counts from the end of that wait, or from its real injection if there are no such faults.
+        Return None if the plan gives it no duration.
         """
         for other_id in fault.outlasts:
             await self._progress_by_id[other_id].await_healing()
@@ -471,9 +485,11 @@ class FaultScheduler:
     async def _await_end(
         self, fault: FaultPlan, injection: _Injection, deadline_ns: int | None, load_clock: LoadClock
     ) -> Mapping[str, object] | None:
-        """Wait for a fault's deadline, or for what its `until` names: another fault, or a reaction of the cluster.
+        """Wait until a fault is to be healed, at most until the deadline. That depends on `fault.until`:
 
-        Return the reaction that was seen, if one was awaited.
+        - Another fault's id: wait until that fault begins. Only this case waits without a deadline.
+        - A reaction of the cluster, such as an election: wait for it, and return what was seen.
+        - Empty: wait for the deadline.
         """
         ends_at_other_fault = bool(fault.until) and fault.until not in REACTIONS
         if ends_at_other_fault:
@@ -499,9 +515,9 @@ async def _await_reaction(
 
     `ELECTION` waits for a new leader to take over, and `SENDS` for some acknowledged sends after that.
     """
-    if fault.until not in (ELECTION, SENDS):
+    if fault.until not in (ELECTION, SENDS):  # such as a return of the service, or a reaction to a disk fault
         return await service.reaction(clock, fault.until, injection.record, injection.leaders_before, deadline_ns)
-    awaited_sends = (fault.sends or USUAL_SENDS) if fault.until == SENDS else 0
+    awaited_sends = (fault.sends or USUAL_SENDS) if fault.until == SENDS else 0  # 0: only the election
     return await service.takeover(clock, awaited_sends, injection.record, injection.leaders_before, deadline_ns)
 
 
@@ -517,8 +533,11 @@ def _needs_member_change_of(fault: FaultPlan, earlier: FaultPlan) -> bool:
 
 
 def _needs_healing_of(fault: FaultPlan, earlier: FaultPlan, *, is_earlier_injected: bool) -> bool:
-    """Return whether ``fault`` must wait for the overdue healing of ``earlier``: because that one changes the members,
-    or may have stopped a node that ``fault`` needs."""
+    """Return whether ``fault`` must wait until the unfinished fault ``earlier`` is healed.
+
+    It must if ``earlier`` was planned to be over by then, and either changes the members or may have stopped a node
+    that ``fault`` needs.
+    """
     if not _is_planned_to_end_by(earlier, fault.at_ns):  # the plan lets them overlap
         return False
     if earlier.effects.has(Effect.ADDS_MEMBER, Effect.REMOVES_MEMBER):

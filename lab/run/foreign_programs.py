@@ -22,8 +22,11 @@ def render_foreign_programs(plan: Plan, *, watched: bool = True) -> list[str]:
 
 
 def render_before_batch(plan: Plan) -> list[str]:
-    """Return sentences about the programs, ports and compose services that a plan brings along. A batch prints them
-    once, since nobody sees the output of its runs. Raises PlanError and SetupError."""
+    """Return notices about the external programs, ports and Docker Compose services that a plan uses.
+
+    A batch of runs prints them once at its start, since each run's own output is hidden. Raises PlanError and
+    SetupError.
+    """
     is_compose_file = product_of(plan).survey is not None
     # Only the check of the plan reads a compose file's services.
     service_sentences = check_plan(plan).about_services if is_compose_file else ()

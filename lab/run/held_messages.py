@@ -34,8 +34,11 @@ class HeldMessages:
         self._healthy_since_by_group: dict[str, float] = {}
 
     async def reasons(self, group: str, views: Views, others: Sequence[str], now: float) -> tuple[str, ...]:
-        """Describe the delayed or uncommitted messages that a group's leaders have not yet published, and update the
-        group's timer for their release. ``others`` are the other reasons why the group is not ready."""
+        """Describe the delayed or uncommitted messages that a replica group's leaders have not yet published.
+
+        Also update the timer for publishing them. It runs while the group holds such messages and is healthy, which
+        means that it has no other reasons (``others``) for not being ready.
+        """
         held: list[str] = []
         for view in views.values():
             if view.leads:

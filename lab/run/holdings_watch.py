@@ -22,10 +22,14 @@ class HoldingsWatch:
     """Call `remember` before the load, and `record_vanished` in the drain. ``record`` writes an event of the lab."""
 
     def __init__(self, cluster: TestCluster, record: Callable[[str, object], object], waits: Waits) -> None:
+        """Prepare to compare each broker's topics and consumer groups (holdings) before the load and after crashes.
+
+        `record(name, value)` writes a history event, and `waits` shows the user what is being waited for.
+        """
         self._cluster = cluster
         self._record = record
         self._waits = waits
-        self._before: dict[tuple[str, str], Holdings] = {}  # by node and topic
+        self._before: dict[tuple[str, str], Holdings] = {}  # from before the load, by (node, topic)
 
     async def remember(self) -> None:
         """Ask each broker whether it has the topic and the consumer group. Only what it has now can vanish from it
@@ -43,7 +47,8 @@ class HoldingsWatch:
         vanished = await self._find_vanished()
         if not vanished:
             return
-        deadline_s = max(deadline_s, clock.monotonic() + CONFIRM_S)
+        deadline_s = max(deadline_s, clock.monotonic() + CONFIRM_S)  # leave time to confirm an absence
+        # Waiting cannot help what was created anew (`is_recreated`); it still counts as vanished.
         while any(not absence.is_recreated for absence in vanished) and clock.monotonic() < deadline_s:
             self._waits.note(f"{vanished[0].node} does not have {vanished[0].name}", int(deadline_s * 1e9))
             await asyncio.sleep(POLL_S)

@@ -40,13 +40,16 @@ class HostCommands:
         self._pids: dict[str, int] = {}  # of the running commands, by the id of the step
 
     def check(self, faults: Iterable[FaultPlan]) -> None:
-        """Raise PlanError if the command of a step uses a variable that the started cluster lacks, or if its program
-        is missing."""
+        """Validate the admin commands among these fault steps, without running them.
+
+        Raises PlanError if a command uses a variable that the cluster lacks (found by `invocation`), or its program is
+        missing (found by `_executable`).
+        """
         for fault in faults:
             if fault.command is not None:
-                any_target = self._cluster.topology.brokers[0] if target_of(fault.spec) else ""
+                placeholder_target = self._cluster.topology.brokers[0] if target_of(fault.spec) else ""
                 try:
-                    self._executable(invocation(self._cluster, fault.command.argv, any_target).argv[0])
+                    self._executable(invocation(self._cluster, fault.command.argv, placeholder_target).argv[0])
                 except PlanError as error:
                     raise PlanError(visible_line(f"the command {fault.id}: {error}")) from None
 

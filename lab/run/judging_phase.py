@@ -25,10 +25,10 @@ def own_model(plan: Plan) -> Any:
 def judge_recording(
     folder: RunDir, sizes: Mapping[str, int], without: Sequence[str], show: Show, model: Any = None
 ) -> "Verdict":
-    """Return the verdict of a run whose recording is complete, and write its history, verdict.json and report.html.
+    """Merge a finished run's journals into one history, delete them, run the checks, and return the verdict.
 
-    ``sizes`` has the bytes that each writer reported for its journal, and ``without`` the checks that the plan removes.
-    ``model`` is the plan's `own_model`. Raises SetupError for a damaged journal.
+    Also writes verdict.json and report.html. ``sizes`` has each journal's expected bytes, ``without`` the checks to
+    skip, and ``model`` a custom consistency model. Raises SetupError for a damaged journal.
     """
     from lab.run.judging import judge_run  # imported late, because numpy and the templates would delay the start
 

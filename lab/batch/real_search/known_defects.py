@@ -34,14 +34,14 @@ def acceptance_remarks(accepted: Collection[str], plan: Plan) -> list[str]:
 
 
 def dropped_faults(runs: Sequence[SearchRun]) -> dict[str, str]:
-    """Return {fault kind: defect id} for the faults that keep triggering a known defect (`known_losses`).
+    """Return {fault kind: defect id} for the faults that trigger a known defect, which the search then stops using.
 
-    The search drops these triggers from its further runs. Once a trigger is found, runs with it are ignored, so that
-    their other faults are not blamed too.
+    The runs are examined in order. Once a trigger is found, later runs with that fault are ignored, so that their other
+    faults are not blamed too. A run's `known_losses` are the known defects that it has shown.
     """
     triggers: dict[str, str] = {}
     runs_so_far: list[SearchRun] = []
-    for run in filter(_counts_as_evidence, runs):
+    for run in filter(_counts_as_evidence, runs):  # no repeated runs, and no crashes at file operations
         if _faults_of(run).isdisjoint(triggers):
             runs_so_far.append(run)
             triggers |= _new_triggers(defects=run.outcome.known_losses, runs=runs_so_far, known_triggers=triggers)
@@ -109,9 +109,9 @@ def _suspects(defect_runs: Sequence[SearchRun], all_runs: Sequence[SearchRun]) -
 
 
 def _rarest(run_counts: dict[str, int], operator_actions: Collection[str]) -> str:
-    """Return the fault with the fewest runs; empty if there is none.
+    """Return the fault with the fewest runs; "" if there is none.
 
-    Ties go to operator actions and then to damaging faults, since plain faults accompany those.
+    In a tie, an operator action wins, and next a fault that damages a store or a disk (`DAMAGING`).
     """
     fewest = min(run_counts.values(), default=0)
     tied = [fault for fault, count in run_counts.items() if count == fewest]

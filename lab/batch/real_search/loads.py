@@ -114,9 +114,10 @@ class LoadMaker:
         self._added_settings: dict[str, str] = {}
 
     def loads(self, tables: Tables, checked: CheckedPlan) -> Loads:
-        """Return the variants of the user's load that a search runs: plain, with consumers, with retries, with
-        rejections, and with other workloads. `tables` is the user's TOML, whose keys all stay, and `checked` is its
-        plan."""
+        """Return the variants of the user's load that a search runs.
+
+        Each variant adds options to the user's TOML (`tables`), whose validated plan is `checked`.
+        """
         plain = _Draft(tables, checked)
         consuming, why_no_consumers = self._with_consumers(plain)
         retrying = self._with_safe_retries(consuming)
@@ -128,13 +129,16 @@ class LoadMaker:
             with_retries=self._to_search_load(retrying),
             with_rejections=self._to_search_load(rejecting),
             others=tuple(others),
-            left_out=left_out,
+            left_out=left_out,  # {workload: why it cannot run}
             why_no_consumers=why_no_consumers,
-            assumed=self._remarks_on_added_settings(),
+            assumed=self._remarks_on_added_settings(),  # tells the user which settings the search has added
         )
 
     def _with_safe_retries(self, draft: _Draft) -> _Draft:
-        """Return the load with the settings under which the system drops the duplicates of retried sends."""
+        """Return a copy of the load (`draft`) with the settings that deduplicate retried sends, where possible.
+
+        The system lists these settings among its guarantees (`claims`).
+        """
         if not draft.plan.load.sends_messages:
             return draft
         return self._with_settings(draft, draft.claims.to_retry_safely.settings)
@@ -145,18 +149,21 @@ class LoadMaker:
         return (f"The search adds these settings to runs with consumers or retries: {added}.",) if added else ()
 
     def _other_workloads(self, plain: _Draft) -> tuple[list[SearchLoad], dict[str, str]]:
-        """Return a load for each further workload that can run, and by name the reasons why the others cannot."""
+        """Try the user's load (`plain`) with each other workload, built-in or specific to the system.
+
+        Return (the loads that can run, {workload name: why it cannot run}).
+        """
         plan = plain.plan
         loads = []
         left_out = {}
-        names = dict.fromkeys((*WORKLOADS, *product_of(plan).own_workloads(plan)))
-        names.pop(plan.load.workload, None)
-        for name in names:
+        unique_names = dict.fromkeys((*WORKLOADS, *product_of(plan).own_workloads(plan)))
+        unique_names.pop(plan.load.workload, None)
+        for name in unique_names:
             try:
                 loads.append(self._to_search_load(self._with_workload(plain, name)))
             except (PlanError, SetupError) as refusal:
                 last_line = str(refusal).splitlines()[-1].strip()
-                left_out[name] = last_line.removeprefix(f"{OPTIONS}: ").removesuffix(".")
+                left_out[name] = last_line.removeprefix(f"{OPTIONS}: ").removesuffix(".")  # only the reason itself
         return loads, left_out
 
     def _to_search_load(self, draft: _Draft) -> SearchLoad:
@@ -190,23 +197,26 @@ class LoadMaker:
         return with_consumers
 
     def _with_consumers(self, plain: _Draft) -> tuple[_Draft, str]:
-        """Return a load with consumers and "", or else the unchanged load and the reason why it can have none."""
+        """Add consumers to the user's load (`plain`), with the settings under which they miss no message.
+
+        Return (a load with consumers, ""), or else (the unchanged load, why it can have none).
+        """
         if reason := _why_consumers_unwanted(plain):
             return plain, reason
         try:
             consuming = self._with_defaults(plain, table="load", keys=HANDLING)  # a handling time turns consumers on
-        except PlanError:
+        except PlanError:  # no handling time is allowed here, but the user's own consumers will do
             already_has_consumers = plain.plan.load.consumes
             return plain, "" if already_has_consumers else "this client has none"
         return self._with_reliable_consumers(consuming, original=plain)
 
     def _with_reliable_consumers(self, consuming: _Draft, original: _Draft) -> tuple[_Draft, str]:
-        """Add the settings under which consumers miss no message.
+        """Add settings to the load `consuming` so that its consumers miss no message and get redeliveries sooner.
 
         Return (the new load, ""), or (the user's `original` load, the reason) if the settings cannot be added.
         """
         draft = self._with_settings(consuming, _lacking_consumer_settings(consuming))
-        if still_lacking := _lacking_consumer_settings(draft):
+        if still_lacking := _lacking_consumer_settings(draft):  # the user's values or the validation forbid them
             return original, f"they may miss messages without {_assignments_text(still_lacking)}"
         # A shorter redelivery timeout might expire within a handling time that the user has chosen.
         if "handling" in original.tables.get("load", {}):
@@ -221,10 +231,13 @@ class LoadMaker:
         return draft
 
     def _with_rejections(self, plain: _Draft) -> _Draft | None:
-        """Return the user's (`plain`) load with consumers that reject some messages; None if no way to do so works."""
-        for keys in _LOAD_OPTIONS_FOR_REJECTING:
+        """Return the user's load (`plain`) with consumers that reject (nack) some messages; None if that is impossible.
+
+        Clients need different options for this, so the first set of options that works is used.
+        """
+        for options in _LOAD_OPTIONS_FOR_REJECTING:
             with contextlib.suppress(PlanError):  # the client does not support these keys, so try the next
-                rejecting = self._with_defaults(plain, table="load", keys=keys)
+                rejecting = self._with_defaults(plain, table="load", keys=options)
                 draft, why_no_consumers = self._with_consumers(rejecting)
                 if draft.claims.consumers_can_reject and not why_no_consumers:
                     return draft
@@ -238,7 +251,7 @@ class LoadMaker:
         if not draft.claims.consuming_removes:
             return self._with_defaults(draft, table="load", keys=HOLDING)  # a small, fixed lag
         load_table = {**draft.tables["load"], **_slow_consumer_options(draft)}
-        slowed = _Draft({**draft.tables, "load": load_table}, draft.checked)
+        slowed = _Draft({**draft.tables, "load": load_table}, draft.checked)  # validated by the next call
         return self._with_defaults(slowed, table="drain", keys=BACKLOG_DRAIN)  # time to consume the backlog at the end
 
     def _with_defaults(self, draft: _Draft, table: str, keys: Mapping[str, Any]) -> _Draft:
@@ -247,11 +260,11 @@ class LoadMaker:
         return _Draft(tables, self._check(tables))
 
     def _with_settings(self, draft: _Draft, settings: Mapping[str, str]) -> _Draft:
-        """Return the draft with the settings that it lacks, and remember them for the report.
+        """Return a copy of the load (`draft`) with these settings, and remember the added ones for the report.
 
-        It stays unchanged if the user has set one of them differently, or the plan's checks refuse them.
+        Return `draft` itself if the user has set one of them differently, or the resulting plan is invalid.
         """
-        missing = draft.checked.settings.lacking(settings)
+        missing = draft.checked.settings.lacking(settings)  # those that do not have the wanted value yet
         if missing and draft.user_has_set_none_of(missing):
             with contextlib.suppress(PlanError):
                 tables = with_changes(draft.tables, missing)
@@ -262,7 +275,10 @@ class LoadMaker:
 
 
 def with_named_consumers(tables: Tables) -> Tables:
-    """Return the user's TOML tables with consumers added, if they have none but name a fault that needs them."""
+    """Return the user's TOML tables, with consumers added if a requested fault needs some and the load has none.
+
+    The added consumers lag, so that they always hold messages when a fault hits. An invalid plan is left as it is.
+    """
     plan, mistakes = plan_from_tables(tables)
     if mistakes or not _requests_consumer_fault(plan) or plan.load.consumes:
         return tables
@@ -271,8 +287,8 @@ def with_named_consumers(tables: Tables) -> Tables:
 
 def _requests_consumer_fault(plan: Plan) -> bool:
     """Return whether the user has requested a fault that hits a consumer or deploys new consumers."""
-    requested_faults = narrowed(plan).nemesis.faults
-    return any(CONSUMER in fault or kind_of(fault) == DEPLOY for fault in requested_faults)
+    requested_faults = narrowed(plan).nemesis.faults  # both scheduled and random ones, such as "kill:busy-consumer"
+    return any(CONSUMER in fault_text or kind_of(fault_text) == DEPLOY for fault_text in requested_faults)
 
 
 def _assignments_text(settings: Mapping[str, str]) -> str:
@@ -281,8 +297,9 @@ def _assignments_text(settings: Mapping[str, str]) -> str:
 
 def _has_safe_retries(draft: _Draft) -> bool:
     """Return whether the load has all the settings with which the system deduplicates retried sends."""
-    needed = draft.claims.to_retry_safely.settings if draft.plan.load.sends_messages else {}
-    return bool(needed) and not draft.checked.settings.lacking(needed)  # no such settings: no deduplication
+    deduplication_settings = draft.claims.to_retry_safely.settings if draft.plan.load.sends_messages else {}
+    # A system that names no such settings does not deduplicate.
+    return bool(deduplication_settings) and not draft.checked.settings.lacking(deduplication_settings)
 
 
 def _tolerates_consumer_faults(draft: _Draft) -> bool:
@@ -293,7 +310,10 @@ def _tolerates_consumer_faults(draft: _Draft) -> bool:
 
 
 def _slow_consumer_options(draft: _Draft) -> Mapping[str, Any]:
-    """Return the keys of [load] that make the consumers slower than the producers."""
+    """Return the [load] options that make consumers leave a backlog.
+
+    The backlog must stay within the queue's retention limits, which are part of the system's guarantees.
+    """
     plan = draft.plan
     system_guarantees = product_of(plan).stated_claims(plan, draft.checked.settings)
     rate = draft.tables["load"].get("rate", RATE)  # the user's, or else the default of a search

@@ -52,13 +52,17 @@ class RunChooser:
     """Draws the plans of one search, whose seeds begin with ``first``."""
 
     def __init__(self, loads: Loads, crash_seeds: CrashSeeds, first: int) -> None:
-        """`crash_seeds` says which runs crash nodes at file operations, and `first` is the seed of the first run."""
+        """Prepare to choose among these `loads`, and work out which scripted fault scenarios (situations) can run.
+
+        The mode `crash_seeds` says which runs crash nodes at file operations. `first` is the seed of the first run.
+        """
         self._loads = loads
         self._crash_seeds = crash_seeds
         self._first_seed = first
         self._requested = loads.plain.base.nemesis  # the faults and situations that the user's plan names
         self._wants_only_crashes = crash_seeds is CrashSeeds.ALL
-        self._may_drop_faults = not self._requested.faults  # those that keep showing a known defect
+        # Unless the user has chosen the faults, the search stops using those that keep triggering a known defect.
+        self._may_drop_faults = not self._requested.faults
         self._refusal_by_situation = {situation.id: self._refusal(situation) for situation in SITUATIONS}
 
     @property
@@ -78,12 +82,13 @@ class RunChooser:
 
     def next_run(self, seed: int, runs: Sequence[SearchRun], running: Sequence[Choice]) -> DrawnRun:
         """Return the next run's plan and why it was chosen, given the finished `runs` and the `running` ones."""
+        # A repetition only reproduces or shrinks an earlier finding, so it does not count as coverage.
         progress = _Progress(finished=[run for run in runs if not run.is_repetition], running=running)
         load, choice = self._choose(seed, progress)
-        plan = self._plan_with_accepted_size(load, choice, seed, progress.finished)
+        plan = self._plan_within_size_limit(load, choice, seed, progress.finished)
         return DrawnRun(_with_seed_stop_and_repair(plan, load, seed), _with_load_details(choice, load, plan))
 
-    def _plan_with_accepted_size(self, load: SearchLoad, choice: Choice, seed: int, runs: Sequence[SearchRun]) -> Plan:
+    def _plan_within_size_limit(self, load: SearchLoad, choice: Choice, seed: int, runs: Sequence[SearchRun]) -> Plan:
         """Draw a plan. If the cluster refused its message size in earlier `runs`, draw again with smaller messages."""
         plan = self._plan(load, choice, seed, runs)
         refused_bytes = _refused_bytes(runs, load.workload)
@@ -100,10 +105,10 @@ class RunChooser:
 
         Either the scenario exceeds the faults that the system tolerates (`envelope`), or the load lacks a feature.
         """
-        usual = self._loads.with_retries  # the first choice for scenarios: it has consumers and retries
-        if any(_fits(situation, load) for load in (usual, self._loads.with_rejections, *self._loads.others)):
+        usual_load = self._loads.with_retries  # the first choice for scenarios: it has consumers and retries
+        if any(_fits(situation, load) for load in (usual_load, self._loads.with_rejections, *self._loads.others)):
             return ""
-        return situation.refusal(usual.envelope) or _missing_load_feature(situation, usual)
+        return situation.refusal(usual_load.envelope) or _missing_load_feature(situation, usual_load)
 
     def _why_not_requested(self, situation: Situation) -> str:
         """Return how the user's options rule out a fault scenario (`situation`); "" if they do not."""
@@ -116,14 +121,17 @@ class RunChooser:
         return ""
 
     def _choose(self, seed: int, progress: _Progress) -> tuple[SearchLoad, Choice]:
-        """Return the load and the purpose of the next run. Fault situations that still need a try come first. After
-        them, runs follow `CYCLE` through random faults, rare situations and other workloads."""
+        """Return the next run's load, and a `Choice` that says what the run tests.
+
+        Scripted fault scenarios (situations) come first while any is untried or due for a retry (`urgent`). After that,
+        runs rotate through random faults, the least tried scenarios, and other workloads.
+        """
         situations = self._rarest_situations(progress)
         if urgent := _urgent_situations(situations, progress):
             return self._choose_situations(urgent, Purpose.MISSING_SITUATIONS, seed, progress)
         purpose = self._possible_purpose(_next_in_cycle(progress), has_situations=bool(situations))
         if purpose is Purpose.OTHER_WORKLOAD:
-            return self._choose_workload(situations, progress)
+            return self._choose_workload(situations, progress)  # other workloads run scenarios, too
         if purpose is Purpose.RARE_SITUATIONS:
             return self._choose_situations(situations, purpose, seed, progress)
         return self._choose_random_faults(progress)
@@ -181,9 +189,10 @@ class RunChooser:
     def _choose_situations(
         self, wanted: Sequence[Situation], purpose: Purpose, seed: int, progress: _Progress
     ) -> tuple[SearchLoad, Choice]:
-        """Choose the load and the fault scenarios (situations) of the next run.
+        """Choose the load and the scripted fault scenarios (situations) of the next run.
 
-        The run gets the first `wanted` scenario, and further ones that work with the same load.
+        The run gets the first `wanted` scenario, and further ones that work with the same load. Sometimes that load is
+        then replaced by one without retries or consumers, if the chosen scenarios do not need them.
         """
         fitting_load = self._load_for(wanted[0], progress)
         chosen = next_situations([situation for situation in wanted if _fits(situation, fitting_load)])
@@ -192,7 +201,8 @@ class RunChooser:
 
     def _simpler_load(self, situations: Sequence[Situation], purpose: Purpose, seed: int) -> SearchLoad | None:
         """Return a load with fewer features for these fault scenarios; None to keep the usual consumers and retries."""
-        # A search begins with its missing scenarios, many at once. Those with large messages must then save CPU time.
+        # At its start, a search runs many untried scenarios in parallel. Large messages cost much CPU time, so those
+        # runs do without consumers.
         is_early_run = purpose is Purpose.MISSING_SITUATIONS
         has_large_messages = all(LoadNeed.LARGE_MESSAGES in situation.needs for situation in situations)
         if is_early_run and has_large_messages and _all_fit(situations, self._loads.plain):
@@ -213,13 +223,14 @@ class RunChooser:
         return _least_used([other for other in loads.others if _fits(situation, other)], progress)
 
     def _choose_workload(self, rarest: Sequence[Situation], progress: _Progress) -> tuple[SearchLoad, Choice]:
-        """Return the least used of the additional workloads, and the faults of its next run.
+        """Return the least used workload other than the user's own, and what its next run tests.
 
-        Its runs alternate between the `rarest` fault scenarios (situations) and random faults (no situations).
+        Its runs 0, 2, 4, … get some of the least tried (`rarest`) fault scenarios. The others get no scenarios
+        (situations), which means random faults.
         """
         load = _least_used(self._loads.others, progress)
         fitting = [situation for situation in rarest if _fits(situation, load)]
-        chosen = next_situations(fitting) if fitting and _run_count_of(load, progress) % 2 == 0 else ()
+        chosen = next_situations(fitting) if fitting and _run_count_of_workload(load, progress) % 2 == 0 else ()
         return load, Choice(purpose=Purpose.OTHER_WORKLOAD, situations=tuple(situation.id for situation in chosen))
 
     def _load_of_turn(self, turn: int) -> SearchLoad:
@@ -249,15 +260,15 @@ class RunChooser:
     def _plan(self, load: SearchLoad, choice: Choice, seed: int, runs: Sequence[SearchRun]) -> Plan:
         """Return the plan of a run: the chosen fault scenarios (situations), or else random faults.
 
-        Random faults also hit consumers where possible. Faults that kept triggering a known defect in the earlier
-        `runs` are dropped.
+        Unless the user has chosen the faults, random faults also hit consumers where possible, and leave out the kinds
+        that kept triggering a known defect in the earlier `runs`.
         """
         if choice.situations:
             return situation_plan(load.base, load.envelope, seed, [BY_ID[name] for name in choice.situations])
         dropped = dropped_faults(runs) if self._may_drop_faults else {}
         plan = self._random_plan(load, choice.turn, seed, runs, dropped)
-        user_names_faults = bool(load.base.nemesis.faults)
-        if user_names_faults or not load.tolerates_consumer_faults:
+        has_user_chosen_faults = bool(load.base.nemesis.faults)
+        if has_user_chosen_faults or not load.tolerates_consumer_faults:
             return plan
         return with_consumer_faults(plan, seed, _possible_consumer_faults(plan, dropped))
 
@@ -292,7 +303,10 @@ def _is_size_drawn(user_plan: Plan) -> bool:
 
 
 def _with_load_details(choice: Choice, load: SearchLoad, plan: Plan) -> Choice:
-    """Return the description of a run (`choice`), completed with its workload, consumers, retries and message size."""
+    """Return the description of a run (`choice`), completed with its workload, consumers, retries and message size.
+
+    `load` is the template from which the run's final `plan` was generated.
+    """
     return replace(
         choice,
         workload=load.workload,
@@ -303,16 +317,19 @@ def _with_load_details(choice: Choice, load: SearchLoad, plan: Plan) -> Choice:
 
 
 def _with_messages_below(load: SearchLoad, refused_bytes: int) -> SearchLoad:
-    """Return the load with the largest of the search's message sizes that is below `refused_bytes`."""
+    """Return the load with the largest of the search's message sizes that is below `refused_bytes`.
+
+    The size is stored in the [load] table of the load's template plan (`base`).
+    """
     size = max(size for size in MESSAGE_BYTES if size < refused_bytes)
     plan = replace(load.base, load=replace(load.base.load, message_bytes=size))
     return dataclasses.replace(load, base=plan)
 
 
 def _with_seed_stop_and_repair(plan: Plan, load: SearchLoad, seed: int) -> Plan:
-    """Return the plan with its seed, set to stop at a violation and to repair nodes if the system has a way to.
+    """Return the plan with its seed, set to stop at the first violation and to repair nodes if the system can.
 
-    A run with promotions does not stop early, since only the former leader's return shows the cause of its loss.
+    A run that promotes a follower does not stop early: the cause of a loss shows only once the old leader is back.
     """
     if PROMOTE not in plan.nemesis.faults:
         plan = replace(plan, drain=replace(plan.drain, stop_at_violation=True))
@@ -380,13 +397,13 @@ def _tried_too_rarely(situations: Sequence[Situation], progress: _Progress) -> I
             yield situation
 
 
-def _run_count_of(load: SearchLoad, progress: _Progress) -> int:
+def _run_count_of_workload(load: SearchLoad, progress: _Progress) -> int:
     """Return how many runs so far have this load's workload."""
     return [choice.workload for choice in progress.choices].count(load.workload)
 
 
 def _least_used(loads: Sequence[SearchLoad], progress: _Progress) -> SearchLoad:
-    return min(loads, key=lambda load: _run_count_of(load, progress))
+    return min(loads, key=lambda load: _run_count_of_workload(load, progress))
 
 
 def _refused_bytes(runs: Sequence[SearchRun], workload: str) -> int:

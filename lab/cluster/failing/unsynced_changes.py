@@ -35,15 +35,16 @@ class UnsyncedChanges:
         self.names.get(folder, set()).discard(name)
 
     def rename(self, old: Name, new: Name, *, replaces: bool) -> None:
-        """Update the unsynced names after a rename. `old` and `new` are each a folder and a name in it.
+        """Update the set of unsynced names after a rename. `old` and `new` are each (folder, name).
 
-        A rename is atomic, so the new name is durable if the old one or the replaced one was synced.
+        A crash cannot leave a rename half done. So the new name counts as synced (durable) if the old name was synced,
+        or the name that it `replaces`.
         """
         is_durable = self._is_synced(old) or (replaces and self._is_synced(new))
-        self._note_destination(old, new)
+        self._note_destination(old, new)  # a crash must keep a folder into which a synced file moves
         self.remove_name(*old)
         if is_durable:
-            self.remove_name(*new)
+            self.remove_name(*new)  # from the unsynced names only; the file stays
         else:
             self.add_name(*new)
 
@@ -80,8 +81,8 @@ class UnsyncedChanges:
         """Forget all unsynced changes, since a sync of the whole file system has made them durable."""
         self.names.clear()
         self.truncations.clear()
-        self.destinations.clear()
-        self.written_across_end.clear()
+        self.destinations.clear()  # folders into which a synced file was moved
+        self.written_across_end.clear()  # files that one write has both overwritten and extended
 
     def encoded(self) -> bytes:
         """Return the record in the form in which the FUSE process hands it to the lab."""

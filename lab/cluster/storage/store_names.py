@@ -48,6 +48,7 @@ class StoreNames:
         path_by_file = self._move_aside(unchanged_links, temporary_folder)
         self._restore_names(unchanged_links, path_by_file)
         shutil.rmtree(temporary_folder)
+        # Each inode (`identity`) is at its path from before the power cut again.
         self.paths = {identity: entry.path for identity, entry in self.written_files.items()}
 
     def _move_aside(self, staying: set[_Link], aside: Path) -> dict[Identity, Path]:
@@ -114,7 +115,7 @@ class StoreNames:
         undone = []
         surviving_names = {entry.link for entry in self._after_power_cut}  # (folder, name, inode)
         for entry in self._before_power_cut:
-            is_file_lost = entry.identity not in self.paths
+            is_file_lost = entry.identity not in self.paths  # `paths` has the existing files, by inode (`identity`)
             if is_file_lost:
                 undone.append(creation(entry))
             elif entry.link not in surviving_names and not self._is_recreated_name(entry):
@@ -160,10 +161,10 @@ class StoreNames:
         return removed
 
     def _entries_to_lose(self, state: CrashState, unsynced: UnsyncedChanges) -> list[Entry]:
-        """Choose the directory entries that a simulated crash deletes in addition to the power cut's own losses.
+        """Choose at random which unsynced directory entries to delete, although they have survived the power cut.
 
-        POSIX allows the loss of any name whose folder was not synced, even if the journal has committed it. `state`
-        seeds the random choice. A folder is spared if a synced file was moved into it, since that file must survive.
+        POSIX allows the loss of any name whose folder was not synced. A folder is spared if a synced file was moved
+        into it, since that file must survive. Each draw is seeded by `state` and the entry's position.
         """
         at_risk = self._unsynced_survivors(unsynced)
         spared_folders = self._folders_with_moved_content(unsynced)
@@ -191,7 +192,7 @@ class StoreNames:
             if entry.parent is not None:  # the root has none
                 parent_inode, _ = entry.parent
                 parent_got_synced_file = parent_inode in unsynced.destinations
-                if parent_got_synced_file or entry.identity in kept:
+                if parent_got_synced_file or entry.identity in kept:  # a kept folder keeps its parent, too
                     kept.add(entry.parent)
         return kept
 

@@ -71,7 +71,11 @@ class BuildReport:
 
 
 def _details(result: DefectResult) -> Iterator[str]:
-    """Yield what a shown defect does, or how the last try of an undecided one ended, and the folder of that run."""
+    """Yield the report lines about the runs (`tries`) that were to reproduce a known defect.
+
+    If one reproduced it (`SHOWN`), yield the defect's effect. If the result is undecided, yield how the last run ended.
+    That run's folder follows. A defect that is `NOT_SHOWN` gets no lines.
+    """
     if result.presence is Presence.NOT_SHOWN or not result.tries:
         return
     run = result.showing_try or result.tries[-1]

@@ -16,7 +16,10 @@ class Build:
 
 
 def build_named(system: str, text: str) -> Build:
-    """Return the build for the text of --version, a release or a path. Raises PlanError and SetupError."""
+    """Return the broker build that --version names: a published release, or the path of the user's own build.
+
+    Raises PlanError and SetupError.
+    """
     version = _version_as_in_plans(system, text)
     downloader = product_named(system).download()  # fetches nothing yet
     is_built_by_user = downloader is not None and bool(downloader.checksum(version))  # empty for a published release

@@ -108,7 +108,7 @@ def _without_targets(fault: str) -> str:
     kind = kind_of(fault)
     if names_clients(fault) or effects_of(fault).has(Need.PORT_FILTER):
         return fault
-    return _ENTRY_BY_KIND.get(kind, kind)  # "destroy" keeps its option rejoin=yes
+    return _ENTRY_BY_KIND.get(kind, kind)  # the bare kind, except that "destroy" becomes "destroy,rejoin=yes"
 
 
 def _why_not_tolerated(kind: str, envelope: Envelope) -> str:
@@ -131,8 +131,8 @@ def _why_operation_refused(kind: str, envelope: Envelope) -> str:
 def _why_too_few_targets(kind: str, tolerated_targets: Reach) -> str:
     """Return why a scripted scenario cannot use this `kind` of fault; "" if it can.
 
-    A scenario picks its own targets, so the system must tolerate the fault on any nodes. Only ``destroy`` is always
-    used on a single node, with no other fault meanwhile.
+    `tolerated_targets` says on which nodes the system survives the fault. A scenario picks its own targets, so it needs
+    `ANY`. For ``destroy``, `ONE` is enough, since scenarios destroy only a single node.
     """
     if tolerated_targets is Reach.ANY or (kind == "destroy" and tolerated_targets is Reach.ONE):
         return ""

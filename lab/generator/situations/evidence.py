@@ -34,7 +34,10 @@ def leader_loses_disk(timeline: Timeline) -> bool:
 
 
 def smallest_quorum(timeline: Timeline) -> bool:
-    """Return whether a leader crashed and was replaced while only some of its followers had the newest messages."""
+    """Return whether the scenario "smallest quorum" occurred.
+
+    In it, a leader acknowledges sends while it is cut off from a follower, and then crashes and is replaced.
+    """
     failovers = _failovers(timeline, Effect.ENDS_PROCESS)
     return any(_had_stale_follower(timeline, leader, crash) for crash, leader in failovers)
 
@@ -57,7 +60,7 @@ def stale_returns_first(timeline: Timeline) -> bool:
 
 def _followers_return_alone(timeline: Timeline, absence: ProvenFault, leader: str) -> bool:
     """Return whether the followers that a fault kept away were the only running replicas just after its end."""
-    returned_followers = timeline.taken_away(absence) - {leader}
+    returned_followers = timeline.taken_away(absence) - {leader}  # unreachable during the fault, back at its end
     a_moment_later = absence.end + MAX_IMMEDIATE_GAP_NS // 2
     running = timeline.replicas - timeline.down_at(a_moment_later)
     return bool(running) and running.issubset(returned_followers)
@@ -77,20 +80,23 @@ def followers_lose_power(timeline: Timeline) -> bool:
 def voters_restart(timeline: Timeline) -> bool:
     """Return whether all other replicas crashed right after they had replaced a leader that was cut off."""
     for partition, old_leader in timeline.faults_of_leader(Effect.CUTS_NETWORK):
-        for crash in _crashes_of(timeline, nodes=timeline.replicas - {old_leader}):
+        for crash in _crashes_of_exactly(timeline, nodes=timeline.replicas - {old_leader}):
             if partition.is_active_at(crash.begin) and _follows_election(timeline, crash, old_leader):
                 return True
     return False
 
 
-def _crashes_of(timeline: Timeline, nodes: frozenset[str]) -> list[ProvenFault]:
+def _crashes_of_exactly(timeline: Timeline, nodes: frozenset[str]) -> list[ProvenFault]:
     """Return the faults that ended the processes of exactly these replicas."""
     return [crash for crash in timeline.faults_with(Effect.ENDS_PROCESS) if timeline.taken_away(crash) == nodes]
 
 
 def _follows_election(timeline: Timeline, crash: ProvenFault, old_leader: str) -> bool:
-    """Return whether an election triggered the crash, or another node was seen to take over just before it."""
-    crashed_at = crash.active
+    """Return whether a crash came right after an election.
+
+    Either the lab held the crash back until a node had won (`awaited_election`), or a new leader was seen just before.
+    """
+    crashed_at = crash.active  # its injection lasted from the time `begin` to the time `active`
     takeovers = timeline.takeovers_in(crash.begin - MAX_IMMEDIATE_GAP_NS, crashed_at)
     return crash.awaited_election or any(takeover.node != old_leader for takeover in takeovers)
 
@@ -144,12 +150,15 @@ def consumers_hold_messages(timeline: Timeline) -> bool:
 
 
 def _is_message_held_across(timeline: Timeline, fault: ProvenFault) -> bool:
-    """Return whether a consumer held an unhandled message from before a fault until after the next takeover."""
-    in_effect_at = fault.active
+    """Return whether a consumer got a message before a fault, and had not handled it when the next leader took over."""
+    in_effect_at = fault.active  # its injection lasted from the time `begin` to the time `active`
     takeover = next((one for one in timeline.takeovers if one.time > in_effect_at), None)
     if takeover is None:
         return False
-    return any(span.begin < fault.begin and takeover.time < span.end for span in timeline.held)
+    return any(
+        unhandled_period.begin < fault.begin and takeover.time < unhandled_period.end
+        for unhandled_period in timeline.held
+    )
 
 
 def retry_across_leaders(timeline: Timeline) -> bool:
@@ -172,15 +181,16 @@ def _has_send_acked_after_takeover(timeline: Timeline, period: Span) -> bool:
 
 def promotion_during_lag(timeline: Timeline) -> bool:
     """Return whether the leader got sends that it could not replicate, then crashed, and a follower was promoted."""
-    last_promotion = max((fault.begin for fault in timeline.faults_with(Effect.PROMOTES)), default=0)
-    return any(lag.end <= last_promotion and _has_sends_in(timeline, lag) for lag in _lags_before_failover(timeline))
+    last_promotion_ns = max((fault.begin for fault in timeline.faults_with(Effect.PROMOTES)), default=0)
+    # Each lag ends with the leader's crash. Without a promotion the time is 0, which no crash precedes.
+    return any(lag.end <= last_promotion_ns and _has_sends_in(timeline, lag) for lag in _lags_before_failover(timeline))
 
 
 def pending_at_failover(timeline: Timeline) -> bool:
     """Return whether the broker may have held delayed or uncommitted messages when replication stalled for a failover.
 
-    A message is held for up to `waiting_ns`, so one acknowledged that shortly before the stall counts. The stall must
-    also span one of the followers' periodic metadata copies, which then gets ahead of their log.
+    A message is held for up to `waiting_ns`, so it must have been acknowledged within that time before the stall. If
+    followers copy the leader's metadata periodically, the stall must also last for one such period.
     """
     copy_period_ns = timeline.periodic_copy_ns  # 0 if any stall is long enough
     waiting_ns = timeline.waiting_ns  # 0 for ordinary messages
@@ -228,9 +238,10 @@ def _drops_only_answers(timeline: Timeline, partition: ProvenFault) -> bool:
 
 
 def _has_missed_sends(timeline: Timeline, fault: ProvenFault, crash: ProvenFault) -> bool:
-    """Return whether the replicas that `fault` kept away lacked acknowledged sends at the leader's `crash`.
+    """Return whether sends were acknowledged during a `fault` that lasted until the leader's `crash`.
 
-    They did if the fault lasted until the crash, and sends were acknowledged in between.
+    The replicas that the fault made unreachable then lack those sends. An injection starts at the time `begin`, and is
+    complete at the time `active`.
     """
     fault_in_effect_at = fault.active
     crash_in_effect_at = crash.active
@@ -254,13 +265,13 @@ def _has_sends_in(timeline: Timeline, span: Span) -> bool:
 
 
 def _lags_before_failover(timeline: Timeline) -> list[Span]:
-    """Return the periods of replication lag that ended in a failover.
+    """Return the periods from a network fault of the leader to its crash, for the crashes that caused a failover.
 
-    Each begins when a network fault of the leader takes effect (`active`), and ends when the leader crashes during it.
+    Replication is assumed to lag in these periods. A fault is in effect from the time `active` to the time `end`.
     """
     lags = []
     for crash, leader in timeline.faults_of_leader(Effect.ENDS_PROCESS):
-        was_replaced = timeline.leader_at(crash.end + MAX_IMMEDIATE_GAP_NS) != leader
+        was_replaced = timeline.leader_at(crash.end + MAX_IMMEDIATE_GAP_NS) != leader  # just after its downtime
         if was_replaced:
             faults = _network_faults_of(timeline, leader, time=crash.begin)
             lags += [Span(begin=fault.active, end=crash.begin) for fault in faults]

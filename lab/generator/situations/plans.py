@@ -24,10 +24,13 @@ _SEPARATE_LOADS: Final = frozenset({LoadNeed.LARGE_MESSAGES, LoadNeed.WAITING_ME
 
 
 def next_situations(wanted: Sequence[Situation]) -> tuple[Situation, ...]:
-    """Return the fault situations of the next run: the first `wanted` one, and others that can share its load."""
+    """Return the scripted fault scenarios (situations) of the next run, in the order of the catalogue `SITUATIONS`.
+
+    The run gets the first `wanted` scenario, and some others that work with the same client load.
+    """
     first = wanted[0]
     compatible = [other for other in SITUATIONS if other in wanted and _can_share_load(first, other)]
-    runs = _spread_over_runs(compatible)  # all of them, so that later runs get equal shares
+    runs = _spread_over_runs(compatible)  # plans the later runs too, so that all get about equally many scenarios
     run_with_first = next(run for run in runs if first in run)
     return tuple(sorted(run_with_first, key=SITUATIONS.index))
 
@@ -58,15 +61,17 @@ def situation_plan(base: Plan, envelope: Envelope, seed: int, chosen: Sequence[S
     Its faults and time limit are replaced, and its load is tuned where the user has left defaults. It must already have
     the workload, consumers and retries that the scenarios need. `envelope` has the faults that the system tolerates.
     """
-    faults = fault_words(chosen, envelope)
+    fault_kinds = fault_words(chosen, envelope)
     plan = replace(
         search_plan(_with_fitting_load(base, envelope, chosen), envelope, seed),
-        cluster=_cluster_for_promotion(base.cluster, envelope) if PROMOTE in faults else base.cluster,
+        cluster=_cluster_for_promotion(base.cluster, envelope) if PROMOTE in fault_kinds else base.cluster,
         time_limit=MIN_TIME_LIMIT,  # scenarios run to their end regardless of it
-        nemesis=Nemesis(faults=faults, situations=tuple(one.id for one in chosen), adaptive=True, skip_missed=True),
+        nemesis=Nemesis(
+            faults=fault_kinds, situations=tuple(one.id for one in chosen), adaptive=True, skip_missed=True
+        ),
     )
     # A power cut exposes more mistakes once the log has been compacted.
-    return _with_filled_stores(plan) if "power" in faults else plan
+    return _with_filled_stores(plan) if "power" in fault_kinds else plan
 
 
 def _cluster_for_promotion(cluster: ClusterTable, envelope: Envelope) -> ClusterTable:
@@ -75,13 +80,17 @@ def _cluster_for_promotion(cluster: ClusterTable, envelope: Envelope) -> Cluster
     `returns` says how the old leader rejoins; the default is with its old store. The system's own rejoin procedure, if
     it has one, replaces that default.
     """
-    procedure = envelope.claims.return_procedure
+    rejoin_procedure = envelope.claims.return_procedure
     is_default = cluster.returns == WITH_STORE
-    return promoting_cluster(cluster, procedure.returns if procedure and is_default else "")  # "" keeps `returns`
+    # The second argument is the new value of `returns`; "" keeps the present one.
+    return promoting_cluster(cluster, rejoin_procedure.returns if rejoin_procedure and is_default else "")
 
 
 def _with_fitting_load(plan: Plan, envelope: Envelope, situations: Sequence[Situation]) -> Plan:
-    """Return the plan with the load and the send timeout that these situations need, where it has the defaults."""
+    """Return the plan with the load and the send timeout that these fault scenarios (`situations`) need.
+
+    Only options that still have their default values change. `envelope` has the faults that the system tolerates.
+    """
     if not plan.load.sends_messages:
         return plan
     needs = frozenset(need for situation in situations for need in situation.needs)
@@ -110,18 +119,21 @@ def fault_words(situations: Sequence[Situation], envelope: Envelope) -> tuple[st
 
 
 def _load_for(load: Load, needs: frozenset[LoadNeed]) -> Load:
-    """Return the load with the message size, rate, clients and times that `needs` call for. Only keys that still have
-    their defaults are changed."""
+    """Return the load with the message size, rate, producers and consumers that a scenario `needs`.
+
+    Only options that still have their default values change.
+    """
     size = largest_bytes(load) if LoadNeed.LARGE_MESSAGES in needs else min(MESSAGE_BYTES)
     load = _set_where_default(load, message_bytes=size)
-    load = _set_where_default(load, rate=rate_for(load.message_bytes))
+    load = _set_where_default(load, rate=rate_for(load.message_bytes))  # by the final size, which may be the user's
     load = _with_producers_for(load, needs)
     return _with_busy_consumers(load) if LoadNeed.CONSUMERS in needs and load.consumes else load
 
 
 def _with_producers_for(load: Load, needs: frozenset[LoadNeed]) -> Load:
     """Return the load with the number of producers and the send timeout that `needs` call for."""
-    if LoadNeed.SMALL_MESSAGES in needs:  # these cross a slowed link, so it takes more producers to keep up the rate
+    # Scenarios ask for small messages when they slow a link down. It then takes more producers to keep up the rate.
+    if LoadNeed.SMALL_MESSAGES in needs:
         return _set_where_default(load, clients=CLIENTS, operation_timeout=RETRYING_TIMEOUT)
     if LoadNeed.RETRIES in needs:
         return _set_where_default(load, operation_timeout=RETRYING_TIMEOUT)

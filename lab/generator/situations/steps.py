@@ -46,9 +46,11 @@ class _QuorumTimes(NamedTuple):
 
 
 def leader_cut_off(group: InitialGroup) -> list[FaultStep]:
-    """Return steps that cut the leader off from all but the clients, and later make it the leader again, so that
-    clients read what it has kept."""
-    isolate_leader = _step_until_rerouted(group, name="away", fault=_isolation(group.leader))
+    """Return fault steps that isolate the leader from the other nodes until a new leader acknowledges sends.
+
+    The old leader then gets the leadership back if possible, so that clients read from its log.
+    """
+    isolate_leader = _step_until_rerouted_sends_succeed(group, name="away", fault=_isolation(group.leader))
     return _then_transfer_to(group, node=group.leader, fault=isolate_leader)
 
 
@@ -57,7 +59,7 @@ def leader_paused(group: InitialGroup) -> list[FaultStep]:
 
     `window=replication` first stops its replication, so that it is frozen with unreplicated messages.
     """
-    return [_step_until_rerouted(group, LAST_STEP_ID, f"pause:{group.leader},window=replication")]
+    return [_step_until_rerouted_sends_succeed(group, LAST_STEP_ID, f"pause:{group.leader},window=replication")]
 
 
 def smallest_quorum(group: InitialGroup) -> list[FaultStep]:
@@ -83,7 +85,7 @@ def _shrunk_in_sync_set_steps(group: InitialGroup) -> list[FaultStep]:
         healed_after=("stale",),
         await_service=_failover_timeout(group),  # the longest wait for the sends in 2
     )
-    return [_step("stale", _isolation(*stale_followers), until=kill_leader.id), kill_leader]
+    return [_step("stale", _isolation(*stale_followers), until=kill_leader.id), kill_leader]  # until the kill begins
 
 
 def _bare_majority_steps(group: InitialGroup) -> list[FaultStep]:
@@ -96,6 +98,7 @@ def _bare_majority_steps(group: InitialGroup) -> list[FaultStep]:
     """
     stale, holders = _stale_and_holders(group)
     times = _quorum_times(group)
+    # The delay ends when `kill_leader` (`LAST_STEP_ID`) begins.
     slow = _step("slow", _delayed_confirmations(group, times.link_delay_s), until=LAST_STEP_ID)
     kill_holders = _step("holders", _kill(*holders), at_s=times.kill_holders_at_s, lasting_s=times.holders_down_s)
     cut = _step(
@@ -135,15 +138,18 @@ def _delayed_confirmations(group: InitialGroup, delay_s: float) -> str:
 
 
 def stale_returns_first(group: InitialGroup) -> list[FaultStep]:
-    """Return steps that keep some followers away (`stale`) while sends are acknowledged, then kill the leader and the
-    up-to-date followers (`holders`), and give the stale ones time to take over."""
+    """Return fault steps that invite out-of-date followers to take over.
+
+    The `stale` followers miss some sends; then the leader and the up-to-date followers (`holders`) are killed. The
+    stale ones are isolated if separate controllers choose the leader or there are no holders, and are killed otherwise.
+    """
     stale, holders = _stale_and_holders(group)
-    if _has_separate_electors(group) or not holders:
+    if _has_separate_controllers(group) or not holders:
         return _stale_by_isolation(group, stale, holders)
     return _stale_by_kill(group, stale, holders)
 
 
-def _has_separate_electors(group: InitialGroup) -> bool:
+def _has_separate_controllers(group: InitialGroup) -> bool:
     """Return whether separate controllers, and not the replicas, choose the leader.
 
     That is assumed if the next leader (`successor`) comes from an in-sync set and no replication port is declared.
@@ -179,7 +185,7 @@ def _stale_by_kill(group: InitialGroup, stale: tuple[str, ...], holders: tuple[s
     """
     kill_leader = _step_until_sends_succeed(
         group,
-        LAST_STEP_ID,
+        LAST_STEP_ID,  # the id of the step that is healed last
         _kill(group.leader),
         after_start_of="stale",
         await_service=_failover_timeout(group),  # the longest wait for the sends in 2
@@ -197,9 +203,11 @@ def _stale_by_kill(group: InitialGroup, stale: tuple[str, ...], holders: tuple[s
 
 
 def followers_lose_power(group: InitialGroup) -> list[FaultStep]:
-    """Return fault steps that cut the followers' power in an fsync, and then kill the leader.
+    """Return fault steps that test whether followers confirm messages before these are on disk.
 
-    The followers restart first. The leader stays down until they acknowledge sends without it.
+    1. Cut the power of all followers during an fsync, and then kill the leader.
+    2. Restart the followers.
+    3. Restart the leader last (`LAST_STEP_ID`), once sends succeed without it.
     """
     power_cut = _step("power", _power_cut_in_fsync(*group.followers), lasting_s=2 * DOWNTIME_S)
     kill_leader = _step_until_sends_succeed(
@@ -219,11 +227,14 @@ def voters_restart(group: InitialGroup) -> list[FaultStep]:
 
 
 def _crash_after_election(group: InitialGroup) -> str:
-    """Return the fault that crashes all followers as soon as one of them is elected, by a power cut if tolerated."""
-    voters = _joined(*group.followers)
+    """Return the text of a fault that crashes all followers as soon as one of them is elected.
+
+    The crash is a power cut if the system promises to survive that, and otherwise a kill.
+    """
+    followers = _joined(*group.followers)
     kind = "power" if group.tolerates_any_power_cut else "kill"
     timeout_s = math.ceil(_failover_timeout(group).s)
-    return f"{kind}:{voters},when=elected,of={voters},within={timeout_s}s"
+    return f"{kind}:{followers},when=elected,of={followers},within={timeout_s}s"  # `of`: whose election is awaited
 
 
 def all_lose_power(group: InitialGroup) -> list[FaultStep]:
@@ -237,7 +248,10 @@ def all_killed(group: InitialGroup) -> list[FaultStep]:
 
 
 def caught_up_replica_leads(group: InitialGroup) -> list[FaultStep]:
-    """Return steps that keep a follower down until the log that it lacks is compacted, and then make it the leader."""
+    """Return fault steps that make a follower catch up from a compacted log, and then make it the leader.
+
+    The follower stays down until enough `sends` for a compaction are acknowledged, at most for `timeout_s`.
+    """
     follower = group.followers[0]
     sends = sends_until_compaction(group.load)
     timeout_s = _failover_timeout(group).s + 2 * sends / group.load.rate  # allows for an outage and half the rate
@@ -248,8 +262,8 @@ def caught_up_replica_leads(group: InitialGroup) -> list[FaultStep]:
 def leader_loses_disk(group: InitialGroup) -> list[FaultStep]:
     """Return fault steps that destroy the leader's store, and later make that node the leader again.
 
-    If the next leader (`successor`) must come from an in-sync set, the destruction waits: `REJOINING_S` for followers
-    that earlier faults have pushed out of the set, and then up to `timeout` for sends to succeed.
+    If only an in-sync follower can take over, the destruction first waits for followers to rejoin the in-sync set after
+    earlier faults (`REJOINING_S`), and for sends to succeed (`await_service`).
     """
     destruction = _destruction_of_leader(group)
     has_in_sync_set = group.claims.successor == "in-sync"
@@ -260,9 +274,10 @@ def leader_loses_disk(group: InitialGroup) -> list[FaultStep]:
 
 
 def _destruction_of_leader(group: InitialGroup) -> FaultStep:
-    """Return a step that stops the leader's replication and then destroys its store.
+    """Return a step that stops the leader's replication (`window=replication`) and then destroys its store.
 
-    The empty node returns only when sends succeed again, since it might otherwise vote for a stale replica.
+    The empty node rejoins when sends succeed again, or after `timeout_s`. Any sooner, it might vote for a stale
+    replica.
     """
     timeout_s = 2 * _failover_timeout(group).s
     return _step("away", f"destroy:{group.leader},rejoin=yes,window=replication", until=SENDS, lasting_s=timeout_s)
@@ -270,6 +285,7 @@ def _destruction_of_leader(group: InitialGroup) -> FaultStep:
 
 def partition_after_member_change(group: InitialGroup) -> list[FaultStep]:
     """Return steps that add a spare node, cut the former majority off, and then make the new member the leader."""
+    # The group's name is "" if it is the only one.
     add_member = _step("add", f"add:{group.group}" if group.group else "add")
     partition = _step(
         "away",
@@ -279,6 +295,7 @@ def partition_after_member_change(group: InitialGroup) -> list[FaultStep]:
         until=SENDS,  # until sends succeed again
         lasting_s=group.claims.election_s,  # at most
     )
+    # `_then_transfer_to` returns the partition, followed by the transfer if the system supports one.
     return [add_member, *_then_transfer_to(group, node=group.spare, fault=partition)]
 
 
@@ -295,6 +312,7 @@ def consumers_hold_messages(group: InitialGroup) -> list[FaultStep]:
     Any broker may keep the consumers' state, so the steps do not depend on the replica `group`.
     """
     kill_consumer = _step(LAST_STEP_ID, "kill:busy-consumer", at_s=BACKLOG_BUILD_UP_S)  # begins first, ends last
+    # This `at_s` counts from the consumer's kill.
     kill_brokers = _step("brokers", "kill:all", at_s=RIGHT_AFTER_S, lasting_s=DOWNTIME_S)
     return _nested(outer=kill_consumer, inner=kill_brokers)
 
@@ -307,6 +325,7 @@ def retry_across_leaders(group: InitialGroup) -> list[FaultStep]:
     if group.followers and group.can_transfer_leadership:
         return _retry_across_transfer(group)
     kill_leader = _step("leader", _kill(group.leader), at_s=UNANSWERED_SENDS_S, lasting_s=DOWNTIME_S)
+    # The dropping begins `UNANSWERED_SENDS_S` before the kill, and ends last, after the leader's restart.
     return _nested(outer=_step(LAST_STEP_ID, DROP_ANSWERS_TO_CLIENTS), inner=kill_leader)
 
 
@@ -339,13 +358,13 @@ def promotion_during_lag(group: InitialGroup) -> list[FaultStep]:
 def pending_at_failover(group: InitialGroup) -> list[FaultStep]:
     """Return fault steps that stop replication and kill the leader while it holds delayed messages.
 
-    In some systems, followers fetch the leader's progress in releasing them apart from the log (`periodic_copy`). There
-    only the log's port is blocked, so that a follower counts messages as released that its log lacks.
+    In some systems, followers periodically copy a record of which delayed messages were delivered (`periodic_copy`).
+    There only the log's port is blocked, so that the record gets ahead of a follower's log.
     """
     periodic_copy = group.claims.periodic_copy
     if periodic_copy is None:
         return _lagging_failover_steps(group, _cut_between(group.leader, group.followers), kill_after_s=DOWNTIME_S)
-    # Long enough for the release and one copy, unless the followers would fall out of sync.
+    # Long enough for the delivery and one copy, unless the followers would fall out of sync.
     lag_s = _lag_within_sync(group, wanted_s=periodic_copy.period_s + RELEASE_S)
     return _lagging_failover_steps(group, f"block:brokers,port={periodic_copy.log_port}", kill_after_s=lag_s)
 
@@ -374,8 +393,8 @@ def _lagging_failover_steps(group: InitialGroup, stop_replication: str, kill_aft
     `stop_replication` is the text of a fault, such as a partition. It is healed last (`LAST_STEP_ID`), since the dead
     leader's kernel would still deliver what the process had sent.
     """
-    elects_leader = group.envelope.fails_over
-    if not elects_leader:
+    has_automatic_failover = group.envelope.fails_over
+    if not has_automatic_failover:
         return _manual_failover_steps(group, stop_replication, kill_after_s)
     stop_step = _step(LAST_STEP_ID, stop_replication, at_s=BACKLOG_BUILD_UP_S)
     timeout_s = _failover_timeout(group).s
@@ -392,16 +411,16 @@ def _manual_failover_steps(group: InitialGroup, stop_replication: str, kill_afte
     3. `DOWNTIME_S` later, promote a follower.
     4. Heal the replication, and restart the old leader last (hence `LAST_STEP_ID`).
     """
-    stop = _step("lag", stop_replication, at_s=BACKLOG_BUILD_UP_S, healed_after=("promotion",))
+    lag = _step("lag", stop_replication, at_s=BACKLOG_BUILD_UP_S, healed_after=("promotion",))
     kill_leader = _step(
         LAST_STEP_ID,
         _kill(group.leader),
-        after_start_of=stop.id,
+        after_start_of=lag.id,
         at_s=kill_after_s,
-        healed_after=(stop.id, "promotion"),
+        healed_after=(lag.id, "promotion"),
     )
     promotion = _step("promotion", f"promote:{group.followers[0]}", after_start_of=kill_leader.id, at_s=DOWNTIME_S)
-    return [stop, kill_leader, promotion]
+    return [lag, kill_leader, promotion]
 
 
 def _then_transfer_to(group: InitialGroup, node: str, fault: FaultStep) -> list[FaultStep]:
@@ -437,7 +456,7 @@ def _step_until_sends_succeed(group: InitialGroup, name: str, fault: str, **keys
     return _step(name, fault, lasting_s=_failover_timeout(group).s, until=SENDS, **keys)
 
 
-def _step_until_rerouted(group: InitialGroup, name: str, fault: str) -> FaultStep:
+def _step_until_rerouted_sends_succeed(group: InitialGroup, name: str, fault: str) -> FaultStep:
     """Return a step whose fault lasts until sends succeed again, at most for a failover and the clients' rerouting.
 
     It is for faults that leave the leader's connections open, so that clients notice them late.
