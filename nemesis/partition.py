@@ -266,15 +266,21 @@ class Partition:
         return _cut_inside_each(list(hosts_by_group.values()))
 
     def _random_cut(self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random) -> Cut:
-        """Return a random ring, bridge or pair of halves over all hosts that take part in the partition."""
+        """Return a random ring, bridge or pair of halves over the hosts of the present nodes and clients.
+
+        Other hosts, such as those of spare nodes, are not drawn, since a half of them would separate nothing. They join
+        the second half, and keep all their links in a ring.
+        """
+        occupied_hosts = {report.host for report in roles.values()}
         exempt_hosts = self._exempt_hosts(roles)
-        members = [host for host in hosts if host not in exempt_hosts]
+        members = [host for host in hosts if host in occupied_hosts and host not in exempt_hosts]
         if self._shape is Shape.RING:
             ring = tuple(members)
             return Cut(targets=ring, pairs=grudge.majorities_ring(members, rng), sides=(ring,))
         draw_sides = grudge.halves if self._shape is Shape.HALVES else grudge.bridge
-        sides = tuple(tuple(side) for side in draw_sides(members, rng))
-        return Cut(targets=sides[0], pairs=grudge.split(sides), sides=sides)
+        first, second = map(tuple, draw_sides(members, rng))
+        vacant_hosts = [host for host in hosts if host not in occupied_hosts]
+        return Cut(targets=first, pairs=grudge.split([first, [*second, *vacant_hosts]]), sides=(first, second))
 
     def _exempt_hosts(self, roles: Mapping[str, RoleReport]) -> set[str]:
         """Return the hosts that keep all their links, by an option such as ``clients=free``."""
