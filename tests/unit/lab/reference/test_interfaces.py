@@ -3,7 +3,8 @@
 import importlib
 import pkgutil
 import re
-import runpy
+import subprocess
+import sys
 import tomllib
 
 import click
@@ -94,10 +95,13 @@ def test_every_chapter_that_the_source_names_exists():
 @pytest.mark.slow
 def test_a_built_package_has_all_chapters(tmp_path, monkeypatch):
     contents = lab("docs").output
-    monkeypatch.chdir(ROOT)
-    monkeypatch.setattr("setuptools.setup", lambda **_: None)
-    monkeypatch.setattr("setuptools.command.build.build.sub_commands", [])
-    runpy.run_path("setup.py")["copy_manual"](tmp_path)
+    copy_manual = (
+        "import runpy, setuptools, sys\n"
+        "setuptools.setup = lambda **_: None\n"
+        "runpy.run_path('setup.py')['copy_manual'](sys.argv[1])"
+    )
+    # On Python 3.11, setuptools cannot be imported into a process in which another test has looked for pip.
+    subprocess.run([sys.executable, "-c", copy_manual, tmp_path], cwd=ROOT, check=True)
     monkeypatch.setattr(docs, "PACKAGED", tmp_path / docs.PACKAGED.relative_to(ROOT))
     assert lab("docs").output == contents
     assert lab("docs", "checks", "--path").output.startswith(str(tmp_path))
