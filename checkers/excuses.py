@@ -58,7 +58,7 @@ class ExcuseKind(StrEnum):
     """A message is stored twice, and its send had several attempts, or the client is declared to repeat sends."""
 
 
-_DECIDING_RUNS: Final = {
+_REMEDY_BY_KIND: Final = {
     ExcuseKind.MAY_REMOVE: "Run again without that command.",
     ExcuseKind.RETENTION: "Run again without that limit.",
     ExcuseKind.COMMAND: "Run again without that command.",
@@ -91,7 +91,7 @@ class Excuse(msgspec.Struct, frozen=True, kw_only=True):
         """
         if self.holds:
             return f"{self.source} excuses {self.harm}"
-        remedy = _DECIDING_RUNS.get(self.kind, "Repeat the run.")
+        remedy = _REMEDY_BY_KIND.get(self.kind, "Repeat the run.")
         if not self.rivals:
             return f"Only {self.source} could excuse {self.harm}, and nothing shows that it was the cause. {remedy}"
         rivals = f"{'step' if len(self.rivals) == 1 else 'steps'} {joined(list(self.rivals), 3)}"

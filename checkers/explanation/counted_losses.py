@@ -17,9 +17,9 @@ from checkers.programs.result import LOST_KEYS
 from checkers.reasons import Sentence, SentenceKind
 from checkers.verdict import Record
 
-_LOST_WRITES: Final[Mapping[str, tuple[str, ...]]] = {CheckCode.READ_AS_WRITTEN: ("lost-write",)}
+_LOST_WRITE_FINDINGS: Final[Mapping[str, tuple[str, ...]]] = {CheckCode.READ_AS_WRITTEN: ("lost-write",)}
 LOST_MESSAGES: Final[Mapping[str, tuple[str, ...]]] = {
-    **_LOST_WRITES,
+    **_LOST_WRITE_FINDINGS,
     CheckCode.ACKNOWLEDGEMENT_LEVELS_HOLD: ("lost-promised",),
     CheckCode.TRANSACTIONS_HOLD: ("committed-lost",),
     CheckCode.RECEIVED_UNTIL_ACKNOWLEDGED: ("never-received",),
@@ -36,40 +36,42 @@ LOST_DATA: Final[Mapping[str, tuple[str, ...]]] = {
 """By check, the findings that show dropped records, without saying how many acknowledged messages these were."""
 
 
-class _Count(NamedTuple):
+class _FindingCount(NamedTuple):
     violations: int
     check: str
     finding: str
 
 
 def counted_loss(facts: Facts, records: Sequence[Record], unhandled: int) -> Sentence | None:
-    """Return the verdict's opening sentence on lost messages, if another check says more than the final read of the
-    queues; otherwise None. `unhandled` is the number of messages that no consumer has handled."""
+    """Return the verdict's opening sentence if a check found losses that the final read of the queues did not prove.
+
+    Otherwise return None. `unhandled` is the number of messages that no consumer has handled.
+    """
     acknowledged = int(np.count_nonzero(facts.is_acknowledged_by_send))
     known_missing = proven_lost_count(facts, records) + unhandled
-    largest_loss = _largest_count(records, LOST_MESSAGES)  # each of its `violations` is one lost message
+    largest_loss = _most_frequent_finding(records, LOST_MESSAGES)  # one violation for each lost message
     # A check has found more lost messages, or shows that the unhandled ones were in fact lost from the log.
     if largest_loss.violations > known_missing or (unhandled > 0 and _has_log_lost_exactly(records, known_missing)):
-        return _certain_loss(largest_loss, acknowledged)
-    return None if known_missing else _possible_loss(facts, records, acknowledged)  # a known loss takes precedence
+        return _proven_loss_sentence(largest_loss, acknowledged)
+    return None if known_missing else _possible_loss_sentence(facts, records, acknowledged)
 
 
 def _has_log_lost_exactly(records: Sequence[Record], count: int) -> bool:
     """Tell whether the checks found `count` lost writes. That explains why so many messages were never handled."""
-    return _largest_count(records, _LOST_WRITES).violations == count
+    return _most_frequent_finding(records, _LOST_WRITE_FINDINGS).violations == count
 
 
-def _certain_loss(lost: _Count, acknowledged: int) -> Sentence:
+def _proven_loss_sentence(lost: _FindingCount, acknowledged: int) -> Sentence:
     """Return the sentence that says how many of the acknowledged messages a check has found lost."""
     verb = "is" if lost.violations == 1 else "are"
     text = f"At least {lost.violations:,} of {acknowledged:,} acknowledged messages {verb} lost to readers."
     return Sentence(SentenceKind.RESULT, text, lost.check, lost.finding)
 
 
-def _possible_loss(facts: Facts, records: Sequence[Record], acknowledged: int) -> Sentence | None:
+def _possible_loss_sentence(facts: Facts, records: Sequence[Record], acknowledged: int) -> Sentence | None:
     """Return the sentence that messages may be lost, if some could not be read back and a check shows dropped records;
     otherwise None."""
-    found = _largest_count(records, LOST_DATA)
+    found = _most_frequent_finding(records, LOST_DATA)
     if not found.violations or not (unread := _unread_count(facts)):
         return None
     text = (
@@ -88,14 +90,16 @@ def proven_lost_count(facts: Facts, records: Sequence[Record]) -> int:
     )
 
 
-def _largest_count(records: Sequence[Record], findings_by_check: Mapping[str, tuple[str, ...]]) -> _Count:
+def _most_frequent_finding(
+    records: Sequence[Record], findings_by_check: Mapping[str, tuple[str, ...]]
+) -> _FindingCount:
     """Return the most frequent of the listed findings. Counts are not added, since they may cover the same messages."""
     counts = [
-        _Count(violations=record.counts.get(finding, 0), check=record.name, finding=finding)
+        _FindingCount(violations=record.counts.get(finding, 0), check=record.name, finding=finding)
         for record in records
         for finding in findings_by_check.get(record.checker, ())
     ]
-    none_found = _Count(violations=0, check="", finding="")
+    none_found = _FindingCount(violations=0, check="", finding="")
     return max([none_found, *counts])  # compares `violations` first
 
 

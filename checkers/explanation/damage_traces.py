@@ -19,13 +19,13 @@ from checkers.history import event
 from checkers.history.columns import FAIL, OK, Int, Mask
 from checkers.node_logs.traces import DAMAGED, DIVERGED, FLIPPED_BIT, TORN_WRITE, LossTrace
 
-DAMAGED_MAX: Final = 100
+MAX_EXAMINED_SENDS: Final = 100
 """Further damaged messages stay unexplained, since each is compared with all reads."""
 
 
 def damage_traces(facts: Facts) -> Iterator[LossTrace]:
     """Yield the evidence (`LossTrace`) of torn writes and flipped bits in each replica group."""
-    damaged_rows = damaged_sends(facts)[:DAMAGED_MAX]  # sends whose message was read with a wrong body
+    damaged_rows = damaged_sends(facts)[:MAX_EXAMINED_SENDS]  # sends whose message was read with a wrong body
     for group in facts.history.meta.groups:
         in_group = [row for row in damaged_rows if facts.group_of(int(facts.send_queue[row])) == group]
         yield from _traces_of_group(facts, group, in_group)
@@ -37,20 +37,20 @@ def _traces_of_group(facts: Facts, group: str, damaged: list[int]) -> Iterator[L
     _, faults = members_and_faults(facts, group)
     torn = [send for send in damaged if any(_is_torn_by(facts, send, fault) for fault in faults)]
     if torn:
-        yield _trace(facts, DAMAGED, TORN_WRITE, torn, faults)
+        yield _damage_evidence(facts, DAMAGED, TORN_WRITE, torn, faults)
 
     bit_flips = [fault for fault in faults if fault.has(Effect.CORRUPTS_STORE)]
     changed = [send for send in damaged if any(_is_changed_by(facts, send, flip, group) for flip in bit_flips)]
     if 0 < len(changed) <= len(bit_flips):  # one flip explains only one message
-        yield _trace(facts, DAMAGED, FLIPPED_BIT, changed, faults)
+        yield _damage_evidence(facts, DAMAGED, FLIPPED_BIT, changed, faults)
 
     missing_on_replica = _sends_destroyed_by_flips(facts, group, faults)
     if missing_on_replica:
-        yield _trace(facts, DIVERGED, FLIPPED_BIT, missing_on_replica, faults)
+        yield _damage_evidence(facts, DIVERGED, FLIPPED_BIT, missing_on_replica, faults)
 
 
 def damaged_sends(facts: Facts) -> list[int]:
-    """Return the rows of the sends whose message was delivered with another body."""
+    """Return the rows of the sends whose message was delivered with a corrupted body."""
     history = facts.history
     # A damaged message is recorded as a value that nobody sent: the original name with the suffix DAMAGED.
     never_sent = np.flatnonzero(facts.logs.was_read_by_value & ~facts.logs.attempted)
@@ -60,11 +60,11 @@ def damaged_sends(facts: Facts) -> list[int]:
 
 
 def damaged_name(facts: Facts, row: int) -> str:
-    """Return what the history records if the message of a send is delivered with another body."""
+    """Return the name under which the history records a corrupted copy of the message of the send `row`."""
     return facts.history.values[int(facts.history.sends.value[row])] + event.DAMAGED
 
 
-def _trace(facts: Facts, outcome: str, cause: str, rows: list[int], faults: Sequence[Window]) -> LossTrace:
+def _damage_evidence(facts: Facts, outcome: str, cause: str, rows: list[int], faults: Sequence[Window]) -> LossTrace:
     """Return the evidence about the sends at `rows`, in the form that is matched against known defects.
 
     `outcome` is what happened to them, such as `DAMAGED`. `cause` is why, such as `TORN_WRITE`.
@@ -82,6 +82,7 @@ def _trace(facts: Facts, outcome: str, cause: str, rows: list[int], faults: Sequ
 
 
 def _times_of_sends(facts: Facts) -> Int:
+    """Return the time at which each send began."""
     return facts.history.events.time[facts.history.sends.invoked]
 
 
@@ -165,7 +166,7 @@ def _sends_destroyed_by_flips(facts: Facts, group: str, faults: Sequence[Window]
     (hit_log,) = hit_logs
     intact_log = other_logs[0]
     # No other fault may have cost it data, and its undamaged records must match the intact log.
-    if _may_have_lost_data(facts, hit_log.node, faults) or not _is_part_of(hit_log, intact_log):
+    if _may_have_lost_data(facts, hit_log.node, faults) or not _is_subsequence_of(hit_log, intact_log):
         return []
     # The other replicas must agree with each other.
     if not all(np.array_equal(dump.digest, intact_log.digest) for dump in other_logs):
@@ -213,7 +214,7 @@ def _may_have_lost_data(facts: Facts, node: str, faults: Sequence[Window]) -> bo
     return any(fault.has(*harms) and node in fault.targets for fault in faults)
 
 
-def _is_part_of(replica: Dump, whole: Dump) -> bool:
+def _is_subsequence_of(replica: Dump, whole: Dump) -> bool:
     """Tell whether the log `whole` has all undamaged messages of the log `replica`, in the same order."""
     undamaged = replica.digest[replica.value >= 0]  # a damaged record matches no sent message, and has -1
     return np.array_equal(undamaged, whole.digest[np.isin(whole.digest, undamaged)])

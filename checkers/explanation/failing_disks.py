@@ -16,7 +16,7 @@ from checkers.history.meta import GroupMeta
 from checkers.text.formatting import at
 
 RESTART_ON_FAILING_DISK: Final = "restart-on-failing-disk"
-_STATES: Final = {"ENOSPC": "was full", "EROFS": "was read-only", "EIO": "returned I/O errors"}
+_PHRASE_BY_ERRNO: Final = {"ENOSPC": "was full", "EROFS": "was read-only", "EIO": "returned I/O errors"}
 """By the name of the error, with which the proof of the fault begins."""
 
 
@@ -27,7 +27,7 @@ def restart_on_failing_disk(facts: Facts, loss: Loss, group: GroupMeta) -> LossE
     for stop in stops_near_loss:
         leader = group.nodes[0] if len(group.nodes) == 1 else first_leader_after(facts, loss.group, stop)
         was_restarted = stop.heal_seen
-        if leader in stop.targets and was_restarted and _disk_fault(facts, stop, leader) is not None:
+        if leader in stop.targets and was_restarted and _disk_fault_at_restart(facts, stop, leader) is not None:
             return _explain_restart(facts, loss, stop, leader)
     return None
 
@@ -46,20 +46,22 @@ def with_failing_disk(facts: Facts, explanation: LossExplanation, node: str) -> 
     """Return the explanation of a loss by a node's stop, with a clause such as "while its disk was full" added to its
     first sentence. It is unchanged if the disk had no fault at the stop or the restart."""
     (stop,) = explanation.faults  # the explanation must blame exactly one fault
-    disk_fault = _disk_fault(facts, stop, node)
+    disk_fault = _disk_fault_at_restart(facts, stop, node)
     if disk_fault is None:
         return explanation
     error = _error_name(disk_fault, node)
     conjunction = "while" if disk_fault.inject_begin <= stop.inject_end else "and started again while"
     first_sentence, *others = explanation.story
-    first_sentence = f"{first_sentence.removesuffix('.')}, {conjunction} its disk {_STATES.get(error, 'was failing')}."
+    first_sentence = (
+        f"{first_sentence.removesuffix('.')}, {conjunction} its disk {_PHRASE_BY_ERRNO.get(error, 'was failing')}."
+    )
     return replace(explanation, story=(first_sentence, *others), faults=(disk_fault, stop))
 
 
 def _error_name(disk_fault: Window, node: str) -> str:
     """Return the error, such as ``ENOSPC``, that the lab saw when it verified a node's disk fault; "" if not recorded.
 
-    The error is the first word of the result "file".
+    It is the first word of the probe result under the key "file".
     """
     evidence = disk_fault.evidence.get("inject")
     probe_results = evidence.get(node) if isinstance(evidence, Mapping) else None
@@ -69,7 +71,7 @@ def _error_name(disk_fault: Window, node: str) -> str:
     return first_word
 
 
-def _disk_fault(facts: Facts, stop: Window, node: str) -> Window | None:
+def _disk_fault_at_restart(facts: Facts, stop: Window, node: str) -> Window | None:
     """Return the disk fault, such as a full disk, that was active when the fault `stop` took a node down or when the
     node was restarted; None if there was none."""
     if destroys_disk(stop):  # the data is then gone whether or not the disk worked

@@ -9,7 +9,7 @@ from checkers.facts.restarts import rolls
 from checkers.reasons import Sentence, SentenceKind
 from checkers.text.formatting import sentence
 
-_ROLE = re.compile(r"^role\.[^.]+\.")
+_ROLE_PREFIX = re.compile(r"^role\.[^.]+\.")
 
 
 def restart_hazard_sentences(facts: Facts, advised: Mapping[str, str]) -> Iterator[Sentence]:
@@ -22,16 +22,16 @@ def restart_hazard_sentences(facts: Facts, advised: Mapping[str, str]) -> Iterat
     warning_by_applied_change: dict[str, str] = {}
     for roll in rolls(facts.history):
         if roll.steps:  # it got as far as its first node
-            warning_by_applied_change |= _warnings(claims, roll.settings)
+            warning_by_applied_change |= _warnings_by_change(claims, roll.settings)
     for warning in warning_by_applied_change.values():
         yield Sentence(SentenceKind.OTHER, sentence(warning))
-    for change, warning in _warnings(claims, advised).items():
+    for change, warning in _warnings_by_change(claims, advised).items():
         if change not in warning_by_applied_change:
             yield Sentence(SentenceKind.DRAWBACK, sentence(warning))
 
 
-def _warnings(claims: Claims, settings: Mapping[str, str]) -> dict[str, str]:
+def _warnings_by_change(claims: Claims, settings: Mapping[str, str]) -> dict[str, str]:
     """Return the warnings, by ``key=value``, for those settings that are unsafe to deploy by a restart. Case and a
     prefix ``role.NAME.`` are ignored."""
-    changes = {f"{_ROLE.sub('', key)}={value}".casefold() for key, value in settings.items()}
+    changes = {f"{_ROLE_PREFIX.sub('', key)}={value}".casefold() for key, value in settings.items()}
     return {change: warning for change, warning in claims.restart_hazards.items() if change.casefold() in changes}

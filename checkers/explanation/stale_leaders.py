@@ -34,8 +34,8 @@ def stale_leader(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation 
         return None
     stop = _stop_of_old_leader(facts, loss, until=leader.since)
     for fault in reversed(facts.windows):
-        if _kept_away(fault, loss, leader) and _had_no_time_to_copy(facts, loss, leader, absence=fault, stop=stop):
-            return _explanation(loss, leader, absence=fault, stop=stop)
+        if _kept_down(fault, loss, leader) and _had_no_time_to_copy(facts, loss, leader, absence=fault, stop=stop):
+            return _stale_leader_explanation(loss, leader, absence=fault, stop=stop)
     return None
 
 
@@ -60,7 +60,7 @@ def _may_have_lost_copies(facts: Facts, loss: Loss, group: GroupMeta, until: int
     return any(loss.first_ack < fault.inject_begin <= until for fault in store_faults)
 
 
-def _explanation(loss: Loss, leader: Successor, absence: Window, stop: Window | None) -> LossExplanation:
+def _stale_leader_explanation(loss: Loss, leader: Successor, absence: Window, stop: Window | None) -> LossExplanation:
     """Return the sentences about a new `leader` that missed the lost messages during the fault `absence`. `stop` is the
     fault that stopped the old leader, if any."""
     them = pronoun(loss)
@@ -73,7 +73,7 @@ def _explanation(loss: Loss, leader: Successor, absence: Window, stop: Window | 
     return LossExplanation(STALE_LEADER, (sent, ending), faults=(absence, stop))
 
 
-def _kept_away(fault: Window, loss: Loss, leader: Successor) -> bool:
+def _kept_down(fault: Window, loss: Loss, leader: Successor) -> bool:
     """Tell whether a fault killed or paused the future `leader` before the lost messages were acknowledged, and its
     healing began before that node took over."""
     kills_or_pauses = fault.is_injection_proven and fault.has(*SILENCES)

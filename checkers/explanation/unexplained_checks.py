@@ -51,7 +51,7 @@ _POSITION_FINDINGS_BY_CHECK: Final[Mapping[str, tuple[str, ...]]] = {
     CheckCode.NO_DIRTY_READS: ("dirty-read",),
 }
 """The findings in a queue whose messages have moved to other positions."""
-_OUTAGES: Final = frozenset({traces.UNREACHABLE, traces.STALLED})
+_OUTAGE_OUTCOMES: Final = frozenset({traces.UNREACHABLE, traces.STALLED})
 
 
 def unexplained_checks(facts: Facts, verdict: Verdict, matches: Matches) -> tuple[str, ...]:
@@ -64,7 +64,7 @@ def unexplained_checks(facts: Facts, verdict: Verdict, matches: Matches) -> tupl
     return tuple(record.name for record in failed if not consequences.explain(record))
 
 
-def _consequences_of_defects(facts: Facts, verdict: Verdict, matches: Matches) -> _Consequences:
+def _consequences_of_defects(facts: Facts, verdict: Verdict, matches: Matches) -> _DefectConsequences:
     """Return an object that tells which violations of a run follow from known defects of the broker.
 
     `matches` pairs the evidence of each incident (trace) with the defects that fit it. A kind of harm (outcome), such
@@ -73,7 +73,7 @@ def _consequences_of_defects(facts: Facts, verdict: Verdict, matches: Matches) -
     explained_traces = [trace for trace, defects in matches if defects]
     unexplained = {trace.outcome for trace, defects in matches if not defects}
     partly_explained = _partly_unexplained_outcomes(facts, verdict, explained_traces)
-    return _Consequences(facts, explained_traces, unexplained | partly_explained, _OffsetShifts(facts, matches))
+    return _DefectConsequences(facts, explained_traces, unexplained | partly_explained, _OffsetShifts(facts, matches))
 
 
 def _partly_unexplained_outcomes(facts: Facts, verdict: Verdict, recognized: Sequence[LossTrace]) -> set[str]:
@@ -140,7 +140,7 @@ class _OffsetShifts:
 
 
 def _finding_types(recognized: Sequence[LossTrace]) -> set[str]:
-    """Return the types of finding with which checks report the outcomes of these traces."""
+    """Return the types of finding, such as "lost", that follow from the incidents `recognized` as known defects."""
     return {finding for trace in recognized for finding in _FINDINGS_OF_OUTCOME.get(trace.outcome, ())}
 
 
@@ -179,11 +179,11 @@ def _defects_explain_outages(recognized: Sequence[LossTrace], unexplained_outcom
     """
     if any(trace.crash is not None or trace.is_topic_gone for trace in recognized):
         return True
-    has_recognized_outage = any(trace.outcome in _OUTAGES for trace in recognized)
-    return has_recognized_outage and unexplained_outcomes.isdisjoint(_OUTAGES)
+    has_recognized_outage = any(trace.outcome in _OUTAGE_OUTCOMES for trace in recognized)
+    return has_recognized_outage and unexplained_outcomes.isdisjoint(_OUTAGE_OUTCOMES)
 
 
-class _Consequences:
+class _DefectConsequences:
     """The findings that follow from the ``recognized`` traces. Of each of the ``unexplained_outcomes``, the run also
     has a trace without a defect."""
 
@@ -250,8 +250,7 @@ def _sends_that_replicas_may_lack(facts: Facts, recognized: Sequence[LossTrace])
 
 
 def _replicas_agree_on(facts: Facts, group: str, values: Int) -> bool:
-    """Tell whether all final logs of a group have the same of these messages, in the same order. Duplicates are
-    ignored."""
+    """Tell whether a group's final logs are equal when reduced to the messages in `values`, without duplicates."""
     distinct_orders = set()
     for replica in facts.replicas.final.get(group, ()):
         stored = replica.value[np.isin(replica.value, values)].tolist()

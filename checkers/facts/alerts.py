@@ -11,10 +11,10 @@ from checkers.facts.fault_effects import CHANGES_ROLES
 from checkers.facts.fault_windows import Phases, Window
 from checkers.history.columns import History
 
-SETTLING_NS: Final = 15_000_000_000
+MAX_ALERT_DELAY_NS: Final = 15_000_000_000
 """An alert may begin up to this long after the healing and still report the fault, for example as a change of
 leader."""
-AFTERMATH_NS: Final = 30_000_000_000
+MAX_AFTEREFFECT_DELAY_NS: Final = 30_000_000_000
 """An alert may begin up to this long after the healing and still be explained by the fault: a RocketMQ release needs
 20 s to start, and its lag is reported then."""
 
@@ -41,7 +41,10 @@ class Notice:
 
     @property
     def after_s(self) -> tuple[float, float] | None:
-        """Return the seconds from the fault to its alert: the least that is proven, and the most that is possible."""
+        """Return the (minimum, maximum) seconds from the fault to its alert; None without an alert.
+
+        It is a range because the fault took effect at some time during its injection.
+        """
         if self.alert is None:
             return None
         least_ns = max(0, self.alert.begin - self.window.inject_end)
@@ -87,10 +90,10 @@ def notices(all_alerts: Sequence[Alert], windows: Sequence[Window], span: Phases
         if fault.inject_end < span.load_begin:
             why_inconclusive = "it came before the monitoring began"
         else:
-            why_inconclusive = _doubt(fault, first_alert, faults_needing_alert, all_alerts)
+            why_inconclusive = _why_inconclusive(fault, first_alert, faults_needing_alert, all_alerts)
         fault_notices.append(Notice(fault, first_alert, why_inconclusive))
-    under_load = [alert for alert in all_alerts if _under_load(alert, span)]
-    unexplained = [alert for alert in under_load if not _is_explained(alert, windows)]
+    under_load = [alert for alert in all_alerts if _fired_under_load(alert, span)]
+    unexplained = [alert for alert in under_load if not _is_explained_by_fault(alert, windows)]
     return fault_notices, unexplained
 
 
@@ -98,28 +101,30 @@ def _first_alert(window: Window, windows: Sequence[Window], all_alerts: Sequence
     """Return the first alert that began during a fault, or soon after its healing and before the next fault."""
     later_injections = [later.inject_begin for later in windows if later.inject_begin > window.heal_end]
     next_injection = min(later_injections, default=math.inf)
-    latest_begin = window.heal_end + SETTLING_NS
+    latest_begin = window.heal_end + MAX_ALERT_DELAY_NS
     for alert in all_alerts:
         if window.inject_begin <= alert.begin <= latest_begin and alert.begin < next_injection:
             return alert
     return None
 
 
-def _is_explained(alert: Alert, windows: Sequence[Window]) -> bool:
-    """Tell whether an alert began during some fault, or within `AFTERMATH_NS` of its healing."""
-    return any(fault.inject_begin <= alert.begin <= fault.heal_end + AFTERMATH_NS for fault in windows)
+def _is_explained_by_fault(alert: Alert, windows: Sequence[Window]) -> bool:
+    """Tell whether an alert began during some fault, or within `MAX_AFTEREFFECT_DELAY_NS` of its healing."""
+    return any(fault.inject_begin <= alert.begin <= fault.heal_end + MAX_AFTEREFFECT_DELAY_NS for fault in windows)
 
 
-def _under_load(alert: Alert, span: Phases) -> bool:
+def _fired_under_load(alert: Alert, span: Phases) -> bool:
     """Tell whether an alert began during the load, or began earlier and was still active well after the load had
     begun."""
     if alert.begin >= span.load_begin:
         return alert.begin <= span.load_end
-    startup_end = span.load_begin + SETTLING_NS
+    startup_end = span.load_begin + MAX_ALERT_DELAY_NS
     return startup_end <= span.load_end and (alert.end is None or alert.end > startup_end)
 
 
-def _doubt(window: Window, first: Alert | None, windows: Sequence[Window], all_alerts: Sequence[Alert]) -> str:
+def _why_inconclusive(
+    window: Window, first: Alert | None, windows: Sequence[Window], all_alerts: Sequence[Alert]
+) -> str:
     """Return why it is unclear whether the monitoring noticed a fault (`window`); "" if it is clear.
 
     Without a `first` alert, an older one may still have been firing. With one, another fault may have raised it.

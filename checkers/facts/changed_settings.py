@@ -25,7 +25,11 @@ class Safeguard(StrEnum):
     SYNC = "sync"
 
 
-_NAMES: Final = {Safeguard.COPIES: "as many copies", Safeguard.WRITE: "the write to a file", Safeguard.SYNC: "the disk"}
+_PHRASE_BY_SAFEGUARD: Final = {
+    Safeguard.COPIES: "as many copies",
+    Safeguard.WRITE: "the write to a file",
+    Safeguard.SYNC: "the disk",
+}
 
 
 class ChangedSettings(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -42,10 +46,10 @@ class ChangedSettings(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
     def clause(self) -> str:
         """What the node ran with, and what that means for its acknowledgements."""
         settings = joined([f"{key}={value}" for key, value in self.settings.items()])
-        dropped = " or ".join(_NAMES[safeguard] for safeguard in self.dropped)
+        dropped = " or ".join(_PHRASE_BY_SAFEGUARD[safeguard] for safeguard in self.dropped)
         return f"{self.node} ran with {settings}, so it no longer waited for {dropped}"
 
 
 def changed_settings(history: History) -> list[ChangedSettings]:
-    """Return the recorded changes in the order of time."""
+    """Return the recorded changes of the nodes' durability settings, oldest first."""
     return recorded_values(history, CHANGED_SETTINGS, ChangedSettings)

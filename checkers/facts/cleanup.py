@@ -15,8 +15,8 @@ from checkers.facts.fault_windows import Window
 from checkers.facts.observations import Status
 from checkers.history.columns import History
 
-DISK_MARGIN: Final = 0.05
-"""By this share of a disk its usage may have been higher between two reports."""
+DISK_USAGE_MARGIN: Final = 0.05
+"""Between two reports, disk usage may have peaked higher by this share of the disk."""
 
 
 def possible_cleanup(history: History, windows: Sequence[Window], statuses: Sequence[Status]) -> str:
@@ -53,7 +53,7 @@ def _possible_lack_of_space(cleanup: Cleanup, windows: Sequence[Window], statuse
     if not used_shares:
         return "the run does not show how full the disks were"
     had_disk_fault = any(fault.has(Effect.FAILS_DISK) and fault.touches(nodes) for fault in windows)
-    if had_disk_fault or max(used_shares) >= cleanup.disk_share - DISK_MARGIN:
+    if had_disk_fault or max(used_shares) >= cleanup.disk_share - DISK_USAGE_MARGIN:
         return f"a disk may have been {cleanup.disk_share:.0%} full"
     return ""
 

@@ -18,7 +18,7 @@ from checkers.history.columns import INVOKE, OK, Int, Mask
 
 SECOND: Final = 1_000_000_000
 
-SENDING: Final = frozenset({"send", "append", "rollback", "call"})
+SEND_OPERATIONS: Final = frozenset({"send", "append", "rollback", "call"})
 """The operations that carry a message or a call to a broker."""
 
 
@@ -37,13 +37,13 @@ class ClientWaits:
         self._send_begins = facts.history.events.time[sends.invoked[is_load]]
         self._send_ends = self._wait_end_times(answer_events=sends.returned[is_load])
         self._is_ok = sends.type[is_load] == OK
-        self._clients = np.unique(self._client_of(sends.process[is_load].astype(np.int64)))
+        self._producer_threads = np.unique(self._thread_of(sends.process[is_load].astype(np.int64)))
         self.load_end = self._end_of_send_schedule()
         self.rate = self._rate_before_faults()
 
     @cached_property
     def _total_timeout_ns(self) -> int:
-        """How long a send takes if all its attempts time out. A client that waits longer hangs, and is no load."""
+        """How long a send takes if all its attempts time out. Any longer wait means that the client itself hangs."""
         history = self._facts.history
         return history.meta.operation_timeout_ns * int(history.sends.attempts.max(initial=1))
 
@@ -104,33 +104,34 @@ class ClientWaits:
         # A load that waits for its faults goes on beyond its time limit.
         actual_load_end = max(self.load_end, int(self._send_begins.max(initial=0)))
         end = max(fault.inject_end, min(fault.heal_begin, actual_load_end))
-        return subtract_spans(self._pauses, begin=fault.inject_end, end=end)  # the parts outside the pauses
+        return subtract_spans(self._machine_pauses, begin=fault.inject_end, end=end)  # the parts outside the pauses
 
     def busy_share(self, span: Span) -> float:
         """Return the share of a span's non-idle time that the average producer spent in operations of any kind."""
         idle = self._facts.idle
-        operation_spans = self._waits(operations=self._facts.history.functions)
+        operation_spans = self._operation_spans(operations=self._facts.history.functions)
         non_idle_parts = idle.loaded_spans(*span)
         busy_ns = sum(self._mean_client_wait_ns(operation_spans, part) for part in non_idle_parts)
         return busy_ns / max(idle.non_idle_ns(*span), 1)
 
     @cached_property
-    def _pauses(self) -> tuple[Span, ...]:
+    def _machine_pauses(self) -> tuple[Span, ...]:
+        """The spans in which the test machine itself stalled."""
         return machine_pauses(self._facts)
 
     @cached_property
     def _send_waits(self) -> tuple[Int, Int]:
         """The begin and end times of all sending operations, each cut off when its client should have given up."""
-        begun, ended = self._waits(SENDING)
+        begun, ended = self._operation_spans(SEND_OPERATIONS)
         return begun, np.minimum(ended, begun + self._total_timeout_ns)
 
-    def _client_of(self, processes: Int) -> Int:
+    def _thread_of(self, processes: Int) -> Int:
         """Return the client thread of each process number. As in Jepsen, a thread takes a new process number after an
         unknown outcome, by adding the number of threads."""
         threads = self._facts.history.meta.threads
         return processes % threads if threads else processes
 
-    def _waits(self, operations: Collection[str]) -> tuple[Int, Int]:
+    def _operation_spans(self, operations: Collection[str]) -> tuple[Int, Int]:
         """Return the begin and end times of the producers' completed operations with these names, such as "send"."""
         history = self._facts.history
         events = history.events
@@ -138,8 +139,8 @@ class ClientWaits:
         is_client_invocation = (events.type == INVOKE) & (events.process >= 0)
         has_completion = events.partner >= 0
         invocations = np.flatnonzero(is_client_invocation & has_completion & np.isin(events.f, operation_numbers))
-        clients = self._client_of(events.process[invocations].astype(np.int64))
-        invocations = invocations[np.isin(clients, self._clients)]
+        clients = self._thread_of(events.process[invocations].astype(np.int64))
+        invocations = invocations[np.isin(clients, self._producer_threads)]
         completions = events.partner[invocations]
         return events.time[invocations], events.time[completions]
 
@@ -148,4 +149,4 @@ class ClientWaits:
         begun, ended = waits
         inside = (begun < span[1]) & (ended > span[0])
         waited = np.minimum(ended[inside], span[1]) - np.maximum(begun[inside], span[0])
-        return int(waited.sum()) / max(len(self._clients), 1)
+        return int(waited.sum()) / max(len(self._producer_threads), 1)

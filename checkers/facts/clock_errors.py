@@ -20,11 +20,11 @@ def largest_clock_error_ns(windows: Iterable[Window]) -> int:
 
     The direction does not matter: a clock that is behind gives messages times that are too early.
     """
-    errors_ns = (_error_ns(window) for window in windows if window.has(Effect.SHIFTS_CLOCK))
+    errors_ns = (_clock_error_ns(window) for window in windows if window.has(Effect.SHIFTS_CLOCK))
     return int(min(UNBOUNDED_NS, sum(errors_ns)))
 
 
-def _error_ns(window: Window) -> float:
+def _clock_error_ns(window: Window) -> float:
     """Return by how much one fault can have made a clock wrong: its step, plus its drift for as long as it lasted.
 
     The result is `UNBOUNDED_NS` if the fault has not recorded both.

@@ -15,7 +15,7 @@ from checkers.facts.rivals import faults_in_reach
 
 
 @dataclass(frozen=True, slots=True)
-class _Change:
+class _ClusterChange:
     """A change of the cluster that the event `index` shows. Only the exit of a node has a `node`."""
 
     index: int
@@ -43,7 +43,7 @@ def command_effects(facts: Facts) -> list[CommandEffect]:
         return []
     grace_ns = round(facts.history.meta.progress.grace_s * 1e9)
     effects = []
-    for change in (*_leader_changes(facts), *_exits(facts), *_deletions(facts)):
+    for change in (*_leader_changes(facts), *_unexpected_exits(facts), *_topic_deletions(facts)):
         if _may_be_caused_by_fault(facts, change):
             continue
         for command in commands:
@@ -71,7 +71,7 @@ def disturbing_steps(facts: Facts) -> list[Window]:
     return faults + commands
 
 
-def _may_be_caused_by_fault(facts: Facts, change: _Change) -> bool:
+def _may_be_caused_by_fault(facts: Facts, change: _ClusterChange) -> bool:
     """Tell whether a fault at or shortly before a change of the cluster can have caused it."""
     recent_faults = faults_in_reach(facts.cluster_windows, begin=change.time, end=change.time)
     suspects = [fault for fault in recent_faults if fault.may_disturb_service()]
@@ -80,7 +80,7 @@ def _may_be_caused_by_fault(facts: Facts, change: _Change) -> bool:
     return bool(suspects)
 
 
-def _leader_changes(facts: Facts) -> Iterator[_Change]:
+def _leader_changes(facts: Facts) -> Iterator[_ClusterChange]:
     """Yield a change for each status poll in which a node has begun or ceased to lead, or leads in another term."""
     for group in facts.history.meta.groups:
         led_term_by_node: dict[str, int | None] = {}
@@ -89,29 +89,29 @@ def _leader_changes(facts: Facts) -> Iterator[_Change]:
                 continue
             led_term = (status.term or 0) if status.leads else None  # None: not a leader; 0: no term reported
             if status.node in led_term_by_node and led_term_by_node[status.node] != led_term:
-                yield _Change(status.index, status.time)
+                yield _ClusterChange(status.index, status.time)
             led_term_by_node[status.node] = led_term
 
 
-def _exits(facts: Facts) -> Iterator[_Change]:
+def _unexpected_exits(facts: Facts) -> Iterator[_ClusterChange]:
     """Yield the exits of nodes that the lab has not stopped."""
     for event in facts.history.lab("node-exit"):
         if isinstance(event.value, dict) and event.value.get("expected") is not True:
-            yield _Change(event.index, event.time, str(event.value.get("node")))
+            yield _ClusterChange(event.index, event.time, str(event.value.get("node")))
 
 
-def _deletions(facts: Facts) -> Iterator[_Change]:
+def _topic_deletions(facts: Facts) -> Iterator[_ClusterChange]:
     """Yield the signs that the topic was deleted: it was created again, or a queue's end offset fell back to 0."""
     for recreation in facts.logs.recreations:
         event_index = recreation.evidence
-        yield _Change(event_index, facts.history.time_of(event_index), is_deletion=True)
+        yield _ClusterChange(event_index, facts.history.time_of(event_index), is_deletion=True)
     yield from _end_offset_resets(facts)
 
 
-def _end_offset_resets(facts: Facts) -> Iterator[_Change]:
+def _end_offset_resets(facts: Facts) -> Iterator[_ClusterChange]:
     """Yield a deletion for each reading of a queue's end offset that is 0, although the one before was not."""
     for readings in extents_by_queue(facts.history).values():
         for earlier, later in pairwise(without_overlaps(readings)):  # concurrent readings have no certain order
             had_messages = bool(earlier.end)
             if had_messages and later.end == 0:
-                yield _Change(later.index, later.time, is_deletion=True)
+                yield _ClusterChange(later.index, later.time, is_deletion=True)

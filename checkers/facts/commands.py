@@ -18,7 +18,7 @@ MAX_EFFECT_DELAY_NS: Final = 10_000_000_000
 """A change of the leader or a loss that begins up to so long after a command may be its result."""
 AFTERMATH_NS: Final = 30_000_000_000
 """The same for an outage, which may begin only when the clients learn of that change."""
-SHOWN_CHARACTERS: Final = 200
+MAX_QUOTED_CHARACTERS: Final = 200
 
 
 class RecordedCommand(msgspec.Struct, frozen=True):
@@ -32,7 +32,7 @@ class RecordedCommand(msgspec.Struct, frozen=True):
     @property
     def line(self) -> str:
         """The command line, shortened and made safe for quoting in a sentence."""
-        return visible_line(clipped(shlex.join(self.argv), SHOWN_CHARACTERS))
+        return visible_line(clipped(shlex.join(self.argv), MAX_QUOTED_CHARACTERS))
 
     @property
     def last_output(self) -> str:
@@ -42,7 +42,7 @@ class RecordedCommand(msgspec.Struct, frozen=True):
         """
         lines = [line for line in self.output.splitlines() if line.strip()]
         line = next((line for line in reversed(lines) if not line[0].isspace()), lines[-1] if lines else "")
-        return visible_line(clipped(line.strip(), SHOWN_CHARACTERS))
+        return visible_line(clipped(line.strip(), MAX_QUOTED_CHARACTERS))
 
     def failure_text(self, reason: str) -> str:
         """Return the words after the command's name that give the reason of its failure, and its last output."""
@@ -65,7 +65,7 @@ def recorded_command(window: Window) -> RecordedCommand:
 
 
 def failure_text(command: Window) -> str:
-    """Return the rest of a sentence that begins with the name of a command which did not end as expected."""
+    """Return why an operator's command failed, as text to follow its name: " could not be started: …"."""
     evidence = command.evidence.get("inject")
     recorded = recorded_command(command)
     reason = visible_line(str(evidence.get("reason", "failed"))) if isinstance(evidence, Mapping) else "failed"

@@ -302,7 +302,7 @@ def _crashes_since_group_existed(
 def _last_known_to_exist(facts: Facts, creation: GroupCreation, creations: Sequence[GroupCreation]) -> int:
     """Return the last time before a `creation` at which its consumer group existed, as a successful poll or an earlier
     creation shows; -1 if it never had."""
-    # An operation counts if it ended (`time`) before this one began (`t_asked`). It vouches only for its beginning.
+    # Creations last from `t_asked` to `time`. Take the start, since the group may have vanished before the answer.
     earlier = [other for other in creations if other.group == creation.group and other.time < creation.t_asked]
     last_created_at = max((other.t_asked for other in earlier), default=-1)
     return max(last_created_at, _last_successful_poll(facts, creation.group, ended_before=creation.t_asked))
@@ -375,11 +375,11 @@ def _has_lost_power(facts: Facts, crashes: Sequence[Crash]) -> bool:
     for crash in crashes:
         causes = [fault for fault in facts.windows if fault.id == crash.fault]
         # If the cause is itself a power cut, it overlaps itself.
-        if any(crash.node in cut.targets and _overlap(cut, cause) for cause in causes for cut in power_cuts):
+        if any(crash.node in cut.targets and _faults_overlap(cut, cause) for cause in causes for cut in power_cuts):
             return True
     return False
 
 
-def _overlap(first: Window, second: Window) -> bool:
+def _faults_overlap(first: Window, second: Window) -> bool:
     """Tell whether two faults were in effect at the same time."""
     return first.inject_begin <= second.heal_begin and second.inject_begin <= first.heal_begin

@@ -75,7 +75,7 @@ def recorded_crashes(history: History) -> list[Crash]:
 
 
 def recorded_repairs(history: History) -> list[RepairRun]:
-    """Return the repairs that have run to their end, in the order of time."""
+    """Return each completed run of a vendor's repair on a node that had refused to start, oldest first."""
     return recorded_values(history, REPAIR, RepairRun)
 
 

@@ -33,7 +33,7 @@ class FilterPeriod:
 
 
 def member_changes(history: History, group: str | None = None) -> list[MemberChange]:
-    """Return the starts and stops of the members of one group, or of all, in their order."""
+    """Return the starts and stops of the consumers in a consumer group (None: in all groups), oldest first."""
     changes = recorded_values(history, MEMBER_CHANGE, MemberChange)
     return [change for change in changes if group in (None, change.group)]
 
@@ -85,7 +85,7 @@ def _labels_after_each_change(history: History, group: str) -> Iterator[tuple[Me
 
 
 def first_filter_change(history: History, group: str, first_labels: Sequence[str]) -> int:
-    """Return when a member of a group first started with another filter than this one; NEVER if none did."""
+    """Return when a consumer of a group first started with filter tags other than `first_labels`, or NEVER."""
     for change in member_changes(history, group):
         if change.consumes and change.labels and set(change.labels) != set(first_labels):
             return change.time

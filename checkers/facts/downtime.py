@@ -12,7 +12,7 @@ from checkers.summary import time_away
 from checkers.text.formatting import joined, plural
 from checkers.words import Words
 
-GROUPS_NAMED: Final = 2
+MAX_GROUPS_IN_LABEL: Final = 2
 
 
 class Affected(StrEnum):
@@ -39,7 +39,7 @@ class Downtime(msgspec.Struct, frozen=True):
     topic_count: int | msgspec.UnsetType = msgspec.UNSET  # set if the load had several
 
     def to_json(self) -> dict[str, Any]:
-        """Return it as a stored verdict has it, with lists in place of tuples."""
+        """Return this record as JSON values, with lists in place of tuples."""
         return msgspec.json.decode(msgspec.json.encode(self), type=dict[str, Any])
 
     def label(self, words: Words) -> str:
@@ -55,7 +55,7 @@ class Downtime(msgspec.Struct, frozen=True):
             return f"all {plural(words.topic)}"
         if self.affected is Affected.TOPIC:
             return f"whole {words.topic}" if self.group_count > 1 else ""
-        return f"only {joined(self.groups, GROUPS_NAMED)}"
+        return f"only {joined(self.groups, MAX_GROUPS_IN_LABEL)}"
 
 
 def downtime_of(rto: Mapping[str, Any] | None) -> Downtime | None:

@@ -28,7 +28,7 @@ RULES: Final = (
     DrainRule.RETAINED,
 )
 
-_WHOLE_RUN: Final = ("*", "")
+_WHOLE_RUN_SCOPES: Final = ("*", "")
 """The two spellings of the scope of a step that concerns all queues."""
 
 
@@ -41,7 +41,7 @@ class QueueName(NamedTuple):
 
 
 def split_queue(name: str) -> QueueName:
-    """Split `topic/group/number`; a name without that shape is all topic."""
+    """Split a queue name of the form `topic/group/number`. Any other name is taken as just a topic."""
     parts = name.rsplit("/", 2)
     return QueueName(*parts) if len(parts) == 3 else QueueName(name, "", "")
 
@@ -118,22 +118,25 @@ class Drain:
 
         `scopes` names the queues, topics or groups to look at. Return None if the lab reported on none of them.
         """
-        reported = _reported(self.steps, rule, scopes)
+        reported = _reports_on_rule(self.steps, rule, scopes)
         return all(step.ok for step in reported) if reported else None
 
     def time(self, rule: str, scopes: Sequence[str]) -> int:
         """Return when the lab last reported on a precondition (`rule`) of the final read for these queues, topics or
         groups (`scopes`); 0 if it never did."""
-        return max((step.time for step in _reported(self.steps, rule, scopes)), default=0)
+        return max((step.time for step in _reports_on_rule(self.steps, rule, scopes)), default=0)
 
     def failure_events(self, rule: str, scopes: Sequence[str]) -> tuple[int, ...]:
-        """Return the indices of the events in which the lab reported that a rule was not kept in these scopes."""
-        return tuple(sorted(step.index for step in _reported(self.steps, rule, scopes) if not step.ok))
+        """Return the indices of the events that report a failed precondition (`rule`) of the final read.
+
+        `scopes` names the queues, topics or groups to look at.
+        """
+        return tuple(sorted(step.index for step in _reports_on_rule(self.steps, rule, scopes) if not step.ok))
 
     def detail(self, rule: str, scopes: Sequence[str]) -> str:
         """Return why a precondition (`rule`) of the final read failed for these queues, topics or groups (`scopes`); ""
         if it did not."""
-        return _failures_text(_reported(self.steps, rule, scopes))
+        return _failures_text(_reports_on_rule(self.steps, rule, scopes))
 
     @property
     def is_conclusive_by_queue(self) -> Mask:
@@ -151,26 +154,26 @@ class Drain:
         return self.asked
 
 
-def _reported(steps: Mapping[tuple[str, str], Step], rule: str, scopes: Sequence[str]) -> list[Step]:
+def _reports_on_rule(steps: Mapping[tuple[str, str], Step], rule: str, scopes: Sequence[str]) -> list[Step]:
     """Return the lab's reports on one precondition (`rule`) of the final read, for these queues, topics or groups."""
     return [steps[rule, scope] for scope in scopes if (rule, scope) in steps]
 
 
 def _failures_text(steps: Sequence[Step]) -> str:
-    """Return why some of these steps failed; "" if none did."""
+    """Join the reasons from all reports (`steps`) of a failed precondition of the final read; "" if none failed."""
     return "; ".join(step.detail or f"{step.rule} failed for {step.scope}" for step in steps if not step.ok)
 
 
 def group_scopes(group: str) -> tuple[str, ...]:
     """Return the keys (scopes) of the reports on the final read that apply to a group: the whole run's, and its own."""
-    return (*_WHOLE_RUN, group)
+    return (*_WHOLE_RUN_SCOPES, group)
 
 
 def queue_scopes(name: str) -> tuple[str, ...]:
     """Return the keys (scopes) of the reports on the final read that apply to a queue such as `lab/broker-a/0`: the
     whole run, its replica group, its topic, and the queue itself."""
     topic, group, _ = split_queue(name)
-    return (*_WHOLE_RUN, group, topic, name) if group else (*_WHOLE_RUN, name)
+    return (*_WHOLE_RUN_SCOPES, group, topic, name) if group else (*_WHOLE_RUN_SCOPES, name)
 
 
 def read_steps(history: History) -> dict[tuple[str, str], Step]:
@@ -210,7 +213,7 @@ def judge_drain(history: History, windows: Sequence[Window], load_end: int = 0, 
     reasons why not (`doubts`). `gone_from` has for each value the time from which retention may have removed it.
     """
     evidence = _collect_evidence(history, windows, load_end)
-    queues = [_judge_queue(history, number, evidence, gone_from) for number in range(len(history.queues))]
+    queues = [_evaluate_final_read(history, number, evidence, gone_from) for number in range(len(history.queues))]
     return _combine_queues(queues, evidence)
 
 
@@ -281,7 +284,7 @@ class _QueueDrain:
     difference: Unstable | None
 
 
-def _judge_queue(history: History, queue: int, evidence: _DrainEvidence, gone_from: Int | None) -> _QueueDrain:
+def _evaluate_final_read(history: History, queue: int, evidence: _DrainEvidence, gone_from: Int | None) -> _QueueDrain:
     """Return what the final read of a queue found, and the reasons (`doubts`) why it cannot prove a loss.
 
     The lab sends an end marker (sentinel) and reads the queue up to it in two rounds, which must agree. `gone_from` has
@@ -291,7 +294,7 @@ def _judge_queue(history: History, queue: int, evidence: _DrainEvidence, gone_fr
     is_of_queue = history.reads.queue[evidence.final_reads] == queue
     read_rows = evidence.final_reads[is_of_queue]
     first, second = (_evaluate_reading(history, read_rows, number, sentinel_send) for number in evidence.rounds)
-    difference = _difference(history, queue, first, second, gone_from)
+    difference = _compare_readings(history, queue, first, second, gone_from)
     return _QueueDrain(
         doubts=(*_unmet_preconditions(history, queue, evidence), *_reading_doubts(first, second, difference)),
         entries=_entry_rows(history.reads, read_rows),  # the messages that were read
@@ -310,7 +313,7 @@ def _unmet_preconditions(history: History, queue: int, evidence: _DrainEvidence)
     ]
 
 
-def _reading_doubts(first: _Round, second: _Round, difference: Unstable | None) -> list[Doubt]:
+def _reading_doubts(first: _QueueReading, second: _QueueReading, difference: Unstable | None) -> list[Doubt]:
     """Return the reasons to distrust the two final readings of a queue: one has failed, or they differ."""
     doubts = [reading.doubt for reading in (first, second) if reading.doubt]
     if difference is not None:
@@ -318,7 +321,7 @@ def _reading_doubts(first: _Round, second: _Round, difference: Unstable | None) 
     return doubts
 
 
-def _end_marker_offset(first: _Round, second: _Round) -> int:
+def _end_marker_offset(first: _QueueReading, second: _QueueReading) -> int:
     """Return the highest offset at which two readings of a queue found its end marker; -1 if neither did."""
     return max(-1, first.sentinel_offset, second.sentinel_offset)
 
@@ -377,7 +380,7 @@ def _precondition_doubts(steps: Mapping[tuple[str, str], Step], queue_name: str)
     that failed or was never reported. `steps` has the lab's reports."""
     doubts = []
     for rule in RULES:
-        reported = _reported(steps, rule, queue_scopes(queue_name))
+        reported = _reports_on_rule(steps, rule, queue_scopes(queue_name))
         if not reported:
             doubts.append(Doubt(rule, "never reported"))
         elif failures := _failures_text(reported):
@@ -397,7 +400,7 @@ def _end_marker_doubts(history: History, marker_row: int | None, last_activity: 
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class _Round:
+class _QueueReading:
     """One of the two rounds in which the drain reads a queue.
 
     It either has a `doubt`, which says why it proves nothing, or it reached the sentinel at `sentinel_offset`.
@@ -409,7 +412,7 @@ class _Round:
     sentinel_offset: int
 
 
-def _evaluate_reading(history: History, read_rows: Int, round_number: int, marker_send: int | None) -> _Round:
+def _evaluate_reading(history: History, read_rows: Int, round_number: int, marker_send: int | None) -> _QueueReading:
     """Evaluate one of a queue's two final readings: where it found the end marker, or why it proves nothing (`doubt`).
 
     The end marker is a message that the lab sent last. `marker_send` is its row in `history.sends`, or None.
@@ -419,7 +422,7 @@ def _evaluate_reading(history: History, read_rows: Int, round_number: int, marke
     complete_rows = attempt_rows[(reads.complete[attempt_rows] == 1) & (reads.type[attempt_rows] == OK)]
     marker_offset, problem = _find_end_marker(history, complete_rows, marker_send)
     doubt = Doubt(DrainRule.READ_BACK, f"drain {round_number} {problem}") if problem else None
-    return _Round(attempt_rows, complete_rows, doubt, marker_offset)
+    return _QueueReading(attempt_rows, complete_rows, doubt, marker_offset)
 
 
 def _find_end_marker(history: History, complete_reads: Int, marker_send: int | None) -> tuple[int, str]:
@@ -446,7 +449,9 @@ def _highest_offset_read(history: History, read_rows: Int, send_row: int) -> int
     return int(entries.offset[matching].max()) if len(matching) else None
 
 
-def _difference(history: History, queue: int, first: _Round, second: _Round, gone_from: Int | None) -> Unstable | None:
+def _compare_readings(
+    history: History, queue: int, first: _QueueReading, second: _QueueReading, gone_from: Int | None
+) -> Unstable | None:
     """Return where the two final readings of a queue differ, up to its end marker. None if they agree, or if one of
     them proves nothing. `gone_from` has for each value the time from which retention may have removed it."""
     if first.doubt or second.doubt:
@@ -460,7 +465,7 @@ def _difference(history: History, queue: int, first: _Round, second: _Round, gon
     return _describe_difference(history, queue, (first, second), offsets[is_relevant], values[is_relevant])
 
 
-def _may_have_expired(history: History, values: Int, expiry_by_value: Int, reading: _Round) -> Mask:
+def _may_have_expired(history: History, values: Int, expiry_by_value: Int, reading: _QueueReading) -> Mask:
     """Mark the messages (`values`, -1 if unreadable) that retention may have removed by the end of a reading."""
     completions = history.reads.returned[reading.complete_rows]
     reading_end = int(history.events.time[completions].max())
@@ -469,14 +474,14 @@ def _may_have_expired(history: History, values: Int, expiry_by_value: Int, readi
 
 
 def _describe_difference(
-    history: History, queue: int, readings: Sequence[_Round], offsets: Int, values: Int
+    history: History, queue: int, readings: Sequence[_QueueReading], offsets: Int, values: Int
 ) -> Unstable:
     """Return the record of readings that differ at these offsets and values. It keeps 8 values as examples."""
     read_events = tuple(int(history.reads.returned[row]) for reading in readings for row in reading.attempt_rows)
     return Unstable(queue, offset=int(offsets[0]), values=tuple(map(int, values[:8])), ops=read_events)
 
 
-def _differing_entries(history: History, first: _Round, second: _Round) -> tuple[Int, Int]:
+def _differing_entries(history: History, first: _QueueReading, second: _QueueReading) -> tuple[Int, Int]:
     """Return the offsets and message numbers in which two readings of a queue differ, ordered by offset.
 
     Unfinished attempts are compared too. `attempt_rows` includes `complete_rows`, so they can only add entries.

@@ -17,7 +17,7 @@ FAILING_DISK: Final = "ailing"
 """The family of a disk that fails for a time and keeps its data: a `disk` fault whose `asked` contains `how=`. Any
 other `disk` fault loses the data."""
 
-_EFFECTS: Final[Mapping[str, tuple[Effect, ...]]] = {
+_EFFECTS_BY_FAMILY: Final[Mapping[str, tuple[Effect, ...]]] = {
     "kill": (Effect.ENDS_PROCESS,),
     "crash": (Effect.ENDS_PROCESS,),
     "restart": (Effect.RESTARTS_PROCESS,),
@@ -64,24 +64,24 @@ def effects_by_name(kind: str, asked: str) -> frozenset[Effect]:
     name = family(kind, asked)
     if name == FAILING_DISK and "how=slow" in asked.split(","):
         return frozenset({Effect.SLOWS_DISK})
-    return frozenset(_EFFECTS.get(name, ()))
+    return frozenset(_EFFECTS_BY_FAMILY.get(name, ()))
 
 
-def _families(*effects: Effect) -> frozenset[str]:
+def _families_with(*effects: Effect) -> frozenset[str]:
     """Return the names of the fault families, such as `kill`, that have any of these effects."""
-    return frozenset(name for name, own in _EFFECTS.items() if not set(own).isdisjoint(effects))
+    return frozenset(name for name, own in _EFFECTS_BY_FAMILY.items() if not set(own).isdisjoint(effects))
 
 
 RELEASED_SETS: Final[Mapping[str, object]] = {
     "FAILING_DISK": FAILING_DISK,
     "PERMANENT_KINDS": PERMANENT_KINDS,
-    "STORE_REMOVERS": _families(*fault_effects.TAKES_STORE) - {"disk"},
-    "STORE_LOSS": _families(*fault_effects.TAKES_COPIES),
-    "MACHINE_FAULTS": _families(*fault_effects.HARMS_MACHINE),
-    "POWER_LOSS": _families(Effect.LOSES_UNSYNCED),
-    "ROLE_CHANGES": _families(Effect.PROMOTES),
-    "TOLERATED_FAULTS": _families(*fault_effects.HARMLESS_EFFECTS),
-    "NETWORK_FAULTS": _families(Effect.CUTS_NETWORK),
-    "NEVER_PERMANENT": _families(*fault_effects.NEEDS_HEALING),
+    "STORE_REMOVERS": _families_with(*fault_effects.TAKES_STORE) - {"disk"},
+    "STORE_LOSS": _families_with(*fault_effects.TAKES_COPIES),
+    "MACHINE_FAULTS": _families_with(*fault_effects.HARMS_MACHINE),
+    "POWER_LOSS": _families_with(Effect.LOSES_UNSYNCED),
+    "ROLE_CHANGES": _families_with(Effect.PROMOTES),
+    "TOLERATED_FAULTS": _families_with(*fault_effects.HARMLESS_EFFECTS),
+    "NETWORK_FAULTS": _families_with(Effect.CUTS_NETWORK),
+    "NEVER_PERMANENT": _families_with(*fault_effects.NEEDS_HEALING),
 }
 """The names that `checkers.facts.fault_windows` had in earlier releases, for checks that other programs bring along."""

@@ -24,7 +24,7 @@ class Expiry(NamedTuple):
 
 
 def earliest_expiry(queue: StoredMessages) -> Int:
-    """Return from when on any retention limit may remove each message, if all clocks are right."""
+    """Return for each message the earliest time at which a retention limit may remove it, given correct clocks."""
     earliest = np.full(len(queue.values), NEVER, dtype=np.int64)
     for limit in queue.history.meta.claims.limits:
         if limit.messages is None:

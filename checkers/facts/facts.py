@@ -97,9 +97,10 @@ def _dropped_in_delivery(history: History, faults: Sequence[Window], queue_of_se
 
 
 def _too_new_for_retention(history: History, drain: Drain, queue_of_send: Int) -> Mask:
-    """Mark the sends that retention cannot have deleted, since the final read (drain) found an offset at least as low.
+    """Mark the sends that retention cannot have deleted, since it deletes the oldest messages first.
 
-    Only queues whose final read was sound except for possible trimming (the rule `RETAINED`) are examined.
+    If the final read (drain) began at offset 100, these are the sends at 100 and above. Only queues whose final read
+    was sound except for possible trimming (the rule `RETAINED`) are examined.
     """
     is_too_new = np.zeros(len(history.sends), dtype=bool)
     for queue in _queues_failing_only_rule(drain, DrainRule.RETAINED):
@@ -122,7 +123,7 @@ def _overwritten_while_replicas_differ(history: History, drain: Drain, queue_of_
 
 
 def _is_offset_reused(history: History, entry_rows: Int) -> Mask:
-    """Mark the sends whose offset is among some read messages (entries), while their own message is not."""
+    """Mark the overwritten sends: the read messages at `entry_rows` include the send's offset, but not its message."""
     sends = history.sends
     was_offset_read = (sends.offset >= 0) & np.isin(sends.offset, history.entries.offset[entry_rows])
     was_message_read = np.isin(sends.value, history.entries.value[entry_rows])
@@ -207,16 +208,18 @@ def _send_states(history: History, faults: Sequence[Window], logs: QueueLogs) ->
     )
 
 
-def _losses(history: History, drain: Drain, replicas: Replicas, retention: Retention, sends: _SendStates) -> Lost:
+def _classify_missing_sends(
+    history: History, drain: Drain, replicas: Replicas, retention: Retention, sends: _SendStates
+) -> Lost:
     """Classify the acknowledged sends that the final read (drain) did not find: lost, undecided, or expired."""
     if not history.meta.traits.sends_messages:
         none = np.zeros(0, dtype=np.int64)
         return Lost(lost=none, vanished=none, undecided=none, weak=none, weak_undecided=none, removed=none)
-    is_lost, is_undecided = _judge_missing(history, drain, replicas, retention, sends)
-    return _loss_rows(sends, is_lost, is_undecided, is_expired=_expired(history, retention, sends))
+    is_lost, is_undecided = _lost_and_undecided_masks(history, drain, replicas, retention, sends)
+    return _loss_rows(sends, is_lost, is_undecided, is_expired=_expired_sends(history, retention, sends))
 
 
-def _judge_missing(
+def _lost_and_undecided_masks(
     history: History, drain: Drain, replicas: Replicas, retention: Retention, sends: _SendStates
 ) -> tuple[Mask, Mask]:
     """Return two masks of the sends that are missing at the end of the run: proven lost, and undecided.
@@ -235,7 +238,7 @@ def _judge_missing(
     return is_lost, is_missing & ~is_decided
 
 
-def _expired(history: History, retention: Retention, sends: _SendStates) -> Mask:
+def _expired_sends(history: History, retention: Retention, sends: _SendStates) -> Mask:
     """Mark the sends that the final read lacks because a retention limit, not an operator's command, removed them."""
     values = history.sends.value
     is_removed_by_limit: Mask = retention.removed[values] & ~retention.by_commands.excused[values]
@@ -353,15 +356,15 @@ def gather(history: History, dumps: Path | None = None, model: Any = None) -> Fa
 
     `dumps` is the folder with the replicas' logs. `model` judges workloads of calls, such as a key-value store's.
     """
-    facts = _gathered(history, dumps, model)
+    facts = _derive_facts(history, dumps, model)
     if not (hangs := tuple(recorded_hangs(history))):
         return facts
     # The cluster hung, and the lab has restarted it. The run up to that point is evaluated as well.
-    before_restart = _gathered(history_before(history, hangs[0].index), dumps, model)
+    before_restart = _derive_facts(history_before(history, hangs[0].index), dumps, model)
     return facts_with_restart(before_restart, facts, hangs)
 
 
-def _gathered(history: History, dumps: Path | None, model: Any) -> Facts:
+def _derive_facts(history: History, dumps: Path | None, model: Any) -> Facts:
     """Derive what all checks need from a history: its faults, the final read of the queues (drain), the replicas' logs,
     what retention has removed, and from those the lost messages."""
     span = phases(history)
@@ -374,7 +377,7 @@ def _gathered(history: History, dumps: Path | None, model: Any) -> Facts:
     # cannot have deleted anything. Settle that before counting the losses.
     drain = _trust_queues_trimmed_by_limits(raw_drain, sends, is_removed=retention.removed[history.sends.value])
     drain = _without_retention_doubt(drain, _queues_wrongly_reported_trimmed(history, faults, drain, observed))
-    lost = _losses(history, drain, replicas, retention, sends)
+    lost = _classify_missing_sends(history, drain, replicas, retention, sends)
     return Facts(
         history=history,
         span=span,

@@ -132,4 +132,5 @@ def answers_across_cut(facts: Facts, window: Window) -> list[Route]:
 
 
 def _both_directions(a: str, b: str) -> tuple[tuple[str, str], tuple[str, str]]:
+    """Return the two (source, destination) pairs of the network link between two hosts."""
     return (a, b), (b, a)

@@ -22,15 +22,15 @@ from checkers.history.columns import HANDLE, NEVER, History, Int
 from checkers.history.meta import Meta
 from checkers.risk import FaultRisk, Hit, RiskGap
 
-_MOVE_REPLICAS: Final = (*TAKES_STORE, Effect.ADDS_MEMBER, Effect.ADDS_GROUP)
+_EFFECTS_THAT_MOVE_REPLICAS: Final = (*TAKES_STORE, Effect.ADDS_MEMBER, Effect.ADDS_GROUP)
 
 
 def fault_risks(facts: Facts) -> dict[str, FaultRisk]:
     """Return for each fault that took effect, by its id, what it hit and whether it put any message at risk."""
     if not facts.windows or not _can_judge_risks(facts):
         return {}
-    run = _Run(facts)
-    return {fault.id: run.risk_of(fault) for fault in facts.windows if _took_effect(fault)}
+    assessor = _RiskAssessor(facts)
+    return {fault.id: assessor.risk_of(fault) for fault in facts.windows if _took_effect(fault)}
 
 
 def _can_judge_risks(facts: Facts) -> bool:
@@ -42,7 +42,7 @@ def _can_judge_risks(facts: Facts) -> bool:
     if not traits.sends_messages or traits.from_programs:  # users' programs do not record what their consumers did
         return False
     lost_count = len(facts.lost.never_read_sends) + len(facts.lost.read_then_lost_sends)
-    return lost_count == 0  # any fault may have taken a lost message
+    return lost_count == 0
 
 
 def _took_effect(fault: Window) -> bool:
@@ -62,7 +62,7 @@ def _broker_nodes(meta: Meta) -> set[str]:
 
 
 def _last_handled_by_group(history: History, group: str) -> Int:
-    """Return for each message when a consumer group last handled it: NEVER if it did not, 0 if it need not."""
+    """Return for each message when a consumer group last handled it: NEVER if unhandled, 0 if not subscribed to."""
     handlings = occurrences(history, group, HANDLE)
     last_event_by_value = handlings.last_events(history)  # -1 without one
     handled_at = np.where(last_event_by_value >= 0, history.events.time[last_event_by_value], NEVER)
@@ -83,7 +83,7 @@ def _refused_writes(window: Window) -> int | None:
     return sum(known) if known else None
 
 
-class _Run:
+class _RiskAssessor:
     """Computes once what the faults of one run have in common."""
 
     def __init__(self, facts: Facts) -> None:
@@ -166,9 +166,9 @@ class _Run:
             return None  # consumed messages stay stored, or the fault tests the messages that are sent after it
         if self._prefetch_empties_queue():
             # The queue is empty, but a message that was never handled may have been lost on its way to a consumer.
-            may_have_lost_delivery = _disturbs_nodes(fault) and self._has_unhandled()
+            may_have_lost_delivery = _disturbs_nodes(fault) and self._has_unhandled_message()
             return None if may_have_lost_delivery else RiskGap.REMOVED_BY_DELIVERY
-        return RiskGap.EMPTY_QUEUE if self._least_backlogs[fault.id] == 0 else None
+        return RiskGap.EMPTY_QUEUE if self._backlog_by_fault[fault.id] == 0 else None
 
     def _prefetch_empties_queue(self) -> bool:
         """Tell whether a backlog leaves the queue for the consumers' buffers, since they prefetch with auto-ack."""
@@ -236,10 +236,10 @@ class _Run:
         if fault.has(Effect.ADDS_MEMBER, Effect.ADDS_GROUP):
             return False
         earlier = (other for other in self._facts.windows if other.inject_begin < fault.inject_begin)
-        return not any(earlier_fault.has(*_MOVE_REPLICAS) for earlier_fault in earlier)
+        return not any(earlier_fault.has(*_EFFECTS_THAT_MOVE_REPLICAS) for earlier_fault in earlier)
 
     @cached_property
-    def _least_backlogs(self) -> dict[str, int]:
+    def _backlog_by_fault(self) -> dict[str, int]:
         """How many messages were waiting for a consumer when each fault was injected, by the fault's id.
 
         It is the smaller of the counts at the injection's beginning and end, since consumers go on during a shutdown.
@@ -249,7 +249,7 @@ class _Run:
         least = backlogs_at(self._facts, instants).reshape(-1, 2).min(axis=1)
         return {fault.id: int(count) for fault, count in zip(faults, least, strict=True)}
 
-    def _has_unhandled(self) -> bool:
+    def _has_unhandled_message(self) -> bool:
         """Tell whether some acknowledged message was never handled by a consumer group that subscribes to it."""
         acknowledged = self._history.sends.value[self._facts.is_acknowledged_by_send]
         return bool(self._meta.consumer_groups) and bool((self._last_handled_ns[acknowledged] == NEVER).any())

@@ -14,8 +14,8 @@ from checkers.facts.outages import MIN_OUTAGE_NS
 from checkers.facts.risk_windows import RiskWindow, Stopped
 from checkers.history.columns import INFO, NEVER, History, Int, Mask
 
-RECENT_SENDS: Final = 50
-"""The usual time of an acknowledgement is the median of so many before a window."""
+LATENCY_SAMPLE_SIZE: Final = 50
+"""The usual latency is the median over this many of the latest acknowledged sends."""
 
 
 class WindowSends(msgspec.Struct, frozen=True):
@@ -29,7 +29,8 @@ class WindowSends(msgspec.Struct, frozen=True):
 
     @property
     def has_tested(self) -> bool:
-        """Whether any send shows if acknowledgements wait for the replication or fsync that the lab had blocked."""
+        """Whether blocking replication or fsync tested anything: a send was acknowledged anyway, or was kept
+        waiting."""
         return bool(self.acknowledged or self.withheld)
 
 
@@ -87,11 +88,11 @@ class _SendCounter:
         sends = facts.history.sends
         time = facts.history.events.time
         self._facts = facts
-        self._rows = _workload_sends_in_order(facts.history)
-        answer_events = sends.returned[self._rows]
-        self._begin = time[sends.invoked[self._rows]]
-        self._end = np.where(answer_events >= 0, time[answer_events], NEVER)
-        self._acknowledged_at = np.where(facts.is_acknowledged_by_send[self._rows], self._end, NEVER)
+        self._send_rows = _workload_sends_in_order(facts.history)
+        answer_events = sends.returned[self._send_rows]
+        self._sent_at = time[sends.invoked[self._send_rows]]
+        self._answered_at = np.where(answer_events >= 0, time[answer_events], NEVER)
+        self._acknowledged_at = np.where(facts.is_acknowledged_by_send[self._send_rows], self._answered_at, NEVER)
         self._sorted_acknowledgements = np.sort(self._acknowledged_at)
 
     def of(self, fault: Window) -> FaultSends:
@@ -104,8 +105,8 @@ class _SendCounter:
         can_count_stalled = _are_send_times_recorded(self._facts) and _stalls_producers(fault)
         return FaultSends(
             acknowledged_before=int(np.searchsorted(self._sorted_acknowledgements, fault.inject_end)),
-            begun=len(self._rows[during_fault]),
-            acknowledged=_count(self._acknowledged_at[during_fault] <= fault.heal_begin),
+            begun=len(self._send_rows[during_fault]),
+            acknowledged=_count_true(self._acknowledged_at[during_fault] <= fault.heal_begin),
             window=self._count_in_risk_window(fault),
             held=self._count_stalled(fault) if can_count_stalled else None,
         )
@@ -122,7 +123,7 @@ class _SendCounter:
 
     def _begun_in(self, begin: int, end: int) -> slice:
         """Return the slice of the sorted sends that began at `begin` or later, and before `end`."""
-        return slice(*np.searchsorted(self._begin, [begin, end]).tolist())
+        return slice(*np.searchsorted(self._sent_at, [begin, end]).tolist())
 
     def in_window(self, fault: Window, window: RiskWindow) -> WindowSends:
         """Count the sends to a fault's targets that began in `window`, while the lab blocked replication or fsync.
@@ -135,8 +136,8 @@ class _SendCounter:
         return WindowSends(
             stopped=window.stopped,  # what was blocked
             length_s=round((window.end - window.begin) / 1e9, 3),
-            begun=_count(is_to_targets),
-            acknowledged=_count(is_to_targets & is_acknowledged),
+            begun=_count_true(is_to_targets),
+            acknowledged=_count_true(is_to_targets & is_acknowledged),
             withheld=self._count_overdue(window, send_slice, is_waiting=is_to_targets & ~is_acknowledged),
         )
 
@@ -158,8 +159,8 @@ class _SendCounter:
         """
         if window.may_be_stuck:  # they may have waited for the fsync of an older message, which proves nothing
             return 0
-        expected_at = self._begin[part] + self._median_latency_ns(before=window.begin)
-        return _count(is_waiting & (expected_at < window.end))
+        expected_at = self._sent_at[part] + self._median_latency_ns(before=window.begin)
+        return _count_true(is_waiting & (expected_at < window.end))
 
     def _may_go_to_groups(self, groups: tuple[str, ...], part: slice, is_acknowledged: Mask) -> Mask:
         """Mark the sends that may have gone to one of these replica groups. `part` slices the time-sorted sends.
@@ -168,7 +169,7 @@ class _SendCounter:
         did not report that queue.
         """
         facts = self._facts
-        rows = self._rows[part]
+        rows = self._send_rows[part]
         queues = [queue for queue in range(len(facts.history.queues)) if facts.group_of(queue) in groups]
         sends = facts.history.sends
         is_chosen_by_library = sends.requested_queue[rows] < 0
@@ -184,7 +185,7 @@ class _SendCounter:
         them.
         """
         history = self._facts.history
-        send_rows = self._rows[part]
+        send_rows = self._send_rows[part]
         if not history.meta.abilities.acknowledgements_name_node:
             return np.zeros(len(send_rows), dtype=bool)
         return np.isin(history.sends.node[send_rows], _untargeted_replicas(history, fault))
@@ -193,17 +194,17 @@ class _SendCounter:
         """Return the median latency of the last sends that were acknowledged before an instant; 0 without any."""
         earlier = self._begun_in(0, before)  # a prefix of all sends, so its indices fit the whole arrays
         acknowledged = np.flatnonzero(self._acknowledged_at[earlier] < before)
-        recent = acknowledged[-RECENT_SENDS:]
-        latencies = self._end[recent] - self._begin[recent]
+        recent = acknowledged[-LATENCY_SAMPLE_SIZE:]
+        latencies = self._answered_at[recent] - self._sent_at[recent]
         return int(np.median(latencies)) if len(latencies) else 0
 
     def _count_stalled(self, fault: Window) -> int:
         """Count the sends that a fault held up by stalling the producers' connections: they ended with an unknown
         outcome during it, or waited so long that their library may have given up the first attempt."""
-        outcome = self._facts.history.sends.type[self._rows]
-        overlap_with_fault_ns = np.minimum(self._end, fault.heal_begin) - np.maximum(self._begin, fault.inject_begin)
-        ended_unknown_in_fault = (outcome == INFO) & (overlap_with_fault_ns > 0) & (self._end <= fault.heal_begin)
-        return _count(ended_unknown_in_fault | (overlap_with_fault_ns >= MIN_OUTAGE_NS))
+        outcome = self._facts.history.sends.type[self._send_rows]
+        in_fault_ns = np.minimum(self._answered_at, fault.heal_begin) - np.maximum(self._sent_at, fault.inject_begin)
+        ended_unknown_in_fault = (outcome == INFO) & (in_fault_ns > 0) & (self._answered_at <= fault.heal_begin)
+        return _count_true(ended_unknown_in_fault | (in_fault_ns >= MIN_OUTAGE_NS))
 
 
 def _workload_sends_in_order(history: History) -> Int:
@@ -220,7 +221,7 @@ def _untargeted_replicas(history: History, fault: Window) -> list[int]:
     return [index for index, address in enumerate(history.nodes) if history.meta.node_at(address) in untargeted]
 
 
-def _count(mask: Mask) -> int:
+def _count_true(mask: Mask) -> int:
     return int(np.count_nonzero(mask))
 
 

@@ -20,7 +20,7 @@ from checkers.fault_row import Proof as Proof
 from checkers.history.columns import History
 from checkers.history.event import Event
 
-FLOWS: Final = ("new_flows", "established_flows")
+CONNECTIVITY_MATRICES: Final = ("new_flows", "established_flows")
 """The connectivity matrices in a proof, for new and for established connections. Rows are sending hosts and columns
 receiving ones; `1` means that packets pass, `0` that they are lost."""
 _PACKETS_PASS: Final = "1"
@@ -144,14 +144,16 @@ class Window:
         return self.kind if not self.asked or self.asked in self.kind else f"{self.kind} {self.asked}"
 
     def touches(self, names: Iterable[str]) -> bool:
-        """Tell whether the fault acted on one of these nodes; a fault without named targets acted on all, and a
-        command may have."""
+        """Tell whether the fault may have acted on one of these nodes.
+
+        That is always so for an operator's command, and for a fault without targets, which acts on all nodes.
+        """
         return not self.targets or self.is_command or bool(set(names) & set(self.targets))
 
     def gone_with(self, nodes: frozenset[str]) -> bool:
-        """Tell whether the fault acted on nothing but these nodes, so that nothing is left to heal once they are gone.
+        """Tell whether destroying these nodes also ends the fault, so that it needs no healing.
 
-        A network cut around one of them may also separate others, such as the clients on its side.
+        All its targets must be among them, and so must at least one end of each network link that it cuts.
         """
         cut_links = self.cut  # empty if the fault cuts nothing, None if its links are unknown
         targets_only_these = bool(self.targets) and nodes.issuperset(self.targets)
@@ -217,7 +219,7 @@ def phases(history: History) -> Phases:
     )
 
 
-def _proof(value: Any) -> Proof:
+def _parse_proof(value: Any) -> Proof:
     """Convert the field `verified` of a fault's event to a `Proof`. Any unknown value counts as missing."""
     if value is True or value == "true":
         return Proof.TRUE
@@ -238,12 +240,12 @@ def _flat_names(value: Any) -> tuple[str, ...]:
 
 
 def _recorded_effects(value: Mapping[str, Any]) -> frozenset[Effect] | None:
-    """Return the effects that an event lists; None if it has no such list. Words of later releases are left out."""
+    """Return the effects listed in the `value` of a fault's event, ignoring unknown names; None without a list."""
     words = value.get("effects")
     return frozenset(effect for effect in Effect if effect.value in words) if isinstance(words, list) else None
 
 
-def _cut(effects: frozenset[Effect], value: Mapping[str, Any]) -> frozenset[tuple[str, str]] | None:
+def _cut_links(effects: frozenset[Effect], value: Mapping[str, Any]) -> frozenset[tuple[str, str]] | None:
     """Return the (source, destination) hosts between which a fault drops packets, from the `value` of its event.
 
     The set is empty for a fault that cuts nothing. The result is None for a cut whose pairs are not known.
@@ -256,17 +258,18 @@ def _cut(effects: frozenset[Effect], value: Mapping[str, Any]) -> frozenset[tupl
             return None  # a malformed list
         pairs = [(source, destination) for source, destination in recorded_pairs]
     else:  # the event lists no pairs, so take those between which probes could open no new connection
-        pairs = _marked_pairs(value.get("evidence"), "new_flows", _PACKETS_LOST)
+        pairs = _host_pairs_with_mark(value.get("evidence"), "new_flows", _PACKETS_LOST)
     return frozenset(pairs) or None  # a cut without any pair is unknown, not harmless
 
 
 def _is_pair_of_names(value: Any) -> bool:
+    """Tell whether a JSON value is a pair of host names, such as ["a", "b"]."""
     if not isinstance(value, Sequence) or len(value) != 2:
         return False
     return all(isinstance(name, str) for name in value)
 
 
-def _marked_pairs(evidence: Any, name: str, mark: str) -> list[tuple[str, str]]:
+def _host_pairs_with_mark(evidence: Any, name: str, mark: str) -> list[tuple[str, str]]:
     """Return each (source, destination) whose cell in the connectivity matrix `name` is `mark`.
 
     With the hosts ["a", "b"] and the matrix ["10", "11"], the mark "0" gives [("a", "b")]. A missing or malformed
@@ -307,7 +310,10 @@ def _is_any_cut_link_in_state(fault: Window, action: str, link_state: str) -> bo
     `link_state`, which is `_PACKETS_PASS` or `_PACKETS_LOST`."""
     cut_links = fault.cut or frozenset()
     evidence = fault.evidence.get(action)
-    return any(cut_links.intersection(_marked_pairs(evidence, probe_kind, link_state)) for probe_kind in FLOWS)
+    return any(
+        cut_links.intersection(_host_pairs_with_mark(evidence, probe_kind, link_state))
+        for probe_kind in CONNECTIVITY_MATRICES
+    )
 
 
 def _is_other_cut_active(fault: Window, faults: Iterable[Window], begin: int, end: int) -> bool:
@@ -316,13 +322,14 @@ def _is_other_cut_active(fault: Window, faults: Iterable[Window], begin: int, en
     return any(cut.inject_begin <= end and cut.heal_end >= begin for cut in other_cuts)
 
 
-def _value(event: Event) -> dict[str, Any]:
+def _event_fields(event: Event) -> dict[str, Any]:
+    """Return an event's JSON payload; {} if it is not an object."""
     return event.value if isinstance(event.value, dict) else {}
 
 
 def _is_result_event(event: Event) -> bool:
     """Tell whether an event reports the end of an injection or a healing, as opposed to its request."""
-    value = _value(event)
+    value = _event_fields(event)
     return any(key in value for key in ("targets", "t_done", "verified", "done"))  # only results have these keys
 
 
@@ -331,7 +338,7 @@ def _is_skip(history: History, event: Event) -> bool:
 
     The report counts only if the plan allows skips, and the event shows that nothing was done.
     """
-    value = _value(event)
+    value = _event_fields(event)
     plan_allows_skips = history.meta.skip_missed
     is_injection = value.get("action", "inject") == "inject"
     return plan_allows_skips and is_injection and value.get("skipped") is True and _did_nothing(value)
@@ -340,7 +347,7 @@ def _is_skip(history: History, event: Event) -> bool:
 def _did_nothing(injection: Mapping[str, Any]) -> bool:
     """Tell whether an injection's event lists neither targets nor cut links, and says `verified: false`."""
     has_hit = injection.get("targets") or injection.get("cut")
-    return not has_hit and _proof(injection.get("verified")) is Proof.FALSE
+    return not has_hit and _parse_proof(injection.get("verified")) is Proof.FALSE
 
 
 def skipped_faults(history: History) -> list[Event]:
@@ -350,7 +357,7 @@ def skipped_faults(history: History) -> list[Event]:
 
 def wanted_faults(history: History) -> dict[str, int]:
     """Return how many faults of each kind must be proven: those that the plan has asked for, less the skipped ones."""
-    skipped = Counter(str(_value(event).get("kind", event.f)) for event in skipped_faults(history))
+    skipped = Counter(str(_event_fields(event).get("kind", event.f)) for event in skipped_faults(history))
     return {kind: count - skipped[kind] for kind, count in history.meta.expected_faults.items()}
 
 
@@ -366,23 +373,23 @@ def windows(history: History, span: Phases) -> tuple[Window, ...]:
 
     The faults are all steps of the plan but those that only pause the load, which do nothing to the cluster.
     """
-    return tuple(step for step in _steps(history, span) if not step.has_only(Effect.STOPS_LOAD))
+    return tuple(step for step in _recorded_steps(history, span) if not step.has_only(Effect.STOPS_LOAD))
 
 
 def idle_steps(history: History, span: Phases) -> tuple[Window, ...]:
     """Return the steps that only stop the load, in their order. They do nothing to the cluster, and are no faults."""
     if not any(map(_stops_load, history.nemesis)):  # saves pairing all events, since most runs have no such step
         return ()
-    return tuple(step for step in _steps(history, span) if step.has_only(Effect.STOPS_LOAD))
+    return tuple(step for step in _recorded_steps(history, span) if step.has_only(Effect.STOPS_LOAD))
 
 
 def _stops_load(event: Event) -> bool:
     """Tell whether an event of the nemesis lists stopping the load among its effects."""
-    effects = _recorded_effects(_value(event))
+    effects = _recorded_effects(_event_fields(event))
     return effects is not None and Effect.STOPS_LOAD in effects
 
 
-def _steps(history: History, span: Phases) -> tuple[Window, ...]:
+def _recorded_steps(history: History, span: Phases) -> tuple[Window, ...]:
     """Return a record (`Window`) from injection to healing for each fault or other step, in the order of injection.
 
     A network cut or its healing is marked as disproven if the connectivity probes contradict it.
@@ -421,7 +428,7 @@ class _EventPairing:
         An injection and a healing each write two events: a request, and later its result. A skipped fault leaves no
         record.
         """
-        value = _value(event)
+        value = _event_fields(event)
         name = str(value.get("id", event.f))
         action = str(value.get("action", "inject"))
         # For a result, its request; a request is stored and gives None.
@@ -488,7 +495,7 @@ class _EventPairing:
 
     def _track_ambiguous_cut(self, fault: Window, latest_event: Event) -> None:
         """Keep a network fault marked as ambiguous for as long as its latest event does not list the cut links."""
-        if fault.has(Effect.CUTS_NETWORK) and "cut" not in _value(latest_event):
+        if fault.has(Effect.CUTS_NETWORK) and "cut" not in _event_fields(latest_event):
             self._ambiguous_cuts.add(fault.id)
         else:
             self._ambiguous_cuts.discard(fault.id)
@@ -498,8 +505,8 @@ def _end_and_proof(event: Event, span: Phases) -> tuple[int, Proof]:
     """Return when an injection or a healing ended, and whether probes confirmed it (`Proof`), from its latest event."""
     if not _is_result_event(event):  # only the request is recorded, so it may have gone on until the load ended
         return span.load_end, Proof.MISSING
-    value = _value(event)
-    return min(int(value.get("t_done", event.time)), event.time), _proof(value.get("verified"))
+    value = _event_fields(event)
+    return min(int(value.get("t_done", event.time)), event.time), _parse_proof(value.get("verified"))
 
 
 def _injected_window(window_id: str, first_event: Event, event: Event, span: Phases) -> Window:
@@ -508,8 +515,8 @@ def _injected_window(window_id: str, first_event: Event, event: Event, span: Pha
     Add the links that it cuts. A permanent fault needs no healing, and an instantaneous one ends at once.
     """
     fault = _unhealed_window(window_id, first_event, event, span)
-    fault = replace(fault, cut=_cut(fault.effects, _value(event)))
-    if _is_permanent(_value(event), fault.kind, fault.effects):
+    fault = replace(fault, cut=_cut_links(fault.effects, _event_fields(event)))
+    if _is_permanent(_event_fields(event), fault.kind, fault.effects):
         fault = replace(fault, permanent=True, healed=Proof.NOT_NEEDED)
     return _ended_if_instantaneous(fault)
 
@@ -526,7 +533,7 @@ def _unhealed_window(window_id: str, request: Event, latest_event: Event, run_ph
 
     `injected` and `healed` say whether each action was verified. A later healing replaces the healing's fields.
     """
-    fields = _value(latest_event)
+    fields = _event_fields(latest_event)
     injected_at, injection_proof = _end_and_proof(latest_event, run_phases)
     lasts_until = max(run_phases.load_end, request.time)
     return Window(
@@ -568,7 +575,7 @@ def _with_healing(window: Window, first_event: Event, event: Event, span: Phases
         healed=proof,
         heal_seen=True,
         ops=tuple(sorted(event_indices)),
-        evidence={**window.evidence, "heal": _value(event).get("evidence")},
+        evidence={**window.evidence, "heal": _event_fields(event).get("evidence")},
     )
 
 

@@ -9,11 +9,11 @@ import numpy as np
 
 from checkers.history.columns import HANDLE, INFO, INVOKE, OK, History, Int
 
-ACKNOWLEDGING_NS: Final = 100_000_000
+ACK_ALLOWANCE_NS: Final = 100_000_000
 """So much of the time from a handling to the member's next operation counts as its own work. If the acknowledgement
 takes longer, the member waits for the broker."""
 
-PAUSE_NS: Final = 500_000_000
+MAX_POLL_BACKOFF_NS: Final = 500_000_000
 """A member that got nothing, and asks again within this time, counts as asking all the while."""
 
 
@@ -66,7 +66,7 @@ def members_of(history: History, threads: frozenset[int] | None = None) -> Membe
     )
 
 
-class _Operations(NamedTuple):
+class _ConsumerOperations(NamedTuple):
     """Operations of consumers, as the sorted event indices of their invocations."""
 
     polls: Int
@@ -75,7 +75,7 @@ class _Operations(NamedTuple):
     handlings: Int
 
 
-def _consumer_operations(history: History, threads: frozenset[int] | None) -> _Operations:
+def _consumer_operations(history: History, threads: frozenset[int] | None) -> _ConsumerOperations:
     """Return the polls of some client threads (None: all) and all handler calls, as indices of invocation events.
 
     Two subsets of the successful polls are listed too: those that returned nothing, and those that returned no message
@@ -86,7 +86,7 @@ def _consumer_operations(history: History, threads: frozenset[int] | None) -> _O
     completions = history.events.partner[polls]
     successful_polls = polls[history.events.type[completions] == OK]
     reads_with_messages = reads.invoked[reads.stop > reads.start]  # start:stop are a read's rows of messages
-    return _Operations(
+    return _ConsumerOperations(
         polls=polls,
         empty_polls=np.setdiff1d(successful_polls, reads_with_messages),
         polls_without_backlog=np.setdiff1d(successful_polls, _polls_with_older_messages(history)),
@@ -106,7 +106,7 @@ def _thread_by_event(history: History) -> Int:
     return processes % history.meta.threads if history.meta.threads else processes
 
 
-def _split_by_thread(history: History, operations: _Operations) -> list[_Operations]:
+def _split_by_thread(history: History, operations: _ConsumerOperations) -> list[_ConsumerOperations]:
     """Split `operations`, a tuple of arrays of event indices, into one such tuple per client thread.
 
     Threads that never polled are left out.
@@ -115,7 +115,7 @@ def _split_by_thread(history: History, operations: _Operations) -> list[_Operati
     parts = []
     for thread in np.unique(thread_by_event[operations.polls]).tolist():
         own_events = [events[thread_by_event[events] == thread] for events in operations]
-        parts.append(_Operations(*own_events))
+        parts.append(_ConsumerOperations(*own_events))
     return parts
 
 
@@ -152,11 +152,11 @@ def _handling_spans(history: History, operations: Int, handlings: Int) -> tuple[
     events = history.events
     completed_at = _completion_times(history, handlings)
     next_begin = events.time[_next_operations(history, operations, handlings)]
-    return events.time[handlings], np.minimum(completed_at + ACKNOWLEDGING_NS, next_begin)
+    return events.time[handlings], np.minimum(completed_at + ACK_ALLOWANCE_NS, next_begin)
 
 
 def _pause_spans(history: History, operations: Int, empty_polls: Int) -> tuple[Int, Int]:
-    """Return the beginnings and ends of a consumer's pauses: from `PAUSE_NS` after an empty poll to its next operation.
+    """Return the begin and end times of a consumer's pauses between an empty poll and its next operation.
 
     `empty_polls` and all the consumer's `operations` are given as the event indices of their invocations. A gap in
     which the consumer was killed is no pause.
@@ -164,7 +164,7 @@ def _pause_spans(history: History, operations: Int, empty_polls: Int) -> tuple[I
     events = history.events
     following = _next_operations(history, operations, after=empty_polls)
     pause_end = events.time[following]
-    backoff_end = _completion_times(history, empty_polls) + PAUSE_NS  # a short backoff still counts as polling
+    backoff_end = _completion_times(history, empty_polls) + MAX_POLL_BACKOFF_NS  # a backoff still counts as polling
     pause_begin = np.minimum(backoff_end, pause_end)
     is_voluntary = events.process[empty_polls] == events.process[following]  # a new process means it was killed
     return pause_begin[is_voluntary], pause_end[is_voluntary]

@@ -15,9 +15,9 @@ from checkers.facts.fault_windows import Window
 from checkers.facts.outages import FaultPeriod, ScopeOperations
 from checkers.facts.serving_conditions import Span
 
-SHORTEST_NS: Final = 3_000_000_000
-SENDS_PER_GROUP: Final = 20
-"""A group is down if it is silent for `SHORTEST_NS`, and each other group on average acknowledges so many sends
+MIN_SILENCE_NS: Final = 3_000_000_000
+MIN_ACKS_PER_OTHER_GROUP: Final = 20
+"""A group is down if it is silent for `MIN_SILENCE_NS`, and each other group on average acknowledges so many sends
 meanwhile. A shorter silence may be due to the producers' choice of queues."""
 CLUSTER_SHARE: Final = 0.5
 """If no group at all acknowledges for this share of that time, the cluster was down."""
@@ -61,7 +61,7 @@ def group_outages(
     for chance.
     """
     return [
-        _outage(all_sends, group, fault, begin, end)
+        _group_outage(all_sends, group, fault, begin, end)
         for group, (begin, end) in _longest_silences(by_group, in_service, period, last_send)
         if _is_too_long_for_chance(all_sends, begin, end, group_count=len(by_group))
         and _has_cluster_served(all_sends, begin, end, period, last_send)
@@ -82,11 +82,13 @@ def _longest_silences(
 
 
 def _is_too_long_for_chance(all_sends: ScopeOperations, begin: int, end: int, group_count: int) -> bool:
-    """Tell whether a group acknowledged nothing for so long, while the others acknowledged so much, that the producers
-    cannot merely have chosen other queues."""
+    """Tell whether one broker group's silence from `begin` to `end` is long enough to be an outage.
+
+    The other groups must have acknowledged many sends meanwhile. A few sends may all have missed this group by chance.
+    """
     other_group_count = max(1, group_count - 1)
-    is_long = all_sends.idle.non_idle_ns(begin, end) >= SHORTEST_NS
-    return is_long and _acknowledged_between(all_sends, begin, end) >= SENDS_PER_GROUP * other_group_count
+    is_long = all_sends.idle.non_idle_ns(begin, end) >= MIN_SILENCE_NS
+    return is_long and _acknowledged_between(all_sends, begin, end) >= MIN_ACKS_PER_OTHER_GROUP * other_group_count
 
 
 def _acknowledged_between(sends: ScopeOperations, begin: int, end: int) -> int:
@@ -95,7 +97,7 @@ def _acknowledged_between(sends: ScopeOperations, begin: int, end: int) -> int:
     return int(np.searchsorted(sorted_times, end) - np.searchsorted(sorted_times, begin, side="right"))
 
 
-def _outage(all_sends: ScopeOperations, group: str, fault: Window, begin: int, end: int) -> GroupOutage:
+def _group_outage(all_sends: ScopeOperations, group: str, fault: Window, begin: int, end: int) -> GroupOutage:
     """Return the record of a group that acknowledged nothing from `begin` to `end`. Idle time does not count."""
     includes_healing = fault.heal_seen and begin < fault.heal_begin < end
     was_idle_at_healing = all_sends.idle.covers(fault.heal_begin)  # then the group may have recovered unnoticed
@@ -111,8 +113,8 @@ def _outage(all_sends: ScopeOperations, group: str, fault: Window, begin: int, e
 def _has_cluster_served(all_sends: ScopeOperations, begin: int, end: int, period: FaultPeriod, last_send: int) -> bool:
     """Tell whether the cluster went on acknowledging sends while one group was silent from `begin` to `end`.
 
-    It did if its own longest silence is less than the fraction `CLUSTER_SHARE` of the group's. The producers' planned
-    pauses (`idle`) count in neither. `last_send` is when the load's last send ended.
+    The cluster's longest silence must be short compared with the group's. The producers' planned pauses (`idle`) count
+    in neither. `last_send` is when the load's last send ended.
     """
     idle = all_sends.idle
     until = min(end, _comparison_end(all_sends, begin, period))  # usually no further than the fault's `period`
@@ -121,5 +123,5 @@ def _has_cluster_served(all_sends: ScopeOperations, begin: int, end: int, period
 
 
 def _comparison_end(sends: ScopeOperations, begin: int, period: FaultPeriod) -> int:
-    """Return the end of a fault's period, extended if needed to include `SHORTEST_NS` of load from `begin` on."""
-    return max(period.end, sends.idle.after_load(begin, loaded_ns=SHORTEST_NS))
+    """Return the end of a fault's period, extended if needed to include `MIN_SILENCE_NS` of load from `begin` on."""
+    return max(period.end, sends.idle.after_load(begin, loaded_ns=MIN_SILENCE_NS))

@@ -83,12 +83,15 @@ def facts_with_restart(before: Facts, after: Facts, hangs: tuple[Hang, ...]) -> 
 def _restart_summary(facts: Facts, hangs: tuple[Hang, ...], may_be_lost_by_restart: Mask) -> OperatorRestart:
     """Return which hung groups the lab's restart brought back, and how many of the lost sends it may have cost."""
     doubtful_count = int(np.count_nonzero(may_be_lost_by_restart[_proven_lost_sends(facts)]))
-    recovered_groups = frozenset(hang.group for hang in hangs if _serves(facts, hang.group))
+    recovered_groups = frozenset(hang.group for hang in hangs if _has_group_recovered(facts, hang.group))
     return OperatorRestart(hangs, recovered_groups, doubtful_count)
 
 
 def _is_less_conclusive(after: Facts, before: Facts) -> bool:
-    """Tell whether `after` leaves more queues or sends undecided than `before`, or lacks one of its losses."""
+    """Tell whether the results `after` the restart of a hung cluster prove less than those from `before` it.
+
+    They do if a queue has become undecided, more sends are undecided, or a loss is no longer proven.
+    """
     queues_decided_before = np.flatnonzero(before.drain.is_conclusive_by_queue)
     if not after.drain.is_conclusive_by_queue[queues_decided_before].all():
         return True
@@ -123,7 +126,7 @@ def _proven_lost_sends(facts: Facts) -> Int:
     return np.concatenate([facts.lost.never_read_sends, facts.lost.read_then_lost_sends])
 
 
-def _serves(facts: Facts, group: str) -> bool:
+def _has_group_recovered(facts: Facts, group: str) -> bool:
     """Tell whether a replica group worked at the end of the run: it became ready, and each of its queues acknowledged
     the last message that the lab sends before the final read (the end marker)."""
     queues = [name for name in facts.history.queues if split_queue(name).group == group]

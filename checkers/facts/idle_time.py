@@ -37,9 +37,9 @@ from checkers.history.columns import NEVER, History, Int, Mask
 
 Span = tuple[int, int]
 
-BRIEF_LOAD_NS: Final = 1_000_000_000
+NEGLIGIBLE_LOAD_NS: Final = 1_000_000_000
 """A fault and an idle step that are planned for the same instant may begin or end so far apart."""
-UNDER_WAY_NS: Final = 100_000_000
+MAX_SEND_RECORDING_DELAY_NS: Final = 100_000_000
 """A client that runs in a process of its own may record a send so long after it got the order for it."""
 
 
@@ -108,8 +108,8 @@ class IdleTime:
     def subtract_waits(self, begins: Int, ends: Int) -> IdleTime:
         """Return a copy whose idle spans leave out the times in which a request was waiting for its answer.
 
-        `begins` and `ends` are the times of the requests. A client that waits does ask for the service, whatever the
-        producers were told.
+        `begins` and `ends` are the times of the requests. A waiting request can observe an outage even while no new
+        messages are sent.
         """
         spans: list[Span] = []
         for idle_from, idle_until in self.spans:
@@ -144,10 +144,10 @@ class IdleTime:
 
     def fills(self, begin: int, end: int) -> bool:
         """Tell whether the producers were idle for practically all of a span: they were active for less than
-        `BRIEF_LOAD_NS`, and for less time than they were idle."""
+        `NEGLIGIBLE_LOAD_NS`, and for less time than they were idle."""
         if end <= begin:
             return self.covers(begin)
-        return self.non_idle_ns(begin, end) < min(BRIEF_LOAD_NS, self.idle_ns(begin, end))
+        return self.non_idle_ns(begin, end) < min(NEGLIGIBLE_LOAD_NS, self.idle_ns(begin, end))
 
     def contains(self, fault: Window) -> bool:
         """Tell whether a fault was in effect only during idle time, so that no send can have met it."""
@@ -207,7 +207,7 @@ def sends_during_idle_step(history: History, step: Window) -> Int:
     """
     sends = history.sends
     due_at = history.intended_times()
-    stopped_at = _confirmed_at(history, step) + UNDER_WAY_NS  # a client may record a send so much later
+    stopped_at = _confirmed_at(history, step) + MAX_SEND_RECORDING_DELAY_NS
     began_before_resuming = history.events.time[sends.invoked] < step.heal_begin
     invoked: Int = sends.invoked[sends.is_from_workload & (due_at > stopped_at) & began_before_resuming]
     return invoked

@@ -49,10 +49,10 @@ class _LeaderTracker:
         if status.node in self._open_index_by_node:
             self._extend_or_close(status)
         if status.leads and status.node not in self._open_index_by_node:
-            self._open(status)
+            self._open_period(status)
         self._last_polled_at[status.node] = status.asked_at
 
-    def _open(self, status: Status) -> None:
+    def _open_period(self, status: Status) -> None:
         """Begin a period for a node that now leads. It took over at some time `after` its previous poll."""
         previous_poll_at = self._last_polled_at.get(status.node, 0)
         self._open_index_by_node[status.node] = len(self.periods)

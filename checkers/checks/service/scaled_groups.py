@@ -30,10 +30,10 @@ def service_periods(facts: Facts, by_group: Mapping[str, ScopeOperations]) -> di
 def limit_to_service_periods(
     measured: Sequence[Recovery], periods: Mapping[str, Span], by_group: Mapping[str, ScopeOperations], last_send: int
 ) -> list[Recovery]:
-    """Return the `measured` recovery times, without downtime that only reflects adding or removing a broker group.
+    """Correct the `measured` recovery times for broker groups that were added or removed during the run.
 
-    A removed group's endless outage ends with the last send to it (`by_group`). A measurement without an outage is
-    dropped unless it lies within the group's time in the cluster (`periods`). `last_send` is a time, over all groups.
+    A removed group never recovers, so its outage is ended at the last send to it. A measurement without an outage is
+    kept only if the group was in the cluster throughout (`periods`). `last_send` is the time of the run's last send.
     """
     corrected = []
     for recovery in measured:

@@ -29,18 +29,18 @@ from checkers.facts.serving_conditions import Span, merge_spans
 from checkers.facts.subscriptions import is_nearly_idle
 from checkers.history.columns import Int, Mask
 
-PERIODS: Final = 3
-"""A window is at least this many periods of the load long."""
+MIN_STALL_SEND_INTERVALS: Final = 3
+"""A stall lasts longer than this many usual intervals between two sends."""
 
 
 def _allowed_silence_ns(facts: Facts, send_times: Int) -> int:
     """Return for how long a replica group may acknowledge nothing before that is a stall.
 
-    It is the setting `window_s`, or, if sends are rare, `PERIODS` times the median interval between them.
+    It is the setting `window_s` or, if sends are rare, a multiple of the median interval between them.
     """
     # `load_times` cuts out the producers' planned pauses. The median is taken only of two or more intervals.
     send_interval_ns = float(np.median(np.diff(facts.idle.load_times(send_times)))) if len(send_times) > 2 else 0.0
-    return max(round(facts.history.meta.progress.window_s * 1e9), round(PERIODS * send_interval_ns))
+    return max(round(facts.history.meta.progress.window_s * 1e9), round(MIN_STALL_SEND_INTERVALS * send_interval_ns))
 
 
 def stalls_of_all_readers(facts: Facts, group: str, allowed_ns: int) -> Iterator[Stall]:
@@ -67,19 +67,18 @@ class GroupSends:
         self._group = group
         self._ack_times, self._send_times = acknowledgement_and_send_times(facts, group)
         self.allowed_silence_ns = _allowed_silence_ns(facts, self._send_times)
-        self._obligations = send_obligations(facts, group)
+        self._required_periods = send_obligations(facts, group)
 
     def excused_silences(self) -> Iterator[Excuse]:
         """Return a record (`Excuse`) for each long gap between acknowledgements that is no violation, because the group
         was still allowed time to start or to recover from a fault (grace period)."""
         span = self._facts.span
         silences = gaps(self._ack_times, span.load_begin, span.load_end, self.allowed_silence_ns)
-        # `_obligations` are the periods in which the group had to serve.
-        return grace_excuses(self._facts, self._obligations, silences, self.allowed_silence_ns)
+        return grace_excuses(self._facts, self._required_periods, silences, self.allowed_silence_ns)
 
     def long_obligations(self) -> list[Obligation]:
         """Return the spans in which the group had to serve, and that are long enough to contain a stall."""
-        return [span for span in self._obligations if self._exceeds_allowed_silence(span.begin, span.end)]
+        return [span for span in self._required_periods if self._exceeds_allowed_silence(span.begin, span.end)]
 
     def _exceeds_allowed_silence(self, begin: int, end: int) -> bool:
         """Tell whether a span is long enough for a stall. The producers' planned pauses do not count."""
@@ -104,10 +103,10 @@ class GroupSends:
             return None  # the plan sends rarely to this group, and one failed send shows no duration
         first_attempt = int(attempts[0]) if len(attempts) else end
         if self._exceeds_allowed_silence(first_attempt, end):
-            return self._stall(first_attempt, end, send_count=len(attempts))
+            return self._send_stall(first_attempt, end, send_count=len(attempts))
         return Stall(self._group, "idle", begin, end=first_attempt)
 
-    def _stall(self, begin: int, end: int, send_count: int) -> Stall:
+    def _send_stall(self, begin: int, end: int, send_count: int) -> Stall:
         """Return the record of a span in which a group had to serve, and acknowledged none of `send_count` sends.
 
         The service may have stopped before `begin`: `onset` is the first send after the last acknowledgement.
@@ -194,7 +193,7 @@ def gaps_under_load(idle: IdleTime, ack_times: Int, span: Span, allowed_ns: int)
 
 
 def last_before(instants: Int, instant: int) -> int:
-    """Return the last of some instants up to another one; 0 if there is none."""
+    """Return the latest of the `instants` that is at or before `instant`; 0 if there is none."""
     return int(instants[instants <= instant].max(initial=0))
 
 
@@ -216,7 +215,7 @@ def acknowledgement_and_send_times(facts: Facts, group: str) -> tuple[Int, Int]:
 
 
 def _successful_sends(facts: Facts, group: str) -> Mask:
-    """Mark the sends, to any group, whose answers count as a success by the standard of `group`.
+    """Mark the sends whose answer would show that `group` works. The caller filters them by destination.
 
     A lone master that is configured to wait for a slave never answers SEND_OK. In such a group a `weak` status, such as
     SLAVE_NOT_AVAILABLE, counts as well.

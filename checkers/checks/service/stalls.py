@@ -19,10 +19,10 @@ from checkers.facts.serving_conditions import Span, merge_spans
 from checkers.facts.text import seconds_text
 from checkers.history.meta import Meta
 
-STARVED: Final = 0.8
+STARVED_CPU_WAIT_SHARE: Final = 0.8
 """A node that waits for a CPU for this share of the time runs at a fifth of its speed, so its timers mean nothing."""
 
-SYNC_S: Final = 5.0
+SLOWEST_SYNC_S: Final = 5.0
 """How long a disk that has too much to write may take for one sync. Meanwhile nothing is committed."""
 
 
@@ -92,7 +92,7 @@ def starvation_excuse(facts: Facts, stall: Stall) -> str:
     """Return a clause that blames a stall on the test machine if too few nodes for a quorum got a CPU; otherwise ""."""
     shares = starved(facts, stall.group, stall.begin, stall.end)  # by node: share of the time spent waiting for a CPU
     members = participants(facts, stall.group, stall.begin)
-    starved_nodes = [node for node in members.voters if shares.get(node, 0.0) >= STARVED]
+    starved_nodes = [node for node in members.voters if shares.get(node, 0.0) >= STARVED_CPU_WAIT_SHARE]
     if len(members.voters) - len(starved_nodes) >= members.quorum:
         return ""
     shares_text = ", ".join(f"{node} for {shares[node]:.0%} of it" for node in starved_nodes)
@@ -150,4 +150,4 @@ def _allowed_commit_gap_ns(facts: Facts, begin: int, end: int) -> float:
     settings = facts.history.meta.progress
     election_s = settings.grace_s + settings.window_s
     idle_ns = facts.idle.idle_ns(max(begin, facts.span.load_begin), end)
-    return (election_s + SYNC_S) * 1e9 + idle_ns
+    return (election_s + SLOWEST_SYNC_S) * 1e9 + idle_ns

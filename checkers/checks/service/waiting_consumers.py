@@ -27,9 +27,8 @@ from checkers.facts.subscriptions import member_threads, subscribed_sends
 from checkers.history.columns import HANDLE, MODE_SUBSCRIBE, NEVER, OK, POLL, READ, History, Int, Mask, distinct
 from checkers.history.rare_operations import operations_of
 
-AGAIN: Final = 0.5
-"""The first and the last question in vain must be this share of a window apart, since at one moment many may come
-too early."""
+MIN_SPREAD_SHARE: Final = 0.5
+"""Empty reads show a stall only if they span this share of the allowed wait. One burst may just come too early."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -140,8 +139,10 @@ def _start_of_fruitless_requests(requests: Questions, available_since: Int, unti
 
 
 def _are_spread_over_time(request_times: Int, allowed_wait_ns: int) -> bool:
-    """Tell whether requests are more than one burst: they span at least the fraction `AGAIN` of the allowed wait."""
-    return len(request_times) > 0 and int(request_times.max() - request_times.min()) >= AGAIN * allowed_wait_ns
+    """Tell whether requests are more than one burst: they span a large enough share of the allowed wait."""
+    return (
+        len(request_times) > 0 and int(request_times.max() - request_times.min()) >= MIN_SPREAD_SHARE * allowed_wait_ns
+    )
 
 
 def readers_of(facts: Facts, of_group: Mask) -> list[Readers]:
@@ -151,7 +152,8 @@ def readers_of(facts: Facts, of_group: Mask) -> list[Readers]:
     """
     history = facts.history
     readers = [
-        _readers(facts, of_group, reads_of(history, name), consumer_group=name) for name in history.meta.consumer_groups
+        _collect_readers(facts, of_group, reads_of(history, name), consumer_group=name)
+        for name in history.meta.consumer_groups
     ]
     if history.lab("transaction"):  # an open transaction may block the other readers for any time
         return readers
@@ -162,7 +164,7 @@ def _standalone_readers(facts: Facts, is_wanted_queue: Mask) -> list[Readers]:
     """Return one item for all readers outside consumer groups, if they read a wanted queue during the load."""
     is_standalone = _reads_outside_consumer_groups(facts.history)
     is_relevant = is_standalone & reads_under_load(facts) & is_wanted_queue[facts.history.reads.queue]
-    return [_readers(facts, is_wanted_queue, is_standalone, consumer_group="")] if is_relevant.any() else []
+    return [_collect_readers(facts, is_wanted_queue, is_standalone, consumer_group="")] if is_relevant.any() else []
 
 
 def _reads_outside_consumer_groups(history: History) -> Mask:
@@ -201,7 +203,7 @@ def _began_after_all_faults(facts: Facts, send_rows: Int) -> Mask:
     return sent_at > all_healed_at
 
 
-def _readers(facts: Facts, is_group_queue: Mask, own_reads: Mask, consumer_group: str) -> Readers:
+def _collect_readers(facts: Facts, is_group_queue: Mask, own_reads: Mask, consumer_group: str) -> Readers:
     """Collect which messages some readers should get from one broker group, when they asked, and when they got them.
 
     `own_reads` marks their rows of `history.reads`, and `is_group_queue` is indexed by queue.
@@ -231,7 +233,10 @@ def _readers(facts: Facts, is_group_queue: Mask, own_reads: Mask, consumer_group
 def _first_deliveries(
     facts: Facts, is_wanted_queue: Mask, is_wanted_read: Mask, consumer_group: str
 ) -> tuple[Int, Int]:
-    """Return for each message when a wanted read first got it from a wanted queue: during the load, and at all."""
+    """Return two arrays with each message's first delivery time, or NEVER: during the load, and in the whole run.
+
+    Only the wanted reads and queues count.
+    """
     history = facts.history
     entries = history.entries  # a row for each message that a read returned
     # `value` is the message number, or -1 if the message is unreadable.
@@ -259,7 +264,7 @@ def _progress_times(history: History, first_deliveries: Int, offset_reads: Mask)
 
 
 def _entry_queues(history: History, consumer_group: str) -> Int:
-    """Return the queue of each delivered message (entry): that of its send if known, or else that of its read."""
+    """Return the queue of each delivered message (entry): where it was sent or, if unknown, where it was read."""
     send_queues = _queue_by_value(history, consumer_group)[history.entries.value]
     read_queues = history.reads.queue[history.entries.read]
     return np.where(send_queues >= 0, send_queues, read_queues)
@@ -297,7 +302,7 @@ def _sends_to_deliver(facts: Facts, is_wanted_queue: Mask, consumer_group: str, 
 def _subscribed_and_not_skipped(
     history: History, consumer_group: str, send_rows: Int, queue_by_send: Int, was_delivered_by_send: Mask
 ) -> Int:
-    """Return those of the sends to which a consumer group subscribes, without those that it skipped for later ones."""
+    """Filter `send_rows` to the messages that a consumer group subscribes to and has not skipped."""
     subscribed_rows: Int = send_rows[subscribed_sends(history, consumer_group)[send_rows]]
     # `passed_by_consumers` gives the time at which the group first got a later message of the same queue.
     got_later_message = passed_by_consumers(history, queue_by_send, subscribed_rows, consumer_group) < NEVER

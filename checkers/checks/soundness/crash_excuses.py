@@ -12,7 +12,7 @@ from checkers.facts.crash_outcomes import CrashOutcome
 from checkers.facts.crash_outcomes import Excuse as Ground
 from checkers.facts.facts import Facts
 
-_SOURCES: Final = {
+_PHRASE_BY_GROUND: Final = {
     Ground.PLAN: "an earlier fault of the plan",
     Ground.REPAIR: "the vendor's documented repair",
     Ground.NO_SYNC: "a power cut without a promised sync",
@@ -30,7 +30,7 @@ def crash_excuse(facts: Facts, outcome: CrashOutcome, ground: Ground) -> Excuse:
     crash = outcome.crash
     excuse = Excuse(
         kind=ExcuseKind.CRASH_DAMAGE,
-        source=_SOURCES[ground],
+        source=_PHRASE_BY_GROUND[ground],
         harm=f"the finding {outcome.finding} of {crash.node}",
         evidence=(crash.index, outcome.index),
         span_s=span_s(crash.time, outcome.time),

@@ -36,7 +36,7 @@ from checkers.verdict import Anomaly, Findings, Record, Severity
 
 NAME: Final = CheckCode.FAULTS_PROVEN
 TITLE: Final = "faults are proven"
-UNFINISHED: Final = "unfinished-roll"
+UNFINISHED_ROLL: Final = "unfinished-roll"
 NOT_AGED: Final = "stores-not-aged"
 HIDDEN_BY_COMMAND: Final = "hidden-by-command"
 SKIPPED_FAULT: Final = "skipped-fault"
@@ -57,22 +57,22 @@ def check_fault_proof(facts: Facts) -> Record:
     """
     findings = Findings(NAME, TITLE)
     for fault in facts.windows:
-        _judge_injection(facts, findings, fault)
+        _report_failed_injection(facts, findings, fault)
         _report_contradiction(facts, findings, fault)
         _report_disk_fault_without_data(facts, findings, fault)
         _report_no_effect(facts, findings, fault)
         _report_hidden_losses(facts, findings, fault)
-        _judge_healing(facts, findings, fault)
+        _report_unproven_healing(facts, findings, fault)
     for step in facts.idle.steps:  # planned pauses of the producers
-        _judge_injection(facts, findings, step)
+        _report_failed_injection(facts, findings, step)
         _report_sends_while_idle(facts, findings, step)
-        _judge_healing(facts, findings, step)
+        _report_unproven_healing(facts, findings, step)
     # The remaining findings concern the run as a whole.
     _report_heals_without_injection(facts, findings)
     _report_idle_consumers(facts, findings)
     _report_nothing_at_risk(facts, findings)
     _report_unfinished_rolls(facts, findings)
-    _report_young_stores(facts, findings)
+    _report_unfilled_stores(facts, findings)
     _report_missing_faults(facts, findings)
     findings.counts["faults"] = len(facts.windows)
     findings.counts["injections proven"] = sum(map(_is_effective, facts.windows))
@@ -87,7 +87,7 @@ def check_fault_proof(facts: Facts) -> Record:
 
 
 def _report_missing_faults(facts: Facts, findings: Findings) -> None:
-    """Report each kind of fault of which fewer are proven than the plan has asked for."""
+    """Report each kind of fault that has fewer proven injections than the plan asked for."""
     proven = _proven_by_kind(facts)
     for kind, wanted in sorted(wanted_faults(facts.history).items()):
         if proven[kind] < wanted:
@@ -117,7 +117,7 @@ def _report_no_effect(facts: Facts, findings: Findings, fault: Window) -> None:
         if facts.history.meta.skip_missed:
             findings.found(Anomaly(SKIPPED_FAULT, Severity.NOTE, text, ops=fault.ops, core=fault.ops))
         else:
-            findings.found(_undecided_fault("no-effect", text, fault))
+            findings.found(_undecided_finding("no-effect", text, fault))
 
 
 def _report_hidden_losses(facts: Facts, findings: Findings, fault: Window) -> None:
@@ -128,7 +128,7 @@ def _report_hidden_losses(facts: Facts, findings: Findings, fault: Window) -> No
             f"{fault.title} at {seconds_text(fault.inject_begin)} may have cost up to {count:,} of the messages that "
             "a command was allowed to remove"
         )
-        findings.found(_undecided_fault(HIDDEN_BY_COMMAND, text, fault))
+        findings.found(_undecided_finding(HIDDEN_BY_COMMAND, text, fault))
 
 
 def _count_losses_hidden_by_commands(facts: Facts, fault: Window) -> int:
@@ -151,13 +151,13 @@ def _report_nothing_at_risk(facts: Facts, findings: Findings) -> None:
     for fault in facts.windows:
         risk = risk_by_fault.get(fault.id)
         if risk and risk.hit is not Hit.CLIENTS and risk.gap:  # `gap` says why no message was at risk
-            findings.found(_undecided_fault(NOTHING_AT_RISK, f"{risk.name} tested no message ({risk.gap})", fault))
+            findings.found(_undecided_finding(NOTHING_AT_RISK, f"{risk.name} tested no message ({risk.gap})", fault))
 
 
 def _proven_by_kind(facts: Facts) -> Counter[str]:
     """Count the faults that are proven and hit something, both by kind (`partition:halves`) and by family
     (`partition`). A rolling restart counts once, if it was completed or allowed to be skipped."""
-    counts = Counter(roll.kind for roll in rolls(facts.history) if roll.is_complete or _is_skipped(facts, roll))
+    counts = Counter(roll.kind for roll in rolls(facts.history) if roll.is_complete or _is_roll_skipped(facts, roll))
     for fault in (*facts.windows, *facts.idle.steps):
         is_part_of_rolling_restart = bool(fault.roll)
         if fault.is_injection_proven and fault.has_hit and not is_part_of_rolling_restart:
@@ -165,7 +165,7 @@ def _proven_by_kind(facts: Facts) -> Counter[str]:
     return counts
 
 
-def _is_skipped(facts: Facts, roll: Roll) -> bool:
+def _is_roll_skipped(facts: Facts, roll: Roll) -> bool:
     """Tell whether a rolling restart was skipped before its first step, and the plan allows that."""
     return facts.history.meta.skip_missed and roll.skipped and not roll.steps
 
@@ -178,7 +178,9 @@ def _report_unfinished_rolls(facts: Facts, findings: Findings) -> None:
             findings.found(_incomplete_roll_finding(facts, roll))
     for roll_id, last_step in _last_step_by_roll(facts).items():
         if roll_id not in recorded_by_id:
-            findings.found(_undecided_fault(UNFINISHED, f"the end of the roll {roll_id} is not recorded", last_step))
+            findings.found(
+                _undecided_finding(UNFINISHED_ROLL, f"the end of the roll {roll_id} is not recorded", last_step)
+            )
 
 
 def _last_step_by_roll(facts: Facts) -> dict[str, Window]:
@@ -190,12 +192,12 @@ def _incomplete_roll_finding(facts: Facts, roll: Roll) -> Anomaly:
     """Return the finding for a rolling restart that stopped early; only a note if it was allowed to be skipped."""
     text = f"{roll.kind} {roll.asked} ({roll.id}) restarted {len(roll.restarted)} of its nodes: {roll.reason}"
     events = (roll.index,)
-    if _is_skipped(facts, roll):
+    if _is_roll_skipped(facts, roll):
         return Anomaly(SKIPPED_FAULT, Severity.NOTE, text, ops=events, core=events)
-    return Anomaly(UNFINISHED, Severity.UNDECIDED, text, ops=events, core=events)
+    return Anomaly(UNFINISHED_ROLL, Severity.UNDECIDED, text, ops=events, core=events)
 
 
-def _report_young_stores(facts: Facts, findings: Findings) -> None:
+def _report_unfilled_stores(facts: Facts, findings: Findings) -> None:
     """Report if the plan asked to fill the brokers' stores before the first fault (aging), and they were not seen to
     reach that state."""
     if (aged := aged_stores(facts.history)) is not None and aged.lacking:
@@ -203,34 +205,34 @@ def _report_young_stores(facts: Facts, findings: Findings) -> None:
         findings.found(Anomaly(NOT_AGED, severity, f"the stores have not aged: {aged.lacking}"))
 
 
-def _undecided_fault(kind: str, text: str, fault: Window) -> Anomaly:
+def _undecided_finding(kind: str, text: str, fault: Window) -> Anomaly:
     """Return an undecided finding that cites the events of a fault."""
     return Anomaly(kind, Severity.UNDECIDED, text, ops=fault.ops, core=fault.ops, fault=fault.id)
 
 
-def _judge_injection(facts: Facts, findings: Findings, fault: Window) -> None:
-    """Report a fault that is not proven, that hit nothing, or that hit something that the run does not name."""
+def _report_failed_injection(facts: Facts, findings: Findings, fault: Window) -> None:
+    """Report a failed command, or a fault that probes did not confirm, that hit nothing, or that hit unknown nodes."""
     if fault.is_command and fault.injected is Proof.FALSE:
         text = f"{fault.title} at {seconds_text(fault.inject_begin)}{failure_text(fault)}"
-        findings.found(_undecided_fault("unproven-injection", text, fault))
+        findings.found(_undecided_finding("unproven-injection", text, fault))
     elif not fault.is_injection_proven:
         _report_unproven(findings, fault, "unproven-injection", "injection", fault.injected, fault.inject_begin)
     elif not fault.has_hit:
         text = f"{fault.title} ({fault.id}) at {seconds_text(fault.inject_begin)} hit nothing"
-        findings.found(_undecided_fault("no-target", text, fault))
+        findings.found(_undecided_finding("no-target", text, fault))
     elif unknown_targets := _unknown_targets(facts, fault):
         text = f"{fault.title} ({fault.id}) hit {names_text(unknown_targets)}, which the run does not name"
-        findings.found(_undecided_fault("no-target", text, fault))
+        findings.found(_undecided_finding("no-target", text, fault))
 
 
-def _judge_healing(facts: Facts, findings: Findings, fault: Window) -> None:
+def _report_unproven_healing(facts: Facts, findings: Findings, fault: Window) -> None:
     """Report a fault whose healing is not proven."""
     if fault.is_healing_proven or _needs_no_healing(facts, fault):
         return
     was_never_attempted = fault.healed is Proof.MISSING and not fault.heal_seen
     if was_never_attempted:
         text = f"{fault.kind} ({fault.id}) on {', '.join(fault.targets) or 'all'} was never healed"
-        findings.found(_undecided_fault("unhealed", text, fault))
+        findings.found(_undecided_finding("unhealed", text, fault))
     else:
         _report_unproven(findings, fault, "unproven-heal", operation="healing", proof=fault.healed, at=fault.heal_begin)
 
@@ -247,7 +249,7 @@ def has_effective_fault(facts: Facts) -> bool:
 
 
 def _report_skipped(facts: Facts, findings: Findings) -> None:
-    """Count and list the faults that were skipped, and report a run that has no other."""
+    """Report each skipped fault as a note. If no fault at all took effect, leave the check undecided."""
     skip_events = skipped_faults(facts.history)
     findings.counts["skipped"] = len(skip_events)
     for event in skip_events:
@@ -304,7 +306,7 @@ def _report_idle_consumers(facts: Facts, findings: Findings) -> None:
     if consumer_faults and are_client_hosts_recorded and not _any_hit_working_consumer(facts, consumer_faults):
         for fault in consumer_faults:
             text = f"{fault.title} ({fault.id}) hit only consumers that had not yet got a message"
-            findings.found(_undecided_fault("no-effect", text, fault))
+            findings.found(_undecided_finding("no-effect", text, fault))
 
 
 def _any_hit_working_consumer(facts: Facts, faults: Sequence[Window]) -> bool:

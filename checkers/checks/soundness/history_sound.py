@@ -36,24 +36,24 @@ from checkers.verdict import Anomaly, Findings, Record, Severity
 
 NAME: Final = CheckCode.HISTORY_SOUND
 TITLE: Final = "history and activity"
-BROKEN: Final = "broken-history"
-IDLE: Final = "insufficient-activity"
+BROKEN_HISTORY: Final = "broken-history"
+INSUFFICIENT_ACTIVITY: Final = "insufficient-activity"
 
-OPERATIONS: Final = frozenset(
+KNOWN_OPERATIONS: Final = frozenset(
     {"send", "append", "poll", "read", "handle", "drain", "end", "commit", "fetch-offset", "add", "write", "cas"}
     | {"receive", "ack", "rollback"}
 )
 """What clients do, by the names in checkers/history/README.md."""
 
 LOAD_MARKS: Final = ("load-begin", "load-end")
-EARLY_NS: Final = 1_000_000_000
+MAX_EARLY_START_NS: Final = 1_000_000_000
 """Clients may begin this long before the mark of the load's beginning: they are started a moment before the lab
 writes it."""
-SILENT_NS: Final = 10_000_000_000
+SILENCE_MARGIN_NS: Final = 10_000_000_000
 """This long before the end of the load there need not be a send, since the load ends only when the last answer has
 come."""
 
-_RULES: Final = {
+_TEXT_BY_RULE: Final = {
     RULE_DENSE: "indices are dense and time never runs backwards",
     RULE_PAIRED: "every completion belongs to one open invocation",
     RULE_ONE_OPEN: "a process has at most one operation outstanding",
@@ -64,17 +64,20 @@ _RULES: Final = {
 
 
 def is_broken(history: History) -> bool:
-    """Tell whether the evidence itself is unreliable, so that no verdict can rely on it."""
+    """Tell whether a history breaks a rule of its format, is partly unreadable, or has unknown operations."""
     return bool(history.breach_counts) or history.damage is not None or bool(unknown_operations(history))
 
 
 def unknown_operations(history: History) -> list[str]:
-    """Return the operations of clients that no check knows. They may explain what a check takes for a defect."""
+    """Return the names of the client operations in a history that no check knows.
+
+    Such an operation may have changed the data, and a check would mistake that for a defect of the broker.
+    """
     is_client_event = history.events.process >= 0
     event_counts = np.bincount(history.events.f[is_client_event], minlength=len(history.functions))
     performed = [name for name, count in zip(history.functions, event_counts, strict=True) if count]
     sends_messages = history.meta.traits.sends_messages
-    known = OPERATIONS if sends_messages else {CALL}
+    known = KNOWN_OPERATIONS if sends_messages else {CALL}
     return [name for name in performed if name not in known]
 
 
@@ -84,7 +87,7 @@ def check_history_sound(facts: Facts) -> Record:
     findings = Findings(NAME, TITLE)
     _report_broken_history(history, findings)
     _check_meta_event(history, findings)
-    _doubt_statuses(history, findings)
+    _check_send_statuses(history, findings)
     _count_outcomes(history, findings)
     _count_failure_reasons(facts, findings)
     _check_activity(facts, findings)
@@ -96,16 +99,18 @@ def check_history_sound(facts: Facts) -> Record:
 def _report_broken_history(history: History, findings: Findings) -> None:
     """Report a history that is unreadable in part, breaks a rule of its format, or has unknown operations."""
     if history.damage is not None:
-        findings.found(Anomaly(BROKEN, Severity.UNDECIDED, f"the history could not be read whole: {history.damage}"))
+        findings.found(
+            Anomaly(BROKEN_HISTORY, Severity.UNDECIDED, f"the history could not be read whole: {history.damage}")
+        )
     for breach in history.breaches:
-        rule = _RULES[breach.rule]
+        rule = _TEXT_BY_RULE[breach.rule]
         text = f"rule {breach.rule} ({rule}): {breach.text}"
         ops = (breach.index,) if breach.index >= 0 else ()
-        findings.found(Anomaly(BROKEN, Severity.UNDECIDED, text, ops=ops, core=ops))
-    findings.more(BROKEN, Severity.UNDECIDED, sum(history.breach_counts.values()) - len(history.breaches))
+        findings.found(Anomaly(BROKEN_HISTORY, Severity.UNDECIDED, text, ops=ops, core=ops))
+    findings.more(BROKEN_HISTORY, Severity.UNDECIDED, sum(history.breach_counts.values()) - len(history.breaches))
     for name in unknown_operations(history):
         findings.found(
-            Anomaly(BROKEN, Severity.UNDECIDED, f"clients performed {name} operations, which no check knows")
+            Anomaly(BROKEN_HISTORY, Severity.UNDECIDED, f"clients performed {name} operations, which no check knows")
         )
 
 
@@ -124,7 +129,7 @@ def _check_meta_event(history: History, findings: Findings) -> None:
         findings.doubt(f"there are {extra_count + 1} meta events, and only the first one counts")
 
 
-def _doubt_statuses(history: History, findings: Findings) -> None:
+def _check_send_statuses(history: History, findings: Findings) -> None:
     """Make the check undecided (`doubt`) if sends have an unknown status, or SEND_OK without the outcome ok.
 
     Other checks would not count those sends as acknowledged, and so could miss their loss.
@@ -159,7 +164,7 @@ def _check_activity(facts: Facts, findings: Findings) -> None:
             {"gate": name, "actual": round(float(actual), 4), "required": required, "met": met}
         )
         if not met:
-            findings.found(Anomaly(IDLE, Severity.UNDECIDED, message))
+            findings.found(Anomaly(INSUFFICIENT_ACTIVITY, Severity.UNDECIDED, message))
 
     if facts.history.meta.traits.sends_messages:
         _require_messages(facts, require)
@@ -227,7 +232,7 @@ def _check_send_times(facts: Facts, findings: Findings) -> None:
     """Leave the check undecided if sends began outside the load phase, or ceased long before its end."""
     sends = facts.history.sends
     sent_at = facts.history.events.time[sends.invoked[sends.is_from_workload]]
-    is_outside = (sent_at < facts.span.load_begin - EARLY_NS) | (sent_at > facts.span.load_end)
+    is_outside = (sent_at < facts.span.load_begin - MAX_EARLY_START_NS) | (sent_at > facts.span.load_end)
     if is_outside.any():
         findings.doubt(f"{np.count_nonzero(is_outside)} sends began outside the load as the history marks it")
     _check_final_silence(facts, sent_at, findings)
@@ -236,12 +241,12 @@ def _check_send_times(facts: Facts, findings: Findings) -> None:
 def _check_final_silence(facts: Facts, sent_at: Int, findings: Findings) -> None:
     """Leave the check undecided if the producers stopped sending long before the load ended.
 
-    They may be silent for two operation timeouts plus the margin `SILENT_NS`. Planned pauses do not count.
+    They may be silent for two operation timeouts plus a margin. Planned pauses do not count.
     """
     meta = facts.history.meta
     are_sends_required = meta.gate_values().send_ok > 0  # the configured minimum of acknowledged sends
     silent_ns = facts.idle.non_idle_ns(begin=int(sent_at.max(initial=0)), end=facts.span.load_end)
-    allowed_ns = 2 * meta.operation_timeout_ns + SILENT_NS  # the load ends only when the last answer has come
+    allowed_ns = 2 * meta.operation_timeout_ns + SILENCE_MARGIN_NS  # the load ends only with the last answer
     if are_sends_required and len(sent_at) and silent_ns > allowed_ns:
         findings.doubt(f"nobody sent anything in the last {silent_ns / 1e9:.1f} s of the load")
 
@@ -258,7 +263,7 @@ def _count_failure_reasons(facts: Facts, findings: Findings) -> None:
             findings.details[f"send {TYPES[outcome]} causes"] = [[name, count] for name, count in by_frequency[:16]]
 
 
-def _deliveries(history: History) -> int:
+def _count_delivered_messages(history: History) -> int:
     """Count the distinct messages that readers and consumers got, apart from the final read (drain)."""
     entries = history.entries
     reads = history.reads
@@ -328,7 +333,7 @@ def _require_messages(facts: Facts, require: _ThresholdCheck) -> None:
         minimums.send_ok,
         message=f"only {total} sends were {history.meta.words.acknowledged}; {minimums.send_ok:g} are needed",
     )
-    delivered = _deliveries(history)
+    delivered = _count_delivered_messages(history)
     require(
         "deliveries", delivered, minimums.deliveries,
         message=f"only {delivered} messages were delivered to readers; {minimums.deliveries:g} are needed",

@@ -48,6 +48,7 @@ def check_invariants(facts: Facts) -> Record:
 
 
 def _fields(event: Event) -> dict[str, Any]:
+    """Return an event's JSON payload; {} if it is not an object."""
     return event.value if isinstance(event.value, dict) else {}
 
 

@@ -25,10 +25,10 @@ from checkers.verdict import Anomaly, Findings, Record, Severity
 NAME: Final = CheckCode.PROCESSES_HEALTHY
 TITLE: Final = "processes stay healthy"
 
-DEADLY: Final = (Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS, Effect.REMOVES_MEMBER, Effect.PROMOTES)
+EFFECTS_THAT_STOP_NODES: Final = (Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS, Effect.REMOVES_MEMBER, Effect.PROMOTES)
 """The effects of faults during which their targets may exit."""
 
-SEVERITIES: Final[Mapping[str, Severity]] = {
+LOG_PATTERN_SEVERITIES: Final[Mapping[str, Severity]] = {
     "violation": Severity.VIOLATION,
     "invalid": Severity.VIOLATION,
     "error": Severity.VIOLATION,
@@ -57,7 +57,7 @@ def _report_crash_damage(facts: Facts, start_failures: Sequence[FailedStart], fi
     damages = crash_outcomes(facts)
     excuse_by_start_event = _excuses_of_starts(facts, damages)
     for failure in start_failures:
-        findings.found(_failed_start(facts, failure, excuse=excuse_by_start_event.get(failure.index, "")))
+        findings.found(_failed_start_anomaly(facts, failure, excuse=excuse_by_start_event.get(failure.index, "")))
     for damage in damages:
         if damage.finding != FAILED_START:  # those were reported above
             findings.found(_vanished_metadata_anomaly(facts, damage))
@@ -78,6 +78,7 @@ def _accepted_excuses(
 
 
 def _fields(event: Event) -> dict[str, Any]:
+    """Return an event's JSON payload; {} if it is not an object."""
     return event.value if isinstance(event.value, dict) else {}
 
 
@@ -90,7 +91,7 @@ def _report_exits(facts: Facts, findings: Findings) -> list[FailedStart]:
     failed_start_by_process = {(failure.node, str(failure.pid)): failure for failure in failed_starts(facts.history)}
     for node, event in _unintended_exits(facts):
         process = (node, str(_fields(event).get("pid")))
-        has_disk_or_resource_fault = _is_explained(facts, node, event.time, effects=HARMS_MACHINE)
+        has_disk_or_resource_fault = _had_fault_at(facts, node, event.time, effects=HARMS_MACHINE)
         if has_disk_or_resource_fault or _fields(event).get("signal") == "SIGKILL":
             failed_start_by_process.pop(process, None)
         # `ending` is the exit code or signal. It is "" if the start only hung, so that the exit is a separate finding.
@@ -111,11 +112,11 @@ def _unintended_exits(facts: Facts) -> Iterator[tuple[str, Event]]:
 def _was_stopped_by_lab(facts: Facts, node: str, exit_event: Event) -> bool:
     """Tell whether the lab intended a node's exit.
 
-    The event's field "expected" decides. Without it, an exit is intended during a fault that stops the node (`DEADLY`).
+    The event's field "expected" decides. Without it, an exit is intended during a fault that stops the node.
     """
     expected = _fields(exit_event).get("expected")
     if expected is None:
-        return _is_explained(facts, node, exit_event.time, DEADLY)
+        return _had_fault_at(facts, node, exit_event.time, EFFECTS_THAT_STOP_NODES)
     return expected is True
 
 
@@ -128,15 +129,15 @@ def _exit_anomaly(facts: Facts, node: str, event: Event, has_machine_fault: bool
     return Anomaly(kind, severity, text, scope=node, ops=(event.index,), core=(event.index,))
 
 
-def _classify_exit(facts: Facts, node: str, event: Event, is_harmed: bool) -> tuple[str, Severity, str]:
+def _classify_exit(facts: Facts, node: str, event: Event, has_machine_fault: bool) -> tuple[str, Severity, str]:
     """Return the type of finding, the severity and the likely cause of an exit that the lab had not ordered.
-    `is_harmed` tells whether a fault was acting on the node's machine."""
+    `has_machine_fault` tells whether a fault was acting on the node's machine."""
     fields = _fields(event)
-    if node in facts.history.meta.supervised and (fault := _recent_fault(facts, event.time)):
+    if node in facts.history.meta.supervised and (fault := _recent_fault_title(facts, event.time)):
         return "supervised-exit", Severity.NOTE, f"during or shortly after {fault}; its supervisor starts it again"
-    if fields.get("code") in CLEAN_EXITS and (command := _recent_command(facts, event.time)):
+    if fields.get("code") in CLEAN_EXITS and (command := _recent_command_title(facts, event.time)):
         return "exit-after-command", Severity.NOTE, f"during or shortly after {command}"
-    if is_harmed:
+    if has_machine_fault:
         return "exit-of-a-hurt-node", Severity.NOTE, "which a fault of its machine may explain"
     cause = "and no fault explains it"
     if fields.get("signal") == "SIGKILL":
@@ -147,7 +148,7 @@ def _classify_exit(facts: Facts, node: str, event: Event, is_harmed: bool) -> tu
 def _log_line_anomaly(event: Event) -> Anomaly:
     """Return the finding for a line in a node's log that matches one of the watched patterns."""
     fields = _fields(event)
-    severity = SEVERITIES.get(str(fields.get("severity", "")).lower(), Severity.UNDECIDED)
+    severity = LOG_PATTERN_SEVERITIES.get(str(fields.get("severity", "")).lower(), Severity.UNDECIDED)
     line = str(fields.get("line", ""))[:300]
     text = f"{fields.get('node')} logged at {seconds_text(event.time)}: {line} (pattern {fields.get('pattern')!r})"
     return Anomaly(
@@ -183,7 +184,7 @@ def _vanished_metadata_anomaly(facts: Facts, outcome: CrashOutcome) -> Anomaly:
     )
 
 
-def _failed_start(facts: Facts, failure: FailedStart, excuse: str) -> Anomaly:
+def _failed_start_anomaly(facts: Facts, failure: FailedStart, excuse: str) -> Anomaly:
     """Return the finding about a node that did not start again. `excuse` is a sentence that justifies this, or
     empty."""
     severity = _failed_start_severity(facts, failure, is_excused=bool(excuse))
@@ -207,7 +208,7 @@ def _failed_start_severity(facts: Facts, failure: FailedStart, *, is_excused: bo
     return Severity.VIOLATION if has_exited and not supervisor_may_retry else Severity.UNDECIDED
 
 
-def _recent_fault(facts: Facts, time: int) -> str:
+def _recent_fault_title(facts: Facts, time: int) -> str:
     """Return the title and id of the last fault that acted at `time`, or had ended at most a grace period before; empty
     if there is none. A fault ends when its restarted nodes are ready."""
     grace_ns = round(facts.history.meta.progress.grace_s * 1e9)
@@ -229,13 +230,13 @@ def _recovered_at(fault: Window, node_starts: Sequence[tuple[str, int, int]]) ->
     return max([fault_end, *ready_times])
 
 
-def _recent_command(facts: Facts, time: int) -> str:
+def _recent_command_title(facts: Facts, time: int) -> str:
     """Return the title of the last operator's command that ran at `time` or shortly before; "" if there is none."""
     commands = (window for window in reversed(facts.windows) if window.is_command)
     return next((one.title for one in commands if one.inject_begin <= time <= one.inject_end + MAX_EFFECT_DELAY_NS), "")
 
 
-def _is_explained(facts: Facts, node: str, time: int, effects: tuple[Effect, ...]) -> bool:
+def _had_fault_at(facts: Facts, node: str, time: int, effects: tuple[Effect, ...]) -> bool:
     """Tell whether a proven fault with one of these effects was acting on a node at `time`, and so explains its exit.
 
     A permanent fault, such as a promotion, counts only during its injection: it explains no exit an hour later.

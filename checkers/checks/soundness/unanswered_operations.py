@@ -41,8 +41,10 @@ def inside_windows(facts: Facts, begin: Int, end: Int) -> Mask:
 
 
 def _restart_spans(facts: Facts) -> list[tuple[int, int]]:
-    """Return for each restart of a server, by the lab or by a supervisor after an exit, when it began and when the node
-    was listed in the routes again."""
+    """Return a span for each restart of a server, from its beginning until the node was in the routes again.
+
+    Both the lab's restarts and a supervisor's restarts after an exit count.
+    """
     meta = facts.history.meta
     starts = [(node, since, ready_at) for node, since, ready_at in restarts(facts) if node not in meta.clients]
     if meta.supervised:
@@ -53,10 +55,10 @@ def _restart_spans(facts: Facts) -> list[tuple[int, int]]:
 
 
 def unanswered_outside_faults(facts: Facts) -> tuple[Int, int]:
-    """Return the invocations that got no answer although no fault acted, and out of how many operations.
+    """Return the operations that got no answer outside all faults, as event indices, and how many were examined.
 
-    The result is for the set with the worst share: all operations, the sends, or the sends before the first fault. So
-    neither many reads nor many faults hide a broker that leaves sends unanswered.
+    Many successful reads could hide unanswered sends. So three sets are examined, and the one with the highest
+    unanswered share is reported: all operations, the sends, and the sends before the first fault.
     """
     invocation_events, outcome, _ = operations(facts.history)
     is_undisturbed, send_subsets = _undisturbed_operations(facts, invocation_events)
