@@ -9,7 +9,7 @@ from pathlib import Path, PurePath
 from typing import Final, NamedTuple
 
 FILES_KEPT: Final = 8
-FILES_READ: Final = 20_000
+MAX_SCANNED_FILES: Final = 20_000
 """Larger stores are searched only in part, so that the start of the node is not delayed."""
 
 
@@ -46,7 +46,7 @@ def _newest_files(store: Path) -> list[_File]:
 
 
 def _files_below(store: Path, folder: PurePath, *, is_deep: bool) -> Iterator[_File]:
-    """Yield the regular files among the first `FILES_READ` files of a folder in a node's store.
+    """Yield the regular files among the first `MAX_SCANNED_FILES` files of a folder in a node's store.
 
     ``is_deep`` includes subfolders. A folder that could lead out of the store yields nothing.
     """
@@ -56,7 +56,7 @@ def _files_below(store: Path, folder: PurePath, *, is_deep: bool) -> Iterator[_F
         return
     folders = islice(os.walk(store / folder), None if is_deep else 1)  # the first item is the folder itself
     paths = (Path(parent, name) for parent, _, names in folders for name in names)
-    for path in islice(paths, FILES_READ):
+    for path in islice(paths, MAX_SCANNED_FILES):
         with contextlib.suppress(OSError):
             status = path.lstat()
             if stat.S_ISREG(status.st_mode):

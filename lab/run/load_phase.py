@@ -70,12 +70,14 @@ def worker_specs(
 
 
 def acknowledged_sends(progress: Mapping[str, Progress]) -> int:
-    """Return how many sends were acknowledged, by the newest report of each worker. Answers that promise less than the
-    configured guarantee (weak) do not count."""
+    """Return the total of acknowledged sends in the workers' newest reports.
+
+    `weak` acknowledgements are left out, since they promise less than the configured guarantee.
+    """
     return sum(worker.ok - worker.weak for worker in progress.values())
 
 
-def _watches_positions(plan: Plan) -> bool:
+def _stops_at_reused_offset(plan: Plan) -> bool:
     """Return whether the run shall stop as soon as two messages are acknowledged at the same offset of a queue.
 
     An offset may rightly be used twice if an operator's command recreates the topic, or a transaction is not committed.
@@ -206,7 +208,7 @@ class LoadPhase:
         return with_flawed_levers(world, planted_bugs)
 
     def _with_clients(self, world: World) -> World:
-        """Return a copy of the faults' access to the cluster, through which they also watch and control the clients."""
+        """Return a copy of ``world``, the handles that faults act through, with handles for the clients added."""
         load = self.cluster.plan.load
         return dataclasses.replace(
             world,
@@ -251,7 +253,7 @@ class LoadPhase:
         self.limits = RecoveryLimits(
             self.cluster, now_ns=self.recording.journal.now, healed_ns=lambda: scheduler.healed_ns
         )
-        if _watches_positions(self.cluster.plan):
+        if _stops_at_reused_offset(self.cluster.plan):
             self._positions = PositionWatch(self._client_journals())
         self.pool.on_progress = self._handle_progress
         self.pool.on_trouble = self.stop  # without all clients of the plan the run cannot be judged
@@ -284,7 +286,7 @@ class LoadPhase:
             self.report_operator(replacement)
 
     def report_operator(self, done: str) -> None:
-        """Record and show what the lab has done in place of an operator."""
+        """Record and show an administrative action of the lab, such as the replacement of a node."""
         self.recording.record.note("replace", done)
         self.show.line(done)
 
@@ -347,7 +349,10 @@ class LoadPhase:
             self._show_progress()
 
     def _stop_at_violation(self) -> None:
-        """Stop the load if the run is certainly invalid, but only between two faults, so that none stays half done."""
+        """Stop the load once two messages were acknowledged at the same offset, which makes the run invalid.
+
+        While a fault is active (`open_specs`), the load goes on, so that the fault can finish.
+        """
         if self.certain_violation() and self.scheduler is not None and not self.scheduler.open_specs:
             self.stop()
 

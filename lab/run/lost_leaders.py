@@ -34,8 +34,10 @@ def _destroyed_members(cluster: RunningCluster, roles: Roles, group: Group) -> t
 
 
 def _lacks_quorum(claims: Claims, *, surviving: int, destroyed: int) -> bool:
-    """Return whether the system elects by majority, and too few nodes survive both to elect a leader and to store the
-    `copies` that a write needs. ``claims`` has the system's stated guarantees."""
+    """Return whether a majority-based group has lost its quorum, as with 1 surviving node of 3.
+
+    The survivors must be no majority, and also fewer than the replicas that a write needs (`claims.copies`).
+    """
     return claims.successor == "majority" and surviving <= destroyed and surviving < claims.copies
 
 

@@ -9,8 +9,8 @@ from lab.run.testcluster import TestCluster
 from lab.systems.interface.contract import View, Views
 from nemesis.world import LeverError, NodeState
 
-TOPIC_S: Final = 30.0
-POLL_S: Final = 0.005
+TOPIC_CREATION_TIMEOUT_S: Final = 30.0
+RETRY_PAUSE_S: Final = 0.005
 
 
 async def routed_leaders(cluster: TestCluster) -> tuple[list[View], list[str]]:
@@ -75,7 +75,7 @@ class Masters:
 
     async def create_topics(self, topics: Iterable[str], queues: int | None = None) -> None:
         """Create topics on every master, and wait until every name server knows them. Raises LeverError."""
-        deadline = self._cluster.clock.monotonic() + TOPIC_S
+        deadline = self._cluster.clock.monotonic() + TOPIC_CREATION_TIMEOUT_S
         queues = queues or self._cluster.plan.load.queues
         for topic in topics:
             await self._create_in_all_groups(topic, queues, deadline)
@@ -100,8 +100,11 @@ class Masters:
                 await self._pause_or_time_out(deadline, f"{namesrv} did not learn the route of {topic}")
 
     async def _create_topic(self, group: Group, topic: str, queues: int) -> str:
-        """Try once to create a topic through a group's leader, or through its first broker where no leader can be
-        expected. Return why that failed; empty on success."""
+        """Try once to create a topic in a replica group. Return why that failed; "" on success.
+
+        The request goes to the leader. In a leaderless system, or without the load's topic, it goes to the first
+        broker.
+        """
         system = self._cluster.system
         leaders = _serving_masters_of(self._cluster, group, await self._cluster.roles.ask_all())
         if leaders:
@@ -118,5 +121,5 @@ class Masters:
     async def _pause_or_time_out(self, deadline: float, complaint: str) -> None:
         """Pause before the next attempt. Raises LeverError with the ``complaint`` if the deadline has passed."""
         if self._cluster.clock.monotonic() >= deadline:
-            raise LeverError(f"{complaint} within {TOPIC_S:g} s")
-        await asyncio.sleep(POLL_S)
+            raise LeverError(f"{complaint} within {TOPIC_CREATION_TIMEOUT_S:g} s")
+        await asyncio.sleep(RETRY_PAUSE_S)

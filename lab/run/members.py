@@ -17,8 +17,8 @@ START_S: Final = 20.0  # time limit until a node that joins answers
 LEADER_S: Final = 10.0  # time limit until the group has a leader that accepts the call, elections included
 PAUSE_S: Final = 0.1
 LINGER_S: Final = 1.0  # between the removal of a node and its end
-TERMINATE_S: Final = 5.0
-ERRORS_SHOWN: Final = 3
+SHUTDOWN_GRACE_S: Final = 5.0
+MAX_ERRORS_SHOWN: Final = 3
 
 Call = Callable[[str, str], Awaitable[str]]
 """An admin call to the leader (first argument) about a node (second argument)."""
@@ -75,7 +75,8 @@ class _Request:
         raise HalfDoneError(str(self._last_error), [self._node], steps) from self._last_error
 
     def _late_confirmation(self, leader: View) -> str:
-        """Return a sentence if the leader's status shows the change although an attempt has failed; otherwise ""."""
+        """Return a confirmation text if an attempt has failed, but the leader's status shows the requested change
+        anyway. Otherwise return ""."""
         error_text = str(self._last_error)
         if error_text and self._is_done(leader, self._node):
             return f"{leader.node} reports that the change is made, after {error_text}"
@@ -89,7 +90,7 @@ class Members:
         self._cluster = cluster
         self._roles = roles
         self._guarantees = guarantees
-        self._calls = calls
+        self._admin_api = calls
         self._added: set[str] = set()  # spares that were made voters
         # Nodes whose removal was requested, successfully or not, and that were not added again.
         self._possibly_removed: set[str] = set()
@@ -102,7 +103,7 @@ class Members:
         broker_group = self._cluster.topology.group(group)
         nodes = [node for node in self._running_nodes(broker_group) if node not in self._roles.left]
         configurations = {}
-        for status in await self._views(broker_group, nodes):
+        for status in await self._ask_statuses(broker_group, nodes):
             if status.voters is not None:
                 voters = frozenset(status.voters)
                 learners = frozenset(status.learners)
@@ -125,8 +126,7 @@ class Members:
         return [node for node in (*group.nodes, *group.spares) if node in running]
 
     async def spare(self, group: str) -> str | None:
-        """Return the next node that was never started. Each node is returned only once, so that simultaneous callers
-        get different ones."""
+        """Reserve and return one of a replica group's spare nodes; None if none is left."""
         return self._roles.take_spare(self._cluster.topology.group(group))
 
     async def join(self, node: str) -> str:
@@ -140,7 +140,9 @@ class Members:
                 cluster.supervisor.declare(cluster.system.prepare(node))  # sets how the node is started
                 steps.append(await cluster.supervisor.start(node))
             await self._await_answer(node)
-            steps.append(await self._ask_leader(node, verb="add", call=self._calls.add_member, is_done=_is_voter))
+            steps.append(
+                await self._send_to_leader(node, verb="add", call=self._admin_api.add_member, is_done=_is_voter)
+            )
         self._tell_clients(node, is_member=True)
         self._added.add(node)
         self._possibly_removed.discard(node)
@@ -154,24 +156,24 @@ class Members:
         From now on, an acknowledgement promises only a majority of the remaining voters. With ``stop``, the node is
         terminated a moment later. ``by`` may name a node to ask before the leader.
         """
-        self._group(node)  # raises unless the node is a broker
+        self._group_of_broker(node)  # raises unless the node is a broker
         self._weaken_guarantees_without(node)
         with noting_steps(node) as steps:  # an error then tells which steps were done
             steps.append(await self._request_removal(node, ask_first=by))
             self._note_removal(node)
             if stop and self._cluster.supervisor.state(node) is NodeState.RUNNING:
                 await asyncio.sleep(LINGER_S)
-                steps.append(await self._cluster.supervisor.terminate(node, TERMINATE_S))
+                steps.append(await self._cluster.supervisor.terminate(node, SHUTDOWN_GRACE_S))
         return "; ".join(steps)
 
     async def _request_removal(self, node: str, *, ask_first: str) -> str:
         """Ask the node ``ask_first``, if any, and then the leader to remove a node. Return what was done."""
         # A removal may have several steps with an election between them, so it gets the time of a recovery.
         recover_s = self._cluster.system.declaration.recover_s
-        return await self._ask_leader(
+        return await self._send_to_leader(
             node,
             verb="remove",
-            call=self._calls.remove_member,
+            call=self._admin_api.remove_member,
             is_done=_is_removed,
             ask_first=ask_first,
             timeout_s=recover_s,
@@ -195,7 +197,7 @@ class Members:
 
     async def transfer(self, node: str) -> str:
         """Ask the present leader to transfer the leadership to this node. Raises LeverError."""
-        return await self._ask_leader(node, "hand over to", self._calls.hand_over, _is_leader)
+        return await self._send_to_leader(node, "hand over to", self._admin_api.hand_over, _is_leader)
 
     async def replace(self, lost: str, spare: str) -> Sequence[str]:
         """Remove a node whose disk is lost from its group, and add an empty node instead; return a description of each
@@ -220,13 +222,13 @@ class Members:
         remaining_voters = [node for node in voters if node not in self._possibly_removed]
         return max(1, len(remaining_voters))
 
-    def _group(self, node: str) -> Group:
+    def _group_of_broker(self, node: str) -> Group:
         group = self._cluster.topology.group_of(node)
         if group is None:
             raise LeverError(f"{node} is not a broker")
         return group
 
-    async def _ask_leader(
+    async def _send_to_leader(
         self, node: str, verb: str, call: Call, is_done: IsDone, *, ask_first: str = "", timeout_s: float = 0.0
     ) -> str:
         """Send the admin ``call`` about ``node`` to its group's leader until it succeeds; return what was done.
@@ -234,7 +236,7 @@ class Members:
         The node ``ask_first``, if any, is tried once before the leader. ``is_done`` recognizes a failed call that took
         effect. Raises LeverError after ``timeout_s`` or `LEADER_S`, whichever is longer.
         """
-        request = _Request(self._group(node), node, verb, call, is_done)
+        request = _Request(self._group_of_broker(node), node, verb, call, is_done)
         if ask_first:
             description = await request.send_to(ask_first)  # None if the call fails
             if description is not None:
@@ -249,21 +251,21 @@ class Members:
         """
         group = request.group
         while True:
-            description = await request.attempt(await self._leader(group))
+            description = await request.attempt(await self._ask_leader_status(group))
             if description is not None:
                 return description
             was_last_try = self._cluster.clock.monotonic() >= deadline or lost_leader(self._cluster, self._roles, group)
             await asyncio.sleep(PAUSE_S)  # also after the last attempt, which may still take effect
             if was_last_try:
-                return request.confirm_or_raise(await self._leader(group))
+                return request.confirm_or_raise(await self._ask_leader_status(group))
 
-    async def _leader(self, group: Group) -> View | None:
+    async def _ask_leader_status(self, group: Group) -> View | None:
         """Ask the running nodes of a group, and return the answer of the leader with the newest term."""
-        views = await self._views(group, self._running_nodes(group))
+        views = await self._ask_statuses(group, self._running_nodes(group))
         leaders = [view for view in views if view.leads]
         return max(leaders, key=lambda view: view.term or 0, default=None)
 
-    async def _views(self, group: Group, nodes: Sequence[str]) -> list[View]:
+    async def _ask_statuses(self, group: Group, nodes: Sequence[str]) -> list[View]:
         """Ask the nodes at the same time, and return the status in this group of each one that answers."""
         answers = await asyncio.gather(*map(self._roles.ask, nodes))
         return [views[group.name] for views in answers if views is not None]
@@ -282,7 +284,7 @@ class Members:
 def _unconfirmed_steps(request: str, calls: Sequence[_FailedCall], leader: View | None) -> list[str]:
     """Describe a request that never succeeded: who was asked, the first different errors, and the present members."""
     asked = ", ".join(dict.fromkeys(call.node for call in calls))
-    errors = list(dict.fromkeys(call.error for call in calls))[:ERRORS_SHOWN]
+    errors = list(dict.fromkeys(call.error for call in calls))[:MAX_ERRORS_SHOWN]
     steps = [f"asked {asked} to {request}, which failed and may have partly taken effect ({'; then '.join(errors)})"]
     if leader is not None and leader.voters:
         steps.append(f"{leader.node} now lists the members {', '.join(sorted(leader.voters))}")

@@ -22,7 +22,9 @@ from lab.run.testcluster import TestCluster
 from lab.settings.restart_hazards import possible_hazards
 from lab.settings.sentences import shadowed_sentences, shown_settings
 
-LINUX_TCP: Final = "Downtimes include the back-off of Linux's own TCP, which may be as long as the cut before it."
+TCP_BACK_OFF_WARNING: Final = (
+    "Downtimes include the back-off of Linux's own TCP, which may be as long as the cut before it."
+)
 
 _Fields = Iterator[tuple[str, Any]]
 """Keys and values of the meta event, in the order in which they are recorded."""
@@ -66,7 +68,7 @@ def _plan_caveats(cluster: TestCluster, claims: Claims) -> Iterator[str]:
     """Yield warnings for the report: about Linux's slow TCP back-off, overridden settings, and long transactions."""
     has_default_tcp_timers = cluster.plan.cluster.tcp != FAST_HEAL
     if has_default_tcp_timers:
-        yield LINUX_TCP
+        yield TCP_BACK_OFF_WARNING
     yield from shadowed_sentences(cluster.settings)
     open_s = cluster.plan.load.transaction_time.s
     has_half_messages = claims.transactions == "checked-back"  # RocketMQ's kind of transactions
@@ -139,9 +141,10 @@ def _experiment_fields(plan: Plan, seed: int) -> _Fields:
 
 
 def _judging_fields(plan: Plan, description: Mapping[str, Any]) -> _Fields:
-    """Yield the fields that tell how to judge a run: the minimum activity for a verdict (gates), the required checks
-    and the waived checks. Each merges the system's ``description``, the workload and the plan, whose gates take
-    precedence."""
+    """Yield the history header's fields for the verdict: minimum activity (`gates`), required and waived checks.
+
+    They come from the system's ``description``, the workload and the plan. The plan's gates override the others.
+    """
     workload = plan.load.declared
     yield "gates", {**description["gates"], **workload.gates, **_plan_gates(plan)}
     added_checks = plan.judge.add
@@ -170,7 +173,7 @@ def _traits(cluster: TestCluster) -> Traits:
 
 
 def bounds(plan: Plan) -> dict[str, float]:
-    """Return the plan's limits for the judgement; whole numbers are written as integers in a history."""
+    """Return the plan's thresholds for the verdict, with whole floats as integers (5.0 becomes 5)."""
     return {key: int(value) if value == int(value) else value for key, value in plan.judge.bounds.items()}
 
 

@@ -23,12 +23,12 @@ from lab.run.alert_webhook import alerts_in, message_in, serve_posts
 RecordEvent = Callable[[str, object], None]
 CHECK_TIMEOUT_S: Final = 60.0
 """The time limit for one run of a check command; after it the command is killed."""
-STOP_S: Final = 3.0
-TEXT_MAX: Final = 500
-NOT_FOUND: Final = (126, 127)
+STOP_GRACE_S: Final = 3.0
+MAX_TEXT_CHARS: Final = 500
+CANNOT_RUN_EXIT_CODES: Final = (126, 127)
 """Exit codes of a shell for a command that does not exist or cannot be executed."""
-CHECK: Final = "check"
-UNHEARD: Final = "monitor-unheard"
+CHECK_ALERT_NAME: Final = "check"
+IGNORED_OUTPUT_EVENT: Final = "monitor-unheard"
 """The event for output that may have been meant as an alert, and does not count as one."""
 _DIGITS: Final = re.compile(r"\d+")
 
@@ -75,10 +75,10 @@ class MonitoringProcess:
         """Listen for posted alerts on the monitoring's host, and also at the plan's address if it names one."""
         with self._hosts.run_inside(self._host):
             webhook = socket.create_server(("127.0.0.1", 0))
-        await self._listen(webhook)
+        await self._serve_webhook(webhook)
         self._webhook_url = f"http://127.0.0.1:{webhook.getsockname()[1]}/"
         if self._monitor.webhook:
-            await self._listen(_listening_socket(self._monitor.webhook))
+            await self._serve_webhook(_listening_socket(self._monitor.webhook))
 
     async def _start_lasting_monitor(self) -> None:
         """Start a monitor that keeps running, and follow its output. For `lab monitor`, wait for its first line."""
@@ -101,7 +101,8 @@ class MonitoringProcess:
         for server in self._servers:
             server.close()
 
-    async def _listen(self, sock: socket.socket) -> None:
+    async def _serve_webhook(self, sock: socket.socket) -> None:
+        """Start an HTTP server on this socket that receives the monitoring's alerts."""
         self._servers.append(await serve_posts(sock, self._handle_post))
 
     def _handle_post(self, body: bytes) -> None:
@@ -118,7 +119,7 @@ class MonitoringProcess:
             return
         if self._is_periodic_check:
             self._posted_messages.append(message)  # keeps the alert firing even if the command exits with 0
-            self._record_alert(name=CHECK, firing=True, text=message, identity=CHECK)
+            self._record_alert(name=CHECK_ALERT_NAME, firing=True, text=message, identity=CHECK_ALERT_NAME)
         else:
             self._report_ignored_output(
                 f"a post does not say whether an alert begins or ends, and was left out: {message}"
@@ -135,7 +136,7 @@ class MonitoringProcess:
         """Record, once in a run, that the monitoring has produced output that was not counted as an alert."""
         if not self._has_warned_of_ignored_output:
             self._has_warned_of_ignored_output = True
-            self._record_event(UNHEARD, text[:TEXT_MAX])
+            self._record_event(IGNORED_OUTPUT_EVENT, text[:MAX_TEXT_CHARS])
 
     def _record_alert(self, name: str, firing: bool, text: str, identity: str) -> None:
         """Record the beginning or the end of one alert; a repeated message is ignored."""
@@ -147,7 +148,7 @@ class MonitoringProcess:
         else:
             self._firing_alert_ids.discard(identity)
         state = "firing" if firing else "resolved"
-        self._record_event("alert", {"name": name, "state": state, "text": text[:TEXT_MAX], "id": identity})
+        self._record_event("alert", {"name": name, "state": state, "text": text[:MAX_TEXT_CHARS], "id": identity})
 
     def _argv(self) -> list[str]:
         """Return the command line of the monitoring: the user's shell command, or `lab monitor`."""
@@ -198,6 +199,7 @@ class MonitoringProcess:
             self._record_alerts_in(line)
 
     async def _report_exit(self, process: asyncio.subprocess.Process) -> None:
+        """Wait until the monitoring command exits, and record that as a failure, since it should keep running."""
         code = await process.wait()
         self._record_event("monitor-failed", f"the monitoring command ended by itself with exit code {code}")
 
@@ -225,9 +227,9 @@ class MonitoringProcess:
             )
             return
         text = output.decode(errors="replace").strip()
-        if process.returncode in NOT_FOUND:
+        if process.returncode in CANNOT_RUN_EXIT_CODES:
             raise SetupError(
-                f"--monitor {without_tokens(shlex.quote(self._monitor.command))} cannot be run: {text[:TEXT_MAX]}"
+                f"--monitor {without_tokens(shlex.quote(self._monitor.command))} cannot be run: {text[:MAX_TEXT_CHARS]}"
             )
         self._record_check_result(text, process.returncode)
 
@@ -243,7 +245,7 @@ class MonitoringProcess:
         alarms = self._posted_messages + alarm_lines
         is_firing = bool(alarms) or exit_code != 0
         description = "\n".join(alarms) or output or f"exit code {exit_code}"
-        self._record_alert(name=CHECK, firing=is_firing, text=description, identity=CHECK)
+        self._record_alert(name=CHECK_ALERT_NAME, firing=is_firing, text=description, identity=CHECK_ALERT_NAME)
         unusual = self._first_unusual_line(lines)
         if unusual is not None and not is_firing and not alarm_keyword:
             self._report_ignored_output(
@@ -278,7 +280,7 @@ def _listening_socket(address: str) -> socket.socket:
 
 
 async def _end_process_group(process: asyncio.subprocess.Process) -> None:
-    """End a command and all processes that it started: with SIGTERM, and with SIGKILL if it outlasts `STOP_S`."""
+    """End a command and all processes that it started: with SIGTERM, and with SIGKILL if it outlasts `STOP_GRACE_S`."""
     has_exited = process.returncode is not None
     is_pid_reused = has_exited and start_ticks(process.pid) is not None  # another process has that pid now
     if is_pid_reused:
@@ -287,6 +289,6 @@ async def _end_process_group(process: asyncio.subprocess.Process) -> None:
         with contextlib.suppress(ProcessLookupError):
             os.killpg(process.pid, number)
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(STOP_S):
+            async with asyncio.timeout(STOP_GRACE_S):
                 await process.wait()
                 return

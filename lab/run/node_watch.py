@@ -15,12 +15,12 @@ from nemesis.log_pattern import LogPattern
 from nemesis.world import Election, Lag, Sighting
 
 LOG_POLL_S: Final = 0.002
-CLOSE_POLL_S: Final = 0.02  # of a node that is behind: its catch-up may be over in a tenth of a second
+LAGGING_NODE_POLL_S: Final = 0.02  # of a node that is behind: its catch-up may be over in a tenth of a second
 ELECTION_POLL_S: Final = 0.05
 POLL_S: Final = 0.25
 USUAL_LOG_FILES: Final = ("stderr", "*.log", "log/*", "logs/*")
 """Where in its folder a node logs, unless its system declares that. The first file has its standard output, too."""
-SHOWN_MOST: Final = 300  # characters of a log line in a fault's record
+MAX_LOG_LINE_CHARS: Final = 300  # characters of a log line in a fault's record
 
 Found = TypeVar("Found")
 
@@ -96,7 +96,7 @@ class NodeWatch:
         return await self._poll_until_found(
             self._brokers(),
             find=lambda _node, _status: self._first_lagging(watched, lag, since_s),
-            pause_s=lambda node: CLOSE_POLL_S if node in watched and self._is_behind(node) else POLL_S,
+            pause_s=lambda node: LAGGING_NODE_POLL_S if node in watched and self._is_behind(node) else POLL_S,
         )
 
     def _first_lagging(self, nodes: Sequence[str], kind: Lag, since_s: float) -> Sighting | None:
@@ -122,7 +122,7 @@ class NodeWatch:
                     for line in tail.fresh():
                         if pattern.matches(line):
                             text = readable_line(line.decode(errors="replace").strip())
-                            return Sighting(node, text[:SHOWN_MOST])
+                            return Sighting(node, text[:MAX_LOG_LINE_CHARS])
                 await asyncio.sleep(LOG_POLL_S)
         finally:
             for tail in tails.values():

@@ -35,7 +35,9 @@ class Observers:
             return
         (host,) = cluster.topology.monitors
         name_servers = ";".join(name_server_addresses(cluster))
-        self._monitoring = MonitoringProcess(cluster.plan.monitor, cluster.hosts, host, name_servers, self._report)
+        self._monitoring = MonitoringProcess(
+            cluster.plan.monitor, cluster.hosts, host, name_servers, self._report_monitoring_event
+        )
         cluster.at_close.append(self._monitoring.stop)
         await self._monitoring.start()
 
@@ -53,7 +55,7 @@ class Observers:
         if self._monitoring is not None:
             await self._monitoring.stop()
 
-    def _report(self, event_name: str, value: object) -> None:
+    def _report_monitoring_event(self, event_name: str, value: object) -> None:
         """Record an event of the monitoring, and show its alerts and failures."""
         self._record.note(event_name, value)
         if event_name == "alert" and isinstance(value, dict):

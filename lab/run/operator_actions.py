@@ -23,7 +23,7 @@ class Operator:
         self._guarantees = guarantees
         self._members = members
         self._promotion = cluster.system.abilities.promotion  # None unless an operator chooses the leaders
-        self._replacements: dict[str, str] = {}  # destroyed node: the spare that replaces it
+        self._spare_by_destroyed_node: dict[str, str] = {}  # destroyed node: the spare that replaces it
         self.unreplaced: dict[str, str] = {}  # destroyed nodes that could not be replaced yet, with the reason
         self._replacing = asyncio.Lock()  # faults may overlap, and each destroyed node must be replaced only once
 
@@ -62,7 +62,7 @@ class Operator:
         spare = self._spare_for(node, restarting_fault_ids)
         if spare is None:
             return ()
-        self._replacements[node] = spare
+        self._spare_by_destroyed_node[node] = spare
         try:
             steps = await self._start_replacement(node, spare)
         except LeverError as error:
@@ -83,12 +83,12 @@ class Operator:
         will_return = self._cluster.supervisor.destroyed_by(node) in restarting_faults
         if will_return or not self._can_take_spare(group):
             return None
-        return self._replacements.get(node) or self._roles.take_spare(group)
+        return self._spare_by_destroyed_node.get(node) or self._roles.take_spare(group)
 
     def _is_replaced(self, node: str) -> bool:
         """Return whether a spare was chosen for a destroyed node, and the replacement has not failed."""
         has_failed = node in self.unreplaced
-        return node in self._replacements and not has_failed
+        return node in self._spare_by_destroyed_node and not has_failed
 
     def _can_take_spare(self, group: Group) -> bool:
         """Return whether a spare node can join a replica group.

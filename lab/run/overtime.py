@@ -14,7 +14,7 @@ from nemesis.catalogue import effects_of
 from nemesis.effects import Effect
 from nemesis.fault import Record
 
-AFTER_RESTART_S: Final = 20.0
+MIN_RECOVERY_WAIT_S: Final = 20.0
 LONGEST_S: Final = 90.0
 POLL_S: Final = 0.25
 COUNT_LAG_S: Final = 0.5
@@ -22,12 +22,14 @@ COUNT_LAG_S: Final = 0.5
 
 
 def needed_sends(gates: Mapping[str, float], name: str, groups: int) -> int:
-    """Return how many acknowledgements to wait for in all, so that each of the ``groups`` reaches the minimum
-    ``gates[name]`` that a verdict needs. The number is doubled, since groups get unequal shares of the load."""
-    return int(2 * _gate(gates, name) * groups)
+    """Return how many acknowledged sends the whole cluster needs so that the run can be judged.
+
+    ``gates[name]`` is the minimum for each replica group. It is doubled, since groups get unequal shares of the load.
+    """
+    return int(2 * _minimum_for_verdict(gates, name) * groups)
 
 
-def _gate(gates: Mapping[str, float], name: str) -> float:
+def _minimum_for_verdict(gates: Mapping[str, float], name: str) -> float:
     """Return the minimum activity (gate) with this name that a verdict needs: the run's own value, or the default."""
     from checkers.history.meta import Gates  # imported late, since it loads numpy
 
@@ -72,8 +74,8 @@ class Overtime:
             self._reset_send_baseline()
 
     def _renew_deadline(self) -> None:
-        """Allow the system's time for a recovery from now on, but between `AFTER_RESTART_S` and `LONGEST_S`."""
-        allowed_s = min(max(AFTER_RESTART_S, self._recover_s or 0.0), LONGEST_S)
+        """Set the deadline to now plus the system's recovery time, clamped to a minimum and a maximum."""
+        allowed_s = min(max(MIN_RECOVERY_WAIT_S, self._recover_s or 0.0), LONGEST_S)
         self._deadline_ns = self._now_ns() + int(allowed_s * 1e9)
 
     def _reset_send_baseline(self) -> None:
@@ -92,7 +94,7 @@ class Overtime:
         needed_since_restart = needed_sends(gates, "recovered_send_ok", groups)
         if needed_since_restart:
             await self._add_late_reports_to_baseline(clock)
-        needed_in_all = _gate(gates, "send_ok")
+        needed_in_all = _minimum_for_verdict(gates, "send_ok")
         goal = max(needed_in_all, self._send_baseline + needed_since_restart)
         await self._await_acknowledgements(goal, clock, status_line=waits or Waits())
 

@@ -144,7 +144,10 @@ class Run:
             self.show.close()
 
     def store_phases(self) -> None:
-        """Write phases.json, when the run is judged. A simulated run has none, since it depends only on its plan."""
+        """Record the end of the last phase, judging, and write the duration and CPU use of all phases to phases.json.
+
+        A simulated run measures no phases, and writes nothing.
+        """
         if self._phase_meter is not None:
             self._phase_meter.end(Phase.JUDGING)
             with contextlib.suppress(OSError):  # no verdict depends on it

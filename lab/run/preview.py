@@ -23,13 +23,13 @@ from lab.run.foreign_programs import render_foreign_programs
 from lab.systems import product_of
 from nemesis.catalogue import parse
 
-RECORD_BYTES: Final = 250
+STORE_OVERHEAD_BYTES: Final = 250
 """What a replica stores for a message beside its body: header, properties, indexes, and its line in the dump."""
-JOURNAL_BYTES: Final = 1400
+JOURNAL_BYTES_PER_MESSAGE: Final = 1400
 """The events of one message: its send, its delivery, and the two readings at the end."""
 SAMPLE_BYTES_PER_S: Final = 4000
 """The lab's samples of one node."""
-COMPRESSION: Final = 8
+JOURNAL_COMPRESSION_RATIO: Final = 8
 
 
 def checked_preview(tables: Mapping[str, Any], source: Source, *, as_json: bool = False) -> str:
@@ -129,9 +129,9 @@ def room_mb(plan: Plan) -> tuple[int, int]:
     messages = plan.load.rate * seconds
     replicas = max(len(group.nodes) for group in topology.groups)
     nodes = len(topology.brokers) + len(topology.namesrvs) + sum(map(len, topology.others.values()))
-    store_bytes = messages * replicas * (plan.load.message_bytes + RECORD_BYTES)
-    journal_bytes = messages * JOURNAL_BYTES + nodes * seconds * SAMPLE_BYTES_PER_S
-    kept_bytes = store_bytes + journal_bytes / COMPRESSION
+    store_bytes = messages * replicas * (plan.load.message_bytes + STORE_OVERHEAD_BYTES)
+    journal_bytes = messages * JOURNAL_BYTES_PER_MESSAGE + nodes * seconds * SAMPLE_BYTES_PER_S
+    kept_bytes = store_bytes + journal_bytes / JOURNAL_COMPRESSION_RATIO
     return math.ceil((kept_bytes + journal_bytes) / 1e6), math.ceil(kept_bytes / 1e6)
 
 
@@ -191,7 +191,7 @@ def _render_schedule(plan: Plan, faults: tuple[FaultPlan, ...]) -> Iterator[str]
     for fault in faults:
         yield _render_fault(fault, permanent_ids)
     yield from _render_unscheduled_faults(plan)
-    yield f"{_seconds(plan.time_limit.ns):>8}           load ends; then healing, reading back, and judging"
+    yield f"{_seconds_text(plan.time_limit.ns):>8}           load ends; then healing, reading back, and judging"
     yield from _render_warnings_for_other_seeds(plan)
 
 
@@ -220,18 +220,18 @@ def _render_fault(fault: FaultPlan, permanent_ids: set[str]) -> str:
     elif fault.heal_ns is None:
         end = "to the end"
     else:
-        end = f"to {_seconds(fault.heal_ns)}"
-    waits = _render_wait(fault, permanent_ids) + _render_service_waits(fault)
-    return f"{_seconds(fault.at_ns):>8} {end:<9} {masked_text(fault.spec)} ({fault.id}){waits}"
+        end = f"to {_seconds_text(fault.heal_ns)}"
+    waits = _render_dependency(fault, permanent_ids) + _render_service_waits(fault)
+    return f"{_seconds_text(fault.at_ns):>8} {end:<9} {masked_text(fault.spec)} ({fault.id}){waits}"
 
 
-def _render_wait(fault: FaultPlan, permanent_ids: set[str]) -> str:
+def _render_dependency(fault: FaultPlan, permanent_ids: set[str]) -> str:
     """Return a clause such as ", at the earliest: 2s after f1 is healed"; empty if the fault waits for no other."""
     if not fault.after and not fault.during:
         return ""
     ending = "is done" if fault.after in permanent_ids else "is healed"
     event = f"{fault.after} {ending}" if fault.after else f"{fault.during} has begun"
-    return f", at the earliest: {_seconds(fault.delay_ns)} after {event}"
+    return f", at the earliest: {_seconds_text(fault.delay_ns)} after {event}"
 
 
 def _render_service_waits(fault: FaultPlan) -> str:
@@ -240,7 +240,7 @@ def _render_service_waits(fault: FaultPlan) -> str:
     if fault.await_recovery:
         clauses += ", waits for the recovery"
     if fault.await_service_ns is not None:
-        clauses += f", waits up to {_seconds(fault.await_service_ns)} for service"
+        clauses += f", waits up to {_seconds_text(fault.await_service_ns)} for service"
     if fault.outlasts:
         clauses += f", outlasts {', '.join(fault.outlasts)}"
     if fault.until:
@@ -248,5 +248,6 @@ def _render_service_waits(fault: FaultPlan) -> str:
     return clauses
 
 
-def _seconds(ns: int) -> str:
+def _seconds_text(ns: int) -> str:
+    """Format nanoseconds as seconds without trailing zeros, such as "1.5s"."""
     return f"{ns / 1e9:.2f}".rstrip("0").rstrip(".") + "s"

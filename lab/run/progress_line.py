@@ -11,7 +11,7 @@ from lab.workers.messages import Progress
 from lab.workload_catalogue.declaration import Workload
 from lab.workload_catalogue.shipped.queue import WORKLOAD as QUEUE
 
-OVER_NS: Final = 2_000_000_000  # the rate is the mean over this time, so that it does not jump
+RATE_WINDOW_NS: Final = 2_000_000_000  # the rate is the mean over this time, so that it does not jump
 
 
 class _Sample(NamedTuple):
@@ -82,6 +82,7 @@ class ProgressLine:
         return f"{joined(leaders)} {plural if len(leaders) > 1 else singular}"
 
     def _remaining_text(self, remaining_ns: int) -> str:
+        """Return the status line's countdown, such as "12 s left"; after the time limit, whether the load goes on."""
         if remaining_ns > 0:
             return f"{remaining_ns / 1e9:.0f} s left"
         return "load goes on until all steps are over and the cluster serves" if self.is_overtime else "load has ended"
@@ -91,8 +92,8 @@ class ProgressLine:
         if now_ns < self._rate_samples[-1].at_ns:  # the clock restarts once the stores are prefilled
             self._rate_samples.clear()
         self._rate_samples.append(_Sample(now_ns, ended))
-        # Keep just enough samples to span the window's length, `OVER_NS`.
-        while len(self._rate_samples) > 2 and now_ns - self._rate_samples[1].at_ns >= OVER_NS:
+        # Keep just enough samples to span the window.
+        while len(self._rate_samples) > 2 and now_ns - self._rate_samples[1].at_ns >= RATE_WINDOW_NS:
             self._rate_samples.popleft()
         oldest = self._rate_samples[0]
         return (ended - oldest.ended) * 1e9 / max(now_ns - oldest.at_ns, 1)

@@ -37,7 +37,7 @@ def reasons_not_ready(
         return (*reasons, _render_leaders(leaders, words))
     (leader,) = leaders
     for status in statuses:
-        reasons += _differences(status, leader, members, words)
+        reasons += _differences_from_leader(status, leader, members, words)
     reasons += _unconfirmed_followers(leader, len(statuses) - 1, words)
     reasons += _wrong_routes(group, leader, routed, words)
     return tuple(reasons)
@@ -134,7 +134,7 @@ def _disagreements_about_leader(view: View, leader: View, words: Words) -> list[
     return differences
 
 
-def _differences(view: View, leader: View, members: Sequence[str], words: Words) -> list[str]:
+def _differences_from_leader(view: View, leader: View, members: Sequence[str], words: Words) -> list[str]:
     """Describe how a replica's status (``view``) differs from its leader's in term, log end, commit position and
     members. A field is None if the node does not report it."""
     differences = _disagreements_about_leader(view, leader, words)

@@ -10,11 +10,11 @@ from lab.run.testcluster import TestCluster
 from lab.workers.messages import Progress
 from nemesis.world import NodeState
 
-MARGIN_S: Final = 10.0
+TIMER_MARGIN_S: Final = 10.0
 """The time beyond a system's longest timer in which a group must show that it serves."""
-JOINING_SHARE: Final = 1 / 3
+REJOIN_SHARE_OF_RECOVERY: Final = 1 / 3
 """Nodes that answer after a restart get this share of their time for a recovery to form their groups again."""
-LONE_NODE_S: Final = 5.0
+MISSING_TOPIC_TIMEOUT_S: Final = 5.0
 """How long the only node of a cluster may deny its topic after a crash, since no other one can give that back."""
 
 
@@ -46,14 +46,14 @@ class RecoveryLimits:
         self._missing_topic: _MissingTopic | None = None  # set while a cluster's only node lacks the topic
         self._starts_before_load = {node: len(starts) for node, starts in cluster.supervisor.starts.items()}
         claims = cluster.system.claims({group.name: group.nodes for group in cluster.topology.groups})
-        self._longest_timer_s = max(claims.recovery_s, claims.election_s, claims.lag_s) + MARGIN_S
+        self._longest_timer_s = max(claims.recovery_s, claims.election_s, claims.lag_s) + TIMER_MARGIN_S
         self._needs_majority = claims.successor == "majority"  # to elect a new leader
 
     @property
     def joining_s(self) -> float:
         """The seconds that replica groups get to form again once all nodes answer after a restart: the system's longest
         timer, or a share of its time for a recovery if that is more."""
-        return max(self._longest_timer_s, JOINING_SHARE * self._cluster.system.declaration.recover_s)
+        return max(self._longest_timer_s, REJOIN_SHARE_OF_RECOVERY * self._cluster.system.declaration.recover_s)
 
     def note_progress(self, progress: Iterable[Progress], *, is_idle: bool) -> None:
         """Update when each replica group last acknowledged a send, from the newest report of each client worker.
@@ -78,19 +78,19 @@ class RecoveryLimits:
         """Return how many seconds a group still has to recover; negative if its time is over.
 
         The later of two limits applies: one counts from its last acknowledgement or healing, the other from the last
-        start of a node. A single node that has lost its topic gets only `LONE_NODE_S`.
+        start of a node. A single node that has lost its topic gets only `MISSING_TOPIC_TIMEOUT_S`.
         """
         cluster = self._cluster
         topic_missing_s = self._single_node_without_topic_s()
         if topic_missing_s is not None:
-            return LONE_NODE_S - topic_missing_s
+            return MISSING_TOPIC_TIMEOUT_S - topic_missing_s
         allowed_silence_s = max(cluster.plan.drain.recover_within.s, self._longest_timer_s)
         allowed_after_start_s = max(cluster.system.declaration.recover_s, self._longest_timer_s)
         return max(allowed_silence_s - self._silent_s(group), allowed_after_start_s - self._since_start_s())
 
     def has_outlasted_timers(self, group: str) -> bool:
-        """Return whether a replica group has been waited for longer than the system's longest timer, plus a margin, so
-        that no timeout explains its silence."""
+        """Return whether the lab has waited for a replica group for longer than any of the system's own timeouts, such
+        as that of an election."""
         return self.waited_s(group) >= self._longest_timer_s
 
     def is_any_overdue(self) -> bool:
@@ -101,17 +101,19 @@ class RecoveryLimits:
     def is_beyond_recovery(self) -> bool:
         """Return whether crashes have left no group that could serve again without an operator.
 
-        Either the cluster's only node has lacked its topic for `LONE_NODE_S`, or too many nodes have failed to start.
+        Either the cluster's only node has lacked its topic for too long, or too many nodes have failed to start.
         """
         missing_s = self._single_node_without_topic_s()
         if missing_s is not None:
-            return missing_s >= LONE_NODE_S
+            return missing_s >= MISSING_TOPIC_TIMEOUT_S
         failed = self._cluster.restarts.failed_after_crash()
         return bool(failed) and not any(self._can_serve(group, failed) for group in self._cluster.roles.used_groups())
 
     def _can_serve(self, group: Group, failed: set[str]) -> bool:
-        """Return whether a group has enough members without the ``failed`` ones: a majority if it needs one, or else
-        any."""
+        """Return whether a replica group can serve without its ``failed`` members.
+
+        A system that elects by majority needs more than half of the members. Other systems need one.
+        """
         members = self._cluster.members(group)
         others = set(members) - failed
         return 2 * len(others) > len(members) if self._needs_majority else bool(others)

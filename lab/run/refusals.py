@@ -12,8 +12,8 @@ from lab.cluster.privileges.permissions import open_below, regular_files
 from lab.errors import SetupError
 
 POLL_S: Final = 0.5
-READ_MOST: Final = 1 << 20  # bytes at the end of each node's output
-LINE_CHARS: Final = 240
+MAX_TAIL_BYTES: Final = 1 << 20  # bytes at the end of each node's output
+MAX_QUOTED_CHARS: Final = 240
 
 
 def refusal_in(nodes: Path, patterns: Sequence[str]) -> str:
@@ -25,17 +25,17 @@ def refusal_in(nodes: Path, patterns: Sequence[str]) -> str:
     for pattern in patterns:
         for node, output in outputs.items():
             if found := re.search(f"(?:{pattern}).*", output):
-                return f"{node} logged “{found[0].strip()[:LINE_CHARS]}”"
+                return f"{node} logged “{found[0].strip()[:MAX_QUOTED_CHARS]}”"
     return ""
 
 
 def _output_tails(nodes_folder: Path) -> dict[str, str]:
-    """Return the last `READ_MOST` bytes of each node's output, by node."""
+    """Return the last `MAX_TAIL_BYTES` bytes of each node's output, by node."""
     outputs = {}
     for path in sorted(regular_files(nodes_folder, "*/stderr")):
         with contextlib.suppress(OSError), open_below(nodes_folder, path, os.O_RDONLY) as file:
-            file.seek(max(0, path.stat().st_size - READ_MOST))
-            outputs[path.parent.name] = file.read(READ_MOST).decode(errors="replace")
+            file.seek(max(0, path.stat().st_size - MAX_TAIL_BYTES))
+            outputs[path.parent.name] = file.read(MAX_TAIL_BYTES).decode(errors="replace")
     return outputs
 
 

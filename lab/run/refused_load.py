@@ -9,11 +9,11 @@ from lab.errors import SendsRefusedError
 from lab.workers.messages import Progress
 from lab.workloads.load_clock import LoadClock
 
-PATIENCE_S: Final = 5.0
+GIVE_UP_AFTER_S: Final = 5.0
 """A healthy cluster may refuse its first sends, for example until a new leader has found its followers."""
-MARGIN_S: Final = 1.0  # workers report a few times a second
+REPORT_DELAY_S: Final = 1.0  # workers report a few times a second
 POLL_S: Final = 0.1
-LEAST_REFUSALS: Final = 3
+MIN_REFUSALS: Final = 3
 
 
 class RefusalWatch:
@@ -32,7 +32,7 @@ class RefusalWatch:
     def error(self) -> SendsRefusedError | None:
         """Update the count of refused sends after a worker's report, and return an error if the run should give up.
 
-        It gives up once every send has been refused for `PATIENCE_S`, with at least `LEAST_REFUSALS` refusals.
+        It gives up once every send has been refused for `GIVE_UP_AFTER_S`, with at least `MIN_REFUSALS` refusals.
         """
         refused = self._count_if_all_refused()
         if refused <= self._refused_at_last_report:  # no new refusal, or (0) not all sends were refused
@@ -41,7 +41,7 @@ class RefusalWatch:
         if self._first_refusal_s is None:
             self._first_refusal_s = self._now_s()
         refusing_s = self._now_s() - self._first_refusal_s
-        if refusing_s < PATIENCE_S or refused < LEAST_REFUSALS:
+        if refusing_s < GIVE_UP_AFTER_S or refused < MIN_REFUSALS:
             return None
         most_refused_worker = max(self._workers(), key=lambda worker: worker.refusals.count)
         answer = most_refused_worker.refusals.last_answer
@@ -51,7 +51,7 @@ class RefusalWatch:
         )
 
     async def hold_fault(self, clock: LoadClock) -> bool:
-        """Delay a fault while it is unclear whether the cluster will keep refusing all sends, which would end the run.
+        """Delay a fault while the cluster has refused every send so far, since the run may soon be aborted for that.
 
         Return False if the load is stopped meanwhile.
         """
@@ -62,7 +62,10 @@ class RefusalWatch:
 
     def _is_undecided(self) -> bool:
         """Return whether all sends so far were refused, and it is too early to tell whether that will last."""
-        is_recent = self._first_refusal_s is not None and self._now_s() - self._first_refusal_s < PATIENCE_S + MARGIN_S
+        is_recent = (
+            self._first_refusal_s is not None
+            and self._now_s() - self._first_refusal_s < GIVE_UP_AFTER_S + REPORT_DELAY_S
+        )
         return is_recent and self._count_if_all_refused() > 0
 
     def _count_if_all_refused(self) -> int:

@@ -16,7 +16,7 @@ from lab.run.running_cluster import RunningCluster
 from nemesis.world import LeverError, NodeState
 
 POLL_S: Final = 0.02
-OUTPUT_LINES: Final = 8
+MAX_OUTPUT_LINES: Final = 8
 
 
 class NodeRepairs:
@@ -59,9 +59,11 @@ class NodeRepairs:
         spec = self._cluster.supervisor.spec(node)
         if not await self._start_with_repair(node, spec, known_error):
             return
-        exit_code = await self._exit_code(spec)
+        exit_code = await self._await_repair_exit_code(spec)
         if exit_code is not None:
-            run = RepairRun(node=node, fault=fault_id, sign=known_error, exit_code=exit_code, output=self._output(spec))
+            run = RepairRun(
+                node=node, fault=fault_id, sign=known_error, exit_code=exit_code, output=self._repair_output(spec)
+            )
             self._restarts.record(REPAIR, msgspec.to_builtins(run))
 
     async def _start_with_repair(self, node: str, spec: NodeSpec, known_error: str) -> bool:
@@ -83,7 +85,7 @@ class NodeRepairs:
                 supervisor.declare(spec)
         return True
 
-    async def _exit_code(self, spec: NodeSpec) -> int | None:
+    async def _await_repair_exit_code(self, spec: NodeSpec) -> int | None:
         """Wait for the end of a node's repair command, and return its exit code; None if the node ends before that."""
         supervisor = self._cluster.supervisor
         incarnation = supervisor.incarnation(spec.name)
@@ -95,10 +97,10 @@ class NodeRepairs:
                 return None
             await asyncio.sleep(POLL_S)
 
-    def _output(self, spec: NodeSpec) -> tuple[str, ...]:
-        """Return the last lines that the command has printed, without passwords."""
+    def _repair_output(self, spec: NodeSpec) -> tuple[str, ...]:
+        """Return the last lines that a node's repair command has printed, without passwords."""
         try:
             lines = read_file(spec.folder / REPAIR_OUTPUT).splitlines()
         except OSError:
             return ()
-        return tuple(clipped(self._restarts.masked(spec.name, line)) for line in lines[-OUTPUT_LINES:])
+        return tuple(clipped(self._restarts.masked(spec.name, line)) for line in lines[-MAX_OUTPUT_LINES:])

@@ -7,12 +7,12 @@ from typing import Final
 from lab.systems.interface.contract import View, Views
 from nemesis.world import Lag
 
-BEHIND_S: Final = 1.0
+LAG_THRESHOLD_S: Final = 1.0
 """A replica is behind if it holds less than its leader held so long ago. Healthy followers lag by much less."""
 
 
 @dataclass(frozen=True, slots=True)
-class _Answer:
+class _ProgressSample:
     at_s: float
     incarnation: int
     end: int
@@ -31,15 +31,15 @@ class ReplicaProgress:
 
     def __init__(self) -> None:
         self._leader_ends: defaultdict[str, deque[_LeaderEnd]] = defaultdict(deque)  # by group, oldest first
-        self._terms: dict[str, int] = {}  # by group: the newest term in which a node has led
-        self._answers: dict[str, dict[str, _Answer]] = {}  # by node and group
+        self._newest_term_by_group: dict[str, int] = {}  # by group: the newest term in which a node has led
+        self._last_samples: dict[str, dict[str, _ProgressSample]] = {}  # by node and group
 
     def note(self, node: str, incarnation: int, views: Views, now_s: float) -> None:
         """Update a node's replication progress from its status in each replica group (``views``).
 
         ``incarnation`` counts the node's starts, so that a restart between two reports can be noticed.
         """
-        progress_by_group = self._answers.setdefault(node, {})
+        progress_by_group = self._last_samples.setdefault(node, {})
         for group, status in views.items():
             log_end = _end_of(status)
             if log_end is None or _is_outside_group(node, status):
@@ -49,10 +49,10 @@ class ReplicaProgress:
                     self._note_leader_end(group, status.term or 0, log_end, now_s)
                 progress_by_group[group] = self._compared_with_leader(node, group, incarnation, log_end, now_s)
 
-    def _compared_with_leader(self, node: str, group: str, incarnation: int, end: int, now_s: float) -> _Answer:
+    def _compared_with_leader(self, node: str, group: str, incarnation: int, end: int, now_s: float) -> _ProgressSample:
         """Return a replica's newly reported log ``end``, with whether it is behind and whether it is catching up."""
-        previous = self._answers[node].get(group)
-        return _Answer(
+        previous = self._last_samples[node].get(group)
+        return _ProgressSample(
             at_s=now_s,
             incarnation=incarnation,
             end=end,
@@ -62,17 +62,17 @@ class ReplicaProgress:
 
     def _note_leader_end(self, group: str, term: int, end: int, now_s: float) -> None:
         """Append a leader's log end to its group's recent history, unless a newer term was seen."""
-        if term < self._terms.get(group, 0):
+        if term < self._newest_term_by_group.get(group, 0):
             return
-        self._terms[group] = term
+        self._newest_term_by_group[group] = term
         ends = self._leader_ends[group]
         ends.append(_LeaderEnd(now_s, end))
-        # Keep just enough entries to know the log end of `BEHIND_S` seconds ago.
-        while len(ends) > 1 and ends[1].at_s <= now_s - BEHIND_S:
+        # Keep just enough entries to know the log end of `LAG_THRESHOLD_S` seconds ago.
+        while len(ends) > 1 and ends[1].at_s <= now_s - LAG_THRESHOLD_S:
             ends.popleft()
 
     def _previous_end_if_catching_up(
-        self, group: str, previous: _Answer | None, incarnation: int, end: int
+        self, group: str, previous: _ProgressSample | None, incarnation: int, end: int
     ) -> int | None:
         """Return a replica's previous log end if it is catching up; otherwise None.
 
@@ -98,18 +98,18 @@ class ReplicaProgress:
     def evidence_of_being_behind(self, node: str, now_s: float) -> str:
         """Return a sentence if a node lags in some replica group; otherwise "".
 
-        A node lags if its last reported log end is below the end that its leader had `BEHIND_S` seconds ago.
+        A node lags if its last reported log end is below the end that its leader had `LAG_THRESHOLD_S` seconds ago.
         """
-        for group, answer in self._answers.get(node, {}).items():
+        for group, answer in self._last_samples.get(node, {}).items():
             leader_end = self._earlier_leader_end(group, now_s)
             if answer.end < leader_end:
-                comparison = f"its leader's was {leader_end} at least {BEHIND_S:g} s ago"
+                comparison = f"its leader's was {leader_end} at least {LAG_THRESHOLD_S:g} s ago"
                 return f"its end in {group} is {answer.end}, and {comparison}"
         return ""
 
     def _evidence_of_catching_up(self, node: str, since_s: float) -> str:
         """Return a sentence if a node's last answer is from ``since_s`` or later, and shows its log catching up."""
-        for group, answer in self._answers.get(node, {}).items():
+        for group, answer in self._last_samples.get(node, {}).items():
             former_end = answer.catching_up_from
             if former_end is not None and answer.at_s >= since_s:
                 leader_end = self._leader_ends[group][-1].end
@@ -117,11 +117,11 @@ class ReplicaProgress:
         return ""
 
     def _earlier_leader_end(self, group: str, now_s: float) -> int:
-        """Return the log end that the group's leader had `BEHIND_S` seconds ago; 0 if no sample is that old."""
+        """Return the log end that the group's leader had `LAG_THRESHOLD_S` seconds ago; 0 if no sample is that old."""
         ends = self._leader_ends[group]  # samples, oldest first
         if not ends:
             return 0
-        old_ends = (seen.end for seen in reversed(ends) if seen.at_s <= now_s - BEHIND_S)
+        old_ends = (seen.end for seen in reversed(ends) if seen.at_s <= now_s - LAG_THRESHOLD_S)
         return min(next(old_ends, 0), ends[-1].end)  # a new leader may have a shorter log
 
 

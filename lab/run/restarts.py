@@ -31,11 +31,11 @@ from nemesis.restarting import Change, Reported
 from nemesis.vocabulary import kinds_with
 from nemesis.world import LeverError, NodeState, PortState
 
-DOWN_S: Final = 1.0
+MIN_DOWNTIME_S: Final = 1.0
 SENDS_WHILE_DOWN: Final = 30
 """More than the gate attempts_per_fault demands by default."""
-DOWN_MOST_S: Final = 10.0
-HANDOVER_S: Final = 15.0  # until the cluster names another leader
+MAX_DOWNTIME_S: Final = 10.0
+HANDOVER_TIMEOUT_S: Final = 15.0  # until the cluster names another leader
 
 
 class _LastCrash(NamedTuple):
@@ -97,7 +97,7 @@ class NodeRestarts:
     @property
     def down_s(self) -> float:
         """The seconds that a restarted node stays down: long enough for `SENDS_WHILE_DOWN` sends, within bounds."""
-        return min(max(DOWN_S, SENDS_WHILE_DOWN / self._cluster.plan.load.rate), DOWN_MOST_S)
+        return min(max(MIN_DOWNTIME_S, SENDS_WHILE_DOWN / self._cluster.plan.load.rate), MAX_DOWNTIME_S)
 
     @property
     def recover_s(self) -> float:
@@ -173,7 +173,7 @@ class NodeRestarts:
 
     async def features(self, node: str) -> Mapping[str, str]:
         """Return the level of each feature that the cluster uses, as this broker reports it."""
-        return await self._features().levels(node)
+        return await self._feature_levels_api().levels(node)
 
     async def finalize(self, node: str) -> Mapping[str, str]:
         """Complete an upgrade: have a broker raise the cluster's feature levels, and return the new levels.
@@ -181,14 +181,16 @@ class NodeRestarts:
         If a level has changed, rollbacks to versions that no node runs any more are unsupported from now on.
         """
         old_levels = await self.features(node)
-        new_levels = await self._features().finalize(node)
+        new_levels = await self._feature_levels_api().finalize(node)
         is_unchanged = new_levels.items() <= old_levels.items()  # every feature had this level before
         if not is_unchanged:
             running_versions = {self.version(node) for node in self._cluster.topology.nodes}
             self._no_rollback_to = self._former_versions - running_versions
         return new_levels
 
-    def _features(self) -> Features:
+    def _feature_levels_api(self) -> Features:
+        """Return the system's API for feature levels, such as Kafka's metadata.version. Raises LeverError without
+        one."""
         if (features := self._cluster.system.abilities.features) is None:
             raise LeverError("an upgrade of this system has no final step")
         return features
@@ -200,6 +202,7 @@ class NodeRestarts:
         self._cluster.supervisor.declare(self._cluster.system.prepare(node))
 
     def _reconfiguration_api(self) -> Changes:
+        """Return the system's API for changing a node's version or settings. Raises LeverError without one."""
         if (changes := self._cluster.system.abilities.changes) is None:
             raise LeverError("the nodes of this system cannot get another version or other settings")
         return changes
@@ -270,7 +273,7 @@ class NodeRestarts:
         successor = next((other for other in running if other in successors), running[0])
         description = await self._request_handover(node, successor)
         if not await self._await_takeover(node, running):
-            raise LeverError(f"{description}, and no other node took over within {HANDOVER_S:g} s")
+            raise LeverError(f"{description}, and no other node took over within {HANDOVER_TIMEOUT_S:g} s")
         return description
 
     def _hands_over_on_request(self) -> bool:
@@ -285,8 +288,10 @@ class NodeRestarts:
         return self._can_transfer_leadership() or can_step_down
 
     def _can_transfer_leadership(self) -> bool:
-        """Return whether the system can transfer leadership to a chosen node: it has admin calls for its members, and
-        refuses none of the faults that need such a transfer."""
+        """Return whether the system can transfer leadership to a chosen node.
+
+        It must have an admin API for membership, and support every fault that uses such a transfer.
+        """
         has_admin_calls = self._members is not None
         transfer_faults = kinds_with(Need.HAND_OVER)
         unsupported_faults = self._cluster.system.declaration.refused_faults
@@ -301,10 +306,10 @@ class NodeRestarts:
         return await self._members.transfer(successor)
 
     async def _await_takeover(self, node: str, others: Sequence[str]) -> bool:
-        """Wait until one of the `others` leads in place of `node`; return False after `HANDOVER_S`."""
+        """Wait until one of the `others` leads in place of `node`; return False after `HANDOVER_TIMEOUT_S`."""
         cluster = self._cluster
-        deadline = cluster.clock.monotonic() + HANDOVER_S
-        while not await self._is_replaced(node, others):
+        deadline = cluster.clock.monotonic() + HANDOVER_TIMEOUT_S
+        while not await self._has_handed_over(node, others):
             if cluster.clock.monotonic() >= deadline:
                 return False
             await asyncio.sleep(cluster.system.declaration.poll_s)
@@ -321,7 +326,7 @@ class NodeRestarts:
             grace_s = spec.drain_s + self._cluster.system.declaration.patience.end_s
         return await supervisor.terminate(node, grace_s, fault_id, by=spec.drain_signal)
 
-    async def _is_replaced(self, node: str, others: Sequence[str]) -> bool:
+    async def _has_handed_over(self, node: str, others: Sequence[str]) -> bool:
         """Return whether one of the `others` has taken over the leadership from `node`."""
         others_lead = [await self._leads(other) for other in others]
         if not any(others_lead):
@@ -333,6 +338,7 @@ class NodeRestarts:
         return not await self._leads(node)
 
     async def _leads(self, node: str) -> bool:
+        """Ask a node whether it leads any replica group; False if it does not answer."""
         return any(view.leads for view in (await self._roles.ask(node) or {}).values())
 
     # --- nodes that do not come back
@@ -414,7 +420,7 @@ class NodeRestarts:
         previous_start = (ended.node, ended.incarnation - 1)
         next_start = (ended.node, ended.incarnation + 1)
         self._log_sizes_at_start.pop(previous_start, None)  # no longer needed
-        self._log_sizes_at_start[next_start] = log_sizes(self._folder.node(ended.node), self._log_files())
+        self._log_sizes_at_start[next_start] = log_sizes(self._folder.node(ended.node), self._log_patterns())
 
     def is_recovering(self, node: str) -> bool:
         """Return whether a crashed node has not answered a status request yet; False if it restarts automatically.
@@ -453,7 +459,7 @@ class NodeRestarts:
         """Return the log line since a node's last start that best tells what is wrong, without passwords; or ""."""
         sizes_at_start = self._log_sizes_at_start.get((node, self._cluster.supervisor.incarnation(node)), {})
         has_exited = self._cluster.supervisor.state(node) is NodeState.DEAD
-        cause = cause_since(self._folder.node(node), self._log_files(), sizes_at_start, has_exited=has_exited)
+        cause = cause_since(self._folder.node(node), self._log_patterns(), sizes_at_start, has_exited=has_exited)
         return self.masked(node, cause)
 
     def masked(self, node: str, line: str) -> str:
@@ -540,5 +546,6 @@ class NodeRestarts:
         has_last_start_failed = is_dead and self._failed_incarnations.get(node) == supervisor.incarnation(node)
         return has_last_start_failed or node in self._unstartable_nodes
 
-    def _log_files(self) -> Sequence[str]:
+    def _log_patterns(self) -> Sequence[str]:
+        """Return the glob patterns of the log files in a node's folder."""
         return self._cluster.system.declaration.log_files or USUAL_LOG_FILES

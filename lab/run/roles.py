@@ -15,7 +15,7 @@ from nemesis.effects import Effect
 from nemesis.targets import NON_LEADER
 from nemesis.world import NodeState, Part, Role, RoleReport
 
-KNOWN_ROLES = {NAMESRV: Role.NAME_SERVER, PROXY: Role.PROXY}
+GENERIC_ROLE_BY_NAME = {NAMESRV: Role.NAME_SERVER, PROXY: Role.PROXY}
 """The roles beside the brokers for which faults have words of their own."""
 
 
@@ -112,8 +112,7 @@ class Roles:
         return self._cluster.supervisor.state(node) is NodeState.DESTROYED
 
     def take_spare(self, group: Group) -> str | None:
-        """Return the next node of the group that was never started. Each one is returned only once, so that
-        simultaneous callers get different ones."""
+        """Reserve and return a spare node of the group that was never started; None if none is left."""
         state = self._cluster.supervisor.state
         free = (node for node in group.spares if state(node) is NodeState.ABSENT and node not in self._taken_spares)
         spare = next(free, None)
@@ -184,7 +183,7 @@ class Roles:
         """Return every node and client host with its role, as the nodes themselves report it."""
         brokers = self._brokers()
         nodes = self._present_nodes(brokers)
-        survey = await self._survey(nodes, brokers)  # one round of status requests
+        survey = await self._survey_nodes(nodes, brokers)  # one round of status requests
         reports: dict[str, RoleReport] = {}
         for node in nodes:
             if node in brokers:
@@ -203,7 +202,7 @@ class Roles:
         others = [node for node in topology.nodes if node not in brokers and node not in topology.namesrvs]
         return [node for node in (*topology.namesrvs, *brokers, *others) if node not in absent]
 
-    async def _survey(self, nodes: Sequence[str], brokers: Sequence[str]) -> _Survey:
+    async def _survey_nodes(self, nodes: Sequence[str], brokers: Sequence[str]) -> _Survey:
         """Ask the nodes for their status, which one leads the controllers, and which brokers coordinate consumers."""
         awake = self._running_and_unpaused(nodes)
         answers = await self._ask_concurrently([node for node in awake if self._reports_status(node)])
@@ -250,7 +249,7 @@ class Roles:
         """Return whether a node is a name server, a proxy, or something else."""
         role_name = self._cluster.topology.role_of(node)
         is_system_specific = role_name in self._cluster.topology.others
-        return Role.OTHER if is_system_specific else KNOWN_ROLES.get(role_name, Role.OTHER)
+        return Role.OTHER if is_system_specific else GENERIC_ROLE_BY_NAME.get(role_name, Role.OTHER)
 
     def _last_restart_ns(self, node: str) -> int | None:
         """Return when a node was last started; None if it was never restarted."""
@@ -359,7 +358,8 @@ class Roles:
 
 
 def _first_led_or_first(parts: Sequence[Part]) -> Part:
-    """Of a broker's roles in its replica groups (``parts``), return the first as master, or else the first of all."""
+    """Pick one of a broker's roles in its replica groups (``parts``): a master role if it has one, or else the
+    first."""
     for part in parts:
         if part.role is Role.MASTER:
             return part

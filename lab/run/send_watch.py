@@ -13,8 +13,8 @@ from lab.recording.event import Event
 from lab.workloads.recorded_calls import CALL
 from nemesis.watching import SendsSeen
 
-_SENDS: Final = ("send", "append")
-_decode: Final = msgspec.json.Decoder(Event).decode
+_SEND_OPERATIONS: Final = ("send", "append")
+_decode_event: Final = msgspec.json.Decoder(Event).decode
 
 
 class JournalSends:
@@ -28,7 +28,7 @@ class JournalSends:
 
     def watch(self, groups: Collection[str]) -> Callable[[], SendsSeen]:
         """Return a function that reports the sends to these groups from now on; without groups, all sends."""
-        return _Watch(self._journals, groups, self._read_operation_names).look
+        return _SendCounter(self._journals, groups, self._read_operation_names).look
 
 
 class JournalTails:
@@ -42,7 +42,7 @@ class JournalTails:
         for path in self._offsets:
             for line in self._new_lines(path):
                 try:
-                    yield _decode(line)
+                    yield _decode_event(line)
                 except msgspec.DecodeError:  # the reading began while this line was being written
                     continue
 
@@ -69,7 +69,7 @@ class PositionWatch:
         as "position 7 of QUEUE"; "" if there is none so far."""
         for event in self._tails.new_events():
             # `f` is the operation, and `value` the message. A weak ack promises less than the configured guarantee.
-            is_acknowledged = event["f"] in _SENDS and event["type"] == "ok" and event.get("ack") != "weak"
+            is_acknowledged = event["f"] in _SEND_OPERATIONS and event["type"] == "ok" and event.get("ack") != "weak"
             offset = event.get("offset")
             if not is_acknowledged or offset is None or offset < 0 or "queue" not in event:
                 continue
@@ -79,7 +79,7 @@ class PositionWatch:
         return self._first_reuse_text
 
 
-class _Watch:
+class _SendCounter:
     def __init__(self, journals: Sequence[Path], groups: Collection[str], reads: Collection[str]) -> None:
         """Count the sends to these replica ``groups`` (empty: all) that the clients' ``journals`` get from now on.
 
@@ -99,7 +99,7 @@ class _Watch:
         Acknowledgements of sends that began before this watch are counted separately.
         """
         for event in self._tails.new_events():
-            if event["f"] in _SENDS:  # `f` is the operation, and `value` identifies the message
+            if event["f"] in _SEND_OPERATIONS:  # `f` is the operation, and `value` identifies the message
                 self._note_start_or_ack(event, str(event["value"]))
             elif event["f"] == CALL:  # a key-value operation; a write counts as a send
                 operation_name = event["value"][0]

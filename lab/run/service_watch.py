@@ -25,9 +25,9 @@ from lab.workloads.load_clock import LoadClock
 from nemesis.fault import Record, Verified
 
 POLL_S: Final = 0.1
-STRAGGLERS_NS: Final = 30_000_000_000
-"""So long consumers and returning replicas are waited for after sends work again. Some take minutes."""
-SENDS_PER_ROUND: Final = 4
+CATCH_UP_TIMEOUT_NS: Final = 30_000_000_000
+"""How long to wait for consumers and returning replicas after sends work again. Some take minutes."""
+SENDS_PER_GROUP_AND_ROUND: Final = 4
 """Each group may have to wait for so many of its sends, because clients choose the queues at random."""
 
 UNLIMITED_NS: Final = 2**62
@@ -111,7 +111,7 @@ class ServiceWatch:
     whether the cluster serves, so the waits go by the nodes' answers alone."""
 
     resuming_ns: int | None = None
-    """So long at most a fault lasts after the failover; None leaves that to the plan."""
+    """The longest time that a fault may last after the failover; None leaves that to the plan."""
 
     def __init__(
         self,
@@ -124,7 +124,7 @@ class ServiceWatch:
         ``report`` records what the lab does as an operator."""
         self._cluster = cluster
         self._is_load_paused = is_idle
-        self._progress = progress
+        self._worker_reports = progress
         self._report = report
         self._state = PresentState(cluster)
         self._longest_gap_ns = _longest_healthy_gap_ns(cluster)
@@ -158,13 +158,13 @@ class ServiceWatch:
         are_consumers_served = consumers_receive()  # always called, since the call updates its counts
         is_steady = are_producers_served and (are_consumers_served or has_other_faults)
         warm_up_sends = Gates().warm_send_ok  # the default minimum that a verdict needs
-        return is_steady and self._each_group_has_at_least(warm_up_sends, self._acknowledged())
+        return is_steady and self._each_group_has_at_least(warm_up_sends, self._acks_by_queue())
 
     def _service_state(
         self, sends_succeed: Callable[[], bool], consumers_receive: Callable[[], bool]
     ) -> Mapping[str, object]:
         """Return for a fault's record which clients are served, the acknowledged sends, and the lagging replicas."""
-        acknowledged = sum(self._acknowledged_by_group().values())
+        acknowledged = sum(self._acks_by_group().values())
         seen = (
             {"idle": True}
             if self._is_load_paused()
@@ -225,8 +225,8 @@ class ServiceWatch:
         """
         hit_groups = _groups_led_by(targets, old_leaders)
         had_two_leaders = bool(hit_groups & _groups_led_by_others(targets, old_leaders))
-        ignored_leaders: GroupLeaderPairs = frozenset() if had_two_leaders and self._claims().may_split else old_leaders
-        return lambda: hit_groups.issubset(_groups_led_by_others(targets, self.leaders() - ignored_leaders))
+        stale_pairs: GroupLeaderPairs = frozenset() if had_two_leaders and self._guarantees().may_split else old_leaders
+        return lambda: hit_groups.issubset(_groups_led_by_others(targets, self.leaders() - stale_pairs))
 
     async def _await_service(
         self, clock: LoadClock, check_new_leaders: Callable[[], bool], deadline_ns: int, *, after_failover: bool
@@ -246,7 +246,7 @@ class ServiceWatch:
         if not check_all_groups_serve():  # producers avoid a failed group, so its consumers have nothing to receive
             return {"producers": True}
         if after_failover:  # slow consumers must not prolong the fault for minutes
-            deadline_ns = min(deadline_ns, clock.now() + STRAGGLERS_NS)
+            deadline_ns = min(deadline_ns, clock.now() + CATCH_UP_TIMEOUT_NS)
         return {"producers": True, "consumers": await self._await_deliveries(clock, deadline_ns)}
 
     async def _await_producers(
@@ -322,12 +322,12 @@ class ServiceWatch:
         """Wait until the ``hit_groups`` (empty: all groups) have acknowledged ``min_sends`` new sends together, and
         at least one each. Return False at the deadline."""
         await clock.sleep_unless_stopped(COUNT_LAG_S)  # workers report their earlier sends late
-        earlier_counts = self._acknowledged()
+        earlier_counts = self._acks_by_queue()
 
         def has_acknowledged() -> bool:
             """Return whether each hit group (or each group, if none was hit) has acknowledged new sends, and all of
             them together at least `min_sends`."""
-            by_group = self._totals_by_group([self._acknowledged() - earlier_counts])
+            by_group = self._totals_by_group([self._acks_by_queue() - earlier_counts])
             counts = [count for name, count in by_group.items() if name in hit_groups or not hit_groups]
             return all(counts) and sum(counts) >= min_sends
 
@@ -383,12 +383,12 @@ class ServiceWatch:
     def _full_recovery_limit_ns(self) -> int:
         """Return how long consumers and returning replicas may take to recover once sends work again.
 
-        Beyond a fixed allowance (`STRAGGLERS_NS`), consumers may need their next poll of the name servers to find the
+        Beyond `CATCH_UP_TIMEOUT_NS`, consumers may need their next poll of the name servers to find the
         leader, and then the redelivery of what a dead consumer held.
         """
         cluster = self._cluster
         route_poll_ns = cluster.plan.load.route_poll.ns if cluster.topology.namesrvs else 0
-        return STRAGGLERS_NS + route_poll_ns + int(self._redelivery_s() * 1e9)
+        return CATCH_UP_TIMEOUT_NS + route_poll_ns + int(self._redelivery_s() * 1e9)
 
     async def _await_full_recovery(
         self, clock: LoadClock, sends_succeed: Callable[[], bool], consumers_receive: Callable[[], bool]
@@ -396,11 +396,11 @@ class ServiceWatch:
         """Wait until all clients are served without failures, all replicas have caught up, and each group has
         acknowledged enough new sends for a verdict. Return whether that came in time."""
         deadline_ns = clock.now() + self._full_recovery_limit_ns()
-        earlier_counts = self._acknowledged()
+        earlier_counts = self._acks_by_queue()
 
         def has_enough_sends() -> bool:
             # `Gates` has the minimum numbers of sends that a verdict needs.
-            return self._each_group_has_at_least(Gates().recovered_send_ok, self._acknowledged() - earlier_counts)
+            return self._each_group_has_at_least(Gates().recovered_send_ok, self._acks_by_queue() - earlier_counts)
 
         check_no_failures = self._watch_absence_of_failures(clock)
         check_replicas = self._state.are_replicas_caught_up
@@ -440,7 +440,7 @@ class ServiceWatch:
 
     def _total_acknowledged(self) -> dict[str, int]:
         """Return the successful sends of all groups as one count, without those that got a weaker guarantee."""
-        return {"all groups": sum(worker.ok - worker.weak for worker in self._progress())}
+        return {"all groups": sum(worker.ok - worker.weak for worker in self._worker_reports())}
 
     async def _await_disk_fault_effect(
         self, clock: LoadClock, awaited_effect: str, fault: Record, old_leaders: GroupLeaderPairs, deadline_ns: int
@@ -450,7 +450,7 @@ class ServiceWatch:
         For `DISK_USE`, the targets only have to use their disks. Otherwise wait until they run out of space, and then
         for the cluster's reaction.
         """
-        disks = DiskWatch(self._cluster, fault.targets, self._acknowledged)
+        disks = DiskWatch(self._cluster, fault.targets, self._acks_by_queue)
         self._disk_watches[fault.id] = disks  # `after_fault` ends it
         await disks.begin()
         if awaited_effect == DISK_USE:
@@ -468,7 +468,7 @@ class ServiceWatch:
 
         A system with automatic failover also gets the time that an election takes.
         """
-        guarantees = self._claims()
+        guarantees = self._guarantees()
         react_by_ns = clock.now() + _FULL_DISK_REACTION_NS
         if not guarantees.fails_over:
             await clock.wait_until_unless_stopped(min(react_by_ns, deadline_ns))
@@ -479,13 +479,13 @@ class ServiceWatch:
     def _watch_disturbance(self, clock: LoadClock, old_leaders: GroupLeaderPairs) -> Callable[[], bool]:
         """Return a function to poll, which tells whether a new leader has appeared or a group has stopped
         acknowledging sends. A paused load does not count as a stall."""
-        last_counts = self._totals_by_group([self._acknowledged()])
+        last_counts = self._totals_by_group([self._acks_by_queue()])
         last_growth_ns = clock.now()
 
         def is_disturbed() -> bool:
             """Return whether there is a new leader, or some group's count of acknowledgements has stopped growing."""
             nonlocal last_counts, last_growth_ns
-            counts = self._totals_by_group([self._acknowledged()])
+            counts = self._totals_by_group([self._acks_by_queue()])
             if self._is_load_paused() or _have_all_grown(counts, last_counts):
                 last_counts = counts
                 last_growth_ns = clock.now()
@@ -494,14 +494,14 @@ class ServiceWatch:
 
         return is_disturbed
 
-    def _acknowledged(self) -> Counter[str]:
+    def _acks_by_queue(self) -> Counter[str]:
         """Return the number of acknowledged sends by queue, summed over all workers."""
-        return sum((Counter(worker.acknowledged) for worker in self._progress()), Counter[str]())
+        return sum((Counter(worker.acknowledged) for worker in self._worker_reports()), Counter[str]())
 
     def _watch_absence_of_failures(self, clock: LoadClock, length_ns: int = _MIN_SEND_STREAK_NS) -> Callable[[], bool]:
         """Return a function to poll, which tells whether the count of failed sends has not changed for
         ``length_ns``."""
-        unchanged_failures = _UnchangedCount(lambda: sum(map(self._failure_count, self._progress())), clock)
+        unchanged_failures = _UnchangedCount(lambda: sum(map(self._failure_count, self._worker_reports())), clock)
         return lambda: unchanged_failures.duration_ns() >= length_ns
 
     def _failure_count(self, worker: Progress) -> int:
@@ -514,16 +514,16 @@ class ServiceWatch:
 
     def _redelivery_s(self) -> float:
         """Return how long the redelivery of a dead consumer's messages may take; 0 if no fault has hit a client."""
-        return (self._claims().redelivery_s or 0.0) if self._has_any_fault_hit_clients else 0.0
+        return (self._guarantees().redelivery_s or 0.0) if self._has_any_fault_hit_clients else 0.0
 
-    def _claims(self) -> Claims:
+    def _guarantees(self) -> Claims:
         """Return what the system promises, such as failover and its duration, with its present replicas."""
         cluster = self._cluster
         return cluster.system.claims({group.name: cluster.roles.replicas(group) for group in cluster.topology.groups})
 
     def _watch_sends(self, clock: LoadClock) -> Callable[[], bool]:
         """Return a function to poll, which tells whether every replica group keeps acknowledging sends steadily."""
-        counts = _track_growth(self._acknowledged_by_group, clock, longest_gap_ns=self._longest_gap_ns)
+        counts = _track_growth(self._acks_by_group, clock, longest_gap_ns=self._longest_gap_ns)
         return lambda: counts.have_grown_for(_MIN_SEND_STREAK_NS, clock.now())
 
     def _watch_deliveries(self, clock: LoadClock) -> Callable[[], bool]:
@@ -533,13 +533,13 @@ class ServiceWatch:
         any_duration_ns = 1  # met as soon as two polls have seen every group's count grow
         return lambda: not self._has_consumers or deliveries.have_grown_for(any_duration_ns, clock.now())
 
-    def _acknowledged_by_group(self) -> dict[str, int]:
+    def _acks_by_group(self) -> dict[str, int]:
         """Return how many sends each replica group has acknowledged, by the workers' newest reports."""
-        return self._totals_by_group(worker.acknowledged for worker in self._progress())
+        return self._totals_by_group(worker.acknowledged for worker in self._worker_reports())
 
     def _received_by_group(self) -> dict[str, int]:
         """Return how many messages consumers have received from each replica group, by the workers' newest reports."""
-        return self._totals_by_group(worker.received for worker in self._progress())
+        return self._totals_by_group(worker.received for worker in self._worker_reports())
 
     def _totals_by_group(self, counters: Iterable[Mapping[str, int]]) -> dict[str, int]:
         """Add up several {queue: message count} mappings to one total for each replica group.
@@ -582,16 +582,17 @@ def _groups_led_by_others(nodes: Collection[str], leaders: GroupLeaderPairs) -> 
 
 def _longest_healthy_gap_ns(cluster: TestCluster) -> int:
     """Return how long a healthy group may go without an acknowledgement. Low rates and many groups need longer."""
-    sends_to_reach_all_groups = SENDS_PER_ROUND * len(cluster.topology.groups)
+    sends_to_reach_all_groups = SENDS_PER_GROUP_AND_ROUND * len(cluster.topology.groups)
     return _MIN_SEND_STREAK_NS + int(1e9 * sends_to_reach_all_groups / cluster.plan.load.rate)
 
 
 def _have_all_grown(counts: Mapping[str, int], earlier: Mapping[str, int]) -> bool:
+    """Return whether every replica group's message count is higher than its ``earlier`` one."""
     return all(count > earlier.get(group, 0) for group, count in counts.items())
 
 
 async def _poll_until(clock: LoadClock, holds: Callable[[], bool], deadline_ns: int) -> bool:
-    """Return True as soon as something holds; False at the deadline, or when the load is stopped."""
+    """Poll the condition ``holds``. Return True once it is met; False at the deadline or when the load stops."""
     while not holds():
         if clock.now() >= deadline_ns or not await clock.sleep_unless_stopped(POLL_S):
             return False

@@ -41,7 +41,7 @@ class SettingsWatch:
                 self._reading_tasks.append(asyncio.create_task(self._read_settings(node, step.id)))
 
     async def finish(self) -> None:
-        """Wait for the answers that are still missing."""
+        """Wait for the background tasks that are still reading brokers' settings."""
         await asyncio.gather(*self._reading_tasks)
 
     async def _read_settings(self, node: str, step_id: str) -> None:
@@ -70,8 +70,8 @@ def dropped_safeguards(plan: Plan, settings: Mapping[str, str]) -> tuple[Safegua
     """
     if not settings:
         return ()
-    before = _claims(plan)
-    after = _claims(product_of(plan).changed(plan, Change(settings=settings)))
+    before = _guarantees_of(plan)
+    after = _guarantees_of(product_of(plan).changed(plan, Change(settings=settings)))
     is_dropped = {
         # An ack waits for fewer replicas, or no longer for all in-sync ones.
         Safeguard.COPIES: after.needed_replicas < before.needed_replicas or after.all_in_sync < before.all_in_sync,
@@ -81,7 +81,7 @@ def dropped_safeguards(plan: Plan, settings: Mapping[str, str]) -> tuple[Safegua
     return tuple(safeguard for safeguard in Safeguard if is_dropped[safeguard])
 
 
-def _claims(plan: Plan) -> Claims:
+def _guarantees_of(plan: Plan) -> Claims:
     """Return what the system promises with a plan's settings."""
     product = product_of(plan)
     return product.stated_claims(plan, product.resolved_settings(plan))

@@ -11,9 +11,9 @@ from typing import IO, Final
 from lab.cluster.privileges.permissions import open_below, regular_files
 from lab.cluster.processes.log_causes import cause_line, is_message, last_failure, last_line
 
-READ_MOST: Final = 1 << 20  # bytes of one file before the start, and after it
+MAX_READ_BYTES: Final = 1 << 20  # bytes of one file before the start, and after it
 _NUMBER: Final = re.compile(r"[0-9a-f]*\d[0-9a-f]*")
-_PREFIX: Final = re.compile(r"^(\[\d+\] |\d+:[A-Z] \d+ [A-Z][a-z]{2} )?\d{4}[\d/:.,+TZ -]{12,} (# )?")
+_PID_AND_TIME_PREFIX: Final = re.compile(r"^(\[\d+\] |\d+:[A-Z] \d+ [A-Z][a-z]{2} )?\d{4}[\d/:.,+TZ -]{12,} (# )?")
 """A process id and a time in front of a line."""
 
 
@@ -53,7 +53,7 @@ def _first_time_error(recent_lines: Sequence[str], earlier_counts: Counter[str])
 
 def _without_prefixes(joined_lines: str) -> str:
     """Remove the process id and the time from each of some log lines that are joined by " | "."""
-    return " | ".join(_PREFIX.sub("", line) for line in joined_lines.split(" | "))
+    return " | ".join(_PID_AND_TIME_PREFIX.sub("", line) for line in joined_lines.split(" | "))
 
 
 def _read_logs(
@@ -74,15 +74,15 @@ def _read_logs(
 
 
 def _first_lines_without_numbers(file: IO[bytes], *, end: int) -> list[str]:
-    """Read a file up to the offset ``end``, at most `READ_MOST` bytes. Return the lines with their numbers removed."""
-    text = file.read(min(end, READ_MOST)).decode(errors="replace")
+    """Read a file up to the offset ``end``, at most `MAX_READ_BYTES`. Return the lines with their numbers removed."""
+    text = file.read(min(end, MAX_READ_BYTES)).decode(errors="replace")
     return _NUMBER.sub("", text).splitlines()
 
 
 def _last_lines(file: IO[bytes], *, start: int, size: int) -> list[str]:
-    """Return the lines of a file from the offset ``start`` on, but at most those of its last `READ_MOST` bytes."""
-    file.seek(max(start, size - READ_MOST))
-    return file.read(READ_MOST).decode(errors="replace").splitlines()
+    """Return the lines of a file from the offset ``start`` on, but at most those of its last `MAX_READ_BYTES` bytes."""
+    file.seek(max(start, size - MAX_READ_BYTES))
+    return file.read(MAX_READ_BYTES).decode(errors="replace").splitlines()
 
 
 def logged_lines(folders: Mapping[str, Path], patterns: Sequence[str]) -> list[tuple[str, str]]:

@@ -39,7 +39,7 @@ async def age_stores(
     result. Then restart the clock, so that the times of faults count from now."""
     aged = await StoreAging(cluster, clock, acknowledged, waits).run()
     record.note(AGING, msgspec.to_builtins(aged))
-    show.line(_render(aged))
+    show.line(_render_aging_result(aged))
     clock.restart()
 
 
@@ -161,7 +161,7 @@ def _aging_detector(goal: str, sign: AgingSign) -> Checkpoints | RolledFiles:
     return RolledFiles(sign.files, is_replaced=sign.is_replaced)
 
 
-def _render(aged: AgedStores) -> str:
+def _render_aging_result(aged: AgedStores) -> str:
     """Return the line that tells whether the load has filled (aged) the stores as far as the plan asks."""
     if aged.lacking:
         return f"the stores have not aged: {aged.lacking}"

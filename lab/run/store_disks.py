@@ -17,9 +17,9 @@ from lab.cluster.storage.power_cuts import PowerCuts
 from lab.errors import SetupError
 from lab.recording.rundir import RunDir
 
-SIZE_MB: Final = 4096  # the images are sparse: only written data takes memory
-KEPT: Final = ".kept"
-BELOW: Final = "store"  # the store's folder on a disk that can fail; the lab's own files are beside it
+DISK_SIZE_MB: Final = 4096  # the images are sparse: only written data takes memory
+COPY_SUFFIX: Final = ".kept"
+BACKING_FOLDER: Final = "store"  # the store's folder on a disk that can fail; the lab's own files are beside it
 
 
 class StoreDisks:
@@ -68,7 +68,7 @@ class StoreDisks:
 
         A kill needs the latter, since a process that waits for a hung disk cannot end.
         """
-        self._supervisor.containers.sync_disk = self._sync
+        self._supervisor.containers.sync_disk = self._sync_disk
         if self.failing is not None:  # the injector of disk errors
             self._supervisor.eased = self.failing.eased
 
@@ -91,12 +91,12 @@ class StoreDisks:
         """
         can_fail = self.failing is not None
         mount_point = self._disks_folder / node if can_fail else self._folder.node(node) / "store"
-        await self._disks.add(node, mount_point, size_mb=SIZE_MB, file_system=self._file_system)
+        await self._disks.add(node, mount_point, size_mb=DISK_SIZE_MB, file_system=self._file_system)
 
     async def _prepare_for_faults(self, node: str) -> None:
         """Put a mount that injects failures between a node's store and its disk, if wanted, and enable power cuts."""
         if self.failing is not None:
-            folder_on_disk = self._disks_folder / node / BELOW  # holds the real files, underneath that mount
+            folder_on_disk = self._disks_folder / node / BACKING_FOLDER  # holds the real files, underneath that mount
             await self._parent_thread.run(folder_on_disk.mkdir)
             await self._mount_store(self.failing, node, folder_on_disk, store=self._folder.node(node) / "store")
         await self.power.plug_in(node)
@@ -122,9 +122,10 @@ class StoreDisks:
         In production these files would be old enough for the kernel to have written them out.
         """
         for node in self._nodes:
-            await self._parent_thread.run(self._sync, node)
+            await self._parent_thread.run(self._sync_disk, node)
 
-    def _sync(self, node: str) -> None:
+    def _sync_disk(self, node: str) -> None:
+        """Flush a node's disk so that its data survives a power cut. Do nothing if its disk is not set up."""
         if node in self._nodes:
             self.power.sync(node)
 
@@ -149,20 +150,20 @@ class StoreDisks:
     async def _copy_stores_off_disks(self) -> None:
         """Copy the stores to folders beside their mount points, so that they outlast the disks. Skip containers.
 
-        A store with a fault-injecting mount (`failing`) is read from the real folder underneath (`BELOW`).
+        A store with a fault-injecting mount (`failing`) is read from the real folder underneath (`BACKING_FOLDER`).
         """
         for node in self._nodes:
             if node in self._supervisor.containers:  # start scripts write passwords into a container's files
                 continue
             store = self._folder.node(node) / "store"
-            folder_on_disk = store if self.failing is None else self._disks_folder / node / BELOW
+            folder_on_disk = store if self.failing is None else self._disks_folder / node / BACKING_FOLDER
             await self._parent_thread.run(_copy_beside_mount, folder_on_disk, store)
 
     def _move_copies_into_place(self) -> None:
         """Replace the empty mount point of each unmounted store with the copy of its files."""
         for node in self._nodes:
             store = self._folder.node(node) / "store"
-            kept = store.with_name(store.name + KEPT)
+            kept = store.with_name(store.name + COPY_SUFFIX)
             if kept.exists():
                 store.rmdir()
                 kept.rename(store)
@@ -171,7 +172,10 @@ class StoreDisks:
 def _copy_beside_mount(source: Path, store: Path) -> None:
     """Copy the store to a folder beside the node's mount point; holes in files are kept."""
     copied = subprocess.run(
-        ["cp", "-a", "--sparse=always", str(source), f"{store}{KEPT}"], capture_output=True, text=True, check=False
+        ["cp", "-a", "--sparse=always", str(source), f"{store}{COPY_SUFFIX}"],
+        capture_output=True,
+        text=True,
+        check=False,
     )
     if copied.returncode:
         logging.getLogger(__name__).warning("the store of %s was not kept: %s", store.parent.name, copied.stderr[-500:])

@@ -36,8 +36,8 @@ from nemesis.vocabulary import kinds_with
 from nemesis.world import LeverError, NodeState
 
 PIECE: Final = 4 << 20
-SET_ASIDE: Final = ".brokerlab-set-aside"
-OWN_FILES: Final = (SYNCED, UNSYNCED, LOOK, SET_ASIDE)
+SET_ASIDE_FOLDER: Final = ".brokerlab-set-aside"
+LAB_FILE_PREFIXES: Final = (SYNCED, UNSYNCED, LOOK, SET_ASIDE_FOLDER)
 STORE_EFFECTS: Final = (
     Effect.LOSES_UNSYNCED,
     Effect.LOSES_STORE,
@@ -46,7 +46,7 @@ STORE_EFFECTS: Final = (
     Effect.SLOWS_DISK,
 )
 STORE_FAULTS: Final = kinds_with(*STORE_EFFECTS)
-CAUSE: Final = "store-evidence"
+KILL_CAUSE: Final = "store-evidence"
 SHORTEST_TEXT: Final = 8
 """Fewer bytes may be in a file by chance."""
 
@@ -70,7 +70,7 @@ async def store_evidence(cluster: TestCluster, run: str) -> dict[str, Any]:
     if key_value_workload is None:  # the run sent messages, whose bodies begin with "RUN/"
         return await evidence_of_bodies(cluster, beginnings=[f"{run}/".encode()])
     read_keys_back = results_probe(cluster, key_value_workload)
-    return await _evidence(cluster, texts=[key_suffix(run).encode()], probe=read_keys_back, noun="keys")
+    return await _search_stores(cluster, texts=[key_suffix(run).encode()], probe=read_keys_back, noun="keys")
 
 
 async def evidence_of_bodies(cluster: TestCluster, beginnings: Sequence[bytes]) -> dict[str, Any]:
@@ -79,10 +79,12 @@ async def evidence_of_bodies(cluster: TestCluster, beginnings: Sequence[bytes]) 
     They are searched for in the files, and failing that, read through a client after a restart.
     """
     can_read_message = partial(has_message, cluster, tuple(beginnings))
-    return await _evidence(cluster, texts=beginnings, probe=can_read_message, noun="messages")
+    return await _search_stores(cluster, texts=beginnings, probe=can_read_message, noun="messages")
 
 
-async def _evidence(cluster: TestCluster, texts: Sequence[bytes], probe: Probe | None, noun: str) -> dict[str, Any]:
+async def _search_stores(
+    cluster: TestCluster, texts: Sequence[bytes], probe: Probe | None, noun: str
+) -> dict[str, Any]:
     """Return an event that lists the nodes with a non-empty store (`with_data`), those that store the run's messages
     (`with_messages`), the running nodes (`asked`), and the method (`how`).
 
@@ -100,7 +102,7 @@ async def _evidence(cluster: TestCluster, texts: Sequence[bytes], probe: Probe |
     }
 
 
-class _Conclusion(NamedTuple):
+class _MessageLocation(NamedTuple):
     """Where messages are that no store has in a readable form, and the evidence for it."""
 
     how: str
@@ -125,7 +127,7 @@ class _MessageSearch:
 
     async def brokers_with_messages(self, nodes: Sequence[str]) -> list[str]:
         """Return the brokers among the nodes whose store has one of the messages."""
-        return await self._with_messages(self._stores(self._brokers_among(nodes)))
+        return await self._nodes_with_messages(self._stores(self._brokers_among(nodes)))
 
     async def in_dead_nodes(self) -> tuple[list[str], list[str]]:
         """Search the dead nodes' stores. Return the nodes with any data, and the brokers with the run's messages."""
@@ -154,7 +156,7 @@ class _MessageSearch:
                 return (brokers_with_data if location.is_in_stores else []), location.how
         return found_in, f"the {noun} were looked for in the files of each store"  # "messages" or "keys"
 
-    async def locate(self, probe: Probe, brokers_with_data: Sequence[str]) -> _Conclusion | None:
+    async def locate(self, probe: Probe, brokers_with_data: Sequence[str]) -> _MessageLocation | None:
         """Find out whether the stores hold the messages in a form that a text search misses, such as compressed.
 
         The test may restart the nodes, read through a client (``probe``), and leave the nodes dead. Return None if no
@@ -170,18 +172,20 @@ class _MessageSearch:
             return await self._locate_by_emptying_stores(probe)
         return None
 
-    async def _locate_by_restarting_containers(self, containers: Mapping[str, Container], probe: Probe) -> _Conclusion:
+    async def _locate_by_restarting_containers(
+        self, containers: Mapping[str, Container], probe: Probe
+    ) -> _MessageLocation:
         """Return whether containers keep the messages in memory or in their stores, with the reason.
 
         They can write nowhere else. So messages that a client (``probe``) can read after a restart are in the stores.
         """
         if mounts := await asyncio.to_thread(_tmpfs_mounts_containing, containers, self._pids, self._needles):
-            return _Conclusion(f"they are in the tmpfs mount {mounts[0]}, which is memory")
+            return _MessageLocation(f"they are in the tmpfs mount {mounts[0]}, which is memory")
         if await _is_readable_after_restart(self._cluster, self.running, probe):
-            return _Conclusion("they could still be read after all containers were restarted", is_in_stores=True)
-        return _Conclusion("they could not be read after all containers were restarted, so they were in memory")
+            return _MessageLocation("they could still be read after all containers were restarted", is_in_stores=True)
+        return _MessageLocation("they could not be read after all containers were restarted, so they were in memory")
 
-    async def _locate_by_emptying_stores(self, probe: Probe) -> _Conclusion:
+    async def _locate_by_emptying_stores(self, probe: Probe) -> _MessageLocation:
         """Return whether the stores hold messages that a text search has missed, as with compression, and the reason.
 
         They do if no other file may have the messages, and a client (``probe``) cannot read them after a restart with
@@ -192,10 +196,10 @@ class _MessageSearch:
         if other_place is not None:
             return other_place
         if await _survives_restart_with_empty_stores(self._cluster, self.running, probe):
-            return _Conclusion("they could still be read after all stores were emptied")
+            return _MessageLocation("they could still be read after all stores were emptied")
         if binary_files:  # the store may hold only their index
-            return _Conclusion(f"they may be compressed in {binary_files[0]}")
-        return _Conclusion("they could not be read after all stores were emptied", is_in_stores=True)
+            return _MessageLocation(f"they may be compressed in {binary_files[0]}")
+        return _MessageLocation("they could not be read after all stores were emptied", is_in_stores=True)
 
     async def _binary_files_in_use(self) -> list[str]:
         """Return the binary files outside their stores that the brokers have open for writing."""
@@ -203,20 +207,20 @@ class _MessageSearch:
         folders = [self._cluster.folder.node(node) for node in self.brokers]
         return await asyncio.to_thread(_binary_files_outside_stores, pids, folders)
 
-    async def _search_outside_stores(self) -> _Conclusion | None:
+    async def _search_outside_stores(self) -> _MessageLocation | None:
         """Look for the messages in the brokers' other files, in their open files, and behind links; None if in vain."""
         folders = {node: self._cluster.folder.node(node) for node in self.brokers}
-        if nodes := await self._with_messages(folders, without=("store", "stderr")):
-            return _Conclusion(f"they are in node.folder of {', '.join(nodes)}")
+        if nodes := await self._nodes_with_messages(folders, without=("store", "stderr")):
+            return _MessageLocation(f"they are in node.folder of {', '.join(nodes)}")
         pids = [self._pids[node] for node in self.brokers]
         if paths := await asyncio.to_thread(_open_files_with, pids, self._needles):
-            return _Conclusion(f"they are in {paths[0]}")
+            return _MessageLocation(f"they are in {paths[0]}")
         stores = list(self._stores(self.brokers).values())
         if links := await asyncio.to_thread(_links_to_data, stores):
-            return _Conclusion(f"they may be behind the link {links[0]}, which leads out of the store")
+            return _MessageLocation(f"they may be behind the link {links[0]}, which leads out of the store")
         return None
 
-    async def _with_messages(self, folders: Mapping[str, Path], without: Sequence[str] = ()) -> list[str]:
+    async def _nodes_with_messages(self, folders: Mapping[str, Path], without: Sequence[str] = ()) -> list[str]:
         """Return the nodes whose folder has a file with one of the byte strings (`_needles`) that identify messages.
 
         ``folders`` is by node. ``without`` names top-level files and folders to skip.
@@ -226,6 +230,7 @@ class _MessageSearch:
         return await asyncio.to_thread(_nodes_holding, folders, self._needles, without)
 
     def _brokers_among(self, nodes: Sequence[str]) -> list[str]:
+        """Return those of the nodes that are brokers, which means that they belong to a replica group."""
         return [node for node in nodes if self._cluster.topology.group_of(node) is not None]
 
     def _stores(self, nodes: Sequence[str]) -> dict[str, Path]:
@@ -279,7 +284,7 @@ def _files_below(folder: Path, without: Sequence[str]) -> Iterator[Path]:
         skipped = without if Path(parent) == folder else ()
         folders[:] = [name for name in folders if name not in skipped]
         for name in names:
-            if not name.startswith(OWN_FILES) and name not in skipped:
+            if not name.startswith(LAB_FILE_PREFIXES) and name not in skipped:
                 yield Path(parent, name)
 
 
@@ -440,25 +445,25 @@ def _are_all_groups_ready(cluster: TestCluster, statuses_by_group: Mapping[str, 
 async def _kill(cluster: TestCluster, nodes: Sequence[str]) -> None:
     for node in nodes:
         with contextlib.suppress(LeverError):  # it has ended by itself
-            await cluster.supervisor.kill(node, CAUSE)
+            await cluster.supervisor.kill(node, KILL_CAUSE)
 
 
 def _set_aside(store: Path) -> None:
     """Make a store look empty, by moving its content into a hidden folder inside it."""
     entries = list(store.iterdir())
-    (store / SET_ASIDE).mkdir()
+    (store / SET_ASIDE_FOLDER).mkdir()
     for entry in entries:
-        entry.rename(store / SET_ASIDE / entry.name)
+        entry.rename(store / SET_ASIDE_FOLDER / entry.name)
 
 
 def _put_back(store: Path) -> None:
     """Undo `_set_aside`: delete what a node has written since, and move its earlier files back into the store."""
     for entry in store.iterdir():
         if entry.is_dir() and not entry.is_symlink():
-            if entry.name != SET_ASIDE:
+            if entry.name != SET_ASIDE_FOLDER:
                 shutil.rmtree(entry)
         else:
             entry.unlink()
-    for entry in (store / SET_ASIDE).iterdir():
+    for entry in (store / SET_ASIDE_FOLDER).iterdir():
         entry.rename(store / entry.name)
-    (store / SET_ASIDE).rmdir()
+    (store / SET_ASIDE_FOLDER).rmdir()

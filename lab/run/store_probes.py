@@ -11,7 +11,7 @@ from lab.workloads.recorded_calls import final_results
 
 Probe = Callable[[], Awaitable[bool]]
 """Returns whether the cluster has data of the run. Raises TopicUnreadError if it does not tell."""
-READS_MAX: Final = 3
+MAX_REPEATED_READS: Final = 3
 
 
 async def has_message(cluster: TestCluster, beginnings: tuple[bytes, ...]) -> bool:
@@ -36,7 +36,7 @@ def results_probe(cluster: TestCluster, calls: Calls) -> Probe | None:
     """
     journals = [cluster.folder.journal(host) for host in cluster.topology.clients]
     reads = [read for read, result in final_results(journals) if result]
-    return partial(_has_result, cluster, calls, reads[:READS_MAX]) if reads else None
+    return partial(_has_result, cluster, calls, reads[:MAX_REPEATED_READS]) if reads else None
 
 
 async def _has_result(cluster: TestCluster, calls: Calls, reads: Sequence[Operation]) -> bool:

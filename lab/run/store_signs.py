@@ -5,9 +5,9 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
-FRONT_BYTES: Final = 4096
+SEGMENT_HEAD_BYTES: Final = 4096
 """So much of a log's file is read: servers map files of gigabytes, and fill them from the beginning."""
-CHECKPOINT_BYTES: Final = 1 << 20
+MAX_COMPARED_BYTES: Final = 1 << 20
 """So much of a checkpoint is compared. It may have a line for each of thousands of partitions."""
 
 
@@ -26,7 +26,7 @@ class RolledFiles:
 
         The log has rolled if a file was replaced under the same name, or if a folder has had several log files.
         """
-        for path, first_bytes in _file_beginnings(store, self._pattern, FRONT_BYTES):
+        for path, first_bytes in _file_beginnings(store, self._pattern, SEGMENT_HEAD_BYTES):
             if any(first_bytes):  # a preallocated file has only zeros
                 self._names_by_folder[path.parent].add(path.name)  # kept across calls: old segments may be deleted
                 if self._rolls_under_same_name and self._is_new_file(store, path):
@@ -53,7 +53,7 @@ class Checkpoints:
     def __init__(self, pattern: str, part: tuple[int, int] | None = None) -> None:
         """Watch the files that match the glob ``pattern``. ``part`` is the range of their bytes to compare."""
         self._pattern = pattern
-        start, stop = part or (0, CHECKPOINT_BYTES)
+        start, stop = part or (0, MAX_COMPARED_BYTES)
         self._compared_range = slice(start, stop)
         self._initial_contents: dict[Path, bytes] | None = None
 

@@ -44,7 +44,7 @@ from nemesis.active_faults import ZONES, ActiveFaults
 from nemesis.impairment import UNIMPAIRED, Impairment, render_deviations
 from nemesis.world import LeverError, NodeState, Pair, World
 
-ZONE_CHECKS: Final = 5
+ZONE_DELAY_CHECK_ATTEMPTS: Final = 5
 RESTART_S: Final = 1.0
 """How long after its exit a node is started again, if its role says so."""
 
@@ -208,7 +208,7 @@ class TestCluster:
             return
         await self.network.lines.worsen(ZONES, links)  # applies the delays, as a fault with the id `ZONES` would
         differences: list[str] = []
-        for _ in range(ZONE_CHECKS):  # a busy machine may deliver some probes late
+        for _ in range(ZONE_DELAY_CHECK_ATTEMPTS):  # a busy machine may deliver some probes late
             differences = await self._measure_deviations(links)
             if not differences:
                 return
@@ -334,6 +334,7 @@ class TestCluster:
         return incarnation if requests is None else {**incarnation, "requests": requests}
 
     def _store_of(self, node: str) -> Path:
+        """Return the path of a node's data folder: on its mounted disk if it has one, or else in the run's folder."""
         return self.infrastructure.store_of(node) or self.folder.node(node) / "store"
 
     def _handle_exit(self, ended: NodeExit) -> None:

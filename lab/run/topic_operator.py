@@ -13,7 +13,7 @@ from nemesis.fault import MissedError
 from nemesis.topic_lever import TopicChange, TopicRequest
 from nemesis.world import LeverError
 
-OTHER_TOPIC: Final = "brokerlab-other-{number}"
+SCRATCH_NAME_TEMPLATE: Final = "brokerlab-other-{number}"
 # What a broker reports about a topic or a consumer group:
 _PRESENT: Final = 1
 _ABSENT: Final = 0
@@ -50,7 +50,7 @@ class TopicOperator:
         return True
 
     def _newest_leader(self, status_by_node: Views) -> str:
-        """Return the leader with the newest term, or "". In a system without leaders, any broker stands for one."""
+        """Return the leader with the newest term, or "". In a leaderless system, every broker counts as a leader."""
         leading = [status for status in status_by_node.values() if status.leads or not self._cluster.system.has_leaders]
         return max(leading, key=lambda status: status.term or 0).node if leading else ""
 
@@ -134,7 +134,7 @@ class TopicOperator:
     def _creation_request(self, change: TopicChange) -> TopicRequest:
         """Return a request that creates a topic or a group with a new name."""
         self._creation_count += 1
-        name = OTHER_TOPIC.format(number=self._creation_count)
+        name = SCRATCH_NAME_TEMPLATE.format(number=self._creation_count)
         return TopicRequest(change, name, value=_PRESENT, text=f"create the {self._noun(change)} {name}")
 
     def _remembered_creation(self, change: TopicChange) -> TopicRequest:

@@ -5,7 +5,7 @@ from typing import Final
 
 from lab.infrastructure import MACHINE_CLOCK, Clock
 
-NOTICEABLE_NS: Final = 1_000_000_000
+MIN_SHOWN_WAIT_NS: Final = 1_000_000_000
 
 
 class Waits:
@@ -32,7 +32,7 @@ class Waits:
         if not self._missing:
             return ""
         now_ns = self._clock.monotonic_ns()
-        if now_ns - self._since_ns < NOTICEABLE_NS:
+        if now_ns - self._since_ns < MIN_SHOWN_WAIT_NS:
             return ""
         remaining_s = max(math.ceil((self._deadline_ns - now_ns) / 1e9), 0)
         return f"waiting up to {remaining_s} s more: {self._missing}"

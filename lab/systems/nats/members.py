@@ -14,8 +14,8 @@ from lab.systems.nats.servers import SYSTEM_LOGIN
 from lab.systems.nats.status import metadata_leader, status_of, stream_and_servers
 from lab.systems.system_files.api import Node
 
-ON_ALL_SERVERS: Final = "NATS chooses where a replica goes, so the stream must have one on every server"
-REQUEST_S: Final = 5.0
+PARTIAL_PLACEMENT_ERROR: Final = "NATS chooses where a replica goes, so the stream must have one on every server"
+REQUEST_TIMEOUT_S: Final = 5.0
 SETTLING_S: Final = 0.5  # until the servers have usually applied a removal, or learnt of a new leader
 
 
@@ -27,12 +27,12 @@ async def add(leader: Node, node: Node, topic: str) -> None:
     config, server_count = stream_and_servers(leader, topic)
     servers_without_replica = server_count - config["num_replicas"]
     if servers_without_replica > 1:
-        raise RuntimeError(ON_ALL_SERVERS)
+        raise RuntimeError(PARTIAL_PLACEMENT_ERROR)
     if node.name in status_of(leader, topic).members:  # an earlier call has succeeded
         return
     if servers_without_replica < 1:
         raise RuntimeError(f"{node.name} has not joined the cluster")
-    await request(leader, f"STREAM.UPDATE.{topic}", config | {"num_replicas": server_count}, REQUEST_S)
+    await request(leader, f"STREAM.UPDATE.{topic}", config | {"num_replicas": server_count}, REQUEST_TIMEOUT_S)
 
 
 async def remove(leader: Node, node: Node, topic: str) -> None:
@@ -58,7 +58,7 @@ async def remove(leader: Node, node: Node, topic: str) -> None:
 def _refuse_unsupported_removal(leader: Node, server_count: int, replica_count: int) -> None:
     """Raise RuntimeError if some server has no replica of the stream, or the cluster has no system account."""
     if server_count > replica_count:
-        raise RuntimeError(ON_ALL_SERVERS)
+        raise RuntimeError(PARTIAL_PLACEMENT_ERROR)
     has_system_account = leader.settings.members_change  # it is set up only for plans that change members
     if not has_system_account:
         raise RuntimeError("only the system account may remove a server, and only a cluster with spares has one")
@@ -67,14 +67,14 @@ def _refuse_unsupported_removal(leader: Node, server_count: int, replica_count: 
 async def _step_down_if_leaving(leader: Node, leaving: Node, topic: str) -> None:
     """If the leaving server leads the stream, make it step down, and raise RuntimeError for a retry elsewhere."""
     if leader.name == leaving.name:
-        await request(leader, f"STREAM.LEADER.STEPDOWN.{topic}", {}, REQUEST_S)
+        await request(leader, f"STREAM.LEADER.STEPDOWN.{topic}", {}, REQUEST_TIMEOUT_S)
         raise RuntimeError(f"{leaving.name} was the leader")
 
 
 async def _remove_server(leader: Node, leaving: Node) -> None:
     """Remove a server from the JetStream cluster, and give the others a moment to apply that."""
     await _move_metadata_leader_away(leader, leaving)
-    await request(leader, "SERVER.REMOVE", {"peer": leaving.name}, REQUEST_S, **SYSTEM_LOGIN)
+    await request(leader, "SERVER.REMOVE", {"peer": leaving.name}, REQUEST_TIMEOUT_S, **SYSTEM_LOGIN)
     await asyncio.sleep(SETTLING_S)
 
 
@@ -82,7 +82,7 @@ async def _lower_replicas(leader: Node, node: Node, topic: str, config: dict[str
     """Update a stream's ``config`` to one replica less, after ``node`` was removed. Raises RuntimeError."""
     replicas = config["num_replicas"]
     try:
-        await request(leader, f"STREAM.UPDATE.{topic}", config | {"num_replicas": replicas - 1}, REQUEST_S)
+        await request(leader, f"STREAM.UPDATE.{topic}", config | {"num_replicas": replicas - 1}, REQUEST_TIMEOUT_S)
     except (RuntimeError, OSError, nats.errors.Error) as error:
         raise RuntimeError(
             f"{node.name} is removed from the cluster, but the stream may still want {replicas} replicas: {error}"
@@ -95,7 +95,7 @@ async def _move_metadata_leader_away(queried: Node, leaving: Node) -> None:
     A leader that removes itself turns JetStream off, and the stream keeps its replica on that server.
     """
     if metadata_leader(queried) == leaving.name:
-        await request(queried, "META.LEADER.STEPDOWN", {}, REQUEST_S, **SYSTEM_LOGIN)
+        await request(queried, "META.LEADER.STEPDOWN", {}, REQUEST_TIMEOUT_S, **SYSTEM_LOGIN)
         await asyncio.sleep(SETTLING_S)
     if metadata_leader(queried) in (None, leaving.name):
         raise RuntimeError(f"no server other than {leaving.name} leads the metadata")

@@ -16,28 +16,28 @@ from lab.systems.system_files.api import Node, Settings
 from lab.workloads.api import NotApplied, Operation, Outcome, Process, Rejected
 
 STREAM: Final = "KV_registers"
-SUBJECTS: Final = "$KV.registers"
-BUCKET: Final = {
+SUBJECT_PREFIX: Final = "$KV.registers"
+BUCKET_OPTIONS: Final = {
     "name": STREAM,
-    "subjects": [f"{SUBJECTS}.>"],
+    "subjects": [f"{SUBJECT_PREFIX}.>"],
     "allow_direct": True,
     "allow_rollup_hdrs": True,
     "deny_delete": True,
 }
 
-READS: Final = "client.reads"
+READ_MODE_SETTING: Final = "client.reads"
 NO_READS: Final = "none"
-DIRECT: Final = "direct"
-DISCLAIMERS: Final = {
+DIRECT_READS: Final = "direct"
+DISCLAIMER_BY_READ_MODE: Final = {
     NO_READS: "",
     "leader": "NATS promises linearizability only for writes: a leader that has been replaced may still answer reads.",
-    DIRECT: "NATS promises linearizability only for writes: any replica may answer a direct get.",
+    DIRECT_READS: "NATS promises linearizability only for writes: any replica may answer a direct get.",
 }
 
-NO_MESSAGE: Final = 10037
-WRONG_REVISION: Final = 10071
-CHANGE_IN_PROGRESS: Final = 10164
-"""The server describes this error as it does `WRONG_REVISION`, but has compared nothing."""
+NO_MESSAGE_CODE: Final = 10037
+WRONG_REVISION_CODE: Final = 10071
+CHANGE_IN_PROGRESS_CODE: Final = 10164
+"""The server describes this error as it does `WRONG_REVISION_CODE`, but has compared nothing."""
 
 Revisions = dict[int | None, int]
 """The revision of each value that a client has written. No value is written twice."""
@@ -48,7 +48,11 @@ class Register:
 
     model = "cas-register"
     reads = frozenset({"read"})
-    settings: Mapping[str, str] = {READS: NO_READS, "topic.max_msgs_per_subject": "1", "topic.discard": "new"}
+    settings: Mapping[str, str] = {
+        READ_MODE_SETTING: NO_READS,
+        "topic.max_msgs_per_subject": "1",
+        "topic.discard": "new",
+    }
     topic = STREAM
 
     def __init__(self) -> None:
@@ -63,25 +67,27 @@ class Register:
 
         Raises ValueError for an unknown mode.
         """
-        if settings[READS] not in DISCLAIMERS:
-            raise ValueError(f"{READS}={settings[READS]}: write {' or '.join(DISCLAIMERS)}")
-        return DISCLAIMERS[settings[READS]]
+        if settings[READ_MODE_SETTING] not in DISCLAIMER_BY_READ_MODE:
+            raise ValueError(
+                f"{READ_MODE_SETTING}={settings[READ_MODE_SETTING]}: write {' or '.join(DISCLAIMER_BY_READ_MODE)}"
+            )
+        return DISCLAIMER_BY_READ_MODE[settings[READ_MODE_SETTING]]
 
     async def create(self, node: Node, topic: str) -> None:
-        """Create the key-value bucket: a stream with the plan's settings, and the fixed options in `BUCKET`."""
+        """Create the key-value bucket: a stream with the plan's settings, and the fixed options in `BUCKET_OPTIONS`."""
         settings_with_defaults = node.settings.resolved(DECLARED)
-        config = stream_config(settings_with_defaults) | BUCKET
+        config = stream_config(settings_with_defaults) | BUCKET_OPTIONS
         await request(node, f"STREAM.CREATE.{topic}", config, timeout_s=2)
 
     def operations(self, process: Process) -> Generator[Operation, Outcome, None]:
-        """Yield one client's operations without end: changes for a writer, and reads for a reader if they are
+        """Yield one client's operations without end: writes for a writer, and reads for a reader if they are
         enabled."""
         if not process.only_reads:
-            yield from self._changes(process)
-        while process.settings[READS] != NO_READS:
+            yield from self._write_operations(process)
+        while process.settings[READ_MODE_SETTING] != NO_READS:
             yield Operation("read", key=process.key)
 
-    def _changes(self, process: Process) -> Generator[Operation, Outcome, None]:
+    def _write_operations(self, process: Process) -> Generator[Operation, Outcome, None]:
         """Yield writes and compare-and-sets of unique values without end.
 
         Some compare-and-sets expect the value before the latest. If one succeeds, that can reveal a lost write.
@@ -100,7 +106,8 @@ class Register:
                 latest.append(value)
 
     async def client(self, node: Node) -> "Client":
-        return Client(await connect(node), node.settings[READS], self._revision_by_value)
+        """Connect to a NATS server, and return a key-value client that shares this host's table of revisions."""
+        return Client(await connect(node), node.settings[READ_MODE_SETTING], self._revision_by_value)
 
 
 class Client:
@@ -113,7 +120,7 @@ class Client:
 
     async def invoke(self, operation: Operation, timeout_s: float) -> int | None:
         """Carry out a read, write or compare-and-set. Return a read's value; remember the revision of a written one."""
-        subject = f"{SUBJECTS}.{operation.key}"
+        subject = f"{SUBJECT_PREFIX}.{operation.key}"
         if operation.name == "read":
             return await self._read(subject, timeout_s)
         if operation.name == "write":
@@ -129,11 +136,11 @@ class Client:
         await self._connection.close()
 
     async def _read(self, subject: str, timeout_s: float) -> int | None:
-        """Return a key's value, from any replica (`DIRECT`) or from the leader; None if the key does not exist.
+        """Return a key's value, from any replica (`DIRECT_READS`) or from the leader; None if the key does not exist.
 
         In the write-only mode (`NO_READS`), the value is also confirmed by a compare-and-set.
         """
-        if self._read_mode == DIRECT:
+        if self._read_mode == DIRECT_READS:
             return await self._direct_get(subject, timeout_s)
         value, revision = await self._leader_get(subject, timeout_s)
         if self._read_mode == NO_READS:  # the workload only writes, so this is the run's final read
@@ -158,7 +165,7 @@ class Client:
         answer = json.loads(reply.data)
         if "error" not in answer:
             return json.loads(base64.b64decode(answer["message"]["data"])), answer["message"]["seq"]
-        if answer["error"].get("err_code") == NO_MESSAGE:
+        if answer["error"].get("err_code") == NO_MESSAGE_CODE:
             return None, 0
         raise RuntimeError(answer["error"]["description"])
 
@@ -179,10 +186,10 @@ def _exception_for(error: Mapping[str, Any], expected_revision: int) -> Exceptio
     """Turn a server's error for a write into an exception: Rejected if the key has another value, NotApplied if the
     write only had no effect, or RuntimeError if its outcome is unknown."""
     description = error["description"]
-    if error.get("err_code") == WRONG_REVISION:
+    if error.get("err_code") == WRONG_REVISION_CODE:
         found_revision = int(description.rpartition(" ")[2])
         # An older revision proves nothing about the value, since it may come from a deposed leader.
         return Rejected(description) if found_revision > expected_revision else NotApplied(description)
-    if error.get("err_code") == CHANGE_IN_PROGRESS:
+    if error.get("err_code") == CHANGE_IN_PROGRESS_CODE:
         return NotApplied("another change of this key is in progress")
     return RuntimeError(description)

@@ -17,7 +17,7 @@ _ROLE_CHANGE: Final = re.compile(
     r"(?P<process><[\d.]+>) (?P<queue>queue '.*'): (?P<change>candidate -> leader|leader -> follower) "
     r"in term: (?P<term>\d+) .*last applied (?P<applied>\d+)"
 )
-_MAY_SHORTEN_LOG: Final = frozenset({*TAKES_STORE, *HARMS_STORE, Effect.ENDS_PROCESS, Effect.LOSES_UNSYNCED})
+_LOG_SHORTENING_EFFECTS: Final = frozenset({*TAKES_STORE, *HARMS_STORE, Effect.ENDS_PROCESS, Effect.LOSES_UNSYNCED})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -106,7 +106,7 @@ def _vote_for_shorter_log(trace: LossTrace, leadership: _Leadership, since: int)
             continue
         lacks_committed_entries = int(vote["index"]) < leadership.commit_index
         faults_between = [fault for fault in trace.faults if since <= fault.begin <= voted_at]
-        are_logs_intact = all(fault.effects.isdisjoint(_MAY_SHORTEN_LOG) for fault in faults_between)
+        are_logs_intact = all(fault.effects.isdisjoint(_LOG_SHORTENING_EFFECTS) for fault in faults_between)
         if lacks_committed_entries and are_logs_intact:
             return vote_line
     return None

@@ -12,8 +12,8 @@ from lab.systems.interface.known_losses import KnownLoss, Promise, Versions
 from lab.systems.interface.reproductions import Frequency
 
 _STORE_REBUILT: Final = re.compile(r'msg_store_persistent": rebuilding indices from scratch')
-_JOURNAL: Final = "/journal.jif"
-_SEGMENT: Final = ".idx"
+_JOURNAL_SUFFIX: Final = "/journal.jif"
+_INDEX_SEGMENT_SUFFIX: Final = ".idx"
 _FIRST_STORE_FILE: Final = "/msg_store_persistent/0.rdq"
 
 
@@ -37,7 +37,8 @@ def _journal_overlooked(trace: LossTrace) -> Sequence[LogEntry] | None:
 
 
 def _should_be_on_disk(trace: LossTrace) -> bool:
-    """Return whether the settings promise that the messages were written, and no fault can have taken the files."""
+    """Return whether the lost messages should have survived on disk: the broker promises to write them before its ack,
+    and no fault can have destroyed written data."""
     is_written_before_ack = trace.claims.written
     is_fsynced_before_ack = trace.claims.synced
     destructive_effects = {*TAKES_STORE, *HARMS_STORE}  # they delete or damage a store
@@ -55,8 +56,8 @@ def _had_bodies_indexed_only_by_journal(crashes: Sequence[TracedCrash]) -> bool:
     size_by_path: dict[str, int] = {}
     for crash in crashes:
         size_by_path.update(crash.file_sizes)
-    has_journal = any(path.endswith(_JOURNAL) and size for path, size in size_by_path.items())
-    has_segment = any(path.endswith(_SEGMENT) for path in size_by_path)
+    has_journal = any(path.endswith(_JOURNAL_SUFFIX) and size for path, size in size_by_path.items())
+    has_segment = any(path.endswith(_INDEX_SEGMENT_SUFFIX) for path in size_by_path)
     is_store_empty = any(path.endswith(_FIRST_STORE_FILE) and not size for path, size in size_by_path.items())
     return has_journal and not has_segment and not is_store_empty
 

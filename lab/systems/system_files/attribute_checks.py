@@ -17,8 +17,14 @@ Attributes = Callable[[str, Any], Any]
 """Returns the system's attribute of a name, or else the given default."""
 START_S: Final = 30.0  # unless the file sets `start_s`
 ALL_FILES: Final = "**/*"
-SWITCHES: Final = {"positions": True, "resends": False, "partitioned": False, "leaders": True, "other_settings": False}
-LATER_SWITCHES: Final = ("partitioned", "leaders", "other_settings")
+SWITCH_DEFAULTS: Final = {
+    "positions": True,
+    "resends": False,
+    "partitioned": False,
+    "leaders": True,
+    "other_settings": False,
+}
+NEWER_SWITCHES: Final = ("partitioned", "leaders", "other_settings")
 """A file for an earlier release may have a table, a list or a method under these names."""
 _OVERRIDABLE_TARGETS: Final = {"producer", "producers", "consumer", "consumers", "cluster"}
 """If a role has one of these names, faults mean that role by it."""
@@ -31,13 +37,13 @@ ROLE_NAME: Final = re.compile(r"(?=.{1,20}$)(?!(?:site|client|monitor|isolate)-)
 def switch_value(attribute: Attributes, name: str) -> Any:
     """Return a boolean option (switch) of the user's class ``System``, unvalidated, or its default.
 
-    An older class may have a method or table with the name of a newer option (`LATER_SWITCHES`). The default applies
+    An older class may have a method or table with the name of a newer option (`NEWER_SWITCHES`). The default applies
     then.
     """
-    default = SWITCHES[name]
+    default = SWITCH_DEFAULTS[name]
     value = attribute(name, default)  # like getattr on that class
     is_meant_as_switch = isinstance(value, str | int)  # a bool, or a mistake such as "yes" that is reported later
-    if name in LATER_SWITCHES and not is_meant_as_switch:
+    if name in NEWER_SWITCHES and not is_meant_as_switch:
         return default
     return value
 
@@ -48,7 +54,9 @@ def attribute_needs(attribute: Attributes) -> list[tuple[str, str]]:
     Return a pair for each invalid attribute: its name, and a phrase that says what is needed instead.
     """
     errors = [
-        (name, f"True or False as {name}") for name in SWITCHES if type(switch_value(attribute, name)) is not bool
+        (name, f"True or False as {name}")
+        for name in SWITCH_DEFAULTS
+        if type(switch_value(attribute, name)) is not bool
     ]
     election_s = attribute("election_s", "")  # if it is missing, "" fails the test below; None would pass
     if election_s is not None and not is_duration(election_s):
@@ -105,7 +113,7 @@ def _name_and_count_mistakes(role: Role, all_roles: list[Role]) -> Iterator[str]
 
 
 def _has_circular_start_order(roles: list[Role]) -> bool:
-    """Return whether some roles shall each start after the other."""
+    """Return whether the roles' start dependencies (`after`) form a cycle."""
     try:
         graphlib.TopologicalSorter({role.name: role.after for role in roles}).prepare()
     except graphlib.CycleError:

@@ -16,7 +16,7 @@ from lab.systems.system_files.error_kinds import error_code, is_answer
 from lab.systems.system_files.whole_numbers import NUMBER_FIELDS, is_whole
 
 Result = TypeVar("Result")
-TEXT_MAX: Final = 400
+MAX_MESSAGE_CHARS: Final = 400
 PROGRAMMING_ERRORS: Final = (NameError, AttributeError, TypeError, ImportError)
 
 
@@ -82,11 +82,12 @@ class FileSource:
         return was_raised_in_file and isinstance(error, PROGRAMMING_ERRORS)
 
     def wrong_result(self, method: Callable[..., Any], result: object, expected: str) -> CallFailedError:
-        """Return the failure of a call whose result the contract does not allow."""
+        """Return the error for a user's ``method`` that has returned ``result`` in place of what is ``expected``."""
         return self._wrong_result_error(method, short(result), expected)
 
     def wrong_number(self, method: Callable[..., Any], result: object, expected: str) -> CallFailedError:
-        """Like `wrong_result`, for a result that should be a whole number."""
+        """Return the error for a user's ``method`` that has returned ``result`` in place of the ``expected``
+        integer."""
         return self._wrong_result_error(method, number_text(result), expected)
 
     def whole_number(self, method: Callable[..., Any], field: str, value: object) -> int:
@@ -108,6 +109,7 @@ class FileSource:
                     self.whole_number(method, field, value)  # raises unless it is an int
 
     def _wrong_result_error(self, method: Callable[..., Any], result: str, expected: str) -> CallFailedError:
+        """Return the error "FILE:LINE: method() returned X; Y is expected" for a bug in the user's file."""
         name = getattr(method, "__name__", "it")
         text = f"{self.place(method)}: {name}() returned {result}; {expected} is expected"
         return CallFailedError(text, is_mistake=True)
@@ -131,7 +133,7 @@ class FileSource:
 
     def _masked_excerpt(self, text: str) -> str:
         """Return the beginning of a text. Passwords are masked first, so that the cut leaves no part of one."""
-        return self.masked(text)[:TEXT_MAX]
+        return self.masked(text)[:MAX_MESSAGE_CHARS]
 
     def _message_and_place(self, error: BaseException) -> tuple[str, str]:
         """Return an exception's message, and its innermost ``FILE:LINE`` in this file; each is empty if it has none."""
@@ -195,7 +197,7 @@ def method_header(name: str, arguments: tuple[str, ...]) -> str:
 
 
 def takes(method: Callable[..., Any], arguments: tuple[str, ...]) -> bool:
-    """Return whether a method can be called with so many arguments."""
+    """Return whether a method accepts this number of positional arguments."""
     try:
         inspect.signature(method).bind(*arguments)
     except TypeError:

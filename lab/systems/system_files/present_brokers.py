@@ -8,7 +8,7 @@ from typing import Final
 
 from lab.systems.system_files.api import Node
 
-CHANGED: Final = "membership-changed"
+CHANGE_MARKER_FILE: Final = "membership-changed"
 """This file marks a spare that was added, or one of the first brokers that was removed."""
 
 
@@ -16,13 +16,16 @@ def note_membership(node: Node, *, is_member: bool) -> None:
     """Record that a broker was added or removed. A marker file exists while its membership differs from the start."""
     was_member_at_start = node.name not in node.spares
     if is_member != was_member_at_start:
-        (node.folder / CHANGED).touch()
+        (node.folder / CHANGE_MARKER_FILE).touch()
     else:
-        (node.folder / CHANGED).unlink(missing_ok=True)
+        (node.folder / CHANGE_MARKER_FILE).unlink(missing_ok=True)
 
 
 def present_brokers(nodes: Sequence[Node], first: int = 0) -> tuple[Node, ...]:
-    """Return the cluster's present members among the ``nodes`` (all, if none is), rotated left by ``first``."""
+    """Return the ``nodes`` that are cluster members now, rotated to begin at the index ``first``.
+
+    If no node is a member, all are returned.
+    """
     members = [node for node in nodes if _is_member(node)] or nodes
     first %= len(members)
     return (*members[first:], *members[:first])
@@ -30,5 +33,5 @@ def present_brokers(nodes: Sequence[Node], first: int = 0) -> tuple[Node, ...]:
 
 def _is_member(node: Node) -> bool:
     """Return whether a broker is in the cluster now: a spare that was added, or an initial one that was not removed."""
-    was_added_or_removed = (node.folder / CHANGED).exists()  # a marker file
+    was_added_or_removed = (node.folder / CHANGE_MARKER_FILE).exists()  # a marker file
     return was_added_or_removed if node.name in node.spares else not was_added_or_removed

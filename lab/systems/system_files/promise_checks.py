@@ -10,8 +10,15 @@ from lab.systems.system_files.attribute_checks import is_duration
 from lab.systems.system_files.failure_texts import number_text, short
 from lab.systems.system_files.whole_numbers import is_whole
 
-FLAGS: Final = ("synced", "reads_committed", "consuming_removes", "all_in_sync", "restarted_need_leader", "atomic")
-ADVICE: Final = ("to_sync", "to_write", "to_copy", "to_stop_eviction", "to_acknowledge_late", "to_keep_progress")
+BOOLEAN_FIELDS: Final = (
+    "synced",
+    "reads_committed",
+    "consuming_removes",
+    "all_in_sync",
+    "restarted_need_leader",
+    "atomic",
+)
+ADVICE_FIELDS: Final = ("to_sync", "to_write", "to_copy", "to_stop_eviction", "to_acknowledge_late", "to_keep_progress")
 
 
 def promise_mistakes(
@@ -24,7 +31,7 @@ def promise_mistakes(
     yield from _replication_mistakes(promise, node_count)
     yield from _needed_node_mistakes(promise, settings, node_count)
     yield from _type_mistakes(promise)
-    for name in ADVICE:  # fields such as `to_sync`, which name the settings for a stronger guarantee
+    for name in ADVICE_FIELDS:  # fields such as `to_sync`, which name the settings for a stronger guarantee
         advice = getattr(promise, name)
         if not _is_valid_advice(advice, is_setting):
             yield f"advises {short(advice)}; a table of its `settings` is expected"
@@ -41,9 +48,9 @@ def promise_mistakes(
 
 def _replication_mistakes(promise: Promise, node_count: int) -> Iterator[str]:
     """Yield a message unless 1 <= copies (of an acknowledged message) <= replicas (in all) <= `node_count`."""
-    if not _is_between(promise.copies, 1, node_count):
+    if not _is_int_between(promise.copies, 1, node_count):
         yield f"says copies={number_text(promise.copies)}; the cluster has {node_count} node(s)"
-    elif promise.replicas is not None and not _is_between(promise.replicas, promise.copies, node_count):
+    elif promise.replicas is not None and not _is_int_between(promise.replicas, promise.copies, node_count):
         yield f"says replicas={number_text(promise.replicas)}; {promise.copies} to {node_count} is expected"
 
 
@@ -64,7 +71,7 @@ def _type_mistakes(promise: Promise) -> Iterator[str]:
     for name, table in tables.items():
         if not isinstance(table, Mapping):
             yield f"says {name}={short(table)}; a table is expected"
-    for name in FLAGS:
+    for name in BOOLEAN_FIELDS:
         if type(getattr(promise, name)) is not bool:
             yield f"says {name}={short(getattr(promise, name))}; True or False is expected"
     if type(promise.resends) not in (bool, type(None)):
@@ -76,7 +83,7 @@ def _type_mistakes(promise: Promise) -> Iterator[str]:
         yield f"says repairs={short(promise.repairs)}; a list of Repair with texts is expected"
 
 
-def _is_between(count: object, least: int, most: int) -> bool:
+def _is_int_between(count: object, least: int, most: int) -> bool:
     return is_whole(count) and least <= count <= most
 
 
@@ -84,7 +91,7 @@ def _are_valid_node_counts(needs: object, counts: Mapping[str, int]) -> bool:
     """Return whether `needs` maps known roles to numbers of nodes, each at most the role's size in `counts`."""
     if not isinstance(needs, Mapping):
         return False
-    return all(role in counts and _is_between(count, 0, counts[role]) for role, count in needs.items())
+    return all(role in counts and _is_int_between(count, 0, counts[role]) for role, count in needs.items())
 
 
 def _is_valid_advice(advice: object, is_setting: Callable[[str], bool]) -> bool:

@@ -24,12 +24,14 @@ def is_whole(value: object) -> TypeGuard[int]:
 
 
 def with_plain_numbers(value: Value) -> Value:
-    """Return a value with int and float in place of their subclasses, also inside of lists, tuples,
-    dictionaries and dataclasses. Only what holds such a number is copied, and signals stay as they are."""
-    return cast(Value, _plain(value))
+    """Convert subclasses of int and float to plain int and float, also inside containers and dataclasses.
+
+    Some client libraries return such subclasses, which the lab cannot serialize. Bools and signals are kept.
+    """
+    return cast(Value, _to_builtin_numbers(value))
 
 
-def _plain(value: Any) -> Any:
+def _to_builtin_numbers(value: Any) -> Any:
     """Return a value with subclasses of int and float converted to those types, recursively. A container without any is
     returned as the same object."""
     if is_whole(value):
@@ -61,7 +63,7 @@ def _converted_members(members: Iterable[tuple[Any, Any]]) -> dict[Any, Any]:
     """Return by key the converted form of each member that is or contains a subclass of int or float."""
     converted = {}
     for key, member in members:
-        plain = _plain(member)
+        plain = _to_builtin_numbers(member)
         if plain is not member:
             converted[key] = plain
     return converted

@@ -10,7 +10,7 @@ from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import DAMAGED, LOST, TORN_WRITE, LossTrace
 
 TRUNCATED: Final = re.compile(r"Truncating the AOF (\S+) at offset (\d+)")
-_ANALYZED: Final = re.compile(r"AOF analyzed: (?:filename=(\S+), )?size=\d+, ok_up_to=(\d+)")
+_AOF_ANALYZED_LINE: Final = re.compile(r"AOF analyzed: (?:filename=(\S+), )?size=\d+, ok_up_to=(\d+)")
 _ZEROED_LINE_END: Final = re.compile(r"0x *([0-9a-f]+): Expected \\r\\n, got: (?:00|0d)00")
 _FILE_BEFORE_REDIS_7: Final = "appendonly.aof"
 
@@ -96,7 +96,7 @@ def _repairs_after_sends(trace: LossTrace) -> list[_Truncation]:
     """Return the repairs of the file after the lost messages were acknowledged; none if a fault corrupted the store."""
     if trace.outcome != LOST or any(Effect.CORRUPTS_STORE in fault.effects for fault in trace.faults):
         return []
-    return [repair for repair in _repairs(trace) if repair.time > trace.last_ack]
+    return [repair for repair in _truncations_by_repair_tool(trace) if repair.time > trace.last_ack]
 
 
 def _explains_loss(trace: LossTrace, repair: _Truncation, *, started_at: int) -> bool:
@@ -122,12 +122,12 @@ def _down_since(trace: LossTrace, node: str, started: int) -> int:
     return max((fault.begin for fault in crashes if fault.begin < started), default=started)
 
 
-def _repairs(trace: LossTrace) -> Iterator[_Truncation]:
+def _truncations_by_repair_tool(trace: LossTrace) -> Iterator[_Truncation]:
     """Yield the truncation that each run of the repair tool reports, in a line such as ``AOF analyzed: filename=F,
     size=90, ok_up_to=70``."""
     for run in trace.repairs:
         output = "\n".join(run.output)
-        if analyzed_files := _ANALYZED.findall(output):
+        if analyzed_files := _AOF_ANALYZED_LINE.findall(output):
             name, ok_up_to = analyzed_files[-1]  # the tool truncates only the last file
             file = name or _FILE_BEFORE_REDIS_7
             yield _Truncation(
@@ -143,7 +143,7 @@ def _offset_of_zeros(repair_output: str) -> int | None:
 
 def _truncations_of_file(trace: LossTrace, repair: _Truncation) -> list[_Truncation]:
     """Return all truncations of the same file as `repair`, whether a starting server or the repair tool made them."""
-    truncations = [*_truncations_by_server(trace, repair.node), *_repairs(trace)]
+    truncations = [*_truncations_by_server(trace, repair.node), *_truncations_by_repair_tool(trace)]
     return [other for other in truncations if other.node == repair.node and other.file == repair.file]
 
 

@@ -11,7 +11,7 @@ from lab.systems.valkey.options import number
 from lab.systems.valkey.settings import DECLARED
 from lab.workloads.api import NotApplied, Operation, Outcome, Pause, Process, Rejected
 
-HOLD_S: Final = (0.01, 0.1)
+HOLD_TIME_RANGE_S: Final = (0.01, 0.1)
 RELEASE_SCRIPT: Final = "return redis.call('get', KEYS[1]) == ARGV[1] and redis.call('del', KEYS[1]) or 0"
 
 
@@ -32,14 +32,14 @@ class Lock:
     def operations(self, process: Process) -> Generator[Operation | Pause, Outcome, None]:
         """Acquire, hold and release the lock without end.
 
-        A call with an unknown outcome may leave the lock taken. That passes, since the key changes every few seconds.
+        A call with an unknown outcome may leave the lock taken. Clients move on to a new key every few seconds.
         """
         while True:
             key = process.key
             token = process.fresh()
             outcome = yield Operation("acquire", key=key, value=token)
             if outcome.ok:
-                yield Pause(process.random.uniform(*HOLD_S))
+                yield Pause(process.random.uniform(*HOLD_TIME_RANGE_S))
                 yield Operation("release", key=key, value=token)
 
     def client(self, node: Node) -> "Client":

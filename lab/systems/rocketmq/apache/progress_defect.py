@@ -20,11 +20,11 @@ CopyLines = Mapping[str, re.Pattern[str] | None]
 
 _MATCH_WITHOUT_LOG_LINES: Final = ()
 _DELAY_TOPIC: Final = "SCHEDULE_TOPIC_XXXX"
-_OF_DELAYS: Final[CopyLines] = {
+_DELAY_COPY_PATTERNS: Final[CopyLines] = {
     _DELAY_TOPIC: re.compile("Update slave delay offset from master"),
     "rmq_sys_wheel_timer": None,
 }
-_OF_TRANSACTIONS: Final[CopyLines] = {
+_TRANSACTION_COPY_PATTERNS: Final[CopyLines] = {
     "RMQ_SYS_TRANS_HALF_TOPIC": re.compile("Update slave consumer offset from master")
 }
 
@@ -114,11 +114,11 @@ def _promotions_during_lag(trace: LossTrace) -> Iterator[tuple[str, int]]:
     """Yield (node, time of its first status as master) for each slave that took over while it lagged."""
     for node, reports in trace.bounds.items():  # its reported log ends and roles, in the order of time
         for as_slave, as_master in pairwise(reports):
-            if as_master.leads and not as_slave.leads and _lags(trace, as_slave):
+            if as_master.leads and not as_slave.leads and _is_behind_master(trace, as_slave):
                 yield node, as_master.time
 
 
-def _lags(trace: LossTrace, slave: LogBounds) -> bool:
+def _is_behind_master(trace: LossTrace, slave: LogBounds) -> bool:
     """Return whether a slave's reported log end is below one that a master had reported since the first lost send."""
     for reports_of_node in trace.bounds.values():  # each node's reports of its log end and role
         for report in reports_of_node:
@@ -128,7 +128,7 @@ def _lags(trace: LossTrace, slave: LogBounds) -> bool:
     return False
 
 
-_DELAYS: Final = KnownLoss(
+_LOST_DELAYS_DEFECT: Final = KnownLoss(
     "A failover after a lag of the replication loses the delayed messages that became due meanwhile, even with "
     "`SYNC_MASTER`.",
     "rocketmq/delays-after-lag",
@@ -142,20 +142,20 @@ _DELAYS: Final = KnownLoss(
     "apart from the log.",
     breaks=Promise.COPIED,
     is_only_named=True,
-    evidence=partial(progress_ahead_of_log, _OF_DELAYS),
+    evidence=partial(progress_ahead_of_log, _DELAY_COPY_PATTERNS),
     control=Control(ControlKind.PROCEDURE, run="rocketmq/failover-with-reset"),
     frequency=Frequency(3, 3),
 )
 PROGRESS_DEFECTS: Final = (
-    _DELAYS,
+    _LOST_DELAYS_DEFECT,
     replace(
-        _DELAYS,
+        _LOST_DELAYS_DEFECT,
         what="A failover after a lag of the replication loses the transactions that were committed meanwhile, even "
         "with `SYNC_MASTER`.",
         run="rocketmq/transactions-after-lag",
         id="transactions-after-lag",
-        same_as=_DELAYS.id,
-        evidence=partial(progress_ahead_of_log, _OF_TRANSACTIONS),
+        same_as=_LOST_DELAYS_DEFECT.id,
+        evidence=partial(progress_ahead_of_log, _TRANSACTION_COPY_PATTERNS),
         control=Control(ControlKind.PROCEDURE, "--workload transactions", run="rocketmq/failover-with-reset"),
     ),
     KnownLoss(

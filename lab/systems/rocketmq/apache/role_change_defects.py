@@ -19,7 +19,7 @@ _CONNECTION_CHANGED: Final = re.compile(
     r"Change ha to (?:master|slave) success|AutoSwitchHAClient (?:connect to|close connection with) master"
 )
 _ROLE_CHANGED: Final = re.compile(r"Change ha to (?P<role>master|slave) success")
-_APPROVED: Final = re.compile(r"SyncStateSet changed from .* to \[(?P<ids>[\d, ]+)\]")
+_IN_SYNC_SET_CHANGED: Final = re.compile(r"SyncStateSet changed from .* to \[(?P<ids>[\d, ]+)\]")
 
 
 class _Line(NamedTuple):
@@ -57,8 +57,8 @@ def _in_sync_count_of_only_master(trace: LossTrace, until: int) -> int | None:
     masters = [node for node in trace.logs if _was_master(trace, node, until)]
     if len(masters) != 1:
         return None
-    approval = _last_line(trace, masters[0], _APPROVED, until)
-    return None if approval is None else len(approval.match["ids"].split(","))
+    last_change = _last_line(trace, masters[0], _IN_SYNC_SET_CHANGED, until)
+    return None if last_change is None else len(last_change.match["ids"].split(","))
 
 
 def moved_epoch(trace: LossTrace) -> Sequence[LogEntry] | None:
@@ -77,23 +77,23 @@ def moved_epoch(trace: LossTrace) -> Sequence[LogEntry] | None:
     for epoch in sorted(epochs):
         start_offsets = {offset_by_epoch[epoch] for offset_by_epoch in epoch_tables}
         if len(start_offsets) > 1:
-            explaining_lines = _repeated_beginnings(trace, epoch, start_offsets)
+            explaining_lines = _repeated_epoch_start_lines(trace, epoch, start_offsets)
             if not explaining_lines:
                 return None
             lines += explaining_lines
     return lines or None
 
 
-def _repeated_beginnings(trace: LossTrace, epoch: int, start_offsets: set[int]) -> list[LogEntry]:
+def _repeated_epoch_start_lines(trace: LossTrace, epoch: int, start_offsets: set[int]) -> list[LogEntry]:
     """Return the log lines in which a single node began an epoch at each of these offsets; empty if no node did."""
     for node in trace.logs:
-        lines_by_offset = _beginnings(trace, node, epoch)
+        lines_by_offset = _epoch_start_lines(trace, node, epoch)
         if start_offsets.issubset(lines_by_offset):
             return list(lines_by_offset.values())
     return []
 
 
-def _beginnings(trace: LossTrace, node: str, epoch: int) -> dict[int, LogEntry]:
+def _epoch_start_lines(trace: LossTrace, node: str, epoch: int) -> dict[int, LogEntry]:
     """Return the lines in which a node became the master of an epoch, by the offset at which it began the epoch."""
     lines = trace.logged(node, _BECAME_MASTER)
     return {int(match["start"]): entry for _, match, entry in lines if int(match["epoch"]) == epoch}

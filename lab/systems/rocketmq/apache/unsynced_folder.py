@@ -17,7 +17,7 @@ _LOG_FOLDER: Final = "commitlog"
 _LOG_FILE: Final = re.compile(rf"{_LOG_FOLDER}/(?P<file>\d{{20}})")
 _FILE_LOADED: Final = re.compile(rf"load \S*/{_LOG_FILE.pattern} OK")
 _NO_FILES: Final = re.compile("The commitlog files are deleted")
-_RECOVERY: Final = re.compile(f"{_FILE_LOADED.pattern}|{_NO_FILES.pattern}")
+_FILE_LOADED_OR_NONE_FOUND: Final = re.compile(f"{_FILE_LOADED.pattern}|{_NO_FILES.pattern}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,7 +97,7 @@ def _files_lost_in_power_cut(cut: TracedFault, trace: LossTrace, node: str) -> _
         return None
     first = startup_lines[0]
     has_found_no_file = first.file_offset is None
-    file_size = _file_size(trace, node)
+    file_size = _commit_log_file_size(trace, node)
     ranges = [range(offset, offset + file_size) for offset in lost_offsets]
     return _LostFiles(ranges, is_whole_log=has_found_no_file, restarted_at=first.time, line=first.entry)
 
@@ -107,7 +107,7 @@ def _lost_offsets(cut: TracedFault, node: str) -> list[int]:
     return [int(match["file"]) for match in map(_LOG_FILE.fullmatch, cut.lost_names.get(node, ())) if match]
 
 
-def _file_size(trace: LossTrace, node: str) -> int:
+def _commit_log_file_size(trace: LossTrace, node: str) -> int:
     """Return the size of a node's log files; 0 if it has lost or loaded only one in the whole run.
 
     The files of a log are consecutive, so the size is the greatest common divisor of their first offsets.
@@ -121,7 +121,7 @@ def _recovery_lines(trace: LossTrace, node: str, since: int) -> list[_RecoveryLi
     """Return the lines from a time on in which a starting node loaded a file of its commit log, or found none."""
     return [
         _RecoveryLine(time, entry, file_offset=int(match["file"]) if match["file"] else None)
-        for time, match, entry in trace.logged(node, _RECOVERY)
+        for time, match, entry in trace.logged(node, _FILE_LOADED_OR_NONE_FOUND)
         if time >= since
     ]
 

@@ -111,8 +111,10 @@ class LocalTransactions:
         return whole_schedule
 
     def _roll_back_abandoned(self, thread: int, ops: Iterable[Op]) -> None:
-        """Roll back the local transactions that a killed worker may have left open in these operations, as an
-        application's database would. Otherwise no producer could ever answer their check-backs."""
+        """Mark each undecided transaction of a killed worker as rolled back, as an application's database would.
+
+        Otherwise the broker would get "unknown" whenever it asks for their outcome.
+        """
         for op in ops:
             message_id = value_of(self._context.run, thread, op.counter)
             is_decided = self._state.has(_COMMITTED, message_id) or self._state.has(Mark.ROLLED_BACK, message_id)

@@ -15,14 +15,14 @@ from lab.workload_catalogue.declaration import ClientNeed
 from lab.workload_catalogue.lookup import workload_names
 from lab.workloads.flaws import ClientFlaw
 
-CHECK_BACKS: Final = {"transactionCheckInterval": 2000, "transactionCheckMax": 100_000}
+CHECK_BACK_SETTINGS: Final = {"transactionCheckInterval": 2000, "transactionCheckMax": 100_000}
 """Brokers ask often, so that the drain is short, and never give up: that would be no broken promise, and yet a loss."""
-NEED_OF_FLAW: Final = {
+FEATURE_BY_PLANTED_BUG: Final = {
     ClientFlaw.CONTRARY_CHECK_BACK: ClientNeed.TRANSACTIONS,
     ClientFlaw.LATE_TIMER: ClientNeed.DELAYS,
     ClientFlaw.CONCURRENT_LISTENER: ClientNeed.ORDERING_KEYS,
 }
-RELEASE_S: Final = 30
+RELEASE_ALLOWANCE_S: Final = 30
 """How long a healthy master may take to release what is due. It includes the default of transactionTimeOut."""
 LOCK_EXPIRY: Final = Duration.seconds(90)
 """A broker keeps the lock of a dead orderly consumer for 60 s, and its successor asks for it every 20 s."""
@@ -49,7 +49,7 @@ def message_kind_mistakes(plan: Plan) -> Iterator[Mistake]:
 
 def _ineffective_planted_bug_mistakes(plan: Plan) -> Iterator[Mistake]:
     """Yield a mistake for each planted bug of the clients (flaw) that would have no effect with the plan's load."""
-    for flaw, need in NEED_OF_FLAW.items():
+    for flaw, need in FEATURE_BY_PLANTED_BUG.items():
         if flaw in plan.client_flaws and need not in plan.load.declared.needs:
             text = f"client flaw {flaw} affects workload {_workloads_that_need(need)} only"
             yield Mistake(text, ("client_flaws",), (WORKLOAD,))
@@ -60,7 +60,7 @@ def _ineffective_planted_bug_mistakes(plan: Plan) -> Iterator[Mistake]:
 def _transaction_check_limit_mistakes(plan: Plan) -> Iterator[Mistake]:
     """Yield a mistake if brokers could stop asking about an open transaction before the run is over."""
     # The plan overrides the lab's defaults.
-    settings = {key: str(value) for key, value in CHECK_BACKS.items()} | values_of(plan)
+    settings = {key: str(value) for key, value in CHECK_BACK_SETTINGS.items()} | values_of(plan)
     interval_ms = settings["transactionCheckInterval"]
     max_checks = settings["transactionCheckMax"]
     needed_s = plan.time_limit.s + 2 * plan.drain.recover_within.s
@@ -73,17 +73,22 @@ def _transaction_check_limit_mistakes(plan: Plan) -> Iterator[Mistake]:
 
 
 def _workloads_that_need(need: ClientNeed) -> str:
+    """Return the workloads that use a client feature, as a text such as "pipeline or transactions"."""
     return workload_names(lambda workload: need in workload.needs)
 
 
 def with_message_kind_needs(plan: Plan) -> Plan:
-    """Return the plan with more time for orderly push consumers, or else with frequent check-backs of transactions."""
+    """Return the plan adjusted to its kind of messages.
+
+    Orderly push consumers get more time in the final phase (`drain`). With transactions, brokers ask producers for
+    missing outcomes (check-backs) more often, unless the plan sets that itself.
+    """
     if plan.load.traits.is_ordered and plan.load.pushes:
         # Such a consumer locks its queues. If it dies, its successor must wait until the lock expires.
         longer_drain = replace(plan.drain, consume_within=max(plan.drain.consume_within, LOCK_EXPIRY))
         return replace(plan, drain=longer_drain)
     if plan.load.traits.in_transactions:
-        return replace(plan, broker={**CHECK_BACKS, **plan.broker})
+        return replace(plan, broker={**CHECK_BACK_SETTINGS, **plan.broker})
     return plan
 
 
@@ -92,15 +97,15 @@ def release_within_s(plan: Plan) -> int:
     readable."""
     load = plan.load
     if not load.traits.in_transactions:
-        return RELEASE_S + load.declared.longest_delay_s  # a fixed allowance beyond the workload's delay
+        return RELEASE_ALLOWANCE_S + load.declared.longest_delay_s  # a fixed allowance beyond the workload's delay
     # One round may find no producer, the next one asks, and a third one notes the answer.
-    return RELEASE_S + math.ceil(3 * _check_back_round_s(plan) + load.route_poll.s)
+    return RELEASE_ALLOWANCE_S + math.ceil(3 * _check_back_round_s(plan) + load.route_poll.s)
 
 
 def _check_back_round_s(plan: Plan) -> float:
     """Return how long a broker may take to ask about an open transaction: its timeout, and then the next check.
 
-    A setting that the plan leaves out counts as 0, since `RELEASE_S` allows for the default timeout.
+    A setting that the plan leaves out counts as 0, since `RELEASE_ALLOWANCE_S` allows for the default timeout.
     """
     broker_settings = values_of(plan)
     times_ms = [broker_settings.get(key, "") for key in ("transactionCheckInterval", "transactionTimeOut")]

@@ -39,7 +39,7 @@ class FileCalls:
         self._enter_client_network = enter
 
     def clients(self) -> ClientsFactory:
-        """Return what makes the clients of each host."""
+        """Return the factory that creates this workload's clients on each client host."""
         return ClientsFactory(partial(CallClients, workload=self.workload, nodes=self._nodes()))
 
     def connection(self, name: str) -> NodeConnection:
@@ -57,4 +57,5 @@ class FileCalls:
         return Outcome(reply.is_ok, reply.result)
 
     def _nodes(self) -> list[Node]:
+        """Return a copy of each broker's `Node` that carries the workload's settings."""
         return [replace(node, settings=self.settings) for node in self._brokers()]

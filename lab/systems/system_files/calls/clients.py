@@ -22,7 +22,7 @@ from lab.workloads.draining import RETRY_PAUSE_S
 from lab.workloads.pacing import due_operations
 from lab.workloads.recorded_calls import FinalReads, Unread
 
-MEMBERS_NS: Final = 1_000_000_000
+MEMBERSHIP_REFRESH_NS: Final = 1_000_000_000
 """How often a client looks whether brokers were added or removed."""
 
 
@@ -58,11 +58,11 @@ class _BrokerChoice:
         self._expires_ns = 0  # when the broker is chosen anew
 
     def at(self, now_ns: int) -> Node:
-        """Return the thread's broker. It is chosen anew every `MEMBERS_NS`, since brokers may join or leave."""
+        """Return the thread's broker. It is chosen anew periodically, since brokers may join or leave."""
         if self._broker is None or now_ns >= self._expires_ns:
             brokers_by_preference = present_brokers(self._nodes, self._thread_number)
             self._broker = brokers_by_preference[0]
-            self._expires_ns = now_ns + MEMBERS_NS
+            self._expires_ns = now_ns + MEMBERSHIP_REFRESH_NS
         return self._broker
 
 
@@ -117,7 +117,7 @@ class CallClients(Clients):
         async for turn in due_operations(clocks.load, schedule, context.tally):
             node = broker_choice.at(turn.at_ns)
             if generator is None:
-                generator = self._operations(process, clocks, unique_numbers)
+                generator = self._start_generator(process, clocks, unique_numbers)
             step = generator.next_step()
             if step is None:  # the generator has ended
                 return
@@ -141,7 +141,7 @@ class CallClients(Clients):
         joined_us = clocks.load.joined_ns // 1000
         return itertools.count(start=joined_us * thread_count + thread.number + 1, step=thread_count)
 
-    def _operations(self, process: CallProcess, clocks: Clocks, unique_numbers: Iterator[int]) -> Operations:
+    def _start_generator(self, process: CallProcess, clocks: Clocks, unique_numbers: Iterator[int]) -> Operations:
         """Start the workload's generator of operations for a new logical process. If the workload has reads, every
         second client of a broker only reads."""
         index_at_broker = process.thread // len(present_brokers(self._nodes))  # threads go to the brokers round-robin

@@ -18,7 +18,7 @@ from lab.workloads.api import NotApplied, Operation, Rejected
 from lab.workloads.outcomes import Completion
 from lab.workloads.recorded_calls import REJECTED
 
-CONNECT_S: Final = 5.0
+CONNECT_TIMEOUT_S: Final = 5.0
 CLIENT_METHODS: Final = {"invoke": ("operation", "timeout_s"), "close": ()}
 
 
@@ -74,7 +74,7 @@ class NodeConnection:
         """Turn an exception of the user's ``method`` into a reply. `Rejected` (the server said no) and `NotApplied` are
         definite failures. Any other exception gets the given kind: "fail", or "info" for an unknown outcome."""
         if isinstance(error, Rejected):
-            return _rejected(reason=self._file.masked(str(error)))
+            return _rejection_reply(reason=self._file.masked(str(error)))
         failure: CallFailedError = self._file.failure(error, method)
         if isinstance(error, NotApplied):
             return _not_applied_reply(error, failure)
@@ -95,7 +95,7 @@ class NodeConnection:
             return
         method = self._workload.instance.client
         try:
-            client = await self._thread.call(partial(method, self.node), CONNECT_S)
+            client = await self._thread.call(partial(method, self.node), CONNECT_TIMEOUT_S)
         except Exception as error:
             raise self._file.failure(error, method) from None
         if client is None:
@@ -115,7 +115,7 @@ def _failed(kind: str, code: str, failure: CallFailedError, *, breaks_contract: 
     return Reply(completion, failure=failure, breaks_contract=breaks_contract)
 
 
-def _rejected(reason: str) -> Reply:
+def _rejection_reply(reason: str) -> Reply:
     """Return the reply for an operation to which a working server said no, such as taking a lock that is held."""
     error_field = fault_text(REJECTED, phase="request", text=reason)
     return Reply(Completion("fail", extras={"error": error_field}), is_served=True)

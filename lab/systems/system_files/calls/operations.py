@@ -15,9 +15,9 @@ from lab.workloads.api import Operation, Outcome, Pause
 from lab.workloads.load_clock import LoadClock
 from lab.workloads.recorded_calls import key_suffix
 
-KEY_S: Final = 3
-NAME_MAX: Final = 200
-SKIPS_MAX: Final = 100
+KEY_ROTATION_S: Final = 3
+MAX_NAME_CHARS: Final = 200
+MAX_SKIPPED_WRITES: Final = 100
 """A client that only reads gives up its turn after so many other operations in a row."""
 
 
@@ -40,8 +40,8 @@ class LogicalProcess:
 
     @property
     def key(self) -> str:
-        """The key that all clients use now, such as ``k4-RUN``. It changes every `KEY_S` seconds."""
-        return f"k{int(self.elapsed_s // KEY_S)}{key_suffix(self.run)}"
+        """The key that all clients use now, such as ``k4-RUN``. It changes every `KEY_ROTATION_S` seconds."""
+        return f"k{int(self.elapsed_s // KEY_ROTATION_S)}{key_suffix(self.run)}"
 
     def fresh(self) -> int:
         """Return a number that no other call returns in this run."""
@@ -70,9 +70,9 @@ class Operations:
     def next_step(self) -> Operation | Pause | None:
         """Send the previous step's `outcome` to the user's generator, and return its next step; None at its end.
 
-        A read-only client skips writes. After `SKIPS_MAX` writes in a row, it gets an empty pause.
+        A read-only client skips writes. After `MAX_SKIPPED_WRITES` writes in a row, it gets an empty pause.
         """
-        for _ in range(SKIPS_MAX):
+        for _ in range(MAX_SKIPPED_WRITES):
             step = self._resume(self.outcome)
             # What the generator is told next: a pause has succeeded, and a skipped write has failed.
             # If the caller runs the step as an operation, it stores the real outcome here.
@@ -92,10 +92,10 @@ class Operations:
         except (Exception, SystemExit) as error:
             raise SetupError(str(self._workload.file.failure(error, self._workload.instance.operations))) from None
         if expected := _expected_instead(step):
-            raise SetupError(f"{self._place()}: operations() yielded {short(step)}; {expected} is expected")
+            raise SetupError(f"{self._yield_location()}: operations() yielded {short(step)}; {expected} is expected")
         return step
 
-    def _place(self) -> str:
+    def _yield_location(self) -> str:
         """Return ``FILE:LINE`` of the innermost yield in the user's file at which the generator is suspended."""
         file = self._workload.file
         place = file.name
@@ -108,16 +108,16 @@ class Operations:
 
 
 def _expected_instead(step: object) -> str:
-    """Return what a generator should have yielded in place of this; empty if it is correct."""
+    """Validate a step that the user's generator has yielded. Return what was expected instead; "" if it is valid."""
     if isinstance(step, Pause):
         is_time = isinstance(step.seconds, int | float) and 0 <= step.seconds < math.inf
         return "" if is_time else "a number of seconds from 0 on"
     if not isinstance(step, Operation):
         return "an Operation or a Pause"
-    if not _is_name(step.name):
-        return f"a name of 1 to {NAME_MAX} printable characters"
-    if step.key is not None and type(step.key) is not int and not _is_name(step.key):
-        return f"a key that is a whole number or has 1 to {NAME_MAX} printable characters"
+    if not _is_valid_name(step.name):
+        return f"a name of 1 to {MAX_NAME_CHARS} printable characters"
+    if step.key is not None and type(step.key) is not int and not _is_valid_name(step.key):
+        return f"a key that is a whole number or has 1 to {MAX_NAME_CHARS} printable characters"
     try:
         json_copy(step.value)
     except ValueError as error:
@@ -125,5 +125,6 @@ def _expected_instead(step: object) -> str:
     return ""
 
 
-def _is_name(text: object) -> bool:
-    return isinstance(text, str) and 0 < len(text) <= NAME_MAX and text.isprintable()
+def _is_valid_name(text: object) -> bool:
+    """Return whether a value can be an operation's name or key: a short, non-empty, printable string."""
+    return isinstance(text, str) and 0 < len(text) <= MAX_NAME_CHARS and text.isprintable()

@@ -12,8 +12,8 @@ from lab.systems.system_files.failure_texts import CallFailedError
 from lab.workloads.api import Operation, Outcome
 from lab.workloads.load_clock import LoadClock
 
-TURNS: Final = 20
-TIMEOUT_S: Final = 5.0
+STEPS_PER_NODE: Final = 20
+OPERATION_TIMEOUT_S: Final = 5.0
 
 
 class OperationsTrial:
@@ -34,7 +34,7 @@ class OperationsTrial:
         last_failure = CallFailedError("no operation but reads has succeeded", is_mistake=False)
         for node in nodes:
             try:
-                successful_writes += await self._count_changes(node)
+                successful_writes += await self._count_successful_writes(node)
             except CallFailedError as failure:
                 if failure.is_mistake:
                     raise
@@ -42,19 +42,19 @@ class OperationsTrial:
         if not successful_writes:
             raise last_failure
 
-    async def _count_changes(self, node: str) -> int:
-        """Run `TURNS` steps of the workload at one node, and return how many writes succeeded. Raises
+    async def _count_successful_writes(self, node: str) -> int:
+        """Run `STEPS_PER_NODE` steps of the workload at one node, and return how many writes succeeded. Raises
         CallFailedError."""
         workload = self._calls.workload
         operations = Operations(workload, self._new_process())
         connection = self._calls.connection(node)
         successful_writes = 0
         try:
-            for _ in range(TURNS):
+            for _ in range(STEPS_PER_NODE):
                 step = operations.next_step()
                 if not isinstance(step, Operation):  # a pause, or the generator has ended
                     continue
-                reply = await connection.invoke(step, TIMEOUT_S)
+                reply = await connection.invoke(step, OPERATION_TIMEOUT_S)
                 if reply.failure is not None:
                     raise reply.failure
                 operations.outcome = Outcome(reply.is_ok, reply.result)  # the generator gets it at its next step

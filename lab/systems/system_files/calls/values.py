@@ -5,7 +5,7 @@ from typing import Any, Final
 
 import msgspec
 
-BYTES_MAX: Final = 1_000_000
+MAX_JSON_BYTES: Final = 1_000_000
 
 
 def json_copy(value: object) -> Any:
@@ -15,8 +15,8 @@ def json_copy(value: object) -> Any:
     """
     try:
         text = json.dumps(value, allow_nan=False, separators=(",", ":"))
-        if len(text) <= BYTES_MAX:
+        if len(text) <= MAX_JSON_BYTES:
             return msgspec.json.decode(text)
     except (TypeError, ValueError, RecursionError, msgspec.DecodeError):
         raise ValueError("a JSON value (None, a boolean, number or string, or a list or dict of those)") from None
-    raise ValueError(f"a value of at most {BYTES_MAX:,} bytes")
+    raise ValueError(f"a value of at most {MAX_JSON_BYTES:,} bytes")

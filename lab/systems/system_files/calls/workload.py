@@ -17,7 +17,7 @@ from lab.systems.system_files.source_files import digest_of, executed_module, so
 METHODS: Final = {"operations": ("process",), "client": ("node",)}
 OPTIONAL_METHODS: Final = {"create": ("node", "topic"), "disclaimer": ("settings",)}
 MODEL_METHODS: Final = {"init": (), "step": ("state", "op")}
-_loaded: Final[dict[tuple[Path, str], "FileWorkload"]] = {}
+_workload_cache: Final[dict[tuple[Path, str], "FileWorkload"]] = {}
 """The workload files that this process has executed, by their path and digest."""
 
 
@@ -68,7 +68,7 @@ class FileWorkload:
         """Return an attribute of the user's workload, or the default. Raises PlanError if reading it fails."""
         return self.file.call_now(name, lambda: getattr(self.instance, name, default))
 
-    def _place(self, attribute: str) -> str:
+    def _location_of(self, attribute: str) -> str:
         """Return ``FILE:LINE`` of the assignment of a workload's attribute, for a message."""
         return self.file.attribute_place(attribute, type(self.instance).__name__)
 
@@ -86,26 +86,27 @@ class FileWorkload:
         from checkers.linearizability.models import NAMES  # imported late, since most plans have no model
 
         if self.model is None:
-            yield f'{self._place("model")}: the workload needs a model, such as model = "cas-register"'
+            yield f'{self._location_of("model")}: the workload needs a model, such as model = "cas-register"'
         elif not isinstance(self.model, str):
             yield from self.file.signature_mistakes(self.model, MODEL_METHODS)
         elif self.model not in NAMES:
-            yield f"{self._place('model')}: unknown model {short(self.model)}{nearest(self.model, NAMES)}"
+            yield f"{self._location_of('model')}: unknown model {short(self.model)}{nearest(self.model, NAMES)}"
 
     def _attribute_mistakes(self) -> Iterator[str]:
         """Yield a message for each of the workload's attributes `reads`, `topic` and `settings` that is invalid."""
         reads = self._attribute("reads", ())
         if not isinstance(reads, set | frozenset | list | tuple) or not all(isinstance(name, str) for name in reads):
-            yield f'{self._place("reads")}: reads must be a set of names, such as {{"read"}}'
+            yield f'{self._location_of("reads")}: reads must be a set of names, such as {{"read"}}'
         topic = self._attribute("topic", "")
         if not isinstance(topic, str) or not re.fullmatch(r"[\w.:-]{0,127}", topic, re.ASCII):
-            yield f"{self._place('topic')}: topic must be a string of letters, digits, '_', '.', ':' and '-'"
+            yield f"{self._location_of('topic')}: topic must be a string of letters, digits, '_', '.', ':' and '-'"
         settings = self._attribute("settings", {})
         if not isinstance(settings, Mapping) or not all(_is_setting(*entry) for entry in settings.items()):
-            yield f"{self._place('settings')}: settings must be a dictionary of strings, numbers and booleans"
+            yield f"{self._location_of('settings')}: settings must be a dictionary of strings, numbers and booleans"
 
 
 def _is_setting(key: object, value: object) -> bool:
+    """Return whether an entry of a workload's `settings` has a string key and a string, number or bool value."""
     return isinstance(key, str) and isinstance(value, str | int | float)
 
 
@@ -116,14 +117,14 @@ def workload_in_file(plan: Plan) -> FileWorkload:
     """
     path = Path(plan.load.workload).absolute()
     checked_digest = plan.versions.get(WORKLOAD_DIGEST_KEY, "")
-    if (path, checked_digest) in _loaded:
-        return _loaded[path, checked_digest]
+    if (path, checked_digest) in _workload_cache:
+        return _workload_cache[path, checked_digest]
     source = source_of(path, "workload file")
     key = (path, digest_of(source))
-    if key not in _loaded:
+    if key not in _workload_cache:
         file = FileSource(path, source, is_shipped=False)
         definition = getattr(executed_module(file), "Workload", None)
         if not callable(definition):
             raise PlanError(f"{path}: it defines no class Workload")
-        _loaded[key] = FileWorkload(file, definition)
-    return _loaded[key]
+        _workload_cache[key] = FileWorkload(file, definition)
+    return _workload_cache[key]
