@@ -35,16 +35,16 @@ class ExampleOperation:
 
     @property
     def time_text(self) -> str:
-        """Return from when to when it ran."""
+        """Return when the operation ran, such as "1.200–1.350 s", or "1.200 s on" if its outcome is unknown."""
         return f"{self.begin_s:.3f} s on" if self.end_s is None else f"{self.begin_s:.3f}–{self.end_s:.3f} s"
 
     @property
     def faults_text(self) -> str:
-        """Return a clause with the faults at that time; empty without any."""
+        """Return ", during A and B" for the faults that overlapped the operation, or "" if none did."""
         return f", during {' and '.join(self.faults)}" if self.faults else ""
 
     def render(self) -> str:
-        """Return it as one line of text, without the faults."""
+        """Return the operation as one line: its time, process, node and call."""
         return f"{self.time_text}  process {self.process} at {self.node}: {self.text}"
 
 

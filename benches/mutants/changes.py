@@ -36,8 +36,8 @@ OPPOSITE_FUNCTIONS = {
 }
 OPPOSITE_TIMES = {"begin": "end", "end": "begin"}
 OPPOSITE_LEVELS = {"VIOLATION": "NOTE", "NOTE": "VIOLATION", "TRUE": "FALSE", "FALSE": "TRUE"}
-PROOF_NAME = re.compile(r"prove|_check_(injected|healed)")
-"""The functions of the nemesis with which the proofs of faults begin."""
+FAULT_VERIFIER_NAME = re.compile(r"prove|_check_(injected|healed)")
+"""Matches the names of the functions that verify that a fault was injected or healed."""
 
 
 @dataclass(frozen=True)
@@ -55,7 +55,7 @@ class Mutant:
         return f"{position}: {ast.unparse(self.before)}  ->  {ast.unparse(self.after)}"
 
     def install(self) -> None:
-        """Make the change in this process, which cannot be undone."""
+        """Apply the mutation to the file's syntax tree and loaded functions. This cannot be undone."""
         _Replacement(self).visit(self.source.tree)
         self.source.install()
 
@@ -70,6 +70,7 @@ class _Replacement(ast.NodeTransformer):
 
 
 def _copy_with(node: Node, **fields: object) -> Node:
+    """Return a shallow copy of a syntax node in which some fields are replaced."""
     changed = copy.copy(node)
     vars(changed).update(fields)
     return changed
@@ -135,8 +136,10 @@ def _flow_changes(node: ast.AST, parent: ast.AST | None) -> Changes:
 def _mutable_nodes(
     node: ast.AST, parent: ast.AST | None = None
 ) -> Iterator[tuple[ast.expr | ast.stmt, ast.AST | None]]:
-    """Yield a statement and its expressions, each with its parent. Nested statements are left out, and so is what
-    computes no result: annotations, assertions and ``strict=`` arguments."""
+    """Yield (node, parent) for a statement and each expression in it that may be mutated.
+
+    Nested statements, annotations, assertions and ``strict=`` arguments are skipped.
+    """
     if isinstance(node, ast.Assert) or (isinstance(node, ast.keyword) and node.arg == "strict"):
         return
     if isinstance(node, ast.expr | ast.stmt):
@@ -150,7 +153,7 @@ def _mutable_nodes(
 def _fault_verifying_functions(tree: ast.Module) -> set[str]:
     """Return the names of a file's functions that verify that a fault took effect, and of their helpers in the file."""
     functions = dict(functions_in(tree))  # by qualified name, such as "Class.method"
-    names = [name for name in functions if PROOF_NAME.search(name)]  # such as `prove` or `_check_healed`
+    names = [name for name in functions if FAULT_VERIFIER_NAME.search(name)]  # such as `prove` or `_check_healed`
     for caller in names:  # the list grows, so indirect callees are visited too
         # The caller's plain names (`id`) and attribute names (`attr`).
         used = {getattr(node, "id", None) or getattr(node, "attr", None) for node in ast.walk(functions[caller])}

@@ -20,6 +20,7 @@ from benches.mutants.trial import Outcome, Trials
 
 
 def _stored_outcomes(file: Path) -> list[Outcome]:
+    """Return the cached results of mutants from a JSON Lines file, or [] if it does not exist."""
     return msgspec.json.Decoder(Outcome).decode_lines(file.read_bytes()) if file.exists() else []
 
 
@@ -39,8 +40,8 @@ class Draw:
     def pytest_sessionstart(self) -> None:
         """Load the source files and their function objects. Raises UsageError if `only` matches no file.
 
-        The functions are found through the garbage collector, and the test suite hides all objects from it once the
-        tests are collected. So this cannot wait.
+        This must precede the collection of tests. The functions are found through the garbage collector, and after the
+        collection the test suite hides all objects from it.
         """
         self.sources = load_sources(self.patterns)
         if not any(self.only in source.path for source in self.sources):
@@ -53,7 +54,7 @@ class Draw:
         """
         if session.testsfailed:
             raise session.Interrupted("some tests could not be collected")
-        selection = self._selection(session.items)
+        selection = self._load_test_selection(session.items)
         drawn = self._draw_mutants()
         cache_file = self._outcomes_file(session.items)
         cached_outcomes = {outcome.mutant: outcome for outcome in _stored_outcomes(cache_file)}
@@ -77,7 +78,7 @@ class Draw:
         click.echo(f"Seed {self.seed} draws {len(drawn)} of {len(mutants)} mutants.")
         return drawn
 
-    def _selection(self, items: list[pytest.Item]) -> Selection:
+    def _load_test_selection(self, items: list[pytest.Item]) -> Selection:
         """Return the object that chooses the tests for each mutant by their coverage.
 
         Missing coverage is measured first. Tests that have caught mutants in earlier calls get priority.

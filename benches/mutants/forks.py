@@ -36,5 +36,5 @@ def exit_code_of(work: Callable[[], int]) -> int:
 
 
 def passes(test: pytest.Item, following: pytest.Item | None) -> bool:
-    """Run one test, and keep the fixtures that it shares with the following one."""
+    """Run one test and tell whether it passed. Fixtures that the `following` test needs are not torn down."""
     return not any(report.failed for report in runtestprotocol(test, log=False, nextitem=following))

@@ -24,7 +24,7 @@ import pytest
 from benches.mutants.forks import exit_code_of, passes
 from benches.mutants.sources import Place, Source
 
-HITS = "_reached_statements"
+HITS_VARIABLE = "_reached_statements"
 _source_of = functools.cache(inspect.getsource)
 
 
@@ -62,12 +62,12 @@ class _Probes(ast.NodeTransformer):
         self.numbers = numbers
 
     def visit(self, node: ast.AST) -> ast.AST | list[ast.AST]:
-        """Return the node, preceded by the probe ``HITS[number] = 1`` if it is a numbered statement."""
+        """Return the node, preceded by the probe ``HITS_VARIABLE[number] = 1`` if it is a numbered statement."""
         if not isinstance(node, ast.expr):
             self.generic_visit(node)
         if node not in self.numbers:
             return node
-        byte = ast.Subscript(ast.Name(HITS, ast.Load()), ast.Constant(self.numbers[node]), ast.Store())
+        byte = ast.Subscript(ast.Name(HITS_VARIABLE, ast.Load()), ast.Constant(self.numbers[node]), ast.Store())
         return [ast.copy_location(ast.Assign([byte], ast.Constant(1)), node), node]
 
 
@@ -95,7 +95,7 @@ class _Recorder:
         statement_locations = _install_probes(sources)
         shared_memory = mmap.mmap(-1, len(statement_locations))  # forked processes write to it too
         for source in sources:
-            setattr(source.module, HITS, shared_memory)  # the global variable that the instrumented code writes to
+            setattr(source.module, HITS_VARIABLE, shared_memory)  # the instrumented code writes to this global
         self.hits = np.frombuffer(shared_memory, np.uint8)
         self.hits_of_fixture: dict[str, np.typing.NDArray[np.uint8]] = {}  # a copy of `hits` by fixture name
         self.file = file

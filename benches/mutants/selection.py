@@ -15,7 +15,7 @@ import pytest
 from benches.mutants.reach import Reach, checksum_of
 from benches.mutants.sources import Place
 
-SETUP_S = 0.01
+TEST_OVERHEAD_S = 0.01
 """About what it costs to go from one file of tests to another."""
 
 
@@ -60,8 +60,8 @@ class MeasuredTest:
         return self.statements & self.masks.of_file[source_path]
 
 
-def _words(name: str) -> set[str]:
-    """Return the stems (the first five letters) of the words in a name that have at least four letters."""
+def _word_stems(name: str) -> set[str]:
+    """Return the first five letters of each word with at least four: "log_follows_time" gives {"follo", "time"}."""
     return {word[:5] for word in re.findall(r"[a-z]{4,}", name)}
 
 
@@ -88,7 +88,10 @@ def _measured_tests(items: list[pytest.Item], folder: Path) -> Iterator[Measured
 
 
 def _with_redundancy_penalty(costs: dict[str, float], tests: list[MeasuredTest], source_path: str) -> dict[str, float]:
-    """Return new costs: of tests with equal coverage of a file, the second cheapest costs double, the third triple."""
+    """Return `costs` (by test id) with a penalty for tests that cover the same statements of a source file.
+
+    Among such tests the cheapest keeps its cost, the second costs double, the third triple, and so on.
+    """
     count_by_coverage: Counter[int] = Counter()
     penalized = {}
     for test in sorted(tests, key=lambda test: costs[test.item.nodeid]):
@@ -109,7 +112,7 @@ class Selection:
         self._caught_mutants_by_test_file: Counter[str] = Counter()
 
     def note_catch(self, source_path: str, test: str) -> None:
-        """Let a test that has caught a mutant, and the other tests of its file, run earlier from now on."""
+        """Record that a test caught a mutant of a source file. This raises the priority of the test and its file."""
         self._caught_mutants[source_path, test] += 1
         self._caught_mutants_by_test_file[test.partition("::")[0]] += 1
 
@@ -129,8 +132,9 @@ class Selection:
 
     def _costs(self, tests: list[MeasuredTest], source_path: str) -> dict[str, float]:
         """Return each test's running time divided by its relevance to a source file, by the test's id."""
-        file_words = _words(Path(source_path).stem)
+        file_words = _word_stems(Path(source_path).stem)
         return {
-            test.item.nodeid: (test.cpu_s + SETUP_S) / self._relevance(test.item.nodeid, source_path, file_words)
+            test.item.nodeid: (test.cpu_s + TEST_OVERHEAD_S)
+            / self._relevance(test.item.nodeid, source_path, file_words)
             for test in tests
         }

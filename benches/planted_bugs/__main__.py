@@ -16,7 +16,7 @@ from lab.errors import LabError
 from lab.plans.duration import Duration
 
 
-def _chosen(only: Sequence[str]) -> list[Subject]:
+def _chosen_servers(only: Sequence[str]) -> list[Subject]:
     """Return the servers that the values of --only name, or all without any. Raises UsageError for an unknown one."""
     chosen: list[Subject] = []
     for name in only:
@@ -28,6 +28,7 @@ def _chosen(only: Sequence[str]) -> list[Subject]:
 
 
 def _whole_seconds(text: str) -> int:
+    """Parse the time limit of a search, such as "10m", and round it up to seconds. Raises ValueError."""
     seconds = math.ceil(Duration.parse(text).s)
     if seconds < 1:
         raise ValueError("a search needs some time, such as 10m")
@@ -92,7 +93,7 @@ def main(
     The same command continues after an interruption. It exits with 1 if a search did not finish, or if a written plan
     did not end as expected.
     """
-    subjects = _chosen(only)
+    subjects = _chosen_servers(only)
     searches = searches_by_round(subjects, first, count, within, out.resolve())
     if table:
         click.echo(render_scores(searches))

@@ -43,7 +43,7 @@ class Change(Protocol):
     sources: ClassVar[tuple[str, ...]]
 
     def build(self, cluster: Cluster, scratch: Path) -> None:
-        """Make the folder ``server`` in an empty folder."""
+        """Build the changed server into ``scratch/server``. `scratch` is empty at first."""
 
 
 class Insertion(msgspec.Struct, frozen=True):
@@ -81,7 +81,7 @@ class NatsMutants:
         tool_output(["go", "build", "-C", str(source), "-trimpath", "-ldflags=-s -w", "-o", str(built)], scratch)
         (scratch / "server").mkdir()
         for name in self.names:  # the lab tells builds apart by their checksums, so each copy ends in its name
-            _write_program(scratch / "server" / name, built.read_bytes() + name.encode())
+            _write_executable(scratch / "server" / name, built.read_bytes() + name.encode())
 
 
 def _nats_source(release: str, scratch: Path) -> Path:
@@ -118,8 +118,8 @@ class SkippedSyncs:
         output.parent.mkdir()
         source = CHANGES / self.sources[0]
         tool_output(["cc", "-shared", "-fPIC", "-O2", f"-D{self.macro}", "-o", str(output), str(source)], scratch)
-        final_path = _folder_of(self, cluster) / output.name  # the folder moves into the cache after the build
-        _write_program(scratch / "server/valkey-server", _preloading_script(valkey, library=final_path))
+        final_path = _cache_folder(self, cluster) / output.name  # the folder moves into the cache after the build
+        _write_executable(scratch / "server/valkey-server", _preloading_script(valkey, library=final_path))
 
 
 def _preloading_script(program: Path, library: Path) -> bytes:
@@ -245,7 +245,7 @@ def _download_release(cluster: Cluster) -> Path:
     return download(cluster.system, cluster.release)  # also installs the client library
 
 
-def _folder_of(change: Change, cluster: Cluster) -> Path:
+def _cache_folder(change: Change, cluster: Cluster) -> Path:
     """Return the cache folder of a changed server. Its name has a digest of the change and of its source files."""
     digest = hashlib.sha256(repr(change).encode())
     for name in change.sources:
@@ -255,7 +255,7 @@ def _folder_of(change: Change, cluster: Cluster) -> Path:
 
 def _build_cached(change: Change, cluster: Cluster) -> Path:
     """Return the cache folder of a changed server, after building it if it is missing. Raises SetupError."""
-    folder = _folder_of(change, cluster)
+    folder = _cache_folder(change, cluster)
     if not folder.is_dir():
         try:
             fill_cache(folder, partial(change.build, cluster))
@@ -264,6 +264,6 @@ def _build_cached(change: Change, cluster: Cluster) -> Path:
     return folder
 
 
-def _write_program(path: Path, content: bytes) -> None:
+def _write_executable(path: Path, content: bytes) -> None:
     path.write_bytes(content)
     path.chmod(0o755)

@@ -26,7 +26,7 @@ from lab.recording.rundir import SEARCH
 SEEDS_BETWEEN_ROUNDS: Final = 1000
 SEEDS_BETWEEN_SUBJECTS: Final = 37
 """Subjects begin with different seeds, so that one lucky seed does not decide all their searches."""
-POLL_S: Final = 2.0
+POLL_INTERVAL_S: Final = 2.0
 
 
 class FailedRun(msgspec.Struct, frozen=True, kw_only=True):
@@ -59,9 +59,9 @@ class Score(msgspec.Struct, kw_only=True):
             if not run.outcome.passed:
                 self.unknown += 1
         elif symptom.known_loss in accepted_defects:
-            self.known_defects.append(_summarize(run, shows=run.outcome.known_losses))
+            self.known_defects.append(_as_failed_run(run, shows=run.outcome.known_losses))
         else:
-            summary = _summarize(run, shows=[f"{symptom.check}/{symptom.anomaly or symptom.category}"])
+            summary = _as_failed_run(run, shows=[f"{symptom.check}/{symptom.anomaly or symptom.category}"])
             if symptom.category is Category.STALL:
                 self.stalls.append(summary)
             else:
@@ -75,13 +75,14 @@ def score_of(subject: Subject, runs: Sequence[SearchRun]) -> Score:
     for run in runs:
         score.runs += 1
         if evidence := subject.harm.shown_by(run.outcome, accepted_defects):
-            score.found = _summarize(run, evidence)
+            score.found = _as_failed_run(run, evidence)
             break
         score.add_miss(run, accepted_defects)
     return score
 
 
-def _summarize(run: SearchRun, shows: Sequence[str]) -> FailedRun:
+def _as_failed_run(run: SearchRun, shows: Sequence[str]) -> FailedRun:
+    """Return the summary of a failed run for a search's result. `shows` names its violations or known defects."""
     return FailedRun(seed=run.seed, after_s=run.ended_s, shows=tuple(shows), folder=run.outcome.folder)
 
 
@@ -100,7 +101,7 @@ class Search:
         return self.out / self.subject.name / f"from-{self.first_seed}-for-{self.within_s}s"
 
     def stored_score(self) -> Score | None:
-        """Return the score, or None if the search has not ended."""
+        """Return the search's saved result, or None if the search has not ended."""
         path = self.folder / "score.json"
         return msgspec.json.decode(path.read_bytes(), type=Score) if path.exists() else None
 
@@ -127,22 +128,23 @@ class Search:
         """
         if any(map(has_runs_of_other_code, self._result_files())):
             shutil.rmtree(self.folder)  # `lab search` would start over, too
-        score = self._final_score() or self._search()
+        score = self._final_score() or self._run_lab_search()
         replace_file(self.folder / "score.json", msgspec.json.encode(score))
         return score
 
-    def _search(self) -> Score:
+    def _run_lab_search(self) -> Score:
         """Run `lab search` until it has found the bug or used its time, and return the score. Raises SetupError."""
         log = self.folder / "output.txt"
         with running_lab(self.arguments(prepared_version(self.subject)), log) as process:
             while process.returncode is None:
                 with contextlib.suppress(subprocess.TimeoutExpired):
-                    process.wait(POLL_S)
+                    process.wait(POLL_INTERVAL_S)
                 if (score := self._final_score()) is not None:
                     return score
         raise SetupError(f"lab search ended early with the exit code {process.returncode}; see {log}")
 
     def _result_files(self) -> list[Path]:
+        """Return the files in which `lab search` has stored the results of its runs."""
         return list(self.folder.glob(f"{SEARCH}/*/results.jsonl"))
 
     def _final_score(self) -> Score | None:

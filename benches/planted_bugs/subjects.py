@@ -27,7 +27,7 @@ class Kind(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Cluster:
-    """A system as the search is told of it."""
+    """The system, release and settings that are passed to `lab search`."""
 
     system: str
     release: str
@@ -36,14 +36,14 @@ class Cluster:
     topology: Path | None = None  # a plan with only the roles, for which `lab search` has no option
 
     def options(self, version: str) -> list[str]:
-        """Return the options of `lab search` and `lab run` for this release or path."""
+        """Return the options of `lab search` and `lab run` for this cluster. `version` is a release or a path."""
         settings = [f"--set={setting}" for setting in self.settings]
         return [f"--system={self.system}", f"--version={version}", f"--replicas={self.replicas}", *settings]
 
 
 @dataclass(frozen=True, slots=True)
 class Subject:
-    """A server to search. Nothing counts as the harm of a control, so its search takes the whole time."""
+    """A server to search for a bug. A control has no bug to find, so its search takes the whole time."""
 
     name: str
     kind: Kind
@@ -52,12 +52,12 @@ class Subject:
 
     @property
     def has_planted_bug(self) -> bool:
-        """Whether it behaves differently from the vendor's release."""
+        """Whether the benchmark has added a bug to the vendor's release of this server."""
         return self.kind in (Kind.MUTANT, Kind.WEAKENED)
 
     @property
     def accepted(self) -> list[str]:
-        """The ids of the known defects that a search tolerates: all of the release, except those that it looks for."""
+        """The ids of the release's known defects that a search tolerates: all but those that it looks for."""
         searched_for = self.harm.defects
         return [defect for defect in _recognizable_defects(self.cluster) if defect not in searched_for]
 
@@ -110,5 +110,5 @@ SUBJECTS: Final = (
 
 
 def subjects_named(word: str) -> list[Subject]:
-    """Return the subjects that have this word as their name, their system or their kind."""
+    """Return the servers to test with this name ("nats-no-quorum"), system ("nats") or kind ("mutants")."""
     return [subject for subject in SUBJECTS if word in (subject.name, subject.cluster.system, subject.kind.word)]

@@ -32,7 +32,7 @@ def render_result(search: Search, score: Score) -> str:
 
 
 def render_scores(searches: Sequence[Search]) -> str:
-    """Render a row for each search, a summary of each kind, and the failed runs to look at."""
+    """Render a Markdown table of the searches for bugs, a summary by kind of server, and a list of failed runs."""
     lines = [
         "| server | first seed | result | runs | unknown | known defects | stalls | other findings |",
         "|---|---|---|---|---|---|---|---|",
@@ -96,5 +96,6 @@ def _summary_of_controls(scores: Mapping[Search, Score]) -> str:
 
 
 def _render_run(label: str, search: Search, run: FailedRun) -> str:
+    """Render a failed run as one line: the server, the seed, the violations or defects, and the folder."""
     place = run.folder or "a run whose folder was not kept"
     return f"{label}: {search.subject.name}, seed {run.seed}: {', '.join(run.shows)} in {place}"

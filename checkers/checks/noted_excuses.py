@@ -1,4 +1,4 @@
-"""States as excuses the findings that a check has made notes, and that would otherwise be violations."""
+"""Summarizes the findings that a check tolerated as notes, and that would otherwise be violations."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _FINDING_TYPES_BY_EXCUSE: Final = {
         "vanished",
     ),
 }
-_SOURCES: Final = {
+_REASON_BY_EXCUSE: Final = {
     ExcuseKind.NODE_EXIT: "a fault at that time",
     ExcuseKind.RETRY: "a repeated send",
     ExcuseKind.NO_PROMISE: "the lack of a promise",
@@ -42,10 +42,10 @@ def noted_excuses(facts: Facts, record: Record) -> Iterator[Excuse]:
         for finding_type in finding_types:
             notes_of_type = [note for note in notes if note.type == finding_type]
             if notes_of_type:
-                yield _excuse_for(facts, record, excuse_kind, notes_of_type)
+                yield _summarize_notes(facts, record, excuse_kind, notes_of_type)
 
 
-def _excuse_for(facts: Facts, record: Record, kind: ExcuseKind, examples: list[Anomaly]) -> Excuse:
+def _summarize_notes(facts: Facts, record: Record, kind: ExcuseKind, examples: list[Anomaly]) -> Excuse:
     """Summarize the findings of one type that a check tolerated, such as "3 × retry-duplicate", as an `Excuse`.
 
     The record counts all of them, but keeps only some `examples`. These give the evidence and the span of time.
@@ -58,7 +58,7 @@ def _excuse_for(facts: Facts, record: Record, kind: ExcuseKind, examples: list[A
     last_ns = facts.history.time_of(events[-1])
     return Excuse(
         kind=kind,
-        source=_SOURCES[kind],  # why it is tolerated, such as "a repeated send"
+        source=_REASON_BY_EXCUSE[kind],  # why it is tolerated, such as "a repeated send"
         harm=f"{count:,} × {finding_type} in {record.name}",
         evidence=tuple(events[:LISTED]),  # the report lists only the first few
         values=values[:LISTED],

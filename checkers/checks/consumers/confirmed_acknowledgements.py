@@ -21,7 +21,7 @@ from checkers.history.rare_operations import Operation, operations_of
 from checkers.verdict import Anomaly, Findings
 
 FORGOTTEN: Final = "forgotten-acknowledgement"
-UNANSWERED_ACK_DELAY_NS: Final = 60_000_000_000
+MAX_UNANSWERED_ACK_DELAY_NS: Final = 60_000_000_000
 """For so long an acknowledgement without an answer may still take effect."""
 
 
@@ -35,15 +35,17 @@ class _Delivery(NamedTuple):
 
 
 def has_confirmed_acknowledgements(history: History) -> bool:
-    """Return whether the system promises to keep consumers' acknowledgements, and has confirmed one. False in a run
-    with `receive` calls (RocketMQ's POP consumers), which another check judges."""
+    """Tell whether the server confirmed a consumer's acknowledgement, and guarantees to keep it.
+
+    False in a run with `receive` calls (RocketMQ's POP consumers), which another check judges.
+    """
     if not history.meta.abilities.keeps_consumer_offsets or history.lab("receive"):
         return False
     return any(event.type == "ok" for event in history.lab("ack"))
 
 
 def judge_acknowledgements(facts: Facts, findings: Findings) -> None:
-    """Report each message that a group got again although it had a confirmed acknowledgement."""
+    """Report each message that was redelivered to a group after the server had confirmed the group's ack of it."""
     history = facts.history
     acks_by_group_and_queue: dict[tuple[str, str], list[Operation]] = {}
     for ack in operations_of(history, "ack"):
@@ -52,10 +54,10 @@ def judge_acknowledgements(facts: Facts, findings: Findings) -> None:
     for (group, queue), acks in acks_by_group_and_queue.items():
         excuses = ProgressExcuses(facts, queue)
         for ack, delivery in _forgotten_acks(history, group, queue, acks):
-            findings.found(_forgotten_anomaly(history, group, queue, ack, delivery, excuses))
+            findings.found(_forgotten_ack_anomaly(history, group, queue, ack, delivery, excuses))
 
 
-def _forgotten_anomaly(
+def _forgotten_ack_anomaly(
     history: History, group: str, queue: str, ack: Operation, delivery: _Delivery, excuses: ProgressExcuses
 ) -> Anomaly:
     """Return the finding for a message that was delivered again after its confirmed `ack`. The `excuses` (faults that
@@ -83,7 +85,7 @@ def _forgotten_acks(
     Two cases are legal and left out: the queue stores the message twice, or the group acknowledged an older message in
     between. An ack of offset 3 after one of offset 7 may rewind the group, so that 7 comes again.
     """
-    deliveries = list(_deliveries(history, group, queue))
+    deliveries = list(_polled_deliveries(history, group, queue))
     offsets_by_message = _offsets_by_message(deliveries)
     ack_lookup = _AckTable(history, acks, offsets_by_message)
     for ack, redelivery in _deliveries_after_confirmation(
@@ -151,14 +153,14 @@ def _offsets_by_message(deliveries: list[_Delivery]) -> dict[str, set[int]]:
 def _latest_effect_ns(history: History, ack: Operation) -> int:
     """Return the latest time at which an acknowledgement may have taken effect on the server."""
     ended_ns = history.time_of(ack.ops[-1])
-    return ended_ns if ack.type == "ok" else ended_ns + UNANSWERED_ACK_DELAY_NS
+    return ended_ns if ack.type == "ok" else ended_ns + MAX_UNANSWERED_ACK_DELAY_NS
 
 
-def _deliveries(history: History, group: str, queue: str) -> Iterator[_Delivery]:
+def _polled_deliveries(history: History, group: str, queue: str) -> Iterator[_Delivery]:
     """Yield each message that a group polled from a queue, with an event that certainly preceded its delivery.
 
-    The poll cannot be that event, since clients prefetch. It is the client's start or, if later, the newest send among
-    the messages that the client got before.
+    Clients prefetch, so the server may have delivered a message before the poll. But it did so after the client
+    started, and after the sends of all messages that the client got earlier. The latest of these events is used.
     """
     preceding_event_by_process = _client_start_events(history)
     send_event_by_value = dict(zip(history.sends.value.tolist(), history.sends.invoked.tolist(), strict=True))

@@ -36,7 +36,7 @@ from checkers.verdict import Anomaly, Findings, Record, Severity
 NAME: Final = CheckCode.CONSUMER_OFFSETS_KEPT
 TITLE: Final = "consumer offsets are found again"
 
-KINDS: Final = ("commit", "fetch-offset")
+OFFSET_OPERATIONS: Final = ("commit", "fetch-offset")
 _NO_OFFSET: Final = -1
 
 
@@ -60,7 +60,7 @@ def check_consumer_offsets(facts: Facts) -> Record:
     return findings.record()
 
 
-def _judge_group_queues(facts: Facts, findings: Findings) -> list[_GroupQueue]:
+def _judge_group_queues(facts: Facts, findings: Findings) -> list[_GroupQueueOffsets]:
     """Report wrong answers to fetches of offsets, and return the result for each consumer group and queue."""
     all_calls = _calls_by_group_and_queue(facts, findings)
     # A group without recorded commits may still have offsets, since its client library may auto-commit.
@@ -70,19 +70,22 @@ def _judge_group_queues(facts: Facts, findings: Findings) -> list[_GroupQueue]:
             groups_with_commits.add(group)
     group_queues = []
     for (group, queue), calls in sorted(all_calls.items()):
-        group_queue = _GroupQueue(facts, group, queue, findings, commits_recorded=group in groups_with_commits)
+        group_queue = _GroupQueueOffsets(facts, group, queue, findings, commits_recorded=group in groups_with_commits)
         group_queue.judge_calls(calls)
         group_queues.append(group_queue)
     return group_queues
 
 
 def _calls_by_group_and_queue(facts: Facts, findings: Findings) -> dict[tuple[str, str], list[_OffsetCall]]:
-    """Return the commits and fetches of offsets by (group, queue). One that lacks either makes the check undecided."""
+    """Return the commits and fetches of offsets by (consumer group, queue).
+
+    A call that does not name its group and queue is skipped, and makes the check undecided (`doubt`).
+    """
     calls: dict[tuple[str, str], list[_OffsetCall]] = {}
-    for kind in KINDS:
+    for kind in OFFSET_OPERATIONS:
         for operation in operations_of(facts.history, kind):
             group = operation.field("group")
-            queues = _queues(operation)
+            queues = _queues_of_operation(operation)
             if not isinstance(group, str) or not queues:
                 findings.doubt(f"a {kind} does not name its group and queue")
                 continue
@@ -93,12 +96,12 @@ def _calls_by_group_and_queue(facts: Facts, findings: Findings) -> dict[tuple[st
     return calls
 
 
-def _record_recoveries(facts: Facts, findings: Findings, group_queues: list[_GroupQueue]) -> None:
+def _record_recoveries(facts: Facts, findings: Findings, group_queues: list[_GroupQueueOffsets]) -> None:
     """Store a table of how long groups got wrong offsets after each fault, and the longest time as a metric.
 
     The column "right after" has the seconds until the offsets were correct again, as [at least, at most].
     """
-    rows = [row for group_queue in group_queues for row in _recoveries(facts, group_queue)]
+    rows = [row for group_queue in group_queues for row in _recovery_rows(facts, group_queue)]
     findings.details["after faults"] = rows
     seconds_until_correct = [row["right after"] for row in rows]
     if seconds_until_correct:
@@ -113,7 +116,7 @@ def _range_with_highest_bound(durations: list[Any]) -> tuple[float, float]:
 
 
 @dataclass(frozen=True, slots=True)
-class _Answer:
+class _FetchResult:
     """One fetch of an offset: when it was asked and answered, whether the answer was right, and which node gave it."""
 
     begin_ns: int
@@ -122,7 +125,7 @@ class _Answer:
     node: str
 
 
-def _recoveries(facts: Facts, group_queue: _GroupQueue) -> list[dict[str, Any]]:
+def _recovery_rows(facts: Facts, group_queue: _GroupQueueOffsets) -> list[dict[str, Any]]:
     """Return a table row for each fault of a queue's brokers: how long a consumer group then got wrong offsets."""
     faults = _faults_of_queue(facts, group_queue.queue)
     injections = [fault.inject_begin for fault in faults] + [int(NEVER)]
@@ -135,7 +138,7 @@ def _recoveries(facts: Facts, group_queue: _GroupQueue) -> list[dict[str, Any]]:
     return rows
 
 
-def _recovery_row(group_queue: _GroupQueue, fault: Window, answers: list[_Answer]) -> dict[str, Any]:
+def _recovery_row(group_queue: _GroupQueueOffsets, fault: Window, answers: list[_FetchResult]) -> dict[str, Any]:
     """Summarize the offset fetches after a fault: how many were wrong, from which nodes, and for how long."""
     wrong = [answer for answer in answers if not answer.right]
     return {
@@ -159,7 +162,7 @@ def _faults_of_queue(facts: Facts, queue: str) -> list[Window]:
     return sorted(faults, key=lambda fault: fault.inject_begin)
 
 
-def _seconds_until_correct(fault: Window, answers: list[_Answer]) -> list[float | None]:
+def _seconds_until_correct(fault: Window, answers: list[_FetchResult]) -> list[float | None]:
     """Return [at least, at most] how many seconds after a fault the fetched offsets were correct again for good.
 
     That moment lies between the last wrong answer and the next answer. "At most" is None if there is no next one.
@@ -190,7 +193,7 @@ class _StoredOffset(NamedTuple):
     operation: Operation
 
 
-def _queues(operation: Operation) -> list[str]:
+def _queues_of_operation(operation: Operation) -> list[str]:
     """Return the queues that an operation concerns: its `queue` field, or the keys of its value."""
     named = operation.field("queue")
     if isinstance(named, str):
@@ -205,7 +208,7 @@ def _offset_of(value: Any, queue: str) -> Any:
 
 
 @dataclass(slots=True)
-class _GroupQueue:
+class _GroupQueueOffsets:
     """The offsets of one group on one queue, judged in the order of the history."""
 
     facts: Facts
@@ -217,7 +220,7 @@ class _GroupQueue:
     largest_rollback: int = 0
     total_rollback: int = 0
     finding_count: int = 0
-    answers: list[_Answer] = field(default_factory=list)
+    answers: list[_FetchResult] = field(default_factory=list)
     begins: tuple[list[int], list[tuple[int, int]]] | None = None
     last_commit: _StoredOffset | None = None
     highest_committed: int = -1
@@ -225,7 +228,7 @@ class _GroupQueue:
     largest_commit_beyond_end: int = 0
     """The largest commit that covered messages which are not in the queue at the end of the run."""
     lowering_limit: int = 0
-    """Such a commit can have been lowered to an offset below this one, which is at most that of any later commit."""
+    """A fetched offset below this one may be a commit that the broker clamped to the end of the queue."""
     committed_offsets: set[int] = field(default_factory=set)
     possibly_late_offsets: set[int] = field(default_factory=set)
     open_commits: dict[int, int] = field(default_factory=dict)
@@ -277,7 +280,7 @@ class _GroupQueue:
             address = str(operation.field("node") or "")
             node = self.facts.history.meta.node_at(address) or address
             self.answers.append(
-                _Answer(time_of(operation.invoked.index), time_of(operation.returned.index), right, node)
+                _FetchResult(time_of(operation.invoked.index), time_of(operation.returned.index), right, node)
             )
 
     def _track_commit(self, call: _OffsetCall, *, is_completion: bool) -> None:
@@ -394,7 +397,7 @@ class _GroupQueue:
             last_commit.operation, fetch
         )
         severity = Severity.VIOLATION if is_violation else Severity.NOTE
-        self._report("vanished", severity, fetch, f"answered {'none' if offset < 0 else offset}", last_commit)
+        self._report_fetch("vanished", severity, fetch, f"answered {'none' if offset < 0 else offset}", last_commit)
 
     def _report_rollback(self, fetch: Operation, offset: int, last_commit: _StoredOffset) -> None:
         """Report how far a fetched offset lies below the last commit, and add that to the statistics."""
@@ -404,7 +407,7 @@ class _GroupQueue:
         severity = self._rollback_severity(lost, last_commit.operation, fetch)
         if offset in self.possibly_late_offsets:  # an older commit may have taken effect after the last one
             severity = Severity.NOTE
-        self._report("rollback", severity, fetch, f"answered {offset}, {lost} less", last_commit)
+        self._report_fetch("rollback", severity, fetch, f"answered {offset}, {lost} less", last_commit)
 
     def _report_uncommitted(self, fetch: Operation, offset: int) -> None:
         """Report a fetched offset that nobody committed. Zero and below mean that the group has no offset.
@@ -418,9 +421,9 @@ class _GroupQueue:
             self.findings.doubt(f"{self.group} found offsets of which no commit is recorded")
         elif self._may_be_clamped_commit(fetch, offset):
             text = f"answered {offset}; the commit of {self.largest_commit_beyond_end} lay beyond the end of the queue"
-            self._report("lowered-to-end", Severity.NOTE, fetch, text)
+            self._report_fetch("lowered-to-end", Severity.NOTE, fetch, text)
         else:
-            self._report("from-nowhere", Severity.VIOLATION, fetch, self._uncommitted_text(offset))
+            self._report_fetch("from-nowhere", Severity.VIOLATION, fetch, self._uncommitted_text(offset))
 
     def _may_be_clamped_commit(self, fetch: Operation, offset: int) -> bool:
         """Tell whether a fetched offset may be a commit that the broker clamped to the end of a truncated queue.
@@ -447,7 +450,7 @@ class _GroupQueue:
         length = self._max_queue_length_at(fetch.end)
         if offset > length and not may_be_truncated:
             text = f"answered {offset}, but the queue had at most {length} messages by then"
-            self._report("beyond-end", Severity.VIOLATION, fetch, text)
+            self._report_fetch("beyond-end", Severity.VIOLATION, fetch, text)
 
     def _note_if_below_queue_start(self, fetch: Operation, offset: int) -> None:
         """Add a note if a fetch answered a committed offset whose message the queue no longer had."""
@@ -457,11 +460,13 @@ class _GroupQueue:
         first_offset, event = begin
         if 0 <= offset < first_offset and offset in self.committed_offsets:
             text = f"answered {offset}, but the queue began at {first_offset} already (event {event})"
-            self._report("before-begin", Severity.NOTE, fetch, text)
+            self._report_fetch("before-begin", Severity.NOTE, fetch, text)
 
     def _reported_start_offset(self, fetch: Operation) -> tuple[int, int] | None:
-        """Return (the queue's start offset before a fetch, the event in which a node reported it), or None if
-        unknown."""
+        """Return (the queue's start offset before a fetch, index of the event in which a node reported it).
+
+        Returns None if no node had reported one yet.
+        """
         if self.begins is None:  # computed on first use
             self.begins = reported_begins(self.facts, self.queue)
         report_times, offsets_and_events = self.begins
@@ -500,14 +505,17 @@ class _GroupQueue:
         return was_undisturbed_master(self.facts, self.queue, address, begin, end)
 
     def _rollback_severity(self, lost: int, stored: Operation, fetch: Operation) -> Severity:
-        """Return the severity of a rollback by `lost` messages. `max_rollback` decides if it is set. Otherwise it is a
-        violation if offsets are promised to be durable, or if no fault explains it."""
+        """Return how severe it is that a group's committed offset went back by `lost` messages.
+
+        If the limit `max_rollback` is set, only exceeding it is a violation. Otherwise any rollback is one if offsets
+        must be durable, or if the broker forgot the offset without a fault.
+        """
         promised = self.facts.history.meta.offsets
         if promised.max_rollback is not None:
             return Severity.VIOLATION if lost > promised.max_rollback else Severity.NOTE
         return Severity.VIOLATION if promised.durable or self._forgot_without_fault(stored, fetch) else Severity.NOTE
 
-    def _report(
+    def _report_fetch(
         self,
         kind: str,
         severity: Severity,

@@ -87,13 +87,13 @@ def never_handled(facts: Facts) -> dict[str, list[Unhandled]]:
 
 def _judge_groups(facts: Facts, findings: Findings) -> dict[str, list[Unhandled]]:
     """Judge every consumer group of the run, and return the messages that each is proven never to have handled."""
-    finals = _final_states(facts)
+    finals = _final_state_by_group(facts)
     observed_groups = sorted({*finals, *_groups_with_handlers(facts)})
     groups = dict.fromkeys([*facts.history.meta.consumer_groups, *observed_groups])
     return {group: _judge_group(facts, group, finals.get(group), findings) for group in groups}
 
 
-def _final_states(facts: Facts) -> dict[str, dict[str, Any]]:
+def _final_state_by_group(facts: Facts) -> dict[str, dict[str, Any]]:
     """Return the last state that the lab recorded of each consumer group."""
     final_states: dict[str, dict[str, Any]] = {}
     for event in facts.history.lab("group-final"):
@@ -103,14 +103,14 @@ def _final_states(facts: Facts) -> dict[str, dict[str, Any]]:
 
 
 def _groups_with_handlers(facts: Facts) -> list[str]:
-    """Return the groups whose handlers took messages, whether the run names them or not."""
+    """Return the names of the consumer groups for which the history has a call of a message handler."""
     reads = facts.history.reads
     names = facts.history.groups
     return [names[number] for number in np.unique(reads.group[reads.kind == HANDLE]).tolist() if number >= 0]
 
 
-def _listed(final: dict[str, Any] | None, key: str) -> list[Any]:
-    """Return the items under a key of a group's final state, or none if they were not recorded."""
+def _final_items(final: dict[str, Any] | None, key: str) -> list[Any]:
+    """Return a list from a consumer group's state after the run, such as its "topics"; [] if it was not recorded."""
     if final is None:
         return []
     return list(final.get(key) or ())
@@ -118,7 +118,7 @@ def _listed(final: dict[str, Any] | None, key: str) -> list[Any]:
 
 def _retried_or_dead(final_state: dict[str, Any] | None) -> list[Any]:
     """Return the values that a group's retry and dead-letter topics held in the end."""
-    return _listed(final_state, "retry") + _listed(final_state, "dead")
+    return _final_items(final_state, "retry") + _final_items(final_state, "dead")
 
 
 def _handling_kind(history: History, group: str) -> int:
@@ -143,9 +143,9 @@ def _subscribed_topics(history: History, group: str, final_state: dict[str, Any]
     """Return the topics that a group read from, or that its state at the end of the run names."""
     queue_numbers = np.unique(history.reads.queue[reads_of(history, group)])
     queues_read = [history.queues[number] for number in queue_numbers.tolist()]
-    queues_in_lag_table = _listed(final_state, "lag")
+    queues_in_lag_table = _final_items(final_state, "lag")
     topics = {split_queue(str(queue)).topic for queue in queues_read + queues_in_lag_table}
-    topics.update(map(str, _listed(final_state, "topics")))
+    topics.update(map(str, _final_items(final_state, "topics")))
     return topics - {""}
 
 
@@ -246,8 +246,11 @@ def _doubt_unmatched_subscriptions(facts: Facts, findings: Findings, group: str,
 def _certainly_unhandled(
     facts: Facts, findings: Findings, group: str, is_required: Mask, handled: Mask, perhaps_handled: Mask
 ) -> Int:
-    """Return the rows of the required sends that a group did not handle, and report how many more have an unknown
-    outcome. `handled` and `perhaps_handled` are indexed by the number of a message's value."""
+    """Return the indices of the required sends whose message a consumer group certainly did not handle.
+
+    Messages that it `perhaps_handled` are only counted in `findings`. `is_required` is a mask by send; the other two
+    are masks by message number (`value`).
+    """
     value_of_send = facts.history.sends.value
     missing = np.flatnonzero(is_required & ~handled[value_of_send])
     has_unknown_outcome = perhaps_handled[value_of_send[missing]]
@@ -259,12 +262,12 @@ def _certainly_unhandled(
 def _exempt_sends(facts: Facts, waited_until: int) -> Mask:
     """Mark the sends that a consumer group need not handle.
 
-    These are end-of-queue markers (sentinels) that came after the lab stopped waiting for the group, messages that the
+    These are end-of-queue markers that came after the lab stopped waiting for the group, messages that the
     broker lost, and messages that an operator's command excuses.
     """
     # `unowed` is a mask by message number, and `sends.value` has each send's message number.
     is_excused_by_command = facts.retention.by_commands.unowed[facts.history.sends.value]
-    is_exempt: Mask = _late_end_markers(facts, waited_until) | _is_lost_by_send(facts) | is_excused_by_command
+    is_exempt: Mask = _is_late_end_marker(facts, waited_until) | _is_lost_by_send(facts) | is_excused_by_command
     return is_exempt
 
 
@@ -386,7 +389,7 @@ def _why_wait_is_incomplete(facts: Facts, group: str) -> str:
     return "it was not waited for until it had caught up (D9)"
 
 
-def _late_end_markers(facts: Facts, until_ns: int) -> Mask:
+def _is_late_end_marker(facts: Facts, until_ns: int) -> Mask:
     """Mark the sends of end-of-queue markers that had no answer yet at `until_ns`."""
     sends = facts.history.sends
     is_answered = (sends.returned >= 0) & (facts.history.events.time[sends.returned] <= until_ns)
@@ -424,24 +427,24 @@ def _proven_and_undecided(
     """Split a group's unhandled messages into (will never come, may still come).
 
     A message will never come if the group has no lag left and a redelivery is overdue. It must also have been
-    acknowledged before the queue's end marker (sentinel) was sent, or it may lie behind that marker.
+    acknowledged before the queue's end marker was sent, or it may lie behind that marker.
     """
-    after_sentinel = _answered_after_sentinel(facts)
+    is_after_marker = _answered_after_end_marker(facts)
     proven: list[Unhandled] = []
     undecided: list[Unhandled] = []
     for message in with_causes(facts, group, unhandled_sends):
-        is_proven = has_caught_up and not after_sentinel[message.row] and is_overdue(facts, message, waited_until)
+        is_proven = has_caught_up and not is_after_marker[message.row] and is_overdue(facts, message, waited_until)
         (proven if is_proven else undecided).append(message)
     return proven, undecided
 
 
-def _answered_after_sentinel(facts: Facts) -> Mask:
-    """Mark the ordinary sends that were answered after the end marker (sentinel) of their queue had been sent."""
+def _answered_after_end_marker(facts: Facts) -> Mask:
+    """Mark the workload's sends that were answered after the lab had sent the end marker of their queue."""
     sends = facts.history.sends
-    sentinel_event_by_queue = facts.drain.end_marker_event_by_queue  # -1 for a queue without one
-    sentinel_event = np.where(facts.send_queue >= 0, sentinel_event_by_queue[facts.send_queue], -1)
+    marker_event_by_queue = facts.drain.end_marker_event_by_queue  # -1 for a queue without one
+    marker_event_by_send = np.where(facts.send_queue >= 0, marker_event_by_queue[facts.send_queue], -1)
     is_ordinary: Mask = sends.is_from_workload
-    return is_ordinary & (sentinel_event >= 0) & (sends.returned > sentinel_event)
+    return is_ordinary & (marker_event_by_send >= 0) & (sends.returned > marker_event_by_send)
 
 
 def _group_counts(
@@ -453,8 +456,8 @@ def _group_counts(
     return {
         "required": int(np.count_nonzero(required)),
         "handled": int(np.count_nonzero(required_and_handled)),
-        "retry": len(_listed(final_state, "retry")),
-        "dead": len(_listed(final_state, "dead")),
+        "retry": len(_final_items(final_state, "retry")),
+        "dead": len(_final_items(final_state, "dead")),
         "duplicates": len(repetitions.value),
     }
 

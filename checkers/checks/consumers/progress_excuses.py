@@ -20,7 +20,7 @@ from checkers.facts.leaderships import leaderships
 from checkers.facts.rivals import end_of
 from checkers.verdict import Severity
 
-_DESTROYS_COPY: Final = (*TAKES_STORE, Effect.CORRUPTS_STORE)
+_DATA_DESTROYING_EFFECTS: Final = (*TAKES_STORE, Effect.CORRUPTS_STORE)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -81,7 +81,7 @@ class ProgressExcuses:
             took_effect = fault.is_injection_proven
             if not (took_effect and _is_between_ack_and_redelivery(fault, redelivery)):
                 continue
-            if fault.has(*_DESTROYS_COPY):
+            if fault.has(*_DATA_DESTROYING_EFFECTS):
                 nodes_without_copy.update(fault.targets)
                 if len(nodes_without_copy) >= guarantees.copies:
                     yield f"no copy of that need be left after {_fault_text(fault)}"
@@ -159,4 +159,5 @@ def _may_erase_ack(fault: Window, redelivery: Redelivery) -> bool:
 
 
 def _fault_text(fault: Window) -> str:
+    """Return how a finding names a fault: by title and id, or only by title for an operator's command."""
     return fault.title if fault.is_command else f"{fault.title} ({fault.id})"

@@ -29,10 +29,10 @@ NAME: Final = CheckCode.RECEIVED_UNTIL_ACKNOWLEDGED
 TITLE: Final = "messages come until they are acknowledged"
 
 SECOND_NS: Final = 1_000_000_000
-AFTERMATH_NS: Final = 30 * SECOND_NS
+GRACE_PERIOD_NS: Final = 30 * SECOND_NS
 """How long after a fault or an election a master may still lack what its predecessor knew of deliveries."""
-QUIET_TIMES: Final = 3
-"""A message that is still due would have come while consumers got nothing for so many invisible times."""
+MIN_QUIET_TIMEOUTS: Final = 3
+"""No more messages are expected once consumers have got nothing for this many visibility timeouts."""
 
 
 class _Consumption:
@@ -52,7 +52,7 @@ class _Consumption:
 
     def _add_deliveries(self, receives: list[Operation]) -> None:
         """Record a delivery for each message that a receive returned."""
-        for receive, returned_ns in _completed(receives):
+        for receive, returned_ns in _completed_receives(receives):
             for value, _attempt in receive.result or ():
                 self.deliveries[value].append(Delivery(receive.invoked.time, returned_ns, receive.ops))
 
@@ -67,7 +67,7 @@ class _Consumption:
                 self.failures[f"{error['code']} {error['text']}"] += 1
 
 
-def _completed(receives: list[Operation]) -> Iterator[tuple[Operation, int]]:
+def _completed_receives(receives: list[Operation]) -> Iterator[tuple[Operation, int]]:
     """Yield each receive that got an answer or an error, with its end time. The end of the run cut off the others."""
     for receive in receives:
         completion = receive.returned
@@ -82,7 +82,7 @@ def _final_quiet_ns(facts: Facts, receives: list[Operation]) -> int:
     """
     last_activity_ns = _end_of_load_and_faults_ns(facts)
     empty_spans = []
-    for receive, returned_ns in _completed(receives):
+    for receive, returned_ns in _completed_receives(receives):
         if receive.type == "ok" and not receive.result:
             empty_spans.append((receive.invoked.time, returned_ns))
         else:
@@ -138,16 +138,16 @@ def _record_counts(consumption: _Consumption, findings: Findings) -> None:
 
 
 def _election_times(facts: Facts) -> list[int | None]:
-    """Return when each leader was elected; None if its log has no clock that fits the history."""
+    """Return the time of each leader election; None for one whose logged time cannot be mapped to the run's clock."""
     return [ballot.time for ballot in facts.observed.ballots if ballot.event == "elected"]
 
 
 def _undisturbed_predicate(facts: Facts) -> Callable[[int, int], bool]:
-    """Return a function that tells whether a span of time is clear of faults, elections and their aftermath."""
+    """Return a function that tells whether a span of time avoids all faults, elections and their grace periods."""
     disturbances = [*_fault_spans(facts), *_election_spans(facts)]
 
     def is_undisturbed(begin_ns: int, end_ns: int) -> bool:
-        return all(end_ns < since or begin_ns > until + AFTERMATH_NS for since, until in disturbances)
+        return all(end_ns < since or begin_ns > until + GRACE_PERIOD_NS for since, until in disturbances)
 
     return is_undisturbed
 
@@ -173,7 +173,9 @@ def _election_spans(facts: Facts) -> Iterator[tuple[int, int]]:
             yield elected_ns, elected_ns
 
 
-def _report(findings: Findings, kind: str, severity: Severity, value: str, text: str, ops: tuple[int, ...]) -> None:
+def _report_message(
+    findings: Findings, kind: str, severity: Severity, value: str, text: str, ops: tuple[int, ...]
+) -> None:
     """Add a finding about the message `value`. `ops` are the events that prove it."""
     findings.found(Anomaly(kind, severity, f"{value} {text}", values=(value,), ops=ops, core=ops))
 
@@ -187,7 +189,7 @@ def _report_never_sent(facts: Facts, consumption: _Consumption, findings: Findin
         row = send_row_by_value.get(value) if value is not None else None
         if value is None or row is None or sends.type[row] == FAIL:
             text = "was received, although nobody sent it or it was rolled back"
-            _report(findings, "never-sent", Severity.VIOLATION, value or "an unreadable body", text, first.ops)
+            _report_message(findings, "never-sent", Severity.VIOLATION, value or "an unreadable body", text, first.ops)
 
 
 def _report_missing(facts: Facts, consumption: _Consumption, findings: Findings) -> None:
@@ -203,7 +205,7 @@ def _report_missing(facts: Facts, consumption: _Consumption, findings: Findings)
 def _has_waited_long_enough(facts: Facts, consumption: _Consumption) -> bool:
     """Tell whether no more messages can be expected: consumers got nothing for several visibility timeouts."""
     visibility_timeout_ns = facts.history.meta.invisible_ns
-    return visibility_timeout_ns > 0 and consumption.quiet_ns >= QUIET_TIMES * visibility_timeout_ns
+    return visibility_timeout_ns > 0 and consumption.quiet_ns >= MIN_QUIET_TIMEOUTS * visibility_timeout_ns
 
 
 def _severity_of_missing(facts: Facts, consumption: _Consumption, count: int) -> tuple[Severity, str]:
@@ -255,9 +257,11 @@ def _report_wrong_redeliveries(
             if max_gap_ns < visibility_timeout_ns - TIMER_PRECISION_NS:
                 severity = Severity.VIOLATION if is_undisturbed(begin_ns, later.end_ns) else Severity.NOTE
                 text = f"came twice within {max_gap_ns / 1e9:.1f} s, less than its invisible time"
-                _report(findings, "overlap", severity, value, text, events)
+                _report_message(findings, "overlap", severity, value, text, events)
             elif value in consumption.acknowledged_ns and consumption.acknowledged_ns[value] < later.begin_ns:
-                _report(findings, "acknowledged-again", Severity.NOTE, value, "came after its acknowledgement", events)
+                _report_message(
+                    findings, "acknowledged-again", Severity.NOTE, value, "came after its acknowledgement", events
+                )
 
 
 def _redelivered_and_stored_once(facts: Facts, consumption: _Consumption) -> Iterator[tuple[str, list[Delivery]]]:
@@ -291,7 +295,7 @@ def _report_overtaking(
             delivery = consumption.deliveries[message][0]
             severity = Severity.VIOLATION if is_undisturbed(previous_sent_ns, delivery.end_ns) else Severity.NOTE
             text = f"came before {previous} was acknowledged"
-            _report(findings, "overtook", severity, message, text, ops=delivery.ops)
+            _report_message(findings, "overtook", severity, message, text, ops=delivery.ops)
 
 
 def _came_before_ack_of_previous(

@@ -46,13 +46,16 @@ def count_redeliveries(facts: Facts, groups: Sequence[str], findings: Findings) 
     if bound is not None and total > bound:
         value_number, event = examples[0]
         worst_fault = max(table, key=lambda row: row["messages"])["fault"]
-        findings.found(_exceeded_anomaly(facts, total, bound, value_number, event, worst_fault))
+        findings.found(_over_limit_anomaly(facts, total, bound, value_number, event, worst_fault))
 
 
-def _exceeded_anomaly(
+def _over_limit_anomaly(
     facts: Facts, total: int, bound: int, value_number: int, event: int, fault: str | None
 ) -> Anomaly:
-    """Return the violation for more redeliveries than `bound`. The value and the event are those of the first one."""
+    """Return the violation for more redeliveries than the test plan allows (`bound`).
+
+    `value_number` and `event` identify the message and the event of the redelivery that the text cites as the first.
+    """
     value = value_text(facts.history, value_number)
     count = "1 redelivery" if total == 1 else f"{total:,} redeliveries"
     text = f"{count}, allowed are {bound:,}; the first was {value} at {facts.history.time_of(event) / 1e9:.3f} s"

@@ -40,7 +40,7 @@ class Unhandled:
 
     @property
     def was_received(self) -> bool:
-        """Whether some event shows the message at a consumer."""
+        """Whether a consumer got the message. `last_seen` is the index of an event, or -1."""
         return self.last_seen >= 0
 
 
@@ -62,7 +62,10 @@ def unknown_outcomes(facts: Facts, group: str, kind: int) -> Mask:
 
 
 def with_causes(facts: Facts, group: str, rows: Int) -> list[Unhandled]:
-    """Return why the group did not handle the messages of these sends."""
+    """Return for each of these sends (`rows`) why a consumer group did not handle its message.
+
+    The cause follows from the last events in which the group received and refused the message, and from client kills.
+    """
     if not len(rows):
         return []
     history = facts.history
@@ -131,7 +134,7 @@ def _has_redelivery_time_passed(facts: Facts, message: Unhandled, until_ns: int)
 
 
 def _redelivery_wait_begin_ns(facts: Facts, message: Unhandled) -> int:
-    """Return from when the time for a redelivery counts: the end of the faults or the message's last event."""
+    """Return when a message's redelivery timeout starts: after all faults, and after its last receipt or its send."""
     fault_ends = [_disturbance_end_ns(fault) for fault in facts.windows]
     is_end_marker = facts.history.sends.sentinel[message.row] != 0
     if is_end_marker:  # sent after the faults, so its send starts no new wait
@@ -205,7 +208,7 @@ def _unhandled_anomaly(facts: Facts, kind: str, severity: Severity, group: str, 
 
 
 def cause_rows(group: str, messages: list[Unhandled]) -> list[dict[str, Any]]:
-    """Return how many messages each cause and fault cost a group, the most first."""
+    """Return table rows that count a consumer group's unhandled messages by cause and fault, largest count first."""
     counts = Counter((message.cause, None if message.kill is None else message.kill.id) for message in messages)
     return [
         {"group": group, "cause": cause, "fault": fault, "messages": count}

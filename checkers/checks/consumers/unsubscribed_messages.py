@@ -30,7 +30,10 @@ def report_misrouted(facts: Facts, findings: Findings) -> None:
 
 
 def _misrouted_sends(facts: Facts, group: str) -> tuple[Int, Int]:
-    """Return the rows of the sends whose message a group got without a subscription, and of its first read of each."""
+    """Find the messages that a consumer group received without subscribing to them.
+
+    Returns two parallel arrays: the index of each one's send, and the index of the group's first read of it.
+    """
     history = facts.history
     send_rows, read_rows = receipts(history, group)  # one element for each time that the group got a message
     received_values = history.sends.value[send_rows]

@@ -33,12 +33,12 @@ from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
 NAME: Final = CheckCode.ACKNOWLEDGED_SURVIVE
 TITLE: Final = "acknowledged messages survive"
 
-EVERYTHING: Final = ("*", "")
+WHOLE_CLUSTER: Final = ("*", "")
 """The scopes of drain steps that concern a whole run."""
 
 _OUTCOME_NAMES: Final = {OK: "ok", FAIL: "failed", INFO: "unknown outcome"}
 _PROMISE_ORDER: Final = ("must survive", "nothing", "must not appear")
-_LOSSES: Final = frozenset({"lost", "vanished", "lost-weak"})
+_LOSS_KINDS: Final = frozenset({"lost", "vanished", "lost-weak"})
 
 
 def check_acknowledged_survive(facts: Facts) -> Record:
@@ -50,9 +50,9 @@ def check_acknowledged_survive(facts: Facts) -> Record:
     _report_unreadable(facts, findings)
     _report_unacknowledged(facts, findings)
     _judge_copies(facts, findings)
-    _report_unstable_drains(facts, findings)
+    _report_differing_final_reads(facts, findings)
     _report_incomplete_restart(facts, findings)
-    _report_undecidable(facts, findings)
+    _report_unverified_queues(facts, findings)
     findings.excuses += removal_excuses(facts)
     return findings.record()
 
@@ -60,7 +60,7 @@ def check_acknowledged_survive(facts: Facts) -> Record:
 def _report_sends(facts: Facts, findings: Findings, kind: str, severity: Severity, rows: Int, outcome: str) -> None:
     """Report these rows of `Sends`: the first few in full, the rest as a count. `outcome` says what became of them."""
     examples = rows[:KEPT_PER_TYPE]
-    faults = causing_faults(facts, examples) if kind in _LOSSES else [None] * len(examples)  # only losses name a fault
+    faults = causing_faults(facts, examples) if kind in _LOSS_KINDS else [None] * len(examples)
     for row, fault in zip(examples.tolist(), faults, strict=False):
         anomaly = _send_anomaly(facts, kind, severity, row, outcome)
         findings.found(replace(anomaly, fault=fault))
@@ -217,7 +217,7 @@ def _split_damaged(history: History, values: Int) -> tuple[Int, Int]:
 
 
 def _never_sent_anomalies(facts: Facts, kind: str, values: Int) -> Iterator[Anomaly]:
-    """Yield a violation for each value. Its text mentions if the value was rolled back."""
+    """Yield a violation for each of these messages (`values`) that was read although nobody sent it in that form."""
     if not len(values):
         return
     rolled_back = {rollback.argument for rollback in operations_of(facts.history, "rollback")}
@@ -358,12 +358,12 @@ def _duplicate_anomaly(facts: Facts, kind: str, severity: Severity, message_numb
     offsets = tuple(logs.offset[copy_rows].tolist())
     text = (
         f"{name} was sent with {int(history.sends.attempts[send])} attempt(s), and "
-        f"readers found it at {history.meta.words.position}s {_places_text(facts, copy_rows)}"
+        f"readers found it at {history.meta.words.position}s {_offsets_text(facts, copy_rows)}"
     )
     return Anomaly(kind, severity, text, scope=queue, values=(name,), offsets=offsets, ops=evidence, core=evidence)
 
 
-def _places_text(facts: Facts, rows: Int) -> str:
+def _offsets_text(facts: Facts, rows: Int) -> str:
     """Return the offsets of log rows as "3, 7", or as "3 of q0, 3 of q1" if they are in several queues."""
     offsets = facts.logs.offset[rows].tolist()
     queues = facts.logs.queue[rows].tolist()
@@ -372,7 +372,7 @@ def _places_text(facts: Facts, rows: Int) -> str:
     return ", ".join(f"{offset} of {facts.queue_name(queue)}" for offset, queue in zip(offsets, queues, strict=True))
 
 
-def _report_unstable_drains(facts: Facts, findings: Findings) -> None:
+def _report_differing_final_reads(facts: Facts, findings: Findings) -> None:
     """Report the queues whose content changed between two final reads (`drain`), although nobody was sending.
 
     It is a violation if the cluster was known to be ready by then, and otherwise undecided.
@@ -404,15 +404,15 @@ def _report_unstable_drains(facts: Facts, findings: Findings) -> None:
 def _report_incomplete_restart(facts: Facts, findings: Findings) -> None:
     """Make the check undecided if the lab tried to restart all nodes before the final read, and failed.
 
-    `drain.step` looks up the recorded result for the whole cluster (`EVERYTHING`): True, False, or None if no restart
+    `drain.step` looks up the recorded result for the whole cluster: True, False, or None if no restart
     was tried. D8 is the number of this rule in the documentation.
     """
-    if facts.drain.step(DrainRule.RESTARTED, EVERYTHING) is False:
-        detail = facts.drain.detail(DrainRule.RESTARTED, EVERYTHING)
+    if facts.drain.step(DrainRule.RESTARTED, WHOLE_CLUSTER) is False:
+        detail = facts.drain.detail(DrainRule.RESTARTED, WHOLE_CLUSTER)
         findings.doubt(f"not everything was restarted before the last reading (D8): {detail}")
 
 
-def _report_undecidable(facts: Facts, findings: Findings) -> None:
+def _report_unverified_queues(facts: Facts, findings: Findings) -> None:
     """Make the check undecided for each queue whose content at the end of the run is not known.
 
     Either no client touched the queue, or the final read (`drain`) may have missed messages. The share of the other

@@ -36,7 +36,7 @@ from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
 NAME: Final = CheckCode.ACKNOWLEDGEMENT_LEVELS_HOLD
 TITLE: Final = "each level of acknowledgement holds"
 
-KILLS: Final = (Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS)
+KILL_EFFECTS: Final = (Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS)
 
 
 class _JudgedSend(NamedTuple):
@@ -55,7 +55,7 @@ def check_acknowledgement_levels(facts: Facts) -> Record:
         facts, judge, proven_lost_sends(facts), possibly_lost_sends(facts)
     )
     _describe_promises(facts, findings)
-    _add_doubts(facts, judge, findings)
+    _report_missing_evidence(facts, judge, findings)
     return findings.record()
 
 
@@ -93,7 +93,7 @@ def _report_missing(
     findings.count_beyond_kept(kind, severity, total=len(missing))
 
 
-def _add_doubts(facts: Facts, judge: _SurvivalJudge, findings: Findings) -> None:
+def _report_missing_evidence(facts: Facts, judge: _SurvivalJudge, findings: Findings) -> None:
     """Make the check undecided if an acknowledged message has no known broker group, or if the final read of its queue
     (the drain) may have missed messages."""
     meta = facts.history.meta
@@ -195,8 +195,7 @@ class _SurvivalJudge:
         self._decisions: dict[_CacheKey, tuple[bool, str]] = {}  # a cache of (had to survive, reason)
 
     def _period_boundaries(self) -> list[int]:
-        """Return all times with which this class compares the time of a send, sorted. Sends between the same two of
-        them can share a cached decision."""
+        """Return the sorted times of faults and leader changes. Sends between the same two can share a decision."""
         times: set[int] = set()
         for fault in self.facts.windows:
             times.update((fault.inject_end, fault.heal_end))
@@ -205,7 +204,7 @@ class _SurvivalJudge:
         return sorted(times)
 
     def split_by_promise(self, rows: Int) -> tuple[list[_JudgedSend], list[_JudgedSend]]:
-        """Divide rows of `Sends` into those whose messages had to survive and the others, each in ascending order."""
+        """Split sends (`rows`) into (had to survive, allowed to be lost), each with its reason and sorted by row."""
         promised: list[_JudgedSend] = []
         unpromised: list[_JudgedSend] = []
         for row in rows.tolist():
@@ -223,18 +222,18 @@ class _SurvivalJudge:
         """
         if not self.facts.is_acknowledged_by_send[row]:  # it got a weaker status, such as a flush timeout
             return Level(WEAK, flushed=False)
-        kind = self._recorded_kind(row) or self._guaranteed_kind(row)
+        kind = self._recorded_durability(row) or self._configured_durability(row)
         return Level(kind, flushed=int(self.facts.history.sends.flushed[row]) == 1)
 
-    def _recorded_kind(self, send_row: int) -> str:
-        """Return the kind of acknowledgement that the history has for a send; "" if it has no valid one."""
+    def _recorded_durability(self, send_row: int) -> str:
+        """Return how durably a send was stored according to its answer: REPLICATED, LOCAL, WEAK, or "" if unknown."""
         index = int(self.facts.history.sends.ack[send_row])
         kind: str = self.facts.history.acks[index] if index >= 0 else ""
         if kind == "weak":  # another spelling of the same kind
             return WEAK
         return kind if kind in (REPLICATED, LOCAL, WEAK) else ""
 
-    def _guaranteed_kind(self, send_row: int) -> str:
+    def _configured_durability(self, send_row: int) -> str:
         """Return REPLICATED if a send's broker group is known and guarantees several copies, and else LOCAL."""
         number = int(self.group_of_send[send_row])
         if number < 0:
@@ -268,10 +267,10 @@ class _SurvivalJudge:
         stored_period = bisect_left(self._cache_period_ends, self._earliest_ack_ns(row))
         cache_key = _CacheKey(level, group, node, acked_period, stored_period)
         if cache_key not in self._decisions:
-            self._decisions[cache_key] = self._decide(row, level, group, acked_ns)
+            self._decisions[cache_key] = self._decide_survival(row, level, group, acked_ns)
         return self._decisions[cache_key]
 
-    def _decide(self, row: int, level: Level, group_number: int, acked_ns: int) -> tuple[bool, str]:
+    def _decide_survival(self, row: int, level: Level, group_number: int, acked_ns: int) -> tuple[bool, str]:
         """Tell whether a send that was acknowledged at the time `acked_ns` had to survive, and why."""
         group = self.group_names[group_number]
         meta = self.facts.history.meta.groups[group]
@@ -295,7 +294,7 @@ class _SurvivalJudge:
         if not is_synced:  # a power cut may lose the copy
             destructive_effects.append(Effect.LOSES_UNSYNCED)
             if not self.facts.history.meta.claims.written:  # the copy may be only in the memory of the process
-                destructive_effects.extend(KILLS)
+                destructive_effects.extend(KILL_EFFECTS)
         destroyed: dict[str, Window] = {}
         for fault in self.facts.windows:
             if fault.has(*destructive_effects) and fault.inject_end >= stored_ns:
@@ -454,7 +453,7 @@ class _SurvivalJudge:
         return ""
 
     def _possible_successor(self, group: str, acked_ns: int) -> str:
-        """Return the group's first new leader whose predecessor may have been active until `acked_ns`, or else ""."""
+        """Return the first new leader that may have taken over after an acknowledgement at `acked_ns`, or else ""."""
         for old_leader_active_until_ns, new_leader in self._leader_changes.get(group, ()):
             if acked_ns <= old_leader_active_until_ns:
                 return new_leader

@@ -15,7 +15,7 @@ from checkers.history.columns import FAIL, History
 from checkers.summary import outage_text
 from checkers.verdict import Anomaly, Findings, Severity
 
-LATENESS: Final = "timer lateness s"
+LATENESS_METRIC: Final = "timer lateness s"
 """The name of the metric: the longest time from when a timer message was due to its first delivery."""
 
 TIMING_FINDINGS: Final = {
@@ -42,6 +42,7 @@ class _Arrival(NamedTuple):
 
     @property
     def late_ns(self) -> int:
+        """How long after its due time the delayed message arrived; negative if it was early."""
         return self.received_ns - self.due_ns
 
     @property
@@ -54,14 +55,14 @@ class _Arrival(NamedTuple):
 
 
 def report_early(facts: Facts, first_deliveries: Mapping[str, Delivery], findings: Findings) -> None:
-    """Report the messages that came before their time, unless a fault has changed a clock."""
+    """Report delayed messages that were delivered before they were due, unless a fault shifted a clock."""
     if not facts.history.meta.delay_ns or any(fault.has(Effect.SHIFTS_CLOCK) for fault in facts.windows):
         return
     for arrival in _all_arrivals(facts.history, first_deliveries):
         early_ns = arrival.due_ns - arrival.received_ns
         if early_ns > TIMER_PRECISION_NS:
             text = f"was received {early_ns / 1e9:.1f} s before its time"
-            _report(findings, "too-early", Severity.VIOLATION, value=arrival.value, text=text, ops=arrival.ops)
+            _report_message(findings, "too-early", Severity.VIOLATION, value=arrival.value, text=text, ops=arrival.ops)
 
 
 def _all_arrivals(history: History, first_deliveries: Mapping[str, Delivery]) -> Iterator[_Arrival]:
@@ -83,7 +84,11 @@ def _send_event_by_value(history: History) -> dict[str, int]:
 
 
 def report_lateness(facts: Facts, first_deliveries: Mapping[str, Delivery], findings: Findings) -> None:
-    """Measure how long after their due time the timer messages first came, and report those that exceed the bound."""
+    """Record the largest and the median lateness of delayed messages, and report those above the plan's limit.
+
+    Nothing is measured if no message was due during the load and delivered, or if a fault shifted a clock. With a limit
+    (`bound`), the check is then undecided.
+    """
     bound = facts.history.meta.bounds.timer_lateness_s
     arrivals = _arrivals_under_load(facts, first_deliveries)
     is_clock_shifted = any(window.has(Effect.SHIFTS_CLOCK) for window in facts.windows)
@@ -94,8 +99,8 @@ def report_lateness(facts: Facts, first_deliveries: Mapping[str, Delivery], find
             )
         return
     arrivals.sort(key=lambda arrival: -arrival.late_ns)
-    findings.metrics[LATENESS] = arrivals[0].lateness_s
-    findings.metrics[f"median {LATENESS}"] = arrivals[len(arrivals) // 2].lateness_s
+    findings.metrics[LATENESS_METRIC] = arrivals[0].lateness_s
+    findings.metrics[f"median {LATENESS_METRIC}"] = arrivals[len(arrivals) // 2].lateness_s
     if bound is not None:
         _report_too_late(facts, findings, arrivals, bound)
 
@@ -138,11 +143,13 @@ def _report_too_late(facts: Facts, findings: Findings, worst_first: list[_Arriva
             excuse = "too close to tell"
         text = f"came {outage_text((least_s, most_s))} after its time, allowed are {bound_s:g} s"
         if excuse:
-            _report(findings, "too-late", Severity.UNDECIDED, arrival.value, f"{text} ({excuse})", arrival.ops)
+            _report_message(findings, "too-late", Severity.UNDECIDED, arrival.value, f"{text} ({excuse})", arrival.ops)
         else:
-            _report(findings, "too-late", Severity.VIOLATION, arrival.value, text, arrival.ops)
+            _report_message(findings, "too-late", Severity.VIOLATION, arrival.value, text, arrival.ops)
 
 
-def _report(findings: Findings, kind: str, severity: Severity, value: str, text: str, ops: tuple[int, ...]) -> None:
+def _report_message(
+    findings: Findings, kind: str, severity: Severity, value: str, text: str, ops: tuple[int, ...]
+) -> None:
     """Add a finding about the message `value`. `ops` are the events that prove it."""
     findings.found(Anomaly(kind, severity, f"{value} {text}", values=(value,), ops=ops, core=ops))

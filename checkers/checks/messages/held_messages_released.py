@@ -29,7 +29,7 @@ def check_release(facts: Facts) -> Record:
     """
     findings = Findings(CHECKER.name, CHECKER.title)
     _report_stuck(facts, findings)
-    _report_repeated(facts, findings)
+    _note_repeated_releases(facts, findings)
     # RocketMQ's POP consumers receive and acknowledge as in SQS. Only they have a visibility timeout.
     has_pop_consumers = bool(facts.history.meta.invisible_ns)
     if facts.history.meta.delay_ns and not has_pop_consumers:  # another check covers POP consumers
@@ -102,9 +102,11 @@ def _could_release_on_time(facts: Facts) -> bool:
     return is_healed and not is_clock_shifted
 
 
-def _report_repeated(facts: Facts, findings: Findings) -> None:
-    """Note the delayed or transactional messages that the broker put into their topic (released) more often than the
-    producer sent them. Also count all released messages."""
+def _note_repeated_releases(facts: Facts, findings: Findings) -> None:
+    """Note the messages that the broker released more often than they were sent, and count all released ones.
+
+    A broker releases a delayed or transactional message by putting it into its topic when it is due or committed.
+    """
     history = facts.history
     copies_by_send = _copies_in_final_read(history)
     repeated = np.flatnonzero(copies_by_send > np.maximum(1, history.sends.attempts))

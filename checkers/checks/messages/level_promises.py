@@ -24,7 +24,7 @@ class Level:
 
     @property
     def text(self) -> str:
-        """Return the level as it is printed."""
+        """Return the durability of the acknowledgement as text, such as "replicated, synced" or "local"."""
         return self.kind + (", synced" if self.flushed and self.kind != WEAK else "")
 
 

@@ -33,7 +33,7 @@ TITLE: Final = "data lost per fault"
 @dataclass(frozen=True, slots=True)
 class Loss:
     """What one fault cost, with times in seconds. `age` is how old the oldest lost acknowledgement was when the
-    fault took effect. `shared_with` has the other faults that the same losses took. Without `is_proven`, the fault is
+    fault took effect. `shared_with` has the other faults blamed for these losses. Without `is_proven`, the fault is
     only the nearest in time to all of them."""
 
     fault: str
@@ -55,9 +55,9 @@ class Loss:
             "lost SEND_OK": self.promised,  # fully acknowledged messages
             "lost weaker": self.weak,  # those with a weaker answer, such as a flush timeout
             "rpo_count": list(self.lost_count_range),
-            "rpo_time": _rounded(self.age),  # of the oldest lost message when the fault struck
+            "rpo_time": _rounded_to_ms(self.age),  # of the oldest lost message when the fault struck
             "acked_during_lost": lost_count_during_fault,  # how many were acknowledged after it struck
-            "acked_during": _rounded(self.acked_during_span),  # the times of the first and the last of those
+            "acked_during": _rounded_to_ms(self.acked_during_span),  # the times of the first and the last of those
             "longest_run": self.longest_run,  # of consecutive lost messages
             "shared_with": list(self.shared_with),  # other faults with a part in the loss
             "proven": self.is_proven,  # False if the fault is merely the nearest in time
@@ -69,7 +69,7 @@ class Loss:
         return self.promised, self.promised + self.undecided
 
 
-def _rounded(interval_s: tuple[float, float] | None) -> list[float] | None:
+def _rounded_to_ms(interval_s: tuple[float, float] | None) -> list[float] | None:
     """Round both ends of an interval of seconds to milliseconds."""
     return None if interval_s is None else [round(seconds, 3) for seconds in interval_s]
 
@@ -142,14 +142,17 @@ def _measure_loss(facts: Facts, fault: Window | None, missing: _MissingSends) ->
         age=_oldest_age_s(acked_ns, fault) if fault else (0.0, 0.0),  # (at least, at most)
         acked_during=len(acked_after_fault_ns),
         acked_during_span=_first_and_last_s(acked_after_fault_ns),
-        longest_run=_longest_run(facts, lost_sends),  # of consecutive lost messages
+        longest_run=_most_consecutive_losses(facts, lost_sends),  # of consecutive lost messages
         shared_with=missing.other_blamed_faults(fault_id),
         is_proven=missing.is_cause_proven(),
     )
 
 
 def _oldest_age_s(acked_ns: Int, fault: Window) -> tuple[float, float]:
-    """Return how old the oldest acknowledgement was when the injection of a fault began, and when it ended."""
+    """Return (at least, at most) how old the oldest acknowledgement was when a fault struck; zeros if all came later.
+
+    It is a range because the fault struck at some time between the begin and the end of its injection.
+    """
     before_fault = acked_ns[acked_ns < fault.inject_end]
     if not len(before_fault):
         return 0.0, 0.0
@@ -158,12 +161,13 @@ def _oldest_age_s(acked_ns: Int, fault: Window) -> tuple[float, float]:
 
 
 def _first_and_last_s(times_ns: Int) -> tuple[float, float] | None:
+    """Return the earliest and the latest of these times in seconds, or None if there are none."""
     if not len(times_ns):
         return None
     return int(times_ns.min()) / 1e9, int(times_ns.max()) / 1e9
 
 
-def _longest_run(facts: Facts, lost: Int) -> int:
+def _most_consecutive_losses(facts: Facts, lost: Int) -> int:
     """Return the most consecutive acknowledged messages that one queue lost. `lost` has indices of sends."""
     if not len(lost):
         return 0
@@ -189,7 +193,7 @@ def check_loss(facts: Facts) -> Record:
     _record_tables(facts, findings, loss_per_fault)
     for loss in loss_per_fault:
         _judge_loss(facts, findings, loss)
-    _doubt_incomplete_drain(facts, findings)
+    _report_incomplete_final_read(facts, findings)
     return findings.record()
 
 
@@ -222,7 +226,7 @@ def _judge_loss(facts: Facts, findings: Findings, loss: Loss) -> None:
     _check_bound(facts, findings, loss, "lost_weak", lower=weak_count, upper=weak_count, bound=bounds.lost_weak)
 
 
-def _doubt_incomplete_drain(facts: Facts, findings: Findings) -> None:
+def _report_incomplete_final_read(facts: Facts, findings: Findings) -> None:
     """Make the check undecided (`doubt`) if the final read (the drain) was too incomplete to count the losses.
 
     The reason gives the number of possibly lost messages or, if there are none, of incompletely read queues.
@@ -237,8 +241,11 @@ def _doubt_incomplete_drain(facts: Facts, findings: Findings) -> None:
 
 
 def _doubt_weak_losses(facts: Facts, findings: Findings) -> None:
-    """Make the check undecided if the test plan limits the loss of messages with less than a full acknowledgement
-    (`weak`), and the final read (the drain) cannot tell whether some are lost."""
+    """Make the check undecided (`doubt`) if the test plan's limit `lost_weak` cannot be verified.
+
+    It limits the losses after a weak answer, such as a flush timeout. Such messages that an incomplete final read (the
+    drain) lacks may or may not be lost.
+    """
     has_limit = facts.history.meta.bounds.lost_weak is not None
     missing_count = len(facts.lost.weak_undecided)
     if has_limit and missing_count:
@@ -260,7 +267,7 @@ def _leader_changes_with_loss(facts: Facts) -> list[dict[str, Any]]:
         lost[change] += 1
         weakly_acknowledged[change] += int(facts.weak[send_row])
     changes = sorted(lost, key=lambda change: (change.group, change.term or 0))
-    return [_change_row(change, lost[change], weakly_acknowledged[change]) for change in changes]
+    return [_leader_change_row(change, lost[change], weakly_acknowledged[change]) for change in changes]
 
 
 def _sends_lost_by_leader_change(facts: Facts) -> Iterator[tuple[int, Cause]]:
@@ -275,7 +282,7 @@ def _sends_lost_by_leader_change(facts: Facts) -> Iterator[tuple[int, Cause]]:
             yield row, replace(cause, fault=blame.faults[-1])
 
 
-def _change_row(change: Cause, lost: int, lost_weak: int) -> dict[str, Any]:
+def _leader_change_row(change: Cause, lost: int, lost_weak: int) -> dict[str, Any]:
     """Return a change of leader as JSON values. Of the `lost` messages, `lost_weak` had no full acknowledgement."""
     return {
         "group": change.group,

@@ -14,7 +14,10 @@ def proven_lost_sends(facts: Facts) -> Int:
 
 
 def possibly_lost_sends(facts: Facts) -> Int:
-    """Return the rows of the fully or weakly acknowledged sends whose message an incomplete final read lacks."""
+    """Return the indices of the sends that may be lost: the final read lacks their messages, but was incomplete.
+
+    This includes sends with less than a full acknowledgement (`weak`), such as a flush timeout.
+    """
     return np.concatenate([facts.lost.undecided, facts.lost.weak_undecided])
 
 

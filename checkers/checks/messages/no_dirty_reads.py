@@ -98,7 +98,9 @@ def _report_missing_rows(facts: Facts, findings: Findings, is_judged: Mask) -> N
     final_log = _FinalLog(facts)
     for kind, severity, rows in _by_kind_and_severity(facts, missing, is_replaced=final_log.has_offsets_of(missing)):
         anomalies = (
-            _anomaly(facts, kind, severity, row, _first_read(facts, row, is_judged), final_log.rows_at_offset_of(row))
+            _dirty_read_anomaly(
+                facts, kind, severity, row, _first_read(facts, row, is_judged), final_log.rows_at_offset_of(row)
+            )
             for row in rows.tolist()
         )
         report_capped(findings, anomalies, total=len(rows))
@@ -154,9 +156,13 @@ def _offset_keys(facts: Facts, rows: Any) -> Any:
     return facts.logs.queue[rows].astype(np.int64) * offset_count + facts.logs.offset[rows]
 
 
-def _anomaly(facts: Facts, kind: str, severity: Severity, row: int, read: int, replacing_rows: Int) -> Anomaly:
-    """Return the finding for a log row that a read returned and that the final log lacks. `replacing_rows` are those
-    that have its offset now, if any."""
+def _dirty_read_anomaly(
+    facts: Facts, kind: str, severity: Severity, row: int, read: int, replacing_rows: Int
+) -> Anomaly:
+    """Return the finding for a message that a client read and the final log lacks.
+
+    `row` is the message's row in `facts.logs`. `replacing_rows` are the messages at its offset now, if any.
+    """
     history = facts.history
     logs = facts.logs
     reads = history.reads

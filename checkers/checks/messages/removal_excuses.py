@@ -1,4 +1,4 @@
-"""States what limits and commands have removed as excuses of C1."""
+"""Lists the missing messages that retention limits and operators' commands explain. A part of C1."""
 
 from __future__ import annotations
 
@@ -37,13 +37,13 @@ def _excuses_by_cause(facts: Facts, is_removed: Mask) -> Iterator[Excuse]:
     limit_of_value = facts.retention.limit
     for number, command in enumerate(removing_commands(facts.windows)):
         by_this_command = is_removed & (command_of_value == number)
-        yield from _excuse_for(facts, by_this_command, f"the {command.title}", command)
+        yield from _removal_excuse(facts, by_this_command, f"the {command.title}", command)
     for number, limit in enumerate(facts.history.meta.claims.limits):
         by_this_limit = is_removed & (command_of_value < 0) & (limit_of_value == number)
-        yield from _excuse_for(facts, by_this_limit, limit.setting, None)
+        yield from _removal_excuse(facts, by_this_limit, limit.setting, None)
 
 
-def _excuse_for(facts: Facts, removed: Mask, source: str, command: Window | None) -> Iterator[Excuse]:
+def _removal_excuse(facts: Facts, removed: Mask, source: str, command: Window | None) -> Iterator[Excuse]:
     """Yield one record that attributes missing acknowledged messages to a deliberate removal; none if there are none.
 
     `removed` is a mask by message number. `source` names the cause: an operator's `command` or, if that is None, a

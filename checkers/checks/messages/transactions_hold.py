@@ -32,7 +32,7 @@ TITLE: Final = "transactions hold"
 def check_transactions(facts: Facts) -> Record:
     """Check that the messages of committed transactions are in their topics, and those of rolled-back ones are not."""
     findings = Findings(NAME, TITLE)
-    rolled_back = _rolled_back(facts)
+    rolled_back = _rolled_back_messages(facts)
     _report_wrong_outcomes(facts, findings, rolled_back)
     _note_failed_commits_and_rollbacks(facts, findings)
     _count_outcomes(facts, findings, rolled_back_count=len(rolled_back))
@@ -62,8 +62,11 @@ def _count_outcomes(facts: Facts, findings: Findings, rolled_back_count: int) ->
 
 
 def _count_check_backs(facts: Facts, findings: Findings, checked_back: int) -> None:
-    """Record for how many open transactions a broker asked the producer for the outcome (a check-back), and how many
-    calls to end one failed. Without any check-back, the check is undecided."""
+    """Record the number of checked-back transactions, and that of failed commits and rollbacks.
+
+    In a check-back, a broker asks the producer for the outcome of an open transaction. A run without any has not tested
+    this, so the check is undecided (`doubt`).
+    """
     findings.counts["asked about"] = checked_back
     findings.counts["failed commits and rollbacks"] = len(facts.history.lab("end-failed"))
     if not checked_back:
@@ -84,13 +87,13 @@ def _check_back_answers(facts: Facts) -> dict[str, list[str]]:
 
 
 def _check_back_text(facts: Facts, answers: list[str] | None) -> str:
-    """Return the end of a finding's sentence, with the producers' answers about one transaction."""
+    """Return a clause on what producers answered when a broker asked for a transaction's outcome (a check-back)."""
     if not _uses_check_backs(facts):
         return ""
     return f"; check-backs were answered {', '.join(answers)}" if answers else "; nobody was asked"
 
 
-def _events_by_value(facts: Facts, rows: Int) -> dict[str, tuple[int, ...]]:
+def _send_events_by_message(facts: Facts, rows: Int) -> dict[str, tuple[int, ...]]:
     """Return {message: (invocation, completion)} for these sends, except end-of-queue markers (sentinels)."""
     sends = facts.history.sends
     events: dict[str, tuple[int, ...]] = {}
@@ -100,9 +103,9 @@ def _events_by_value(facts: Facts, rows: Int) -> dict[str, tuple[int, ...]]:
     return events
 
 
-def _rolled_back(facts: Facts) -> dict[str, tuple[int, ...]]:
+def _rolled_back_messages(facts: Facts) -> dict[str, tuple[int, ...]]:
     """Return the values whose transaction was rolled back or whose send failed, each with the events that show it."""
-    events = _events_by_value(facts, np.flatnonzero(facts.history.sends.type == FAIL))
+    events = _send_events_by_message(facts, np.flatnonzero(facts.history.sends.type == FAIL))
     for rollback in operations_of(facts.history, "rollback"):
         events[rollback.argument] = rollback.ops
     return events
@@ -120,7 +123,7 @@ class _WrongOutcome(NamedTuple):
 def _lost_commits(facts: Facts) -> Iterator[_WrongOutcome]:
     """Yield the committed messages that are lost."""
     lost_sends = np.concatenate((facts.lost.never_read_sends, facts.lost.read_then_lost_sends))
-    for value, events in _events_by_value(facts, lost_sends).items():
+    for value, events in _send_events_by_message(facts, lost_sends).items():
         yield _WrongOutcome("committed-lost", value, "was committed, and is not in its topic", events)
 
 
@@ -195,7 +198,7 @@ def _torn_anomaly(facts: Facts, transaction: Transaction, found: Part) -> Anomal
         f"{missing.value} is not"
     )
     severity = Severity.VIOLATION if is_atomic or is_committed else Severity.NOTE
-    return _anomaly(facts, "torn", severity, text, transaction.parts)
+    return _transaction_anomaly(facts, "torn", severity, text, transaction.parts)
 
 
 def _judge_pipeline(facts: Facts, findings: Findings, transactions: Sequence[Transaction]) -> None:
@@ -253,7 +256,7 @@ def _processed_twice_anomaly(facts: Facts, stage: str, input_offset: int, stored
     # The input was read again after each output but the last, so those were stored without a commit of the input.
     severity = _severity_of_uncommitted_input(facts, stored[:-1])
     text = f"{stage} wrote {len(stored)} outputs for input {input_offset}: {', '.join(part.value for part in stored)}"
-    return _anomaly(facts, "processed-twice", severity, text, stored)
+    return _transaction_anomaly(facts, "processed-twice", severity, text, stored)
 
 
 def _commit_mismatches(
@@ -267,10 +270,10 @@ def _commit_mismatches(
     stored = [output for output in outputs if output.is_there]
     if stored and not is_committed:
         text = f"{stored[-1].value} is in the topic, and {stage} has not committed its input {position}"
-        yield _anomaly(facts, "torn", _severity_of_uncommitted_input(facts, stored), text, stored)
+        yield _transaction_anomaly(facts, "torn", _severity_of_uncommitted_input(facts, stored), text, stored)
     elif is_committed and all(output.is_missing for output in outputs):
         text = f"{stage} has committed its progress past input {position}, which has no output"
-        yield _anomaly(facts, "never-processed", Severity.VIOLATION, text, outputs)
+        yield _transaction_anomaly(facts, "never-processed", Severity.VIOLATION, text, outputs)
 
 
 def _severity_of_uncommitted_input(facts: Facts, outputs: Sequence[Part]) -> Severity:
@@ -284,7 +287,7 @@ def _severity_of_uncommitted_input(facts: Facts, outputs: Sequence[Part]) -> Sev
     return Severity.VIOLATION if any(is_atomic or sends.type[part.row] == OK for part in outputs) else Severity.NOTE
 
 
-def _anomaly(facts: Facts, kind: str, severity: Severity, text: str, parts: Sequence[Part]) -> Anomaly:
+def _transaction_anomaly(facts: Facts, kind: str, severity: Severity, text: str, parts: Sequence[Part]) -> Anomaly:
     """Return a finding about some messages of transactions, with the events of their sends as evidence."""
     sends = facts.history.sends
     ops = tuple(event for part in parts for event in sends.events_of(part.row))

@@ -83,8 +83,11 @@ def _count_at_same_offset(facts: Facts, marked: Mask) -> Int:
 
 
 def find_copies(facts: Facts) -> Copies:
-    """Find the values that stand at two or more offsets of one queue, and tell which of them retries explain."""
-    rows = _repeated_rows(facts)
+    """Find the messages that are stored at several offsets of one queue.
+
+    They are violations, unless retries of the send explain all copies or the run allows duplicates.
+    """
+    rows = _duplicate_log_rows(facts)
     is_allowed = _has_attempt_for_each_copy(facts, facts.logs.value[rows]) | facts.history.meta.allows_copies
     return Copies(violations=rows[~is_allowed], retried=rows[is_allowed])
 
@@ -105,7 +108,7 @@ def _copies_by_value(facts: Facts) -> Int:
     return np.bincount(facts.logs.value[is_readable], minlength=len(facts.history.values))
 
 
-def _repeated_rows(facts: Facts) -> Int:
+def _duplicate_log_rows(facts: Facts) -> Int:
     """Return the log rows of duplicates: the same message (`value`) is also at a lower offset of the same queue."""
     logs = facts.logs
     rows = np.flatnonzero(logs.value >= 0)  # -1 is an unreadable message
@@ -153,8 +156,10 @@ def _final_queue_by_value(facts: Facts) -> Int:
 
 
 def events_of_row(facts: Facts, row: int) -> tuple[int, ...]:
-    """Return the indices of up to two events that show a message at an offset (a log `row`): the answer to its send,
-    and the end of its first read."""
+    """Return the indices of the events that prove that a message was at an offset (a `row` of `facts.logs`).
+
+    These are the answer to its send and the end of its first read. Either may be missing.
+    """
     history = facts.history
     logs = facts.logs
     first_send = np.flatnonzero(logs.row_by_send == row)[:1]  # each has one element, or none
@@ -422,8 +427,10 @@ def _offset_range_by_queue(history: History, is_selected_entry: Mask) -> tuple[I
 
 
 def _lowest_requested_offsets(facts: Facts) -> Int:
-    """Return for each queue the lowest offset from which a read asked for messages and got some, or the largest
-    integer if none did. A complete final read counts as one from offset 0."""
+    """Return for each queue the lowest offset that a successful, non-empty read asked for.
+
+    A complete final read (`DRAIN`) counts as asking for 0. A queue without such reads gets the largest integer.
+    """
     reads = facts.history.reads
     lowest = np.full(len(facts.history.queues), np.iinfo(np.int64).max, dtype=np.int64)
     has_messages = (reads.type == OK) & (reads.stop > reads.start)

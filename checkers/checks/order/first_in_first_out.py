@@ -40,12 +40,12 @@ from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity,
 
 NAME: Final = CheckCode.FIRST_IN_FIRST_OUT
 TITLE: Final = "queues give first what was put in first"
-BUDGET: Final = Budget(wall_ms=20_000, memory_mb=500)
+SEARCH_BUDGET: Final = Budget(wall_ms=20_000, memory_mb=500)
 """For the search of one stream."""
 
-STREAMS_LISTED: Final = 64
+MAX_STREAMS_LISTED: Final = 64
 
-CLASSES: Final = {"unexpected": "fresh", "premature": "fresh"}
+FINDING_TYPE_BY_ANOMALY: Final = {"unexpected": "fresh", "premature": "fresh"}
 """The anomalies of the linearizability engine that this check calls `fresh`. It calls all others `order`."""
 
 
@@ -93,8 +93,8 @@ def check_first_in_first_out(facts: Facts) -> Record:
     findings.counts["streams not judged"] = len(not_judged)
     findings.counts["deliveries"] = sum(len(stream.value) for stream in judged)
     findings.counts["redeliveries"] = sum(stream.again for stream in judged)
-    findings.details["streams"] = table[:STREAMS_LISTED]
-    findings.details["not judged"] = not_judged[:STREAMS_LISTED]
+    findings.details["streams"] = table[:MAX_STREAMS_LISTED]
+    findings.details["not judged"] = not_judged[:MAX_STREAMS_LISTED]
     if judged or not_judged:
         findings.coverage["streams"] = len(judged) / (len(judged) + len(not_judged))
     if not judged:
@@ -110,12 +110,11 @@ def _report_decision(facts: Facts, findings: Findings, result: _JudgedStream) ->
     decision = result.decision
     if decision.validity is Validity.INVALID:
         for witness in decision.witnesses:
-            findings.found(_anomaly(facts, result, witness))
+            findings.found(_fifo_violation(facts, result, witness))
     # Only some violations come with a counter-example (witness). The others are just counted.
     for anomaly_name, count in decision.counts.items():
         reported = sum(witness.anomaly == anomaly_name for witness in decision.witnesses)
-        # `CLASSES` translates the checker's name of an anomaly to this check's type of finding.
-        findings.more(CLASSES.get(anomaly_name, "order"), Severity.VIOLATION, count - reported)
+        findings.more(FINDING_TYPE_BY_ANOMALY.get(anomaly_name, "order"), Severity.VIOLATION, count - reported)
     if decision.validity is Validity.UNKNOWN:
         reasons = "; ".join(decision.reasons)
         findings.doubt(f"{stream.queue_name} as {stream.consumer} read it could not be decided: {reasons}")
@@ -148,7 +147,7 @@ def streams(facts: Facts) -> tuple[list[Stream], list[str]]:
     judged: list[Stream] = []
     not_judged: list[str] = []
     two_masters_reasons = _groups_with_two_masters(facts)
-    for queue, consumer, reads in _readers(facts):
+    for queue, consumer, reads in _polls_by_queue_and_consumer(facts):
         queue_name = facts.queue_name(queue)
         broker_group = split_queue(queue_name).group
         reason = two_masters_reasons.get(broker_group) or _why_gaps_are_allowed(facts, reads)
@@ -189,9 +188,8 @@ def _groups_with_two_masters(facts: Facts) -> dict[str, str]:
     return reasons
 
 
-def _readers(facts: Facts) -> Iterator[tuple[int, str, Int]]:
-    """Yield every consumer of every queue: the queue's number, the consumer's name, and its rows of `Reads` in
-    order."""
+def _polls_by_queue_and_consumer(facts: Facts) -> Iterator[tuple[int, str, Int]]:
+    """Yield (queue number, consumer's name, indices of its polls in order) for every consumer of every queue."""
     polls = _polls_of_original_queues(facts)
     if not len(polls):
         return
@@ -281,8 +279,10 @@ def _follows_seek(facts: Facts, read_rows: Int, has_messages: Mask) -> Mask:
 
 
 def _begins_at_new_position(facts: Facts, read_rows: Int) -> Mask:
-    """Mark those of a consumer's reads that need not go on where the previous one ended: the first, those after a
-    seek (`clear`), and those at which another process of the group took over."""
+    """Mark those of a consumer's reads that may begin at any offset.
+
+    These are its first read, reads after a seek (`clear`), and reads for which another process of the group took over.
+    """
     reads = facts.history.reads
     is_new: Mask = reads.clear[read_rows] == 1
     is_new[0] = True
@@ -326,7 +326,7 @@ def _stream_of(facts: Facts, queue: int, consumer: str, reads: Int) -> Stream | 
         value=distinct_values,
         # Positions in the history, for the check of the order:
         begin=facts.history.reads.begin[first_begun_reads],
-        end=_certain_ends(facts.history, first_ended_reads),  # NEVER for a read that did not succeed
+        end=_read_ends_or_never(facts.history, first_ended_reads),  # NEVER for a read that did not succeed
         # Indices of the same events, for the report:
         asked=facts.history.reads.invoked[first_begun_reads].astype(np.int64),
         answered=facts.history.reads.returned[first_ended_reads].astype(np.int64),
@@ -341,12 +341,12 @@ def _first_reads(history: History, values: Int, read_rows: Int) -> tuple[Int, In
     several times. A read that did not succeed counts as never ending.
     """
     begun_index, ended_index = first_deliveries(
-        values, history.reads.begin[read_rows], _certain_ends(history, read_rows)
+        values, history.reads.begin[read_rows], _read_ends_or_never(history, read_rows)
     )
     return values[begun_index], read_rows[begun_index], read_rows[ended_index]
 
 
-def _certain_ends(history: History, read_rows: Int) -> Int:
+def _read_ends_or_never(history: History, read_rows: Int) -> Int:
     """Return where in the history each read ended, or NEVER if it did not succeed."""
     return np.where(history.reads.type[read_rows] == OK, history.reads.end[read_rows], NEVER)
 
@@ -383,7 +383,7 @@ def _judge_stream(facts: Facts, stream: Stream) -> _JudgedStream:
     ends = np.concatenate([send_ends, stream.end])
     codes = np.repeat([int(Code.ENQUEUE), int(Code.DEQUEUE)], [len(send_rows), len(stream.value)])
     values = np.concatenate([sends.value[send_rows].astype(np.int64), stream.value])
-    decision = decide("fifo-queue", columns(begins, ends, codes, values), budget=BUDGET)
+    decision = decide("fifo-queue", columns(begins, ends, codes, values), budget=SEARCH_BUDGET)
     return _JudgedStream(stream, send_rows, decision)
 
 
@@ -450,7 +450,7 @@ class _StreamOperations:
         return tuple(dict.fromkeys(map(self.value, rows)))[:KEPT_PER_TYPE]
 
     def is_send(self, row: int) -> bool:
-        """Tell whether a row is a send. The other rows are deliveries."""
+        """Tell whether an operation is a send. The rows of all sends come first, followed by those of deliveries."""
         return row < len(self.result.send_rows)
 
     def events(self, row: int) -> tuple[int, ...]:
@@ -497,16 +497,16 @@ class _StreamOperations:
         return seconds_text(self.facts.history.time_of(self.events(row)[-1]))
 
 
-def _anomaly(facts: Facts, result: _JudgedStream, witness: Witness) -> Anomaly:
+def _fifo_violation(facts: Facts, result: _JudgedStream, witness: Witness) -> Anomaly:
     """Convert a counter-example of the linearizability checker to a finding, with its values and events."""
     operations = _StreamOperations(facts, result)
     rows = [int(row) for row in witness.rows]  # the sends and deliveries that contradict FIFO order
     events = operations.distinct_events(rows)
     queue = result.stream.queue_name
     return Anomaly(
-        type=CLASSES.get(witness.anomaly, "order"),  # "fresh" (delivered before any send) or "order"
+        type=FINDING_TYPE_BY_ANOMALY.get(witness.anomaly, "order"),  # "fresh" (delivered before any send) or "order"
         severity=Severity.VIOLATION,
-        text=f"in {queue}, {_anomaly_text(operations, witness, rows)}",
+        text=f"in {queue}, {_violation_text(operations, witness, rows)}",
         scope=queue,
         values=operations.example_values(rows),
         ops=events,
@@ -514,7 +514,7 @@ def _anomaly(facts: Facts, result: _JudgedStream, witness: Witness) -> Anomaly:
     )
 
 
-def _anomaly_text(operations: _StreamOperations, witness: Witness, rows: list[int]) -> str:
+def _violation_text(operations: _StreamOperations, witness: Witness, rows: list[int]) -> str:
     """Return a sentence about a violation of FIFO order. `rows` are the sends and deliveries that prove it."""
     consumer = operations.consumer
     if witness.anomaly == "order":

@@ -33,8 +33,10 @@ def check_handling_order(facts: Facts) -> Record:
 
 
 def _judge_group(facts: Facts, group: str, findings: Findings) -> None:
-    """Report each message that a group first handled before its predecessor with the same ordering key. If the group
-    handled no such pair, the check is undecided."""
+    """Report each message that a consumer group handled before the previous one with the same ordering key.
+
+    Only the first handling of a message counts. If there is no pair to compare, the check is undecided (`doubt`).
+    """
     first_handling = _first_handling_by_value(facts.history, group)
     compared = 0
     for older, newer in _consecutive_values_of_keys(facts, among=first_handling):

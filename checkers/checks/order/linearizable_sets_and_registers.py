@@ -27,7 +27,7 @@ from checkers.verdict import Anomaly, Findings, Record, Severity
 REGISTER_OPERATIONS: Final = ("write", "cas", REGISTER_READ)
 """The names under which a history keeps operations on registers."""
 
-MISMATCH: Final = "mismatch"
+CAS_MISMATCH_CODE: Final = "mismatch"
 """The error code of a `cas` that found another value than it expected. Any other failure tells nothing."""
 
 BUDGET: Final = Budget(wall_ms=None, memory_mb=500, nodes=1_000_000)
@@ -41,16 +41,16 @@ def check_set(facts: Facts) -> Record:
     successful read the check is undecided.
     """
     findings = Findings(SET_KEEPS_ELEMENTS.name, SET_KEEPS_ELEMENTS.title)
-    reads = sorted(_operations(facts, SET_READ), key=lambda read: read.invoked)
+    reads = sorted(_operations_named(facts, SET_READ), key=lambda read: read.invoked)
     if not any(read.outcome == "ok" for read in reads):
         findings.doubt("no read of the set ended ok")
-    return _judge(findings, _histories_of_reads(reads, _adds_by_element(facts), findings), "set")
+    return _check_against_model(findings, _histories_of_reads(reads, _adds_by_element(facts), findings), "set")
 
 
 def _adds_by_element(facts: Facts) -> dict[Any, list[Operation]]:
     """Group the `add` operations by the element that they add."""
     adds: dict[Any, list[Operation]] = {}
-    for add in _operations(facts, "add"):
+    for add in _operations_named(facts, "add"):
         adds.setdefault(canonical(add.argument), []).append(add)
     return adds
 
@@ -109,23 +109,27 @@ def _first_acknowledged(adds: Sequence[Operation]) -> int:
 def check_set_full(facts: Facts) -> Record:
     """Check that no element disappears from a set for good once it is known to be there, as Jepsen's set-full does."""
     findings = Findings(SET_ELEMENTS_STAY.name, SET_ELEMENTS_STAY.title)
-    return _judge(findings, [*_operations(facts, "add"), *_operations(facts, SET_READ)], "set-full")
+    return _check_against_model(
+        findings, [*_operations_named(facts, "add"), *_operations_named(facts, SET_READ)], "set-full"
+    )
 
 
 def check_registers(facts: Facts) -> Record:
     """Check that the reads, writes and compare-and-sets of each key are linearizable."""
-    operations = [operation for name in REGISTER_OPERATIONS for operation in _operations(facts, name)]
-    return _judge(Findings(REGISTERS_LINEARIZABLE.name, REGISTERS_LINEARIZABLE.title), operations, "cas-register")
+    operations = [operation for name in REGISTER_OPERATIONS for operation in _operations_named(facts, name)]
+    return _check_against_model(
+        Findings(REGISTERS_LINEARIZABLE.name, REGISTERS_LINEARIZABLE.title), operations, "cas-register"
+    )
 
 
-def _operations(facts: Facts, name: str) -> list[Operation]:
+def _operations_named(facts: Facts, name: str) -> list[Operation]:
     """Return the history's operations with this name, converted for the linearizability checker."""
-    return [_converted(facts, recorded) for recorded in operations_of(facts.history, name)]
+    return [_to_checker_operation(facts, recorded) for recorded in operations_of(facts.history, name)]
 
 
-def _converted(facts: Facts, recorded: RecordedOperation) -> Operation:
+def _to_checker_operation(facts: Facts, recorded: RecordedOperation) -> Operation:
     """Convert a recorded operation for the linearizability checker."""
-    operation = _converted_invocation(recorded)
+    operation = _to_pending_operation(recorded)
     completion = recorded.returned
     if completion is None:
         return operation
@@ -137,7 +141,7 @@ def _converted(facts: Facts, recorded: RecordedOperation) -> Operation:
     )
 
 
-def _converted_invocation(recorded: RecordedOperation) -> Operation:
+def _to_pending_operation(recorded: RecordedOperation) -> Operation:
     """Convert a recorded operation for the linearizability checker, leaving open when it returned."""
     outcome, result = _outcome_and_result(recorded)
     return Operation(
@@ -162,17 +166,18 @@ def _outcome_and_result(recorded: RecordedOperation) -> tuple[Outcome, Any]:
         return "ok", result
     if recorded.type != "fail":
         return "info", result
-    if recorded.f == "cas" and _error_code(recorded) == MISMATCH:
+    if recorded.f == "cas" and _error_code(recorded) == CAS_MISMATCH_CODE:
         return "ok", False
     return "fail", result
 
 
 def _error_code(recorded: RecordedOperation) -> Any:
+    """Return the code of an operation's error, or None. An error is a dictionary with a "code", or the code itself."""
     error = recorded.returned.error if recorded.returned is not None else None
     return error.get("code") if isinstance(error, dict) else error
 
 
-def _judge(findings: Findings, operations: Sequence[Operation], model: str) -> Record:
+def _check_against_model(findings: Findings, operations: Sequence[Operation], model: str) -> Record:
     """Run the linearizability checker with a model such as "set", add its results to `findings`, and return them.
 
     A malformed history, or a search that gave up, makes the check undecided (`doubt`).
@@ -188,7 +193,7 @@ def _judge(findings: Findings, operations: Sequence[Operation], model: str) -> R
     for reason in decision.reasons:
         findings.doubt(reason)
     for witness in decision.witnesses:
-        findings.found(_violation(decision, witness))
+        findings.found(_witness_to_anomaly(decision, witness))
     # Only some violations come with a counter-example (witness). The others are just counted.
     for anomaly, count in decision.counts.items():
         listed = sum(witness.anomaly == anomaly for witness in decision.witnesses)
@@ -196,7 +201,7 @@ def _judge(findings: Findings, operations: Sequence[Operation], model: str) -> R
     return findings.record()
 
 
-def _violation(decision: Decision, witness: Witness) -> Anomaly:
+def _witness_to_anomaly(decision: Decision, witness: Witness) -> Anomaly:
     """Convert a counter-example of the linearizability checker to a finding, with the events of its operations."""
     operations = _recorded_operations(decision, witness)
     events = events_of_operations(operations)

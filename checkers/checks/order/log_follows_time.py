@@ -29,7 +29,7 @@ from checkers.verdict import Anomaly, Findings, Record, Severity
 
 NAME: Final = CheckCode.LOG_FOLLOWS_TIME
 TITLE: Final = "order of the log agrees with real time"
-MODE: Final = "appends only; reads not judged for freshness"
+MODE_DESCRIPTION: Final = "appends only; reads not judged for freshness"
 
 _UNBOUNDED: Final = NEVER
 
@@ -233,7 +233,7 @@ def _lowest_discarded_offsets(facts: Facts) -> Int:
     return lowest
 
 
-def _reads(facts: Facts) -> Ranged:
+def _reads_with_log_bounds(facts: Facts) -> Ranged:
     """Return the reads that got messages, each with bounds (`lo`, `hi`) on how far the log had grown.
 
     A read of offset n proves at least n + 1 messages. It sets no upper limit, since reads may lag behind.
@@ -252,7 +252,7 @@ def _reads(facts: Facts) -> Ranged:
     )
 
 
-def _join(parts: list[Ranged], is_queue_skipped: Mask) -> Ranged:
+def _concatenate_tables(parts: list[Ranged], is_queue_skipped: Mask) -> Ranged:
     """Concatenate tables of operations column by column, and drop the rows of the queues in `is_queue_skipped`."""
     columns = {
         name: np.concatenate([getattr(part, name) for part in parts])
@@ -271,7 +271,7 @@ def _contradictory_queues(facts: Facts) -> Int:
 
 
 def _report_contradictory_queues(facts: Facts, findings: Findings, queues: Int) -> None:
-    """Report the order of these queues as undecided."""
+    """Report that the order of these queues cannot be checked, since their offsets contradict each other."""
     for name in map(facts.queue_name, queues.tolist()):
         text = f"{name}: {facts.history.meta.words.position}s or copies contradict each other (see read-as-written), "
         text += "so its order cannot be judged"
@@ -282,7 +282,7 @@ def _appends_and_reads(facts: Facts, skipped_queues: Int) -> Ranged:
     """Return the operations on all queues but the skipped ones and those that hold duplicates, such as retry queues."""
     is_queue_skipped = facts.logs.holds_duplicates_by_queue.copy()
     is_queue_skipped[skipped_queues] = True
-    return _join([_appends_with_log_bounds(facts), _reads(facts)], is_queue_skipped)
+    return _concatenate_tables([_appends_with_log_bounds(facts), _reads_with_log_bounds(facts)], is_queue_skipped)
 
 
 def check_log_follows_time(facts: Facts) -> Record:
@@ -299,7 +299,7 @@ def check_log_follows_time(facts: Facts) -> Record:
 
 def _record_statistics(facts: Facts, findings: Findings, operation_count: int) -> None:
     """Record how much was judged, and how many messages were left out because a failover had discarded them."""
-    findings.mode = MODE
+    findings.mode = MODE_DESCRIPTION
     findings.counts["operations"] = operation_count
     if not operation_count:
         findings.judged_nothing = "no message has a known place in a log"
@@ -330,7 +330,7 @@ def _record_coverage(facts: Facts, findings: Findings) -> None:
 
 
 def _report_unknown_offsets(facts: Facts, findings: Findings) -> None:
-    """Make the check undecided if neither its acknowledgement nor a read tells the offset of some message."""
+    """Make the check undecided if an acknowledged message has no known offset, from its answer or from any read."""
     answer_lacks_offset = facts.is_acknowledged_by_send & (facts.logs.row_by_send < 0)
     values = facts.history.sends.value[answer_lacks_offset]
     if not len(values):

@@ -47,12 +47,12 @@ MODEL_MISMATCH: Final = "model-mismatch"
 VACUOUS: Final = "vacuous"
 
 BUDGET: Final = api.Budget(wall_ms=45_000)
-KEY_MS: Final = 5_000
+MIN_SEARCH_MS_PER_KEY: Final = 5_000
 """Built-in models search key by key. Each key gets its share of the budget's time, and at least this much."""
 
-OPERATIONS_SHOWN: Final = 6
-_KEYS_IN_TEXT: Final = 3
-_KEYS_IN_RECORD: Final = 32
+MAX_OPERATIONS_SHOWN: Final = 6
+_MAX_KEYS_IN_TEXT: Final = 3
+_MAX_KEYS_IN_RECORD: Final = 32
 
 
 def check_operations(facts: Facts) -> Record:
@@ -63,7 +63,7 @@ def check_operations(facts: Facts) -> Record:
         findings.doubt("the workload of this run has no model")
     else:
         _judge_calls(facts, traits, findings)
-        _doubt_drain(facts, findings)
+        _report_unrecovered_cluster(facts, findings)
     return findings.record()
 
 
@@ -93,6 +93,7 @@ def _check_against_model(facts: Facts, calls: Sequence[Call], model_name: str, f
 
 
 def _model_name(model: Any) -> str:
+    """Return the name of a consistency model: a built-in one is given by name, and a user's own as an object."""
     return model if isinstance(model, str) else type(model).__name__
 
 
@@ -104,11 +105,11 @@ def _count_outcomes(calls: Sequence[Call], model: str) -> CallResult:
     return CallResult(model, outcomes[OK], rejected, outcomes[FAIL] - rejected, outcomes[INFO], keys)
 
 
-def _budget(calls: Sequence[Call], model: Any) -> api.Budget:
+def _search_budget(calls: Sequence[Call], model: Any) -> api.Budget:
     """Return the limits of one search. A built-in model (given by name) searches key by key, so keys share the time."""
     if isinstance(model, str) and calls and BUDGET.wall_ms:
         key_count = len({call.key for call in calls})
-        return replace(BUDGET, wall_ms=max(KEY_MS, BUDGET.wall_ms // key_count))
+        return replace(BUDGET, wall_ms=max(MIN_SEARCH_MS_PER_KEY, BUDGET.wall_ms // key_count))
     return BUDGET
 
 
@@ -118,7 +119,7 @@ def _check_linearizability(calls: Sequence[Call], model: Any, findings: Findings
     `model` is the name of a built-in model, or a user's own object. Returns None if it does not fit the calls, or if
     the user's model raises an exception.
     """
-    budget = _budget(calls, model)  # limits the checker's search
+    budget = _search_budget(calls, model)
     try:
         with garbage_collection_paused():  # for speed: this makes many objects, and no cycles
             converted = model_operations(calls, model if isinstance(model, str) else None)
@@ -153,8 +154,10 @@ def _with_counter_example(result: CallResult, checked: CheckedHistory, facts: Fa
     if example is None or not example.operations:
         findings.found(Anomaly(NOT_LINEARIZABLE, Severity.VIOLATION, "No order of the operations fits the model."))
         return replace(result, anomaly="no legal order")
-    findings.found(_violation(example))
-    findings.details["picture"] = msgspec.to_builtins(example_picture(example, checked.model_name, OPERATIONS_SHOWN))
+    findings.found(_counter_example_anomaly(example))
+    findings.details["picture"] = msgspec.to_builtins(
+        example_picture(example, checked.model_name, MAX_OPERATIONS_SHOWN)
+    )
     return replace(
         result,
         anomaly=example.finding.name,
@@ -164,9 +167,9 @@ def _with_counter_example(result: CallResult, checked: CheckedHistory, facts: Fa
     )
 
 
-def _violation(example: CounterExample) -> Anomaly:
+def _counter_example_anomaly(example: CounterExample) -> Anomaly:
     """Convert a counter-example to a finding about its key, or about the whole run ("*") if it has none."""
-    events = events_of_operations(example.most_telling(OPERATIONS_SHOWN))
+    events = events_of_operations(example.most_telling(MAX_OPERATIONS_SHOWN))
     text = re.sub(r" \(line \d+\)", "", example.finding.sentence)  # the report shows times instead of line numbers
     return Anomaly(NOT_LINEARIZABLE, Severity.VIOLATION, text, scope=example.key or "*", ops=events, core=events)
 
@@ -174,7 +177,7 @@ def _violation(example: CounterExample) -> Anomaly:
 def _described_operations(facts: Facts, example: CounterExample, model: str | None) -> tuple[ExampleOperation, ...]:
     """Describe the most relevant operations of a counter-example for the report."""
     culprit = example.finding.culprit or example.operations[-1]
-    operations = example.most_telling(OPERATIONS_SHOWN)
+    operations = example.most_telling(MAX_OPERATIONS_SHOWN)
     return tuple(_example_operation(facts, operation, model, culprit) for operation in operations)
 
 
@@ -206,11 +209,11 @@ def _faults_during(facts: Facts, begin_ns: int, end_ns: int) -> tuple[str, ...]:
 
 
 def _doubt_unread_keys(facts: Facts, calls: Sequence[Call], traits: ModelTraits, findings: Findings) -> None:
-    """Report as undecided the written keys whose final state no answer shows."""
+    """Report as undecided the keys that were written but not read back, since a lost write would go unnoticed."""
     names = sorted("(no key)" if key is None else str(key) for key in _unread_keys(facts, calls, traits))
     if names:
-        text = f"no read shows the final state of {many(len(names), 'key')}: {joined(names, _KEYS_IN_TEXT)}"
-        findings.found(Anomaly(UNREAD_KEY, Severity.UNDECIDED, text, values=tuple(names[:_KEYS_IN_RECORD])))
+        text = f"no read shows the final state of {many(len(names), 'key')}: {joined(names, _MAX_KEYS_IN_TEXT)}"
+        findings.found(Anomaly(UNREAD_KEY, Severity.UNDECIDED, text, values=tuple(names[:_MAX_KEYS_IN_RECORD])))
 
 
 def _unread_keys(facts: Facts, calls: Sequence[Call], traits: ModelTraits) -> set[Any]:
@@ -257,7 +260,7 @@ def _reveals_state(call: Call, operation: str) -> bool:
     return outcome == OK and not only_writes
 
 
-def _doubt_drain(facts: Facts, findings: Findings) -> None:
+def _report_unrecovered_cluster(facts: Facts, findings: Findings) -> None:
     """Make the check undecided unless the cluster was healed, running and ready before the final reads (`drain`).
 
     The lab records each test of these conditions as a step. Only the first failed or untested condition is reported.

@@ -32,7 +32,7 @@ from checkers.history.columns import (
 )
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Severity
 
-LAG_QUEUES: Final = 64
+MAX_QUEUES_LISTED: Final = 64
 """The largest number of queues whose lag is listed one by one."""
 
 
@@ -42,10 +42,10 @@ def _has_messages(reads: Reads) -> Mask:
 
 
 def _is_gap_deleted(facts: Facts, entries: Int, gap_starts: Int) -> Mask:
-    """Mark the gaps in what readers got that retention or an operator's command explains.
+    """Mark the gaps in reads whose messages may already have been deleted, by retention or an operator's command.
 
-    A gap's last message must possibly have been deleted by the time of the read, and none of the others certainly
-    present. Gap i runs from the log row `gap_starts[i]` (-1: no gap) to the delivered message `entries[i]`.
+    Gap i runs from the log row `gap_starts[i]` (-1: no gap) to the delivered message `entries[i]`. Its last message is
+    tested first, and then all that the reader had to get.
     """
     if not _may_remove_messages(facts) or not len(facts.logs.value):
         return np.zeros(len(entries), dtype=bool)
@@ -56,26 +56,27 @@ def _is_gap_deleted(facts: Facts, entries: Int, gap_starts: Int) -> Mask:
     is_explained: Mask = (last_values >= 0) & (facts.retention.perhaps_gone[last_values] <= read_ns)
     groups = facts.history.reads.group[facts.history.entries.read[entries]]
     for group in np.unique(groups[is_explained]).tolist():
-        owed_until_ns = _owed_until_ns(facts, group)
+        unskippable_until_ns = _unskippable_until_ns(facts, group)
         for gap in np.flatnonzero(is_explained & (groups == group)).tolist():
-            is_explained[gap] = (owed_until_ns[gap_starts[gap] : gap_stops[gap]] <= read_ns[gap]).all()
+            is_explained[gap] = (unskippable_until_ns[gap_starts[gap] : gap_stops[gap]] <= read_ns[gap]).all()
     return is_explained
 
 
-def _owed_until_ns(facts: Facts, group: int) -> Int:
-    """Return for each log row until when a reader of a consumer group (-1: of none) must not skip it, or else -1.
+def _unskippable_until_ns(facts: Facts, group: int) -> Int:
+    """Return for each stored message (log row) until when a reader in `group` (-1: no group) must not skip it.
 
-    Times of removal are known by value, so they prove nothing about one of several copies of a message.
+    That is the earliest time at which it may have been deleted (`perhaps_gone`). It is -1 for discarded, unreadable,
+    consumed and filtered-out messages, and for duplicates, since the time is not known for each copy.
     """
     logs = facts.logs
-    is_owed = logs.keeps_offset_by_row & (logs.value >= 0)
-    copies_by_value = np.bincount(logs.value[is_owed], minlength=len(facts.history.values))
-    is_owed &= copies_by_value[logs.value] == 1
+    is_required = logs.keeps_offset_by_row & (logs.value >= 0)
+    copies_by_value = np.bincount(logs.value[is_required], minlength=len(facts.history.values))
+    is_required &= copies_by_value[logs.value] == 1
     if facts.history.meta.claims.consuming_removes:
-        is_owed &= ~_is_consumed_by_row(facts)
+        is_required &= ~_is_consumed_by_row(facts)
     if group >= 0 and facts.history.meta.traits.routes:
-        is_owed &= ~_is_rejected_by_filter(facts, facts.history.groups[group])
-    return np.where(is_owed, facts.retention.perhaps_gone[logs.value], -1)
+        is_required &= ~_is_rejected_by_filter(facts, facts.history.groups[group])
+    return np.where(is_required, facts.retention.perhaps_gone[logs.value], -1)
 
 
 def _may_remove_messages(facts: Facts) -> bool:
@@ -142,6 +143,7 @@ def _is_rejected_by_filter(facts: Facts, group: str) -> Mask:
 
 
 def _entry_value(facts: Facts, entry: int) -> str:
+    """Return the text of a delivered message. `entry` is its row in `history.entries`."""
     return value_text(facts.history, int(facts.history.entries.value[entry]))
 
 
@@ -151,6 +153,7 @@ def _entry_text(facts: Facts, entry: int) -> str:
 
 
 def _read_events(facts: Facts, read: int) -> tuple[int, int]:
+    """Return the indices of the events at which a read began and returned."""
     reads = facts.history.reads
     return int(reads.invoked[read]), int(reads.returned[read])
 
@@ -573,7 +576,7 @@ def _send_order_anomaly(facts: Facts, kind: str, severity: Severity, queue: int,
 def measure_lag(facts: Facts, findings: Findings) -> None:
     """Record the largest lag of a reader, overall and by queue.
 
-    A reader's lag is the age of the oldest message that it has not read yet. Only `LAG_QUEUES` queues are listed.
+    A reader's lag is the age of the oldest message that it has not read yet.
     """
     if not len(facts.logs.queue):
         return
@@ -581,7 +584,7 @@ def measure_lag(facts: Facts, findings: Findings) -> None:
     worst_at_ns = 0
     by_queue: dict[str, float] = {}
     for queue, lag_ns, at_ns in largest_lags(facts):
-        if len(by_queue) < LAG_QUEUES:
+        if len(by_queue) < MAX_QUEUES_LISTED:
             by_queue[facts.queue_name(queue)] = round(lag_ns / 1e9, 6)
         if lag_ns > worst_ns:
             worst_ns = lag_ns

@@ -80,17 +80,17 @@ def _unseen_anomaly(facts: Facts, send_row: int) -> Anomaly:
     return Anomaly("unseen", Severity.UNDECIDED, text, scope=queue, values=(value,), ops=events, core=events)
 
 
-def _report_reads(facts: Facts, findings: Findings, kind: str, matching: Int, explanation: str) -> None:
+def _report_forbidden_reads(facts: Facts, findings: Findings, kind: str, matching: Int, explanation: str) -> None:
     """Report messages that reads should not have returned (`matching` rows of `history.entries`), each value only once.
     `explanation` ends the sentence of each violation."""
     _, first = np.unique(facts.history.entries.value[matching], return_index=True)
     distinct = matching[np.sort(first)]
     for entry in distinct[:KEPT_PER_TYPE].tolist():
-        findings.found(_read_anomaly(facts, kind, entry, explanation))
+        findings.found(_forbidden_read_anomaly(facts, kind, entry, explanation))
     findings.count_beyond_kept(kind, Severity.VIOLATION, total=len(distinct))
 
 
-def _read_anomaly(facts: Facts, kind: str, entry: int, explanation: str) -> Anomaly:
+def _forbidden_read_anomaly(facts: Facts, kind: str, entry: int, explanation: str) -> Anomaly:
     """Return the violation for a message that a read should not have returned, with its send and that read.
 
     `entry` is a row of `history.entries`, which has one for each message that a read returned.
@@ -123,7 +123,7 @@ def _report_aborted_reads(facts: Facts, findings: Findings) -> None:
     has_send_failed = (send_rows >= 0) & (sends.type[send_rows] == FAIL)
     has_read_succeeded = reads.type[entries.read] == OK
     aborted = np.flatnonzero(has_send_failed & has_read_succeeded)
-    _report_reads(facts, findings, "G1a", aborted, "although its send had certainly failed")
+    _report_forbidden_reads(facts, findings, "G1a", aborted, "although its send had certainly failed")
 
 
 def _report_reads_before_send(facts: Facts, findings: Findings) -> None:
@@ -137,7 +137,7 @@ def _report_reads_before_send(facts: Facts, findings: Findings) -> None:
     # `read_end` and `sends.begin` are positions in the order of all events.
     read_end = facts.history.events.position[reads.returned[entries.read]]
     is_before_send = (send_rows >= 0) & (read_end < sends.begin[send_rows])
-    _report_reads(facts, findings, "future-read", np.flatnonzero(is_before_send), "before it was sent")
+    _report_forbidden_reads(facts, findings, "future-read", np.flatnonzero(is_before_send), "before it was sent")
 
 
 def _send_rows_of_entries(facts: Facts) -> Int:

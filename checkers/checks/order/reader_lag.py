@@ -77,7 +77,7 @@ def _first_seen_ns(facts: Facts) -> Int:
     The time is NEVER for a message that a failover discarded.
     """
     first_seen = np.full(len(facts.logs.queue), NEVER, dtype=np.int64)
-    for log_rows, times_ns in (_acked_log_rows_and_times(facts), _rows_returned_by_reads(facts)):
+    for log_rows, times_ns in (_acked_log_rows_and_times(facts), _read_log_rows_and_times(facts)):
         np.minimum.at(first_seen, log_rows, times_ns)
     first_seen[~facts.logs.keeps_offset_by_row] = NEVER
     return first_seen
@@ -91,8 +91,8 @@ def _acked_log_rows_and_times(facts: Facts) -> tuple[Int, Int]:
     return facts.logs.row_by_send[has_row], facts.history.events.time[answer_events]
 
 
-def _rows_returned_by_reads(facts: Facts) -> tuple[Int, Int]:
-    """Return the log rows that reads returned, and the time of each answer."""
+def _read_log_rows_and_times(facts: Facts) -> tuple[Int, Int]:
+    """Return two arrays over the delivered messages: each one's row in `facts.logs`, and when its reader got it."""
     entries = np.flatnonzero(facts.logs.row_by_entry >= 0)
     return facts.logs.row_by_entry[entries], read_times_ns(facts.history, entries)
 
@@ -107,8 +107,10 @@ def _highest_offsets(facts: Facts) -> Int:
 
 
 def _reader_positions(reads: Reads, rows: Int, highest: Int) -> Int:
-    """Return for each of these reads the highest offset that its process had got since its last seek, or -1. `highest`
-    has the highest offset of every single read."""
+    """Return how far the reader had come after each read in `rows`: its highest offset since its last seek, or -1.
+
+    `highest` is indexed by read, and has the highest offset that this read alone returned.
+    """
     positions = []
     by_process: dict[int, int] = {}
     columns = zip(reads.process[rows].tolist(), highest[rows].tolist(), reads.clear[rows].tolist(), strict=True)

@@ -13,14 +13,14 @@ from checkers.facts.node_samples import Float, NodeSamples
 from checkers.facts.serving_conditions import Span
 from checkers.history.columns import Int
 
-TURNS: Final = 10
+CPU_WAITS_PER_ANSWER: Final = 10
 """A node may have to wait for a CPU this many times before it has answered. A delay up to that length is not its own
 fault, unless its operations became dearer (`DEARER`)."""
 DEARER: Final = 1.5
 """An operation is dearer if it takes this many times the CPU time that it took before, or that it takes on the peers
 of the node."""
-COMPUTED: Final = 0.1
-"""A node that has ever more to do computes for at least this share of the time by which its answers are later."""
+MIN_CPU_SHARE_OF_DELAY: Final = 0.1
+"""A slowdown is blamed on computation only if the added CPU time is at least this share of the added delay."""
 
 
 class CpuTimes:
@@ -46,13 +46,13 @@ class CpuTimes:
         has the start times of the requests.
         """
         added_wait_ms = self._added_cpu_wait_ms(times, request_times=asked)
-        waits_per_answer = TURNS  # a node may have to be scheduled this often for one answer
+        waits_per_answer = CPU_WAITS_PER_ANSWER
         has_more_work = self._computes_more(times.node, request_times=asked, grown_ms=grown_ms)
         return grown_ms <= waits_per_answer * added_wait_ms and not has_more_work
 
     def _added_cpu_wait_ms(self, times: ResponseTimes, request_times: Int) -> float:
         """Return how much longer a node and its clients waited for a CPU in the second half of the requests."""
-        first_half, second_half = _halves(request_times)
+        first_half, second_half = _spans_of_halves(request_times)
         node_ms = _added_wait_ms(self._samples_by_node.get(times.node, []), first_half, second_half)
         clients_ms = _added_wait_ms(self._samples_of_requesters(times), first_half, second_half)
         return node_ms + clients_ms
@@ -63,7 +63,7 @@ class CpuTimes:
         The later half of the requests must cost `DEARER` times as much CPU time each as the earlier half, and the added
         CPU time must account for a minimum share of the added delay.
         """
-        early_span, late_span = _halves(request_times)  # each is (begin, end) in ns
+        early_span, late_span = _spans_of_halves(request_times)  # each is (begin, end) in ns
         clearly_higher_cost = DEARER * self.cost(node, *early_span)
         costs_more_cpu = self.cost(node, *late_span) >= clearly_higher_cost
         added_cpu_ms = self._added_cpu_ms(node, before=early_span, after=late_span)
@@ -78,19 +78,20 @@ class CpuTimes:
     def _samples_of_requesters(self, times: ResponseTimes) -> list[NodeSamples]:
         """Return the CPU samples of the client processes whose requests are measured in `times`."""
         hosts = set(times.host.tolist())
-        if LAB in hosts:  # the lab's own process is not sampled; it waits as those of the clients do
+        if LAB in hosts:  # the lab's own process has no CPU samples, so those of the clients stand in
             hosts |= self._clients
-        return self._samples_of(hosts)
+        return self._samples_of_processes(hosts)
 
-    def _samples_of(self, indices: Collection[int]) -> list[NodeSamples]:
+    def _samples_of_processes(self, indices: Collection[int]) -> list[NodeSamples]:
+        """Return the series of CPU samples of the processes with these indices."""
         return [samples for samples in chain(*self._samples_by_node.values()) if samples.index in indices]
 
     def explains(self, node: str, begin: int, end: int) -> float:
         """Return how many milliseconds of a node's response time a shortage of CPUs may explain between two times.
 
-        One answer may need `TURNS` waits for a CPU. A restarted node has several processes; the longest wait counts.
+        A restarted node has several processes; the longest wait counts.
         """
-        return TURNS * max(
+        return CPU_WAITS_PER_ANSWER * max(
             (process.wait_ms(begin, end) for process in self._samples_by_node.get(node, ())), default=0.0
         )
 
@@ -111,7 +112,7 @@ class CpuTimes:
         The clients do the same work in every block, so a rise of their CPU time is blamed on the machine. The baseline
         is the first quarter of the blocks. `block_edges` has the `BLOCKS` + 1 times that delimit them.
         """
-        clients_ms = _cpu_ms_between(block_edges, self._samples_of(self._clients))
+        clients_ms = _cpu_ms_between(block_edges, self._samples_of_processes(self._clients))
         first_quarter_ms = float(np.median(clients_ms[: BLOCKS // 4]))
         slowdown: Float = np.maximum(clients_ms / first_quarter_ms, 1.0) if first_quarter_ms > 0 else np.ones(BLOCKS)
         return slowdown
@@ -129,14 +130,14 @@ class CpuTimes:
 
 
 def _least_added_cpu_ms(grown_ms: float, request_count: int) -> float:
-    """Return the least extra CPU time with which a node's slowdown counts as caused by computation.
+    """Return how much extra CPU time a node must have used for its slowdown to be blamed on computation.
 
-    It is a fixed fraction (`COMPUTED`) of the total extra response time in the later half of the requests. The response
-    time grew by `grown_ms` from the first request to the last.
+    It is a fixed share of the total added delay in the later half of the requests. The response time grew by `grown_ms`
+    from the first request to the last.
     """
     mean_increase_ms = grown_ms / 2  # a linear rise from 0 to 8 ms gives halves with means of 2 and 6 ms
     later_requests = request_count / 2
-    return COMPUTED * mean_increase_ms * later_requests
+    return MIN_CPU_SHARE_OF_DELAY * mean_increase_ms * later_requests
 
 
 def _block_edges(sorted_times: Int) -> Int:
@@ -145,7 +146,7 @@ def _block_edges(sorted_times: Int) -> Int:
     return sorted_times[evenly_spaced_indices]
 
 
-def _halves(request_times: Int) -> tuple[Span, Span]:
+def _spans_of_halves(request_times: Int) -> tuple[Span, Span]:
     """Return (begin, end) of the first and of the second half of the requests, given their sorted times."""
     middle = int(request_times[len(request_times) // 2])
     return (int(request_times[0]), middle), (middle, int(request_times[-1]))

@@ -16,10 +16,10 @@ from checkers.facts.facts import Facts
 from checkers.facts.node_samples import client_hosts
 from checkers.history.columns import MODE_ASSIGN, OK, POLL, History, Int, Mask
 
-HELD_NS: Final = 500_000_000
-"""A reader that waits gets a message much sooner."""
+MIN_HELD_BACK_NS: Final = 500_000_000
+"""A message counts as held back after this wait. A waiting reader normally gets it much sooner."""
 
-KIND: Final = "messages for readers that waited"
+DELIVERY_DELAY_LABEL: Final = "messages for readers that waited"
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -122,7 +122,9 @@ def _deliveries_of_node(history: History, waits: _Waits, node: int) -> Delivered
     rows = rows[np.argsort(waits.since[rows], kind="stable")]
     address = history.nodes[node]
     name = history.meta.node_at(address) or address
-    return Delivered(name, KIND, waits.since[rows], waits.received_at[rows], waits.host[rows], sent=waits.sent[rows])
+    return Delivered(
+        name, DELIVERY_DELAY_LABEL, waits.since[rows], waits.received_at[rows], waits.host[rows], sent=waits.sent[rows]
+    )
 
 
 def _waits_of_group(facts: Facts, is_undisturbed: Mask, is_poll_of_group: Mask) -> _Waits:
@@ -207,8 +209,8 @@ def _received_in_order(history: History, is_selected_read: Mask) -> tuple[Int, I
 def held_back_messages(delivered: Iterable[Delivered], all_times: Iterable[ResponseTimes]) -> list[UnansweredRequest]:
     """Return the messages for which a consumer waited long although their node was answering sends, oldest first.
 
-    `delivered` has one table of delivery delays for each node. Each wait of at least `HELD_NS` is returned as a request
-    that the consumer made at `asked_at`.
+    `delivered` has one table of delivery delays for each node. Each long wait is returned as a request that the
+    consumer made at `asked_at`.
     """
     sends_by_node = {times.node: times for times in all_times if times.kind == SENT}
     held_back: list[UnansweredRequest] = []
@@ -219,13 +221,13 @@ def held_back_messages(delivered: Iterable[Delivered], all_times: Iterable[Respo
 
 
 def _held_back_by_node(messages: Delivered, sends: ResponseTimes) -> Iterator[UnansweredRequest]:
-    """Yield the messages that a node held back: a consumer waited at least `HELD_NS`, while the node answered `sends`.
+    """Yield the messages that a node held back: a consumer waited long for them while the node answered `sends`.
 
     The wait is reported like a slow request: `asked_at` is when the consumer began to wait, and `answered_at` is when
     it got the message.
     """
     waited_ns = messages.answered_at - messages.asked_at
-    for row in np.flatnonzero(waited_ns >= HELD_NS).tolist():
+    for row in np.flatnonzero(waited_ns >= MIN_HELD_BACK_NS).tolist():
         begin_ns, end_ns = int(messages.asked_at[row]), int(messages.answered_at[row])
         if served_meanwhile(sends, int(messages.host[row]), begin_ns, end_ns):
             send_event = int(messages.sent[row])
