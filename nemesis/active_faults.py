@@ -52,7 +52,7 @@ class ActiveFaults:
         return future
 
     def note_wait(self) -> None:
-        """Complete the futures of `next_wait`, since a fault has begun to wait for its trigger."""
+        """Announce that a fault has begun to wait for its trigger: complete all futures from `next_wait`."""
         futures = self._wait_listeners
         self._wait_listeners = []
         for future in futures:
@@ -104,8 +104,10 @@ class ActiveFaults:
         return [fault_id for fault_id, nodes in self._nodes_of_fault.items() if node in nodes]
 
     def later_faults(self, fault_id: str, node: str) -> list[str]:
-        """Return the ids of the active faults that hit a node after this fault did, oldest first. If this fault is not
-        on the node, return all that are."""
+        """Return the ids of the active faults that hit a node after the fault `fault_id`, oldest first.
+
+        If `fault_id` does not affect the node, return all faults that do.
+        """
         on_node = self.faults_on(node)
         if fault_id not in on_node:
             return on_node

@@ -17,7 +17,7 @@ from nemesis.topic_lever import ALTER, TopicAdmin, TopicChange, TopicRequest
 from nemesis.waiting import poll
 from nemesis.world import LeverError, NodeState, World
 
-PAUSE_POLLS: Final = 5
+POLL_INTERVALS_PER_RETRY: Final = 5
 """The pause between two attempts, in units of `ProofTimeouts.poll_s`. Each attempt opens new connections."""
 
 
@@ -67,20 +67,22 @@ class Alter:
         return Done((), "nothing to heal: it is meant to last", world.now_ns())
 
     async def prove_healed(self, world: World) -> Proof:
-        """Return a proof that always holds, since nothing was to be healed."""
+        """Return success, since a change of the topic is permanent and leaves no healing to verify."""
         del world
         return Proof.of(True)
 
 
 async def _send_and_read_back(
     world: World, admin: TopicAdmin, requests: Sequence[TopicRequest], brokers: Sequence[str], watch: InterferenceWatch
-) -> _Attempt:
-    """Send the requests in turn until the brokers fail to confirm one, and return the last attempt. Meanwhile ``watch``
-    looks out for other faults and exits of nodes."""
+) -> _ChangeAttempt:
+    """Send the requests for a topic change one by one, and stop at the first that the brokers do not confirm.
+
+    Return the last attempt. In the background, `watch` notices other faults and exits of nodes.
+    """
     watching = asyncio.ensure_future(watch.run())
     try:
         for request in requests:
-            attempt = _Attempt(world, admin, request, brokers)
+            attempt = _ChangeAttempt(world, admin, request, brokers)
             await attempt.carry_out(watch)
             if not attempt.is_confirmed:
                 break
@@ -107,7 +109,7 @@ async def _await_brokers(world: World, admin: TopicAdmin) -> Sequence[str]:
 
 
 @dataclass(slots=True)
-class _Attempt:
+class _ChangeAttempt:
     """One request, from its first sending until the brokers report its value or the time is over."""
 
     world: World
@@ -131,7 +133,7 @@ class _Attempt:
         self.deadline = asyncio.get_running_loop().time() + longest_change_s
         self.failure = await self._send()  # the error text; empty if it was accepted
         while not await self._poll_and_check_if_finished(interference):
-            await asyncio.sleep(PAUSE_POLLS * timeouts.poll_s)
+            await asyncio.sleep(POLL_INTERVALS_PER_RETRY * timeouts.poll_s)
             if self.failure and not interference.has_seen():
                 self.failure = await self._send()
 
@@ -213,8 +215,10 @@ class _Attempt:
         self.silent = {node: str(answer) for node, answer in answers.items() if isinstance(answer, LeverError)}
 
     async def _ask_broker(self, node: str) -> int | LeverError | None:
-        """Return the value that a broker reports, None if it need not know it, or the error that kept it from
-        answering."""
+        """Return one broker's current value of the changed topic setting, or the error that prevented its answer.
+
+        None means that this broker is not expected to know the setting.
+        """
         if (state := self.world.processes.state(node)) is not NodeState.RUNNING:
             return LeverError(f"it is {state.value}")
         try:

@@ -62,10 +62,10 @@ class Block:
 
     async def prove_injected(self, world: World) -> Proof:
         """Verify that only the port is blocked: connection attempts get no answer, but the hosts reach each other."""
-        pairs = self._uncut_pairs(world)  # without the pairs of hosts that a partition separates
+        pairs = self._unpartitioned_pairs(world)  # without the pairs of hosts that a partition separates
         if not pairs:
             return Proof.of(False, reason="other faults cut all these links")
-        answered = await self._answered(world, pairs)
+        answered = await self._pairs_with_connect_answer(world, pairs)
         unreachable = [pair for pair in pairs if not await world.network.reachable(*pair)]
         return Proof.of(
             not answered and not unreachable, answered=_render_pairs(answered), unreachable=_render_pairs(unreachable)
@@ -85,19 +85,19 @@ class Block:
 
         async def all_are_answered() -> bool:
             """Try to connect between the pairs of hosts, and keep those without an answer in `silent`."""
-            pairs = self._uncut_pairs(world)
-            answered = await self._answered(world, pairs)
+            pairs = self._unpartitioned_pairs(world)
+            answered = await self._pairs_with_connect_answer(world, pairs)
             silent[:] = [pair for pair in pairs if pair not in answered]
             return not silent
 
         return Proof.of(await poll(world, all_are_answered, world.patience.matrix_s), silent=_render_pairs(silent))
 
-    def _uncut_pairs(self, world: World) -> list[Pair]:
+    def _unpartitioned_pairs(self, world: World) -> list[Pair]:
         """Return the blocked pairs of hosts that no other fault cuts in either direction."""
         cut = world.ledger.cut_links()
         return [(a, b) for a, b in sorted(self._pairs) if (a, b) not in cut and (b, a) not in cut]
 
-    async def _answered(self, world: World, pairs: list[Pair]) -> list[Pair]:
+    async def _pairs_with_connect_answer(self, world: World, pairs: list[Pair]) -> list[Pair]:
         """Return the pairs of hosts in which an attempt to connect to the port is accepted or refused."""
         answers = await asyncio.gather(*(_port_filter(world).is_answered(*pair, self._port) for pair in pairs))
         return [pair for pair, is_answered in zip(pairs, answers, strict=True) if is_answered]
@@ -108,6 +108,7 @@ def _render_pairs(pairs: list[Pair]) -> list[str]:
 
 
 def _port_filter(world: World) -> PortFilter:
+    """Return the interface that blocks TCP ports. Raises UnsupportedError if the network has none."""
     if world.ports is None:
         raise UnsupportedError("block: this network cannot filter single ports")
     return world.ports

@@ -32,7 +32,7 @@ class _GroupChange:
         self.asked = asked
 
     async def heal(self, world: World) -> Done:
-        """Nothing to heal: the change is meant to last."""
+        """Do nothing, since adding or removing a broker group is permanent."""
         return Done((), "nothing to heal: it is meant to last", world.now_ns())
 
     async def prove_healed(self, world: World) -> Proof:
@@ -40,7 +40,8 @@ class _GroupChange:
         del world
         return Proof.of(True)
 
-    def _groups(self, world: World) -> BrokerGroups:
+    def _broker_groups(self, world: World) -> BrokerGroups:
+        """Return the interface that adds and removes broker groups. Raises UnsupportedError if there is none."""
         if world.broker_groups is None:
             raise UnsupportedError(f"{self.kind}: this system has no groups of brokers")
         return world.broker_groups
@@ -54,7 +55,7 @@ class _GroupChange:
 
         async def name_servers_agree() -> bool:
             routes.clear()
-            routes.update(await self._groups(world).routes(self.asked))  # `asked` is the group's name
+            routes.update(await self._broker_groups(world).routes(self.asked))  # `asked` is the group's name
             return set(routes.values()) == {wanted}
 
         if await poll(world, name_servers_agree, world.patience.member_s):
@@ -71,7 +72,7 @@ class AddGroup(_GroupChange):
         """Create the topic on this group of brokers. Raises FaultError if the group has it already."""
         del fault_id
         group_name = self.asked
-        groups = self._groups(world)
+        groups = self._broker_groups(world)
         begun_ns = world.now_ns()
         if groups.is_used(group_name):
             raise FaultError(f"{group_name} has the topic already")
@@ -99,7 +100,7 @@ class RemoveGroup(_GroupChange):
     async def inject(self, world: World, fault_id: str) -> Done:
         """Make a group of brokers read-only, wait until its messages are consumed, and stop its nodes. Raises
         FaultError if it is not in use, and LeverError if its messages are not consumed."""
-        groups = self._groups(world)
+        groups = self._broker_groups(world)
         begun_ns = world.now_ns()
         nodes = self._removable_nodes(world)
         with noting_steps(*nodes) as steps:  # an error tells which steps were done before it
@@ -115,7 +116,7 @@ class RemoveGroup(_GroupChange):
         Raises FaultError if the group does not serve the topic, if its nodes cannot be sent SIGTERM (`world.endings`),
         or if another membership change is half done. The first two cases share one message.
         """
-        groups = self._groups(world)
+        groups = self._broker_groups(world)
         can_shut_down = world.endings is not None
         if not (groups.is_used(self._group_name) and can_shut_down):
             raise FaultError(f"{self._group_name} is not in use")
@@ -127,7 +128,7 @@ class RemoveGroup(_GroupChange):
         """Revoke a group's write permission, and describe that in ``steps``. Raises FaultError unless the name servers
         then list the group as read-only."""
         steps.append(f"began to revoke the write permission of {group_name}")  # stays if the next call fails
-        steps[-1] = await self._groups(world).close(group_name)
+        steps[-1] = await self._broker_groups(world).close(group_name)
         self._read_only_proof = await self._prove_routes(world, READ_ONLY)
         if reason := self._read_only_proof.evidence.get("reason"):  # only a failed verification has a reason
             raise FaultError(f"{group_name} was not closed: {reason}")

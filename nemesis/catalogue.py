@@ -61,11 +61,11 @@ KINDS = tuple(vocabulary.MODULES)
 """All kinds of faults."""
 ELECTED_KINDS = tuple(kind.word for kind in all_kinds() if kind.elected)
 """Kinds that need groups which elect their leader."""
-_WAITING_KINDS = tuple(kind.word for kind in all_kinds() if kind.waits)
+_KINDS_THAT_AWAIT_ELECTIONS = tuple(kind.word for kind in all_kinds() if kind.waits)
 """Kinds whose target may be `voter` or `elected`, for which they wait."""
 _TRIGGER_OPTIONS = tuple(option.word for option in vocabulary.EVERY_KIND)
 """Options of every kind: at which moment, and how long after it."""
-_BLANKS = re.compile(r"\s*[\s=]\s*")
+_BLANK_OR_EQUALS = re.compile(r"\s*[\s=]\s*")
 _LEADERSHIP_KEYWORD = re.compile(r"leader|follower|master|slave|elected|voter")
 """Finds the targets that depend on who leads."""
 
@@ -84,7 +84,7 @@ def parse(
     if "when" in trigger_options:
         return _parse_triggered(request, trigger_options)
     _reject_trigger_only_syntax(text, trigger_options)
-    return _parse_kind(request)
+    return _run_parser_of_kind(request)
 
 
 def _split_text(text: str) -> tuple[Request, dict[str, str]]:
@@ -143,7 +143,7 @@ def _parse_triggered(request: Request, trigger_options: Mapping[str, str]) -> Fa
     """
     _check_can_have_trigger(request)
     target = _target_of_triggered(request)
-    immediate_spec = _parse_kind(Request(request.text, request.kind, target, request.options))
+    immediate_spec = _run_parser_of_kind(Request(request.text, request.kind, target, request.options))
     trigger = _parse_trigger(request.text, trigger_options, request.after_s)
     waiting_spec = _with_trigger(immediate_spec, trigger, request, target)
     watched_nodes = names_in(request.text, trigger_options["of"]) if "of" in trigger_options else ()
@@ -205,7 +205,7 @@ def _fault_on_node(request: Request, written_target: str, node: str) -> Fault:
     target = written_target.replace(f"isolate-{THAT_NODE}", f"isolate:{node}").replace(THAT_NODE, node)
     options = {key: value.replace(THAT_NODE, node) for key, value in request.options.items()}
     resolved_request = Request(request.text, request.kind, target, options, command=request.command)
-    return _parse_kind(resolved_request).fault()
+    return _run_parser_of_kind(resolved_request).fault()
 
 
 def _suggested_deploy_step(kind: str, options: Mapping[str, str]) -> str:
@@ -242,7 +242,7 @@ def _parse_trigger(text: str, options: Mapping[str, str], after_s: float) -> Tri
     node_states: dict[str, Moment | Lag] = {state.value: state for state in (*Moment, *Lag)}
     if event_type not in (LOG, FILE) and options["when"] not in node_states:
         raise CatalogueError(f"{text}: when={options['when']}{render_nearest(event_type, list(vocabulary.MOMENTS))}")
-    watched_nodes = _parse_watched(text, options)
+    watched_nodes = _parse_watched_nodes(text, options)
     within_s = _parse_within(text, options)
     if "nth" in options and event_type != FILE:
         raise CatalogueError(f"{text}: nth counts file operations, as in when={FILE}:rename:*.json")
@@ -256,7 +256,7 @@ def _parse_trigger(text: str, options: Mapping[str, str], after_s: float) -> Tri
         raise CatalogueError(f"{text}: {error}") from None
 
 
-def _parse_watched(text: str, options: Mapping[str, str]) -> str:
+def _parse_watched_nodes(text: str, options: Mapping[str, str]) -> str:
     """Return the option ``of``, such as ``broker-a/leader+broker-b``: the nodes whose events trigger a fault.
 
     Raises CatalogueError for a word such as ``elected``, whose node is not known before the event.
@@ -279,7 +279,7 @@ def _parse_within(text: str, options: Mapping[str, str]) -> float | None:
     return within_s
 
 
-def _parse_kind(request: Request) -> FaultSpec:
+def _run_parser_of_kind(request: Request) -> FaultSpec:
     """Check a request's target, and return the spec that the parser of its kind builds. Raises CatalogueError."""
     if _targets_nodes(request.kind):  # a mistake in the target is reported before one in the options
         _check_target(request.text, request.kind, request.target_selector)
@@ -303,11 +303,11 @@ def _targets_nodes(kind: str) -> bool:
 def _check_target(text: str, kind: str, target: str) -> None:
     """Raise CatalogueError if the target of the fault `text` is malformed or does not suit its kind.
 
-    The targets "elected" and "voter" wait for the next election, which only `_WAITING_KINDS` support.
+    The targets "elected" and "voter" wait for the next election, which only some kinds of faults support.
     """
     names_in(text, target)  # raises for a malformed target
-    if kind not in _WAITING_KINDS and awaits_election(target):
-        waiting_kinds = ", ".join(_WAITING_KINDS)
+    if kind not in _KINDS_THAT_AWAIT_ELECTIONS and awaits_election(target):
+        waiting_kinds = ", ".join(_KINDS_THAT_AWAIT_ELECTIONS)
         raise CatalogueError(
             f"{text}: {kind} cannot wait for an election; {target} is a target of {waiting_kinds} only"
         )
@@ -317,7 +317,7 @@ def _guess_separators(text: str, kind: str, after_kind: str) -> str:
     """Return ``kill:leader`` for ``kill leader``: the valid spec with the same words, or "" if there is none."""
     target = synonym(after_kind, WORDS) or after_kind
     candidates = (
-        _BLANKS.sub(":", text.strip()),  # for "kill leader"
+        _BLANK_OR_EQUALS.sub(":", text.strip()),  # for "kill leader"
         f"partition:{kind}-{target}",  # for "isolate:leader"
         f"partition:{text}",  # for "halves"
     )

@@ -14,10 +14,9 @@ from nemesis.request import FaultSpec, Request
 from nemesis.resource_fault import ResourceFault
 from nemesis.world import Clocks, Pair, World, WrongTime
 
-DRIFT_MOST = 50
-"""Percent: beyond it a clock does not drift."""
-SLEW = 0.1
-"""Of each second, by which a skewed clock gains until it is as wrong as it shall be."""
+MAX_DRIFT_PERCENT = 50
+SKEW_DRIFT_RATE = 0.1
+"""The seconds that a clock gains or loses per second, until it reaches the offset of the option ``skew``."""
 
 
 class Clock(ResourceFault):
@@ -35,12 +34,12 @@ class Clock(ResourceFault):
 
     async def _apply_to_all(self, world: World, targets: Sequence[TargetNode]) -> frozenset[Pair]:
         """Before the injection, raise UnsupportedError if the hosts' clocks cannot be set. No links are cut."""
-        _clocks(world)
+        _clock_control(world)
         return await super()._apply_to_all(world, targets)
 
     async def _inject_one(self, world: World, target: TargetNode) -> str:
         """Make the target's wall clock wrong, and record that among the active faults. Return what was done."""
-        description = await _clocks(world).go_wrong(target.node, self._requested_skew)
+        description = await _clock_control(world).go_wrong(target.node, self._requested_skew)
         world.ledger.set_condition(self._fault_id, target.node, self._requested_skew)
         return description
 
@@ -54,11 +53,11 @@ class Clock(ResourceFault):
         remaining_skews = world.ledger.conditions(target.node, WrongTime)
         if not remaining_skews:
             zero_skew = WrongTime()
-            return await _clocks(world).go_wrong(target.node, zero_skew)
+            return await _clock_control(world).go_wrong(target.node, zero_skew)
         newest_skew = remaining_skews[-1]
         if newest_skew is skews_including_own[-1]:  # it is in force, and setting it again would restart a drift
             return f"left the clock of {target.node} to a newer fault"
-        return await _clocks(world).go_wrong(target.node, newest_skew)
+        return await _clock_control(world).go_wrong(target.node, newest_skew)
 
     async def _check_injected(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
         """Return whether the target's clock is off by the requested amount, and the measured offset as evidence."""
@@ -79,7 +78,7 @@ class Clock(ResourceFault):
 
 async def _measure_offset_s(world: World, node: str) -> float | None:
     """Return by how many seconds a node's wall clock is off; None if the node does not run."""
-    return await _clocks(world).told(node)
+    return await _clock_control(world).told(node)
 
 
 def _intended_skew(world: World, node: str) -> WrongTime:
@@ -88,17 +87,17 @@ def _intended_skew(world: World, node: str) -> WrongTime:
     return active_skews[-1] if active_skews else WrongTime()
 
 
-def _clocks(world: World) -> Clocks:
+def _clock_control(world: World) -> Clocks:
+    """Return the interface that sets the hosts' wall clocks. Raises UnsupportedError if the cluster has none."""
     if world.clocks is None:
         raise UnsupportedError("clock: these hosts have no wall clock but the machine's")
     return world.clocks
 
 
-def _parse_wrong_time(text: str, options: Mapping[str, str]) -> WrongTime:
+def _parse_clock_error(text: str, options: Mapping[str, str]) -> WrongTime:
     """Parse the one option of a clock fault; by default ``step=60s``. Raises CatalogueError.
 
-    ``step=2s`` jumps by 2 s, ``drift=10%`` runs 10% fast, and ``skew=2s`` drifts at the rate `SLEW` until it is 2 s
-    off.
+    ``step=2s`` jumps by 2 s, ``drift=10%`` runs 10% fast, and ``skew=2s`` drifts until the clock is 2 s off.
     """
     if len(options) > 1:
         raise CatalogueError(f"{text}: a clock is wrong in one way at a time: {' or '.join(options)}")
@@ -112,7 +111,7 @@ def _parse_wrong_time(text: str, options: Mapping[str, str]) -> WrongTime:
         seconds = -seconds
     if key == "step":
         return WrongTime(step_s=seconds)
-    rate = -SLEW if seconds < 0 else SLEW
+    rate = -SKEW_DRIFT_RATE if seconds < 0 else SKEW_DRIFT_RATE
     return WrongTime(rate=rate, limit_s=abs(seconds))
 
 
@@ -120,14 +119,14 @@ def _parse_drift(text: str, drift: str) -> float:
     """Return -0.005 for ``-0.5%``. Raises CatalogueError."""
     match = PERCENT.fullmatch(drift)
     percent = float(match[1]) if match else 0.0
-    if not 0 < abs(percent) <= DRIFT_MOST:
-        raise CatalogueError(f"{text}: drift={drift} is not a share such as 10% or -0.5%, {DRIFT_MOST}% at most")
+    if not 0 < abs(percent) <= MAX_DRIFT_PERCENT:
+        raise CatalogueError(f"{text}: drift={drift} is not a share such as 10% or -0.5%, {MAX_DRIFT_PERCENT}% at most")
     return percent / 100
 
 
 def _parse_clock(request: Request) -> FaultSpec:
     """Return the fault for a text such as ``clock:leader,step=60s``."""
-    skew = _parse_wrong_time(request.text, request.options)
+    skew = _parse_clock_error(request.text, request.options)
     return request.spec_on_targets(Clock, wrong=skew)
 
 

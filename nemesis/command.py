@@ -107,7 +107,7 @@ class CommandStep:
         return Done((target,) if target else (), description, ended_ns, {"command": record}, t_begun_ns=begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:
-        """Return whether the command has ended in time, and with the expected exit code, as a proof."""
+        """Return success if the command ended in time with the expected exit code, and otherwise its error."""
         del world
         return Proof.of(False, reason=self._failure) if self._failure else Proof.of(True)
 
@@ -116,7 +116,7 @@ class CommandStep:
         return Done((), "nothing to heal: it is meant to last", world.now_ns())
 
     async def prove_healed(self, world: World) -> Proof:
-        """Return a proof that always holds, since nothing was to be healed."""
+        """Return success, since a command is not undone and leaves no healing to verify."""
         del world
         return Proof.of(True)
 

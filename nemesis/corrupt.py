@@ -39,23 +39,24 @@ class Corrupt(ResourceFault):
 
     async def _apply_to_all(self, world: World, targets: Sequence[TargetNode]) -> frozenset[Pair]:
         """Before the injection, raise UnsupportedError if the nodes' stores cannot be corrupted. No links are cut."""
-        _corruption(world)
+        _bit_flipper(world)
         return await super()._apply_to_all(world, targets)
 
     async def _inject_one(self, world: World, target: TargetNode) -> str:
         """Flip one stored bit of the target, and return what was done. A target without messages is remembered."""
         try:
-            return await _corruption(world).corrupt(target.node, self._fault_id)
+            return await _bit_flipper(world).corrupt(target.node, self._fault_id)
         except NothingStoredError:
             self._nodes_without_messages.add(target.node)
             raise
 
     async def _heal_one(self, world: World, target: TargetNode) -> str:
-        return await _corruption(world).restore(target.node, self._fault_id)
+        """Restore the bit that this fault has flipped on the target, and return a description."""
+        return await _bit_flipper(world).restore(target.node, self._fault_id)
 
     async def _check_injected(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
         """Return whether the corrupted byte reads back changed, and the evidence."""
-        damaged = await _corruption(world).damaged(target.node, self._fault_id)
+        damaged = await _bit_flipper(world).damaged(target.node, self._fault_id)
         return damaged, {"byte": "another" if damaged else "as it was"}
 
     async def _check_healed(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
@@ -63,7 +64,7 @@ class Corrupt(ResourceFault):
 
         A node that another fault still affects need not answer.
         """
-        damaged = await _corruption(world).damaged(target.node, self._fault_id)
+        damaged = await _bit_flipper(world).damaged(target.node, self._fault_id)
         evidence: dict[str, object] = {"byte": "another" if damaged else "as it was"}
         if target.node in self._held_by_other_faults:
             return not damaged, evidence
@@ -71,13 +72,15 @@ class Corrupt(ResourceFault):
         return not damaged and port is PortState.ANSWERS, {**evidence, "port": port.value}
 
 
-def _corruption(world: World) -> Corruption:
+def _bit_flipper(world: World) -> Corruption:
+    """Return the interface that flips bits in the nodes' files. Raises UnsupportedError if the cluster has none."""
     if world.corruption is None:
         raise UnsupportedError("corrupt: what these nodes store cannot be reached")
     return world.corruption
 
 
 def _parse_corrupt(request: Request) -> FaultSpec:
+    """Parse a fault such as ``corrupt:leader``, which flips one bit of a stored message."""
     return request.spec_on_targets(Corrupt)
 
 

@@ -24,19 +24,19 @@ from nemesis.targets import selected_hosts
 from nemesis.waiting import RepeatUntilTimeout, await_election_target, roles_for
 from nemesis.world import Links, Pair, RoleReport, World
 
-DELAY: Final = Impairment(delay_s=0.1)
+DEFAULT_IMPAIRMENT: Final = Impairment(delay_s=0.1)
 """The impairment of a plan that names no options."""
-REORDER_DELAY_S: Final = 0.01
+DEFAULT_REORDER_DELAY_S: Final = 0.01
 """Packets can only overtake others that are held back."""
-BESIDE: Final = 6
+MAX_CONTROL_LINKS: Final = 6
 """How many links that the fault must not touch are probed as a control."""
 
-LAST_LOOKS: Final = 2
-LAST_S: Final = 1.0
+MIN_RECHECKS: Final = 2
+MIN_RECHECK_PERIOD_S: Final = 1.0
 """Before the healing the links are probed this often and this long, until a measurement shows that the impairment
 lasted. One measurement may miss it: a busy machine delays all packets, and a few probes may show no rare loss."""
 
-DELAY_MOST_S: Final = 10.0
+MAX_DELAY_S: Final = 10.0
 SHARE_LEAST, SHARE_MOST = 0.01, 0.9  # less cannot be proven in a moment, more is a partition
 RATE_LEAST, RATE_MOST = 0.1, 200.0  # Mbit/s: what probes and a program can follow
 
@@ -60,9 +60,9 @@ def parse_impairment(options: Mapping[str, str]) -> Impairment:
     times = {f"{name}_s": _parse_time(name, options[name]) for name in ("delay", "jitter") if name in options}
     impairment = Impairment(**times, **shares, rate_bps=_parse_rate(options["rate"]) if "rate" in options else 0.0)
     if impairment == Impairment():  # no option was given
-        return DELAY  # the default impairment: a delay of 100 ms
+        return DEFAULT_IMPAIRMENT
     if impairment.reorder and not impairment.delay_s:  # a packet can only overtake delayed ones
-        impairment = replace(impairment, delay_s=REORDER_DELAY_S)
+        impairment = replace(impairment, delay_s=DEFAULT_REORDER_DELAY_S)
     if impairment.jitter_s > impairment.delay_s:
         raise ValueError("jitter spreads around the delay, and is no more than that")
     return impairment
@@ -96,7 +96,7 @@ class DegradedLink:
         self._direction = way
         self._delay_after_election_s = after_s  # for a target such as "elected"
         self._fault_id = ""
-        self._pairs: tuple[Pair, ...] = ()  # the impaired (source, destination) hosts
+        self._impaired_links: tuple[Pair, ...] = ()  # the impaired (source, destination) hosts
         self._was_injection_proven = False
         self._early_end_signs: list[str] = []  # signs that the impairment had ended too early
 
@@ -112,11 +112,11 @@ class DegradedLink:
             begun_ns = world.now_ns()
             description = await self._impair_links(world, link_control)
             done_ns = world.now_ns()
-        evidence = {**election_evidence, "asked": str(self._impairment), "pairs": len(self._pairs)}
+        evidence = {**election_evidence, "asked": str(self._impairment), "pairs": len(self._impaired_links)}
         return Done(targets, description, evidence=evidence, t_begun_ns=begun_ns, t_done_ns=done_ns)
 
     async def _choose_links(self, world: World) -> tuple[tuple[str, ...], dict[str, object]]:
-        """Choose the links to impair, and store them in `_pairs`. Return (target hosts, election details).
+        """Choose the links to impair, and store them in `_impaired_links`. Return (target hosts, election details).
 
         The target "elected" waits for the next election; `_target_selector` then becomes the winner's name.
         """
@@ -126,7 +126,7 @@ class DegradedLink:
         self._target_selector, election_details = await await_election_target(
             self._target_selector, world, self._delay_after_election_s
         )
-        targets, self._pairs = self.links_among(list(world.network.hosts()), roles, world.rng)
+        targets, self._impaired_links = self.links_among(list(world.network.hosts()), roles, world.rng)
         return targets, election_details
 
     async def _impair_links(self, world: World, network: Links) -> str:
@@ -134,7 +134,7 @@ class DegradedLink:
 
         It is first added to the record of active faults (`ledger`), and removed again (`mend`) if the network refuses.
         """
-        impairment_by_link = dict.fromkeys(self._pairs, self._impairment)
+        impairment_by_link = dict.fromkeys(self._impaired_links, self._impairment)
         world.ledger.worsen(self._fault_id, impairment_by_link)
         try:
             return await network.worsen(self._fault_id, impairment_by_link)
@@ -144,7 +144,7 @@ class DegradedLink:
 
     async def prove_injected(self, world: World) -> Proof:
         """Verify with probe packets that only the chosen links are impaired, and remember the result for `heal`."""
-        proof = await prove_links(world, self._pairs, self._impairment, self._fault_id)
+        proof = await prove_links(world, self._impaired_links, self._impairment, self._fault_id)
         self._was_injection_proven = bool(proof.verified.value)
         return proof
 
@@ -154,7 +154,7 @@ class DegradedLink:
         The links are probed once more before that, so that `prove_healed` can fail if the impairment ended too early.
         """
         if self._was_injection_proven:
-            fault = _LinkFault(self._fault_id, self._pairs, self._impairment)
+            fault = _LinkFault(self._fault_id, self._impaired_links, self._impairment)
             self._early_end_signs = await _signs_of_early_end(world, fault)
         async with world.ledger.network_lock:
             what = await _link_control(world).mend(self._fault_id)
@@ -168,7 +168,7 @@ class DegradedLink:
         If other faults cut all its links, they are probed only when those faults are healed.
         """
         # This fault is no longer active, so `prove_links` expects the links to be free of its impairment.
-        proof = await prove_links(world, self._pairs, self._impairment, self._fault_id, may_defer=True)
+        proof = await prove_links(world, self._impaired_links, self._impairment, self._fault_id, may_defer=True)
         if not self._early_end_signs:  # `heal` looked for them just before it removed the impairment
             return proof
         evidence = {**proof.evidence, "reason": "it had not lasted", "lapsed": self._early_end_signs}
@@ -211,12 +211,12 @@ class _Measurement(NamedTuple):
 async def _signs_of_early_end(world: World, fault: _LinkFault) -> list[str]:
     """Check that a fault's delay, loss etc. is still in force. Return [] if so, and else the deviating figures as text.
 
-    One measurement can miss the impairment. Probing therefore goes on until it has made `LAST_LOOKS` undisturbed
-    measurements and has also reached `retry_until`.
+    One measurement can miss a rare loss. The check therefore fails only after both a minimum number of measurements and
+    a minimum time.
     """
     loop = asyncio.get_running_loop()
-    retry_until = loop.time() + min(LAST_S, world.patience.line_s)
-    measurements_left = LAST_LOOKS
+    retry_until = loop.time() + min(MIN_RECHECK_PERIOD_S, world.patience.line_s)
+    measurements_left = MIN_RECHECKS
     while measurements_left > 0 or loop.time() < retry_until:
         network_version = world.ledger.generation
         measurement = await _probe_once(world, fault, may_be_worse=True)  # load or other faults may add to it
@@ -374,16 +374,17 @@ class _LinkExpectation(NamedTuple):
 
 
 def _control_pairs(hosts: Sequence[str], pairs: Sequence[Pair]) -> list[Pair]:
-    """Return up to `BESIDE` links outside `pairs`, as a control group that the fault must leave unimpaired.
+    """Return up to `MAX_CONTROL_LINKS` links outside `pairs`, as a control group that the fault must leave unimpaired.
 
     They are evenly spaced. Using the seeded random generator would make later choices depend on the number of probes.
     """
     others = [pair for pair in itertools.permutations(hosts, 2) if pair not in pairs]
-    step = max(1, len(others) // BESIDE)
-    return others[::step][:BESIDE]
+    step = max(1, len(others) // MAX_CONTROL_LINKS)
+    return others[::step][:MAX_CONTROL_LINKS]
 
 
 def _link_control(world: World) -> Links:
+    """Return the interface that puts delay, loss etc. on links. Raises UnsupportedError if the cluster has none."""
     if world.lines is None:
         raise UnsupportedError("line: the links of this cluster cannot be impaired")
     return world.lines
@@ -395,8 +396,8 @@ def _parse_time(name: str, text: str) -> float:
     if match := _TIME.fullmatch(text):
         number, unit = match.groups()
         seconds = float(number) * (0.001 if unit == "ms" else 1.0)
-    if not 0 < seconds <= DELAY_MOST_S:
-        raise ValueError(f"{name}={text} is not a time such as 40ms, {DELAY_MOST_S:g}s at most")
+    if not 0 < seconds <= MAX_DELAY_S:
+        raise ValueError(f"{name}={text} is not a time such as 40ms, {MAX_DELAY_S:g}s at most")
     return seconds
 
 

@@ -38,7 +38,7 @@ class Deploy:
         self.deployment = deployment
         self.permanent = deployment.change is not ConsumerChange.STOP  # only a stop is undone by a healing
         self._changed_members: list[Member] = []
-        self._all_answered = True  # so far, every member has confirmed its change
+        self._all_confirmed = True  # so far, every member has confirmed its change
         self._proof = Proof.of(True)  # until a member fails to report
 
     def chosen_consumers(self, world: World) -> list[list[Member]]:
@@ -49,13 +49,13 @@ class Deploy:
         """
         change = self.deployment.change
         self._check_new_subscription_allowed(_consumers(world))
-        members = self._members_in_scope(world)
+        members = self._members_of_named_group(world)
         candidates = _candidates_for(change, members)
         if change is ConsumerChange.ROLL and candidates:
             return candidates
         return [_first_changeable_or_raise(world, change, candidates, all_members=members)]
 
-    def _members_in_scope(self, world: World) -> list[Member]:
+    def _members_of_named_group(self, world: World) -> list[Member]:
         """Return the members of the consumer group that the step names, or of all groups if it names none."""
         group = self.deployment.group
         return [member for member in _consumers(world).members() if not group or member.group == group]
@@ -73,7 +73,7 @@ class Deploy:
             begun_ns = world.now_ns()
             self._update_subscription_of_inactive_consumers(consumer_control)
             for consumer in chosen_consumers:
-                await self._change(world, consumer)
+                await self._change_consumer(world, consumer)
         return self._summary(begun_ns, done_ns=world.now_ns())
 
     async def _await_changeable_consumer(self, world: World) -> None:
@@ -98,9 +98,13 @@ class Deploy:
     def _summary(self, begun_ns: int, done_ns: int) -> Done:
         """Describe for the history which consumers this step has changed."""
         threads = [member.thread for member in self._changed_members]
-        evidence: dict[str, object] = {"threads": threads, "all_answered": self._all_answered}
+        evidence: dict[str, object] = {"threads": threads, "all_answered": self._all_confirmed}
         return Done(
-            targets=self._hosts(), what=self._description(), evidence=evidence, t_begun_ns=begun_ns, t_done_ns=done_ns
+            targets=self._changed_hosts(),
+            what=self._description(),
+            evidence=evidence,
+            t_begun_ns=begun_ns,
+            t_done_ns=done_ns,
         )
 
     async def prove_injected(self, world: World) -> Proof:
@@ -113,9 +117,9 @@ class Deploy:
         self._proof = Proof.of(True)  # the result for `prove_healed`, unless the restart below replaces it
         if self.permanent or not self._changed_members:
             return Done((), "nothing to heal", world.now_ns())
-        await self._restart_stopped_members(world)  # clears `_all_answered` if a thread does not confirm
+        await self._restart_stopped_members(world)  # clears `_all_confirmed` if a thread does not confirm
         description = f"started {self._consumers_text()} again"
-        return Done(self._hosts(), description, world.now_ns(), evidence={"all_answered": self._all_answered})
+        return Done(self._changed_hosts(), description, world.now_ns(), evidence={"all_answered": self._all_confirmed})
 
     async def _restart_stopped_members(self, world: World) -> None:
         """Make the members that this step has stopped join their groups again, and wait for that."""
@@ -155,7 +159,7 @@ class Deploy:
         except MissedError:
             return False
 
-    async def _change(self, world: World, members: Sequence[Member]) -> None:
+    async def _change_consumer(self, world: World, members: Sequence[Member]) -> None:
         """Stop, remove, add or restart (roll) one consumer, whose threads are `members`."""
         self._changed_members += members  # for the history and the healing
         change = self.deployment.change
@@ -182,7 +186,7 @@ class Deploy:
     async def _join_or_leave_groups(self, world: World, members: Sequence[Member], duty: Duty) -> None:
         """Tell a consumer's threads (`members`) to join their groups (`Duty.CONSUMING`) or to leave, and wait for that.
 
-        Each wait returns the thread states that pass verification. `_all_answered` is stricter: it is also cleared if
+        Each wait returns the thread states that pass verification. `_all_confirmed` is stricter: it is also cleared if
         threads that have started, but not yet joined, had to be accepted.
         """
         consumers = _consumers(world)
@@ -193,10 +197,10 @@ class Deploy:
         else:
             accepted_states = await _await_leaving(world, members)
         if not _all_report(consumers, members, accepted_states):
-            self._all_answered = False
+            self._all_confirmed = False
             self._record_missing_report(members[0], duty, is_host_up=_are_hosts_running(world, members))
         elif Presence.STARTING in accepted_states:  # another fault was active, so starting without joining sufficed
-            self._all_answered = False
+            self._all_confirmed = False
 
     def _record_missing_report(self, member: Member, duty: Duty, *, is_host_up: bool) -> None:
         """Record in the step's verification result (`_proof`) that a consumer did not confirm joining or leaving.
@@ -212,7 +216,7 @@ class Deploy:
         elif not has_earlier_problem:
             self._proof = Proof.of(True, **{UNKNOWN_OUTCOME: f"{member.host} was killed or paused"})
 
-    def _hosts(self) -> tuple[str, ...]:
+    def _changed_hosts(self) -> tuple[str, ...]:
         return tuple(dict.fromkeys(member.host for member in self._changed_members))
 
     def _consumers_text(self) -> str:
@@ -236,6 +240,7 @@ _PAST_TENSE: Final = {
 
 
 def _consumers(world: World) -> Consumers:
+    """Return the interface that starts and stops the lab's consumers. Raises UnsupportedError without them."""
     if world.consumers is None:
         raise UnsupportedError(f"{DEPLOY}: the lab's own consumers do not run in this cluster")
     return world.consumers

@@ -17,11 +17,10 @@ from nemesis.resource_fault import ResourceFault
 from nemesis.waiting import RepeatUntilTimeout
 from nemesis.world import DiskFailure, DiskProbe, FailingDisks, Pair, PortState, World
 
-DELAY_S: Final = 0.2
-"""Of each sync of a slow disk, unless asked otherwise."""
+DEFAULT_FSYNC_DELAY_S: Final = 0.2
 TROUBLES: Final = tuple(member.value for member in DiskFailure)
 """Ways in which a disk fails."""
-DEFAULT_TROUBLE: Final = DiskFailure.FAIL_SYNCS
+DEFAULT_FAILURE: Final = DiskFailure.FAIL_SYNCS
 
 _ERRNO_AND_STEP_BY_FAILURE: Final = {
     DiskFailure.FAIL_WRITES: ("EIO", "write"),
@@ -37,7 +36,7 @@ class DiskBehaviour:
     """The way in which a disk is to fail."""
 
     trouble: DiskFailure
-    delay_s: float = DELAY_S  # of a slow one
+    delay_s: float = DEFAULT_FSYNC_DELAY_S  # of a slow one
 
     def shows(self, look: DiskProbe) -> bool:
         """Return whether `look`, the result of writing and syncing a test file, shows this disk failure (`trouble`).
@@ -83,7 +82,7 @@ class Disk(ResourceFault):
 
     async def _apply_to_all(self, world: World, targets: Sequence[TargetNode]) -> frozenset[Pair]:
         """Before the injection, raise UnsupportedError if the nodes' disks cannot be made to fail. No links are cut."""
-        _disks(world)
+        _disk_control(world)
         return await super()._apply_to_all(world, targets)
 
     async def _inject_one(self, world: World, target: TargetNode) -> str:
@@ -93,7 +92,7 @@ class Disk(ResourceFault):
         """
         if (enospc_count := await self._refused_write_count(world, target.node)) is not None:
             self._refused_writes_before[target.node] = enospc_count
-        description = await _disks(world).trouble(
+        description = await _disk_control(world).trouble(
             target.node, self._fault_id, self._failure.trouble, self._failure.delay_s
         )
         world.ledger.set_condition(self._fault_id, target.node, self._failure)
@@ -102,13 +101,15 @@ class Disk(ResourceFault):
     async def _heal_one(self, world: World, target: TargetNode) -> str:
         """Remove this disk failure from the record of active faults, repair the disk, and return a description."""
         world.ledger.clear_condition(self._fault_id, target.node)
-        return await _disks(world).mend(target.node, self._fault_id)
+        return await _disk_control(world).mend(target.node, self._fault_id)
 
     async def _check_injected(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
         """Write and sync a test file on the target's disk. Return whether that fails as requested, and the evidence."""
         # Runs at least once; only a full disk is retried.
         async for _ in RepeatUntilTimeout(world, self._retry_period_s(world)):
-            probe: DiskProbe = await _disks(world).look(target.node, self._probe_timeout_s(world))  # the test write
+            probe: DiskProbe = await _disk_control(world).look(
+                target.node, self._probe_timeout_s(world)
+            )  # the test write
             evidence = probe.told()  # as a dict
             if self._failure.shows(probe):
                 return True, evidence
@@ -149,7 +150,7 @@ class Disk(ResourceFault):
         # The healing has removed this fault from the record of active faults (`ledger`), so only others are listed.
         longest_delay_s = max((other.delay_s for other in world.ledger.conditions(node, DiskBehaviour)), default=0.0)
         async for _ in RepeatUntilTimeout(world, world.patience.resume_s):  # a busy machine may be slow for a moment
-            test_write = await _disks(world).look(node, world.patience.resume_s + longest_delay_s)
+            test_write = await _disk_control(world).look(node, world.patience.resume_s + longest_delay_s)
             other_failures = world.ledger.conditions(node, DiskBehaviour)
             if other_failures:
                 is_repaired = any(failure.shows(test_write) for failure in other_failures)
@@ -164,13 +165,14 @@ class Disk(ResourceFault):
 
         Return None unless this fault is ``how=full-no-fuse`` and the disks count their errors.
         """
-        disks: object = _disks(world)
+        disks: object = _disk_control(world)
         if self._failure.trouble is DiskFailure.FULL_NO_FUSE and isinstance(disks, CountingDisks):
             return (await disks.use(node)).no_space
         return None
 
 
-def _disks(world: World) -> FailingDisks:
+def _disk_control(world: World) -> FailingDisks:
+    """Return the interface that makes the nodes' disks fail. Raises UnsupportedError if the cluster has none."""
     if world.failing is None:
         raise UnsupportedError(
             "disk: the nodes store on the machine's own disk, which must not fail; a plan gives them others with "
@@ -181,7 +183,7 @@ def _disks(world: World) -> FailingDisks:
 
 def _parse_disk_behaviour(text: str, options: Mapping[str, str]) -> DiskBehaviour:
     """Return the disk failure for options such as ``how=slow,delay=1s``. Raises CatalogueError."""
-    failure_name = options.get("how", DEFAULT_TROUBLE.value)
+    failure_name = options.get("how", DEFAULT_FAILURE.value)
     if failure_name not in TROUBLES:
         raise CatalogueError(f"{text}: how={failure_name}{render_nearest(failure_name, TROUBLES)}")
     failure = DiskFailure(failure_name)
@@ -189,7 +191,9 @@ def _parse_disk_behaviour(text: str, options: Mapping[str, str]) -> DiskBehaviou
         return DiskBehaviour(failure)
     if failure is not DiskFailure.SLOW:
         raise CatalogueError(f"{text}: delay is that of a slow disk: how=slow")
-    return DiskBehaviour(failure, parse_seconds(text, "delay", options["delay"]) or DELAY_S)  # 0 means the default
+    return DiskBehaviour(
+        failure, parse_seconds(text, "delay", options["delay"]) or DEFAULT_FSYNC_DELAY_S
+    )  # 0 means the default
 
 
 def _parse_disk(request: Request) -> FaultSpec:
@@ -212,7 +216,7 @@ DISK: Final = Kind(
     options=(
         Option(
             "how",
-            f"{', '.join(TROUBLES)}; by default {DEFAULT_TROUBLE.value}",
+            f"{', '.join(TROUBLES)}; by default {DEFAULT_FAILURE.value}",
             "disk:leader,how=fail-syncs",
         ),
         Option("delay", "added to each fsync of a slow disk; by default 200ms", "disk:master,how=slow,delay=1s"),

@@ -60,6 +60,7 @@ class HalfDoneError(LeverError):
     """A change of several steps has failed after some of them. Its record gets the ``targets`` and those ``steps``."""
 
     def __init__(self, reason: str, targets: Sequence[str], steps: Sequence[str]) -> None:
+        """`steps` describes what was done to the nodes `targets` before the change failed for `reason`."""
         super().__init__(reason)
         self.targets = tuple(targets)
         self.steps = tuple(steps)
@@ -133,7 +134,7 @@ class Fault(Protocol):
 
     @property
     def permanent(self) -> bool:
-        """True if it is meant to last: there is nothing to heal (destroy, promote)."""
+        """Whether the fault is never undone, as with the promotion of a follower."""
         ...
 
     async def inject(self, world: World, fault_id: str) -> Done:
@@ -141,7 +142,7 @@ class Fault(Protocol):
         ...
 
     async def prove_injected(self, world: World) -> Proof:
-        """Observe whether the cluster is in the injected state."""
+        """Observe the cluster to verify that the fault has taken effect."""
         ...
 
     async def heal(self, world: World) -> Done:
@@ -149,7 +150,7 @@ class Fault(Protocol):
         ...
 
     async def prove_healed(self, world: World) -> Proof:
-        """Observe whether the cluster is in the healed state."""
+        """Observe the cluster to verify that the fault is gone."""
         ...
 
 
@@ -224,6 +225,7 @@ class FaultRun:
     """
 
     def __init__(self, fault_id: str, fault: Fault, world: World) -> None:
+        """Prepare to run `fault` on the cluster (`world`). `injected` and `healed` will hold the two results."""
         self.id = fault_id
         self.fault = fault
         self.world = world
@@ -233,11 +235,11 @@ class FaultRun:
 
     @property
     def open(self) -> bool:
-        """Whether the fault was injected, is not meant to last, and is not healed yet."""
+        """Whether the fault still awaits its healing: its injection has begun, and it is not permanent."""
         return self._may_need_healing and self.healed is None and not self.fault.permanent
 
     def start_value(self, action: Action) -> dict[str, object]:
-        """The ``value`` of the event to write before calling ``inject`` or ``heal``."""
+        """Return the payload of the history event that marks the start of this fault's injection or healing."""
         return start_value(self.id, action, self.fault.kind, self.fault.asked)
 
     async def inject(self) -> Record:

@@ -17,7 +17,7 @@ from nemesis.log_pattern import PATTERN_MOST
 FILE: Final = "file"
 NEW: Final = "new"
 """The value of the option ``nth`` that waits for a kind of operation at which no node has crashed yet."""
-NTH_MOST: Final = 1_000_000
+MAX_NTH: Final = 1_000_000
 _HUMAN_READABLE_WORDS: Final = re.compile(r"(?:[A-Z]?[a-z]{2,}(?:[A-Z][a-z]{2,})*|[A-Z]+)?\d*")
 _UUID_OR_LONG_WORD: Final = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|[A-Za-z0-9]{8,}")
 _RESERVED_CHARACTER: Final = re.compile(r"[^ -~]|[][,|#\s]")  # in the notation of faults
@@ -150,9 +150,9 @@ def _parse_nth(nth: str) -> int | None:
     if nth == NEW:
         return None
     is_number = nth.isascii() and nth.isdecimal() and len(nth) < 10
-    if is_number and 0 < int(nth) <= NTH_MOST:
+    if is_number and 0 < int(nth) <= MAX_NTH:
         return int(nth)
-    raise ValueError(f"nth is a number from 1 to {NTH_MOST}, or {NEW}")
+    raise ValueError(f"nth is a number from 1 to {MAX_NTH}, or {NEW}")
 
 
 class FileTrap(Protocol):

@@ -79,6 +79,7 @@ class Finalize:
 
 
 def _parse_finalize(request: Request) -> FaultSpec:
+    """Parse the step ``finalize``, which ends an upgrade by raising the cluster's feature levels."""
     return request.spec(Finalize)
 
 

@@ -89,7 +89,7 @@ class _FlawedNetwork(_FlawedLever):
         self._cut_links_by_fault: dict[str, frozenset[Pair]] = {}
 
     async def cut(self, fault_id: str, pairs: frozenset[Pair]) -> str:
-        """Cut the links, or with a planted flaw none or only one direction, and report success in each case."""
+        """Cut the links. To test that the lab notices, `NO_CUT` cuts none, and `HALF_CUT` only one direction."""
         if LeverFlaw.NO_CUT in self._flaws:
             return f"cut {len(pairs)} pairs"
         if LeverFlaw.HALF_CUT in self._flaws:
@@ -98,7 +98,10 @@ class _FlawedNetwork(_FlawedLever):
         return str(await self._real.cut(fault_id, pairs))
 
     async def restore(self, fault_id: str) -> str:
-        """Restore the links, or with a planted flaw none or only one direction, and report success in each case."""
+        """Restore the links that a fault has cut.
+
+        To test that the lab notices, `NO_RESTORE` only pretends to, and `HALF_RESTORE` leaves one direction cut.
+        """
         if LeverFlaw.NO_RESTORE in self._flaws:
             return "restored"
         if LeverFlaw.HALF_RESTORE in self._flaws:  # a second `cut` with the same id replaces the first
@@ -157,11 +160,13 @@ class _FlawedInterfaces(_FlawedLever):
 
 class _FlawedProcesses(_FlawedLever):
     async def kill(self, node: str, fault_id: str) -> str:
+        """Kill the node. With `NO_KILL`, only pretend to, to test that the lab notices."""
         if LeverFlaw.NO_KILL in self._flaws:
             return f"SIGKILL {node}"
         return str(await self._real.kill(node, fault_id))
 
     async def start(self, node: str) -> str:
+        """Start the node. With `NO_START`, only pretend to, to test that the lab notices."""
         if LeverFlaw.NO_START in self._flaws:
             return f"started {node}"
         return str(await self._real.start(node))
@@ -175,11 +180,13 @@ class _FlawedProcesses(_FlawedLever):
         return str(await self._real.destroy(node, fault_id))
 
     async def pause(self, node: str) -> str:
+        """Pause the node. With `NO_PAUSE`, only pretend to, to test that the lab notices."""
         if LeverFlaw.NO_PAUSE in self._flaws:
             return f"paused {node}"
         return str(await self._real.pause(node))
 
     async def resume(self, node: str) -> str:
+        """Resume the node. With `NO_RESUME`, only pretend to, to test that the lab notices."""
         if LeverFlaw.NO_RESUME in self._flaws:
             return f"resumed {node}"
         return str(await self._real.resume(node))
@@ -192,7 +199,7 @@ class _FlawedTermination(_FlawedLever):
         self._processes = processes
 
     async def terminate(self, node: str, grace_s: float, fault_id: str) -> str:
-        """Send SIGTERM, or with a planted flaw report that while sending nothing or SIGKILL."""
+        """Send SIGTERM. To test that the lab notices, `NO_KILL` sends nothing, and `KILL_UNASKED` sends SIGKILL."""
         if LeverFlaw.NO_KILL in self._flaws:
             return f"SIGTERM {node}"
         if LeverFlaw.KILL_UNASKED in self._flaws:
@@ -240,6 +247,7 @@ class _FlawedFailingDisks(_FlawedLever):
 
 class _FlawedCorruption(_FlawedLever):
     async def corrupt(self, node: str, fault_id: str) -> str:
+        """Flip a bit in the node's files. With `NO_CORRUPTION`, only pretend to, to test that the lab notices."""
         if LeverFlaw.NO_CORRUPTION in self._flaws:
             return f"flipped a bit of {node}"
         return str(await self._real.corrupt(node, fault_id))

@@ -12,8 +12,8 @@ from nemesis.roll import Roll, RollStoppedError, Step, stage_of
 from nemesis.world import RoleReport, World
 
 ALONE_S: Final = 45.0
-"""So long an ordered start waits for one node, before it starts the others as an operator would."""
-USUAL_START_FACTOR: Final = 1.5
+"""How long an ordered start waits for one node's port, before it starts the remaining nodes anyway."""
+MIN_STALL_TO_START_RATIO: Final = 1.5
 """A node has waited for the others, and was not merely slow, if it had this multiple of the time that they needed."""
 
 
@@ -100,7 +100,7 @@ async def _diagnose_stalled_start(
     and the result is an error text.
     """
     node = stalled.restart.node
-    quick_start_s = ALONE_S / USUAL_START_FACTOR  # clearly shorter than the stall
+    quick_start_s = ALONE_S / MIN_STALL_TO_START_RATIO  # clearly shorter than the stall
     _, unfinished = await asyncio.wait(starts, timeout=quick_start_s)
     if unfinished:
         return f"{node} opened no port in {ALONE_S:g} s, so the others were started out of order"

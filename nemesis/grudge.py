@@ -67,12 +67,12 @@ def halves(hosts: Sequence[str], rng: random.Random) -> list[list[str]]:
 
 
 def bridge(hosts: Sequence[str], rng: random.Random) -> list[list[str]]:
-    """Two halves that share exactly one host, which hears both. Needs three hosts."""
+    """Split three or more hosts into two random sides of a partition. One host, the bridge, is on both sides."""
     shuffled = rng.sample(list(hosts), len(hosts))
-    between = shuffled[0]
+    bridge_host = shuffled[0]
     rest = shuffled[1:]
     middle = len(rest) // 2
-    return [_in_order(hosts, [*rest[:middle], between]), _in_order(hosts, [*rest[middle:], between])]
+    return [_in_order(hosts, [*rest[:middle], bridge_host]), _in_order(hosts, [*rest[middle:], bridge_host])]
 
 
 def majorities_ring(hosts: Sequence[str], rng: random.Random) -> Grudge:
@@ -102,4 +102,5 @@ def without(grudge: Iterable[Pair], free: Sequence[str]) -> Grudge:
 
 
 def _in_order(hosts: Sequence[str], chosen: Sequence[str]) -> list[str]:
+    """Return the `chosen` hosts in the order that they have in `hosts`."""
     return [host for host in hosts if host in chosen]

@@ -22,7 +22,7 @@ from nemesis.targets import PRODUCER, THAT_NODE, selected_hosts
 from nemesis.waiting import RepeatUntilTimeout, roles_for
 from nemesis.world import Pair, RoleReport, World
 
-PROBES_MAX: Final = 12
+MAX_TEST_CONNECTIONS: Final = 12
 NOT_ABANDONED: Final = (
     "no client gave up a request by closing its held connection, so none is known to have arrived after its retry; "
     "a hold must outlast the clients' timeouts"
@@ -69,7 +69,7 @@ class Hold:
         Test connections (`_probes`) are opened first, so that they stall too and can verify the fault. Raises
         MissedError if none opens.
         """
-        stall_control = _holds(world)
+        stall_control = _stall_control(world)
         # The selector of both ends, such as "client+leader", decides whether to wait for a leader.
         roles = await roles_for("+".join(filter(None, (self._target_selector, self._peer_selector))), world)
         targets, pairs = self.pairs_among(world.network.hosts(), roles, world.rng)
@@ -108,7 +108,7 @@ class Hold:
         First save for `prove_healed` how many of them clients have given up and closed (`abandoned`), and which test
         connections have delivered too early.
         """
-        stall_control = _holds(world)
+        stall_control = _stall_control(world)
         self._abandoned_count = await stall_control.abandoned(self._fault_id)
         self._delivered_too_early = self._delivered_on_stalled_connections()
         network_report = await stall_control.release(self._fault_id)
@@ -127,7 +127,7 @@ class Hold:
             still_stalled = await self._undelivered_after_wait(world, on_old_connections=True)
             delivered_after_healing = set(self._delivered_on_stalled_connections()) - set(self._delivered_too_early)
         finally:
-            await _holds(world).end(self._fault_id)  # closes the test connections
+            await _stall_control(world).end(self._fault_id)  # closes the test connections
         return self._healing_proof(still_stalled, late_count=len(delivered_after_healing))
 
     def _healing_proof(self, still_stalled: Sequence[Pair], late_count: int) -> Proof:
@@ -159,7 +159,7 @@ class Hold:
         return {}
 
     def _delivered_on_stalled_connections(self) -> list[Pair]:
-        """Return the pairs of hosts whose test connection from before the hold has delivered its bytes."""
+        """Return the pairs of hosts whose `old` test connection, opened before the stall, has delivered its bytes."""
         return [pair for pair, probe in self._probes.items() if probe.arrivals().old]
 
     async def _undelivered_after_wait(self, world: World, *, on_old_connections: bool) -> list[Pair]:
@@ -168,7 +168,7 @@ class Hold:
         Each pair has an `old` connection, opened before the fault and stalled by it, and a `new` one. Only one is
         checked.
         """
-        timeout_s = world.patience.line_s + _holds(world).retransmission_s(self._fault_id)
+        timeout_s = world.patience.line_s + _stall_control(world).retransmission_s(self._fault_id)
         async for _ in RepeatUntilTimeout(world, timeout_s):  # runs at least once
             arrivals = {pair: self._probes[pair].arrivals() for pair in _unpartitioned_pairs(world, list(self._probes))}
             missing = [
@@ -181,8 +181,8 @@ class Hold:
 
 async def _open_probes(world: World, fault_id: str, pairs: Sequence[Pair]) -> dict[Pair, HoldProbe]:
     """Open test connections between a few pairs of hosts that no fault cuts, and return those that have opened."""
-    probed_pairs = _unpartitioned_pairs(world, pairs)[:PROBES_MAX]
-    probes = await asyncio.gather(*(_holds(world).probe(fault_id, pair) for pair in probed_pairs))
+    probed_pairs = _unpartitioned_pairs(world, pairs)[:MAX_TEST_CONNECTIONS]
+    probes = await asyncio.gather(*(_stall_control(world).probe(fault_id, pair) for pair in probed_pairs))
     return {pair: probe for pair, probe in zip(probed_pairs, probes, strict=True) if probe is not None}
 
 
@@ -202,7 +202,8 @@ def _render_pairs(pairs: Sequence[Pair]) -> list[str]:
     return [f"{a} -> {b}" for a, b in pairs]
 
 
-def _holds(world: World) -> HeldConnections:
+def _stall_control(world: World) -> HeldConnections:
+    """Return the interface that stalls open TCP connections. Raises UnsupportedError if the network has none."""
     if world.holds is None:
         raise UnsupportedError("hold: this network cannot hold single connections")
     return world.holds

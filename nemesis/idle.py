@@ -21,28 +21,28 @@ class Idle:
     def __init__(self, asked: str) -> None:
         """`asked` is the step's text for the history."""
         self.asked = asked
-        self._id = ""  # the fault id, set by `inject`
+        self._fault_id = ""  # the fault id, set by `inject`
 
     async def inject(self, world: World, fault_id: str) -> Done:
         """Tell the producers to begin no further send. Raises UnsupportedError without the lab's own load."""
-        self._id = fault_id
+        self._fault_id = fault_id
         hosts = _producers(world).stop(fault_id)
         return Done(tuple(hosts), "the producers send nothing", world.now_ns())
 
     async def prove_injected(self, world: World) -> Proof:
         """Return the proof that every running client host has got the order to stop sending."""
-        return await _confirmation(world)
+        return await _prove_producers_confirmed(world)
 
     async def heal(self, world: World) -> Done:
         """Let the producers send again, unless an overlapping idle step still pauses them."""
         if world.producers is None:
             return Done((), "nothing to heal", world.now_ns())
-        hosts = world.producers.resume(self._id)  # empty if they stay paused
+        hosts = world.producers.resume(self._fault_id)  # empty if they stay paused
         return Done(tuple(hosts), "the producers send again" if hosts else "another step stays", world.now_ns())
 
     async def prove_healed(self, world: World) -> Proof:
         """Return the proof that every running client host has got the order to send again."""
-        return Proof.of(True) if world.producers is None else await _confirmation(world)
+        return Proof.of(True) if world.producers is None else await _prove_producers_confirmed(world)
 
 
 def _producers(world: World) -> Producers:
@@ -52,14 +52,14 @@ def _producers(world: World) -> Producers:
     return world.producers
 
 
-async def _confirmation(world: World) -> Proof:
+async def _prove_producers_confirmed(world: World) -> Proof:
     """Verify that every running producer host has confirmed the last command to stop or resume sending."""
     silent_hosts = await _producers(world).silent_hosts()
     return Proof.of(False, reason=f"{', '.join(silent_hosts)} did not confirm it") if silent_hosts else Proof.of(True)
 
 
 def _parse_idle(request: Request) -> FaultSpec:
-    """Return the step for the text ``idle``."""
+    """Parse the step ``idle``, which pauses the lab's producers. Raises CatalogueError if it names a target."""
     if request.stated_target:
         raise CatalogueError(f"{request.text}: idle takes no target; pause:{request.stated_target} freezes a process")
     return request.spec_without_nodes(Idle)

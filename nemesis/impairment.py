@@ -8,18 +8,18 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-CHANCE_LIMIT: Final = 4.5
+MAX_STANDARD_DEVIATIONS: Final = 4.5
 """Standard deviations by which chance may differ: once in 150,000 measurements."""
-SLACK: Final = 0.01
+EXTRA_SHARE_TOLERANCE: Final = 0.01
 """How much a measured share of packets may differ from the intended one, in addition to chance."""
-SLACK_MS: Final = 5.0
+BUSY_MACHINE_DELAY_MS: Final = 5.0
 """How late a packet may be on a busy machine, in addition to a quarter of the delay."""
-EARLY_MS: Final = 1.0
+EARLY_TIMER_TOLERANCE_MS: Final = 1.0
 """How early a timer of the kernel may fire."""
-RATE_MOST: Final = 1.2
-RATE_LEAST: Final = 0.2
+MAX_RATE_TO_LIMIT_RATIO: Final = 1.2
+MIN_RATE_TO_LIMIT_RATIO: Final = 0.2
 """Bounds of the measured rate, as shares of the intended one. Other traffic uses the link during the measurement."""
-REORDER_MOST: Final = 0.4
+REORDER_SHARE_THAT_HIDES_DELAY: Final = 0.4
 """Reordered packets are not delayed. From this share on, the median therefore does not show the delay."""
 
 
@@ -233,13 +233,15 @@ class _Expectation:
         if self.allows_worse_link and measured >= intended:
             return
         standard_deviation = math.sqrt(intended * (1 - intended) / max(1, sample_size))  # binomial
-        tolerance = CHANCE_LIMIT * standard_deviation + SLACK
+        tolerance = MAX_STANDARD_DEVIATIONS * standard_deviation + EXTRA_SHARE_TOLERANCE
         if abs(measured - intended) > tolerance or _looks_unchanged(measured, intended, previous):
             yield f"{measured:.1%} {label} where {intended:.1%} are meant"
 
     def delay_deviations(self, probes: _Probes) -> Iterator[str]:
         """Compare the median delays of the fastest and the slowest link with the intended delay."""
-        if self.intended.reorder >= REORDER_MOST:  # so many packets skip the delay that the median hides it
+        if (
+            self.intended.reorder >= REORDER_SHARE_THAT_HIDES_DELAY
+        ):  # so many packets skip the delay that the median hides it
             return
         fastest_and_slowest_ms = {min(probes.medians_ms), max(probes.medians_ms)}
         for median_ms in sorted(fastest_and_slowest_ms):
@@ -254,7 +256,7 @@ class _Expectation:
         intended_ms = self.intended.delay_s * 1000
         if self.allows_worse_link and median_ms >= intended_ms:
             return True
-        shortest_ms = _shortest_delay_ms(self.intended) - EARLY_MS  # a kernel timer may fire early
+        shortest_ms = _shortest_delay_ms(self.intended) - EARLY_TIMER_TOLERANCE_MS
         # The upper bound allows for a busy machine.
         is_in_range = shortest_ms <= median_ms <= _longest_median_ms(self.intended)
         return is_in_range and not _looks_unchanged(median_ms, intended_ms, previous=self.previous.delay_s * 1000)
@@ -278,14 +280,16 @@ class _Expectation:
         if not self.intended.rate_bps:
             return True
         share_of_limit = rate_bps / self.intended.rate_bps
-        least_share = 0 if self.allows_worse_link else RATE_LEAST  # other traffic takes a part of the bandwidth
-        return least_share <= share_of_limit <= RATE_MOST
+        least_share = (
+            0 if self.allows_worse_link else MIN_RATE_TO_LIMIT_RATIO
+        )  # other traffic takes a part of the bandwidth
+        return least_share <= share_of_limit <= MAX_RATE_TO_LIMIT_RATIO
 
     def _is_stuck_at_previous_limit(self, rate_bps: float) -> bool:
         """Return whether the link's rate limit was raised or lifted, but the measured rate still fits the old one."""
         old_limit_bps = self.previous.rate_bps or math.inf
         new_limit_bps = self.intended.rate_bps or math.inf
-        old_limit_with_tolerance = RATE_MOST * old_limit_bps
+        old_limit_with_tolerance = MAX_RATE_TO_LIMIT_RATIO * old_limit_bps
         return new_limit_bps > old_limit_bps and rate_bps <= old_limit_with_tolerance
 
 
@@ -297,7 +301,7 @@ def _longest_median_ms(impairment: Impairment) -> float:
     """Return the longest median delay that still fits an impairment on a busy machine."""
     delay_ms = impairment.delay_s * 1000
     jitter_ms = impairment.jitter_s * 1000
-    return delay_ms + jitter_ms + SLACK_MS + delay_ms / 4
+    return delay_ms + jitter_ms + BUSY_MACHINE_DELAY_MS + delay_ms / 4
 
 
 def _looks_unchanged(seen: float, intended: float, previous: float) -> bool:

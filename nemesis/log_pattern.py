@@ -13,7 +13,7 @@ LOG: Final = "log"
 PATTERN_MOST: Final = 200  # characters
 IN_SPEC: Final = re.compile(rf"(?:(?<=when={LOG})|(?<=when=file)):[^,]*")
 """The pattern of log lines or of files in a fault as plans write it, with the colon in front of it."""
-_REGULAR_EXPRESSION: Final = re.compile(r"\.[*+]|\\|^\^")
+_REGEX_SYNTAX: Final = re.compile(r"\.[*+]|\\|^\^")
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,7 +31,7 @@ class LogPattern:
         """
         if len(text) > PATTERN_MOST:
             raise ValueError(f"the pattern has {len(text)} characters; at most {PATTERN_MOST} are allowed")
-        if found := _REGULAR_EXPRESSION.search(text):
+        if found := _REGEX_SYNTAX.search(text):
             raise ValueError(
                 f"the pattern is not a regular expression ({found[0]}); write * for any characters, | for or"
             )

@@ -41,7 +41,7 @@ class Transfer:
         Raises FaultError if a target is not a living follower, unless it is a restarted node that already leads again.
         """
         del fault_id
-        members = _members(world)
+        members = _membership_api(world)
         roles = await roles_for(LEADER, world)  # waits until a leader is elected
         nodes = resolve(self._target_selector, roles, world.rng)
         _group, _, selector = self._target_selector.rpartition("/")  # as in broker-a/restarted
@@ -122,7 +122,7 @@ class Add:
         Raises FaultError if no spare node is left.
         """
         del fault_id
-        membership_api = _members(world)
+        membership_api = _membership_api(world)
         roles = await world.roles.roles()
         groups = list(dict.fromkeys(report.group for report in roles.values() if report.group))
         # Groups on the same nodes, such as Kafka's partitions, all get the new node.
@@ -145,7 +145,7 @@ class Add:
         if not self._node:
             return Done((), "nothing to heal: no node was added", world.now_ns())
         check_removal_allowed(world, self._node)
-        what = await _members(world).leave(self._node)
+        what = await _membership_api(world).leave(self._node)
         return Done((self._node,), what, world.now_ns())
 
     async def prove_healed(self, world: World) -> Proof:
@@ -174,8 +174,8 @@ class Remove:
         self.asked = asked
         self._target_selector = word or asked
         self.permanent = not back
-        self._stop = stop
-        self._by_elected = by_elected
+        self._stops_process = stop
+        self._asks_election_winner = by_elected
         self._was_requested = False
         self._groups: Sequence[str] = ()
         self._node = ""
@@ -186,11 +186,11 @@ class Remove:
         Raises FaultError unless the target is a single voter, and if an earlier change of members is half done.
         """
         del fault_id
-        membership_api = _members(world)
+        membership_api = _membership_api(world)
         await self._choose_node_and_groups(world, membership_api)
         new_leader = ""  # the node to ask first; empty for no preference
         evidence: dict[str, object] = {}
-        if self._by_elected:
+        if self._asks_election_winner:
             # Waits for the next election in the first group.
             election = await moment_of(world, Moment.ELECTED, self._groups[0])
             new_leader = election.node
@@ -198,8 +198,7 @@ class Remove:
         check_removal_allowed(world, self._node)
         begun_ns = world.now_ns()
         self._was_requested = True  # from now on, the healing may have to add the node again
-        # With `stop`, the node's process is ended after the removal.
-        description = await membership_api.leave(self._node, stop=self._stop, by=new_leader)
+        description = await membership_api.leave(self._node, stop=self._stops_process, by=new_leader)
         return Done((self._node,), description, world.now_ns(), evidence, t_begun_ns=begun_ns)
 
     async def _choose_node_and_groups(self, world: World, members: Members) -> None:
@@ -222,12 +221,12 @@ class Remove:
         return await _prove_membership_in_all(world, self._groups, self._node, votes=False)
 
     async def heal(self, world: World) -> Done:
-        """Add the node again if it shall come back; it keeps its disk."""
+        """Add the removed node back to its replica group, unless the removal is permanent or never happened."""
         if self.permanent:
             return Done((), "nothing to heal: it is meant to last", world.now_ns())
         if not self._was_requested:
             return Done((), "nothing to heal: no node was removed", world.now_ns())
-        what = await _members(world).join(self._node)
+        what = await _membership_api(world).join(self._node)
         return Done((self._node,), what, world.now_ns())
 
     async def prove_healed(self, world: World) -> Proof:
@@ -245,7 +244,7 @@ async def _is_voter(members: Members, groups: Sequence[str], node: str) -> bool:
 
 
 async def _await_answer_and_leaders(node: str, world: World) -> Mapping[str, RoleReport]:
-    """Return the roles when a node that has just started answers and the groups have leaders, or at the time limit."""
+    """Wait, up to a timeout, until `node` answers and every replica group has a leader. Return each node's role."""
     async for _ in RepeatUntilTimeout(world, world.patience.start_s):
         roles = await world.roles.roles()
         if roles[node].alive and has_leader(LEADER, roles):
@@ -268,7 +267,7 @@ def _newly_led_terms(report: RoleReport | None, terms_before: Mapping[str, int])
         return {}
     terms = {}
     for replica in in_each_group([report]):  # the node's role and term (`epoch`) in each of its groups
-        if replica.group in terms_before and _leads_anew(replica, terms_before[replica.group]):
+        if replica.group in terms_before and _leads_in_newer_term(replica, terms_before[replica.group]):
             terms[replica.group] = replica.epoch or 0
     return terms
 
@@ -282,7 +281,7 @@ def _check_is_follower(node: str, report: RoleReport) -> None:
 
 
 def _followed_terms(report: RoleReport, roles: Mapping[str, RoleReport]) -> dict[str, int]:
-    """Return the newest term of each group in which a node follows."""
+    """Return {replica group: its newest election term} for the groups in which the node of `report` is a follower."""
     return {group: _newest_term(roles, group) for group in _followed_groups(report)}
 
 
@@ -332,7 +331,7 @@ async def _prove_membership_in_all(world: World, groups: Sequence[str], node: st
 
 async def _prove_membership(world: World, group: str, node: str, *, votes: bool) -> Proof:
     """Wait until the members of a group agree that `node` is a voter, or with ``votes=False`` that it is none."""
-    members = _members(world)
+    members = _membership_api(world)
     if not node:  # the injection failed before it had chosen one
         return Proof.of(False, configurations={})
     async for _ in RepeatUntilTimeout(world, world.patience.member_s):
@@ -385,13 +384,14 @@ def _common_committed_voters(configurations: Sequence[Configuration]) -> frozens
     return voter_sets.pop() if len(voter_sets) == 1 and all_committed else None
 
 
-def _members(world: World) -> Members:
+def _membership_api(world: World) -> Members:
+    """Return the interface that changes a group's members and leader. Raises UnsupportedError without elections."""
     if world.members is None:
         raise UnsupportedError("the groups of this cluster do not elect their leader")
     return world.members
 
 
-def _leads_anew(report: RoleReport, before: int) -> bool:
+def _leads_in_newer_term(report: RoleReport, before: int) -> bool:
     """Return whether a node leads in a newer term (`epoch`) than `before`. Without terms, it only has to lead."""
     if report.role is not Role.MASTER:
         return False
@@ -406,6 +406,7 @@ def _newest_term(roles: Mapping[str, RoleReport], group: str) -> int:
 
 
 def _parse_transfer(request: Request) -> FaultSpec:
+    """Parse a step such as ``transfer:follower``, which asks the leader to hand its leadership to the target."""
     return request.spec(Transfer)
 
 

@@ -18,7 +18,7 @@ from nemesis.targets import resolve
 from nemesis.waiting import election_evidence, in_time, moment_of
 from nemesis.world import Lag, Moment, NodeState, RoleReport, Roles, World
 
-UNWATCHED_FILES: Final = (
+FILES_NOT_WATCHED_ERROR: Final = (
     "the nodes' file operations are not watched; start the cluster with `lab up --file-moments`, or in Python with "
     "file_moments=True"
 )
@@ -104,7 +104,7 @@ class AtMoment:
             trap.release()
 
     async def prove_injected(self, world: World) -> Proof:
-        """Return the wrapped fault's proof, or a failed one if the process that triggered it was replaced first."""
+        """Verify the wrapped fault. Fail if its node was restarted between the trigger and the injection."""
         if self._was_node_restarted:
             return Proof.of(False, reason="the node was started again between its file operation and the fault")
         return await self.inner.prove_injected(world)
@@ -114,7 +114,7 @@ class AtMoment:
         return await self.inner.heal(world) if self._was_triggered else Done((), "nothing to heal", world.now_ns())
 
     async def prove_healed(self, world: World) -> Proof:
-        """Return the wrapped fault's proof of healing; one that holds if its trigger never occurred."""
+        """Verify that the wrapped fault is gone. If its trigger never occurred, there is nothing to verify."""
         return await self.inner.prove_healed(world) if self._was_triggered else Proof.of(True)
 
     def _record_file_trigger(self, world: World, done: Done, *, blocked_since_ns: int) -> Done:
@@ -161,10 +161,10 @@ class AtMoment:
     ) -> FileOperation:
         """Wait for a matching file operation, and return it. Its node is blocked there until `cleanup` is closed."""
         if world.files is None:
-            raise UnsupportedError(UNWATCHED_FILES)
+            raise UnsupportedError(FILES_NOT_WATCHED_ERROR)
         trap = await world.files.arm(awaited, nodes)
         cleanup.callback(trap.release)
-        operation = await in_time(world, trap.operation(), _missed_text(awaited), nodes, self._trigger.within_s)
+        operation = await in_time(world, trap.operation(), _file_timeout_text(awaited), nodes, self._trigger.within_s)
         self._trap_and_operation = trap, operation
         return operation
 
@@ -222,7 +222,7 @@ def _group_names(reports: Mapping[str, RoleReport]) -> set[str]:
     return (node_groups | partition_names) - role_names
 
 
-def _missed_text(moment: FileMoment) -> str:
+def _file_timeout_text(moment: FileMoment) -> str:
     """Return the rest of a timeout message such as "nobody came to the file operation sync:*.log 3 times"."""
     if moment.nth is None:  # nth=new: wait for a kind of operation at which no node has been crashed yet
         return f"came to a new kind of the file operation {moment.text}"

@@ -61,7 +61,7 @@ class Network(Protocol):
         ...
 
     async def restore(self, fault_id: str) -> str:
-        """End this fault's cut; pairs that other faults cut too stay lost. Raises LeverError."""
+        """Reconnect the links that this fault has cut, unless another fault cuts them too. Raises LeverError."""
         ...
 
     async def matrix(self, expected_cut: frozenset[Pair]) -> Matrix:
@@ -109,11 +109,11 @@ class NetworkInterfaces(Protocol):
     Levers raise LeverError."""
 
     def plugged(self, host: str) -> tuple[bool, ...]:
-        """For each network interface of the host whether the host sees a carrier on it."""
+        """Return one flag for each network interface of the host: True if it has a link signal (carrier)."""
         ...
 
     async def unplug(self, host: str, line: int) -> str:
-        """Unplug this network interface; return what was done."""
+        """Disconnect the host's network interface with the number `line`; return what was done."""
         ...
 
     async def plug(self, host: str, line: int) -> str:
@@ -159,8 +159,7 @@ class HeldConnections(Protocol):
         ...
 
     async def abandoned(self, fault_id: str) -> int:
-        """Return how many of the connections that this fault stalls were closed by their clients with undelivered
-        bytes."""
+        """Count the connections stalled by this fault that a client has closed with bytes still undelivered."""
         ...
 
     async def release(self, fault_id: str) -> str:
@@ -185,7 +184,7 @@ class PortFilter(Protocol):
         ...
 
     async def unblock(self, fault_id: str) -> str:
-        """End this fault's block."""
+        """Unblock the TCP port that this fault has blocked; return what was done."""
         ...
 
     def listens(self, host: str, port: int) -> bool:

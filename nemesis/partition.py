@@ -23,10 +23,10 @@ from nemesis.targets import BROKER_ROLES, in_each_group, names_clients, resolve
 from nemesis.waiting import RepeatUntilTimeout, await_election_target, roles_for
 from nemesis.world import Matrix, Pair, Role, RoleReport, World
 
-MISMATCHES_SHOWN = 20
+MAX_LISTED_MISMATCHES = 20
 """Bound of the list in the evidence; the count is given in full."""
 
-NAMED_MOST = 3
+MAX_NAMED_HOSTS = 3
 """The most hosts that a description names; of more it gives the number."""
 
 _RANDOM_SHAPES = (Shape.HALVES, Shape.RING, Shape.BRIDGE)
@@ -70,13 +70,13 @@ class Partition:
         self.asked = asked
         self._shape = shape
         self._target_selector = word or "+".join(name for component in components for name in component)
-        self._components = components
+        self._listed_sides = components
         self._client_side = clients
         self._is_client_side_explicit = places_clients
         self._name_server_side = name_servers
         self._delay_after_election_s = after_s  # for a target such as "elected"
         self._fault_id = ""
-        self._pairs: frozenset[Pair] = frozenset()
+        self._cut_links: frozenset[Pair] = frozenset()
         self._was_injection_proven = False
         self._leaks_at_healing: tuple[str, ...] | None = ()  # links that were not cut; None if probing failed
 
@@ -88,7 +88,7 @@ class Partition:
         cut, election_evidence = await self._choose_cut(world)
         async with world.ledger.network_lock:
             self._fault_id = fault_id
-            self._pairs = cut.pairs
+            self._cut_links = cut.pairs
             begun_ns = world.now_ns()
             network_report = await self._drop_packets(world)
             done_ns = world.now_ns()
@@ -116,9 +116,9 @@ class Partition:
     async def _drop_packets(self, world: World) -> str:
         """Cut this partition's links, record that among the active faults (`ledger`), and return a description."""
         # It is recorded first, so that other faults discard a measurement that overlaps with the change.
-        world.ledger.cut(self._fault_id, self._pairs)
+        world.ledger.cut(self._fault_id, self._cut_links)
         try:
-            return await world.network.cut(self._fault_id, self._pairs)
+            return await world.network.cut(self._fault_id, self._cut_links)
         except Exception:
             world.ledger.restore(self._fault_id)
             raise
@@ -194,8 +194,8 @@ class Partition:
         except Exception:  # a failed measurement must not prevent the healing
             return None
         passed_by_any_probe = reachability.datagrams | reachability.flows | reachability.connects
-        leaks = sorted(passed_by_any_probe & self._pairs)
-        return tuple(f"{source} -> {destination}" for source, destination in leaks[:MISMATCHES_SHOWN])
+        leaks = sorted(passed_by_any_probe & self._cut_links)
+        return tuple(f"{source} -> {destination}" for source, destination in leaks[:MAX_LISTED_MISMATCHES])
 
     def plan(self, world: World, roles: Mapping[str, RoleReport]) -> Cut:
         """Return the links to cut, given the nodes' current roles. Raises FaultError or TargetError.
@@ -226,7 +226,7 @@ class Partition:
             raise
 
     def cut_among(self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random) -> Cut:
-        """Return the cut among hosts with these roles. Raises FaultError if it would cut nothing, and TargetError."""
+        """Return the links that this partition would cut among `hosts`. Raises FaultError if there are none."""
         cut = self._cut_for_shape(hosts, roles, rng)
         if not cut.pairs:
             raise FaultError(f"{self.asked} cuts nothing between {', '.join(hosts)}")
@@ -237,7 +237,7 @@ class Partition:
         if self._shape is Shape.NAMED:  # as in [[a,b],[c]]
             return self._cut_between_listed_sides(hosts, roles, rng)
         if self._shape is Shape.NAME_SERVERS:  # each is a target, loses all its links, and forms its own side
-            name_servers = _hosts_of(roles, Role.NAME_SERVER)
+            name_servers = _hosts_with_role(roles, Role.NAME_SERVER)
             return Cut(
                 tuple(name_servers), grudge.isolate_each(hosts, name_servers), tuple((host,) for host in name_servers)
             )
@@ -254,7 +254,7 @@ class Partition:
 
         The first side is recorded as the fault's targets.
         """
-        sides = tuple(_hosts_of_component(component, hosts, roles, rng) for component in self._components)
+        sides = tuple(_hosts_of_side(side, hosts, roles, rng) for side in self._listed_sides)
         return Cut(sides[0], grudge.split(sides), sides)
 
     def _cut_within_groups(self, roles: Mapping[str, RoleReport]) -> Cut:
@@ -284,7 +284,7 @@ class Partition:
 
     def _exempt_hosts(self, roles: Mapping[str, RoleReport]) -> set[str]:
         """Return the hosts that keep all their links, by an option such as ``clients=free``."""
-        return set(self._hosts_placed(roles, stands=(Stand.FREE,)))
+        return set(self._hosts_on_sides(roles, sides=(Stand.FREE,)))
 
     def _cut_around_targets(self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random) -> Cut:
         """Return the cut that separates the targets, and the hosts placed with them, from the other hosts."""
@@ -316,19 +316,19 @@ class Partition:
 
         The option ``clients=with`` puts all clients there, and ``clients=split`` a random half; likewise ``namesrvs``.
         """
-        hosts = set(self._hosts_placed(roles, (Stand.WITH,)))
+        hosts = set(self._hosts_on_sides(roles, (Stand.WITH,)))
         for placement, role in self._placements():
             if placement is Stand.SPLIT:
-                members = _hosts_of(roles, role)
+                members = _hosts_with_role(roles, role)
                 hosts.update(rng.sample(members, len(members) // 2))
         return hosts
 
-    def _hosts_placed(self, roles: Mapping[str, RoleReport], stands: Sequence[Stand]) -> list[str]:
-        """Return the client, name server and proxy hosts whose side of the network partition is one of `stands`.
+    def _hosts_on_sides(self, roles: Mapping[str, RoleReport], sides: Sequence[Stand]) -> list[str]:
+        """Return the client, name server and proxy hosts whose side of the network partition is one of `sides`.
 
         For example, `Stand.WITH` is the targets' side, and `Stand.FREE` stays connected to both sides.
         """
-        return [host for side, role in self._placements() if side in stands for host in _hosts_of(roles, role)]
+        return [host for side, role in self._placements() if side in sides for host in _hosts_with_role(roles, role)]
 
     def _placements(self) -> tuple[tuple[Stand, Role], ...]:
         """Return the side of the partition for clients, name servers and proxies. Proxies are placed like clients."""
@@ -371,12 +371,12 @@ def _cut_inside_each(groups: Sequence[Sequence[str]]) -> Cut:
     return Cut(targets=all_hosts, pairs=pairs, sides=tuple((host,) for host in all_hosts))
 
 
-def _hosts_of_component(
-    component: Sequence[str], hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random
+def _hosts_of_side(
+    side: Sequence[str], hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random
 ) -> tuple[str, ...]:
-    """Return the hosts that the host names and target words of one component mean, each once."""
+    """Return the distinct hosts on one side of a partition, given as names or roles: ``["client-1", "leader"]``."""
     members = []
-    for name in component:
+    for name in side:
         if name in hosts:
             members.append(name)
         else:
@@ -394,7 +394,7 @@ def _render_bridge(left: Sequence[str], right: Sequence[str]) -> str:
 
 def _render_hosts(hosts: Sequence[str]) -> str:
     """Return "a, b and c", or "5 hosts" if there are too many to name."""
-    if len(hosts) > NAMED_MOST:
+    if len(hosts) > MAX_NAMED_HOSTS:
         return f"{len(hosts)} hosts"
     if len(hosts) < 2:
         return "".join(hosts)
@@ -403,10 +403,9 @@ def _render_hosts(hosts: Sequence[str]) -> str:
 
 
 async def prove_matrix(world: World) -> Proof:
-    """Return the proof that exactly those links between hosts are cut that the active faults intend to cut.
+    """Verify that the network drops packets on the links that the active faults have cut, and on no others.
 
-    All pairs of hosts are probed until that is so, or until a timeout. A measurement during which a fault begins or
-    ends is repeated.
+    All pairs of hosts are probed until that is so, or until a timeout. The last measurement is the evidence.
     """
     begin_ns = world.now_ns()
     holds, measurements = await _await_intended_cuts(world)
@@ -419,7 +418,7 @@ async def prove_matrix(world: World) -> Proof:
         pairs_probed=len(matrix.pairs),
         proof_ms=round((world.now_ns() - begin_ns) / 1e6, 1),
         mismatch_count=len(mismatches),
-        mismatches=list(mismatches[:MISMATCHES_SHOWN]),
+        mismatches=list(mismatches[:MAX_LISTED_MISMATCHES]),
         hosts=list(world.network.hosts()),
         new_flows=_render_matrix(world.network.hosts(), matrix.datagrams),
         established_flows=_render_matrix(world.network.hosts(), matrix.flows),
@@ -479,7 +478,7 @@ def _render_matrix(hosts: Sequence[str], passing: frozenset[Pair]) -> list[str]:
     return [row(source) for source in hosts]
 
 
-def _hosts_of(roles: Mapping[str, RoleReport], role: Role) -> list[str]:
+def _hosts_with_role(roles: Mapping[str, RoleReport], role: Role) -> list[str]:
     return list(dict.fromkeys(report.host for report in roles.values() if report.role is role))
 
 

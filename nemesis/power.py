@@ -34,12 +34,15 @@ from nemesis.world import (
     World,
 )
 
-FILES_MOST = 40
+MAX_LISTED_FILES = 40
 """The record of a power cut describes at most so many files of each node."""
-TAILS: Final = tuple(member.value for member in Tail if member is not Tail.GONE)
-STATES: Final = 2 * FIRST_JOURNALED_STATE
+TAIL_NAMES: Final = tuple(member.value for member in Tail if member is not Tail.GONE)
+CRASH_STATE_COUNT: Final = 2 * FIRST_JOURNALED_STATE
 """The numbers of crash states are below this."""
-DRAWN_STATES: Final = {"any": range(FIRST_JOURNALED_STATE), "journaled": range(FIRST_JOURNALED_STATE, STATES)}
+STATE_RANGE_BY_KEYWORD: Final = {
+    "any": range(FIRST_JOURNALED_STATE),
+    "journaled": range(FIRST_JOURNALED_STATE, CRASH_STATE_COUNT),
+}
 """The words for a crash state that is drawn, each with the numbers from which it draws."""
 _NOT_DRAWN_YET: Final = CrashState(0)
 _STATE_NUMBER: Final = re.compile(r"1?[0-9]{1,6}")
@@ -120,7 +123,7 @@ class Power(Kill):
 
         The pause keeps a node from syncing more data while its disk shuts down. An error undoes the preparation.
         """
-        disks = _disks(world)
+        disks = _disk_control(world)
         armed = []
         try:
             for target in targets:
@@ -162,7 +165,7 @@ class Power(Kill):
     async def _inject_one(self, world: World, target: TargetNode) -> str:
         """Cut the power of one suspended target, and return what was done. If that fails, the target is resumed."""
         try:
-            return await _disks(world).lose_power(target.node, self._fault_id, self._unsynced_outcome)
+            return await _disk_control(world).lose_power(target.node, self._fault_id, self._unsynced_outcome)
         except LeverError:
             await self._resume(world, target)
             raise
@@ -179,7 +182,7 @@ class Power(Kill):
         unsynced data, as with ``tail=torn``, the node must have had some.
         """
         is_dead, evidence = await super()._check_injected(world, target)
-        disk_report = await _disks(world).canaries(target.node)
+        disk_report = await _disk_control(world).canaries(target.node)
         has_lost_power = disk_report.synced and not disk_report.unsynced
         is_verified = is_dead and has_lost_power and self._could_damage_as_requested(disk_report.unsynced_bytes)
         return is_verified, {**evidence, **_disk_evidence(disk_report, with_damage=self.damages)}
@@ -197,7 +200,7 @@ def _states_to_draw(requested_outcome: Tail | CrashState | range | None) -> rang
     A range gives itself, and None the default range. A fixed outcome (`Tail`, `CrashState`) needs no draw: return None.
     """
     if requested_outcome is None:  # stands for the option state=any
-        return DRAWN_STATES["any"]
+        return STATE_RANGE_BY_KEYWORD["any"]
     return requested_outcome if isinstance(requested_outcome, range) else None
 
 
@@ -209,17 +212,19 @@ def _disk_evidence(kept: Canaries, *, with_damage: bool) -> dict[str, object]:
     }
     if with_damage:
         evidence["unsynced_bytes"] = kept.unsynced_bytes
-        evidence["files"] = dict(itertools.islice(kept.files.items(), FILES_MOST))
+        evidence["files"] = dict(itertools.islice(kept.files.items(), MAX_LISTED_FILES))
         if kept.arises is not None:  # the file systems on which such damage is possible
             evidence |= {"arises": kept.arises.value, "because": kept.because}
     return evidence
 
 
 def _render_presence(found: bool) -> str:
+    """Return the history's word for whether a test file has survived a power cut."""
     return "there" if found else "gone"
 
 
-def _disks(world: World) -> Disks:
+def _disk_control(world: World) -> Disks:
+    """Return the interface that cuts the power of disks. Raises UnsupportedError if the cluster has none."""
     if world.disks is None:
         raise UnsupportedError(
             "power: the nodes store on the machine's own disk, which keeps its power; a plan gives them others with "
@@ -228,7 +233,7 @@ def _disks(world: World) -> Disks:
     return world.disks
 
 
-def _parse_tail(text: str, options: Mapping[str, str]) -> Tail | CrashState | range:
+def _parse_unsynced_outcome(text: str, options: Mapping[str, str]) -> Tail | CrashState | range:
     """Parse the option that says what a power cut leaves of unsynced data. Raises CatalogueError.
 
     ``tail=torn``: a named outcome (`Tail`). Without an option, all unsynced data is lost.
@@ -240,19 +245,19 @@ def _parse_tail(text: str, options: Mapping[str, str]) -> Tail | CrashState | ra
     if "tail" in options and "state" in options:
         raise CatalogueError(f"{text}: tail and state both say what is left of unsynced data; leave one out")
     if (state := options.get("state")) is None:  # only tail= is given
-        if options["tail"] not in TAILS:
-            raise CatalogueError(f"{text}: tail={options['tail']}{render_nearest(options['tail'], TAILS)}")
+        if options["tail"] not in TAIL_NAMES:
+            raise CatalogueError(f"{text}: tail={options['tail']}{render_nearest(options['tail'], TAIL_NAMES)}")
         return Tail(options["tail"])
-    if state in DRAWN_STATES:
-        return DRAWN_STATES[state]
+    if state in STATE_RANGE_BY_KEYWORD:
+        return STATE_RANGE_BY_KEYWORD[state]
     if not _STATE_NUMBER.fullmatch(state):
-        raise CatalogueError(f"{text}: state={state} is neither any, journaled nor a number below {STATES}")
+        raise CatalogueError(f"{text}: state={state} is neither any, journaled nor a number below {CRASH_STATE_COUNT}")
     return CrashState(int(state))
 
 
 def _parse_power(request: Request) -> FaultSpec:
     """Return the fault for a text such as ``power:all,tail=torn``."""
-    return spec_after_window(request, Power, tail=_parse_tail(request.text, request.options))
+    return spec_after_window(request, Power, tail=_parse_unsynced_outcome(request.text, request.options))
 
 
 _POWER_CUT: Final = (Effect.ENDS_PROCESS, Effect.LOSES_UNSYNCED, Need.OWN_DISK, Need.RUNNING_TARGET)
@@ -267,7 +272,7 @@ POWER: Final = Kind(
     options=(
         Option(
             "tail",
-            f"{', '.join(TAILS)}: what is left of the newest bytes that were not synced; by default nothing",
+            f"{', '.join(TAIL_NAMES)}: what is left of the newest bytes that were not synced; by default nothing",
             "power:all,tail=torn",
         ),
         Option(

@@ -20,7 +20,7 @@ from nemesis.waiting import RepeatUntilTimeout
 from nemesis.window_options import spec_after_window, window_options
 from nemesis.world import GracefulTermination, NodeState, PortState, World
 
-_DEAD = (NodeState.DEAD, NodeState.DESTROYED)
+_DEAD_STATES = (NodeState.DEAD, NodeState.DESTROYED)
 SIGNALS: Final = ("KILL", "TERM")
 """By which a process ends."""
 
@@ -31,6 +31,7 @@ class Kill(ProcessFault):
     kind = "kill"
 
     async def _inject_one(self, world: World, target: TargetNode) -> str:
+        """Send SIGKILL to one target, and return a description."""
         return await world.processes.kill(target.node, self._fault_id)
 
     async def _heal_one(self, world: World, target: TargetNode) -> str:
@@ -54,7 +55,7 @@ class Kill(ProcessFault):
 
     async def _check_injected(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
         """Return whether the killed process is gone and its port refuses connections, and the observations."""
-        return await _shows_dead(world, target)
+        return await _check_is_dead(world, target)
 
     async def _check_healed(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
         """Return whether the killed node was restarted, and the observations. `target` describes its old process.
@@ -97,12 +98,12 @@ class Terminate(Kill):
 
     async def _inject_one(self, world: World, target: TargetNode) -> str:
         """Send SIGTERM to the target, and SIGKILL after the grace period (`end_s`). Return a description."""
-        return await _endings(world).terminate(target.node, world.patience.end_s, self._fault_id)
+        return await _sigterm_sender(world).terminate(target.node, world.patience.end_s, self._fault_id)
 
     async def _check_injected(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
         """Return whether the target has exited without needing SIGKILL, and the evidence."""
         dead, evidence = await super()._check_injected(world, target)
-        ended = _endings(world).ending(target.node)
+        ended = _sigterm_sender(world).ending(target.node)
         return dead and ended != "SIGKILL", {**evidence, "ended_by": ended}
 
 
@@ -130,7 +131,7 @@ class Destroy(Kill):
         self.permanent = not rejoin
 
     async def heal(self, world: World) -> Done:
-        """Start the empty node if it shall rejoin; else there is nothing to heal."""
+        """Start the destroyed nodes again without their data, unless the fault is permanent."""
         if self.permanent:
             return Done((), "nothing to heal: it is meant to last", world.now_ns())
         return await super().heal(world)
@@ -142,11 +143,12 @@ class Destroy(Kill):
         return await super().prove_healed(world)
 
     async def _inject_one(self, world: World, target: TargetNode) -> str:
+        """Kill one target and delete its data directory. Return a description."""
         return await world.processes.destroy(target.node, self._fault_id)
 
     async def _check_injected(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
         """Return whether the target's process is dead and its data directory is gone, and the observations."""
-        dead, evidence = await _shows_dead(world, target)
+        dead, evidence = await _check_is_dead(world, target)
         gone = await world.processes.store_gone(target.node)
         return dead and gone, {**evidence, "store_gone": gone}
 
@@ -158,7 +160,10 @@ class Pause(ProcessFault):
     hits = (NodeState.RUNNING,)
 
     async def _wait_until_serving(self, world: World, node: str) -> None:
-        """Wait until a running node has opened its port. The pause of one that is still starting cannot be proven."""
+        """Wait, up to a timeout, until a starting node has opened its port or no longer runs.
+
+        A pause is verified by a port that is open but silent, so it must not come earlier.
+        """
         async for _ in RepeatUntilTimeout(world, world.patience.start_s):
             if world.processes.state(node) is not NodeState.RUNNING:
                 return
@@ -166,9 +171,11 @@ class Pause(ProcessFault):
                 return
 
     async def _inject_one(self, world: World, target: TargetNode) -> str:
+        """Freeze all threads of one target, and return a description."""
         return await world.processes.pause(target.node)
 
     async def _heal_one(self, world: World, target: TargetNode) -> str:
+        """Let one frozen target run again, and return a description."""
         return await world.processes.resume(target.node)
 
     async def _check_injected(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
@@ -179,7 +186,7 @@ class Pause(ProcessFault):
 
     async def _check_healed(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
         """Return whether the resumed target answers, and the evidence. One that has died meanwhile passes, too."""
-        if world.processes.state(target.node) in _DEAD:
+        if world.processes.state(target.node) in _DEAD_STATES:
             return True, {"state": world.processes.state(target.node).value}
         port = await await_port(world, target.node, PortState.ANSWERS, world.patience.resume_s)
         pid = world.processes.pid(target.node)
@@ -199,23 +206,24 @@ class Pause(ProcessFault):
         }.get(world.processes.state(target.node))
 
 
-def _endings(world: World) -> GracefulTermination:
+def _sigterm_sender(world: World) -> GracefulTermination:
+    """Return the interface that stops nodes with SIGTERM. Raises UnsupportedError if the cluster has none."""
     if world.endings is None:
         raise UnsupportedError("kill: these nodes cannot be asked to end (signal=TERM)")
     return world.endings
 
 
-async def _shows_dead(world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
-    """Its process is gone, no other one was started, and its port refuses connections."""
+async def _check_is_dead(world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
+    """Return whether the target's process is gone, was not restarted and refuses connections, and the evidence."""
     port = await await_port(world, target.node, PortState.REFUSES, world.patience.refuse_s)
     gone = target.pid is not None and await world.processes.gone(target.pid)
-    dead = world.processes.state(target.node) in _DEAD
+    dead = world.processes.state(target.node) in _DEAD_STATES
     return gone and dead and port is PortState.REFUSES, {"pid_gone": gone, "port": port.value}
 
 
 def _faults_on_dead_node(world: World, node: str) -> list[str]:
     """Return the ids of the active faults that affect a node, if it is dead; otherwise none."""
-    is_dead = world.processes.state(node) in _DEAD
+    is_dead = world.processes.state(node) in _DEAD_STATES
     return world.ledger.faults_on(node) if is_dead else []
 
 
@@ -239,7 +247,7 @@ def _will_stay_down(world: World, node: str) -> bool:
 
 
 async def await_port(world: World, node: str, expected: PortState, timeout_s: float) -> PortState:
-    """Ask until the port is in the wanted state; return the last that was seen."""
+    """Poll a node's port until it is in the `expected` state, or until the timeout. Return its last state."""
     async for _ in RepeatUntilTimeout(world, timeout_s):
         port = await world.processes.port(node, world.patience.ask_s)
         if port is expected:

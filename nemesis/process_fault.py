@@ -134,7 +134,7 @@ class ProcessFault(ABC):
         return Done(
             targets=self._target_names(),
             what=render_outcome(descriptions, self._error_by_node),
-            evidence={**self._pids(), **evidence},
+            evidence={**self._pid_evidence(), **evidence},
             cut=cut_links,
             t_begun_ns=begun_ns,
             t_done_ns=done_ns,
@@ -226,11 +226,11 @@ class ProcessFault(ABC):
 
     @abstractmethod
     async def _check_injected(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
-        """Whether the target is in the injected state, and the observations."""
+        """Return whether the fault has taken effect on one target, and the observations that show it."""
 
     @abstractmethod
     async def _check_healed(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
-        """Whether the target is in the healed state, and the observations."""
+        """Return whether one target has recovered from the fault, and the observations that show it."""
 
     def _reason_to_skip(self, world: World, target: TargetNode) -> str | None:
         """Hook for subclasses: return why the target needs no healing any more. By default None, so it is healed."""
@@ -279,7 +279,7 @@ class ProcessFault(ABC):
         """Return the targets that this fault must bring back. The others are left to another fault's healing."""
         return [target for target in self._targets if target.node not in self._held_by_other_faults]
 
-    def _pids(self) -> dict[str, object]:
+    def _pid_evidence(self) -> dict[str, object]:
         return {"pids": {target.node: target.pid for target in self._targets}}
 
 
@@ -300,7 +300,7 @@ def _coordinator_evidence(roles: Mapping[str, RoleReport]) -> dict[str, object]:
 
 
 def snapshot_target(world: World, node: str) -> TargetNode:
-    """Return a node with the id and the incarnation of its current process."""
+    """Return a node with its current process id and its number of starts (`incarnation`)."""
     return TargetNode(node, world.processes.pid(node), world.processes.incarnation(node))
 
 

@@ -90,6 +90,7 @@ def _highest_epoch(roles: Mapping[str, RoleReport], group: str) -> int:
 
 
 def _parse_promote(request: Request) -> FaultSpec:
+    """Parse a step such as ``promote:broker-a/slave``, which makes a slave the master of its group."""
     return request.spec(Promote)
 
 

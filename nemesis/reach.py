@@ -24,9 +24,9 @@ if TYPE_CHECKING:
     import random
 
 FOR_FOLLOWERS: Final = (Effect.PROMOTES, Effect.TRANSFERS_LEADERSHIP)
-FOR_BROKERS: Final = (*FOR_FOLLOWERS, Effect.CORRUPTS_STORE, Effect.REMOVES_MEMBER)
+BROKER_ONLY_EFFECTS: Final = (*FOR_FOLLOWERS, Effect.CORRUPTS_STORE, Effect.REMOVES_MEMBER)
 """The effects that need stored messages or a place in a group."""
-WITHOUT_TARGET: Final = (
+EFFECTS_WITHOUT_TARGET_NODE: Final = (
     Effect.ADDS_MEMBER,
     Effect.ADDS_GROUP,
     Effect.REMOVES_GROUP,
@@ -39,12 +39,12 @@ _VERBS: Final[Mapping[type, str]] = {Terminate: "send SIGTERM to", Destroy: "des
 _UNSUPPORTED_ON_CLIENTS: Final = (
     "the lab cannot {} clients; it can kill them with SIGKILL, pause them, or break their network"
 )
-_MOMENT_TARGET: Final = re.compile(rf"(?<!when=)(?<!by=)\b({'|'.join((*MOMENT_WORDS, THAT_NODE))})\b")
+_EVENT_CHOSEN_TARGET: Final = re.compile(rf"(?<!when=)(?<!by=)\b({'|'.join((*MOMENT_WORDS, THAT_NODE))})\b")
 
 
 def has_moment_target(asked: str) -> bool:
     """Return whether a fault's target is chosen by a later event, as in kill:elected."""
-    return _MOMENT_TARGET.search(without_pattern(asked)) is not None
+    return _EVENT_CHOSEN_TARGET.search(without_pattern(asked)) is not None
 
 
 def check_reach(
@@ -59,7 +59,7 @@ def check_reach(
     unwrapped = fault.inner if isinstance(fault, AtMoment) else fault  # `AtMoment` only adds the wait for a trigger
     if isinstance(unwrapped, Partition | DegradedLink | Hold | CommandStep):  # these have their own target selection
         _dry_run_target_choice(unwrapped, hosts, roles, rng)
-    elif not effects.has(*WITHOUT_TARGET):  # it acts on nodes, unlike a change of the topic, for example
+    elif not effects.has(*EFFECTS_WITHOUT_TARGET_NODE):  # it acts on nodes, unlike a change of the topic, for example
         targets = [roles[node] for node in resolve(target_selector, roles, rng)]
         _check_targets(unwrapped, effects, target_selector, targets)
         if _needs_stored_data(unwrapped, effects, all_have_stores=all_have_stores):
@@ -146,12 +146,12 @@ def _check_process_fault_on_clients(fault: Fault, targets: Sequence[RoleReport])
 def _check_role(fault: Fault, effects: Effects, selector: str, target: RoleReport) -> None:
     """Raise FaultError if the fault cannot act on a node with the target's role.
 
-    A rolling restart cannot act on a client. Faults on replicas (`FOR_BROKERS`) need a broker. Faults that make their
+    A rolling restart cannot act on a client. Faults on replicas need a broker. Faults that make their
     target the leader (`FOR_FOLLOWERS`) need one that does not yet lead all its replica groups.
     """
     if effects.has(Effect.RESTARTS_PROCESS) and target.role is Role.CLIENT:
         raise FaultError(_UNSUPPORTED_ON_CLIENTS.format(fault.kind))
-    if effects.has(*FOR_BROKERS) and target.role not in BROKER_ROLES:
+    if effects.has(*BROKER_ONLY_EFFECTS) and target.role not in BROKER_ROLES:
         raise FaultError(f"{fault.kind} acts on brokers, and {target.node} is none")
     leads_all_its_groups = all(replica.role is Role.MASTER for replica in in_each_group([target]))
     if effects.has(*FOR_FOLLOWERS) and leads_all_its_groups:  # a promotion or a leadership transfer

@@ -58,9 +58,9 @@ class FaultSpec:
         """Raise CatalogueError for the first name that is not `valid`. The other arguments only serve its message."""
         for name in names:
             if name not in valid:
-                raise self._unknown_name(name, known=[*valid, *also_suggest], groups=groups)
+                raise self._unknown_name_error(name, known=[*valid, *also_suggest], groups=groups)
 
-    def _unknown_name(self, name: str, known: list[str], groups: list[str]) -> CatalogueError:
+    def _unknown_name_error(self, name: str, known: list[str], groups: list[str]) -> CatalogueError:
         """Return the error for a target `name` that is no node or group of this cluster.
 
         `known` has the candidates for "did you mean": the valid names, and keywords such as "proxy".
@@ -85,7 +85,7 @@ class Request:
 
     @property
     def target_selector(self) -> str:
-        """The target, or the kind's default if the spec names none."""
+        """The fault's target, such as "leader" in ``kill:leader``; if omitted, the default for this kind of fault."""
         return self.stated_target or declared_kind(self.kind).target
 
     @property

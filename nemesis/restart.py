@@ -12,11 +12,11 @@ from nemesis.process import await_port
 from nemesis.restarting import Change, Handover, Reported, Restarts
 from nemesis.world import GracefulTermination, LeverError, NodeState, PortState, World
 
-CONNECT_S = 0.2
+CONNECT_TIMEOUT_S = 0.2
 """A port that does not refuse a connection within this time is open."""
-ASK_PAUSE_S = 0.2
-HELD_MOST_S = 120.0
-"""So long the start of a node may wait for the end of other faults."""
+REQUEST_RETRY_PAUSE_S = 0.2
+MAX_EXTENSION_S = 120.0
+"""How far other active faults can postpone the deadline for a node's start."""
 EPHEMERAL_STEP = "store=ephemeral"
 """Marks the step of a roll that deletes a store. It follows from the cluster, so no plan writes it."""
 
@@ -252,7 +252,7 @@ class Restart:
             if deadline.has_passed():
                 return None if is_dead else answer
             # Poll a silent port often, but pause longer after a failed request.
-            await asyncio.sleep(world.patience.poll_s if answer is None else ASK_PAUSE_S)
+            await asyncio.sleep(world.patience.poll_s if answer is None else REQUEST_RETRY_PAUSE_S)
 
     async def _ask_once(self, world: World, change: Change) -> Reported | LeverError | None:
         """Ask the node for its changed version and settings. Return its report, the error, or None if it is silent."""
@@ -272,7 +272,7 @@ class Restart:
     async def _probe_port(self, world: World) -> PortState:
         """Return the state of the node's port, and set `has_open_port` once it no longer refuses connections."""
         # A short timeout suffices to see that the port has opened. After that, allow time for an answer.
-        timeout_s = world.patience.ask_s if self.has_open_port.is_set() else CONNECT_S
+        timeout_s = world.patience.ask_s if self.has_open_port.is_set() else CONNECT_TIMEOUT_S
         port = await world.processes.port(self.node, timeout_s)
         if port is not PortState.REFUSES:
             self.has_open_port.set()
@@ -301,7 +301,7 @@ class Replacement(Restart):
     mark = EPHEMERAL_STEP
 
     async def inject(self, world: World, fault_id: str) -> Done:
-        """End the node in order, and delete its store."""
+        """Shut the node down cleanly, then delete its data directory, as when a pod is replaced."""
         ended = await super().inject(world, fault_id)
         deleted = await _restarts(world).delete_store(self.node)
         return replace(ended, what=f"{ended.what}; {deleted}")
@@ -317,21 +317,21 @@ class Replacement(Restart):
         return await super()._hand_over(world)
 
     async def prove_injected(self, world: World) -> Proof:
-        """The node has ended, and its store is gone."""
+        """Verify that the node's data directory is gone, and that the node has shut down."""
         if not await world.processes.store_gone(self.node):
             return Proof.of(False, reason="its store is still there")
         return await super().prove_injected(world)
 
 
 class _StartDeadline:
-    """The time by which a started node must answer. It can be put off by `HELD_MOST_S` in all."""
+    """The time by which a started node must answer. It can be put off by `MAX_EXTENSION_S` in all."""
 
     def __init__(self, timeout_s: float) -> None:
-        """Set the deadline `timeout_s` from now. `renew` can postpone it by at most `HELD_MOST_S` in all."""
+        """Set the deadline `timeout_s` from now. `renew` can postpone it by at most `MAX_EXTENSION_S` in all."""
         self._loop = asyncio.get_running_loop()
         self._timeout_s = timeout_s
         self._deadline = self._loop.time() + timeout_s
-        self._latest_deadline = self._deadline + HELD_MOST_S
+        self._latest_deadline = self._deadline + MAX_EXTENSION_S
 
     def renew(self) -> None:
         """Count the timeout from now, but not beyond the latest deadline."""
@@ -347,10 +347,12 @@ def _process_evidence(world: World, node: str) -> dict[str, object]:
 
 
 def _restarts(world: World) -> Restarts:
+    """Return the cluster's interface for planned restarts. A rolling restart (roll) has checked that it exists."""
     assert world.restarts is not None, "a roll refuses a world without it"
     return world.restarts
 
 
 def _terminator(world: World) -> GracefulTermination:
+    """Return the interface that stops nodes with SIGTERM. A rolling restart (roll) has checked that it exists."""
     assert world.endings is not None, "a roll refuses a world without it"
     return world.endings

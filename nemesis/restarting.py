@@ -58,7 +58,7 @@ class Restarts(Protocol):
 
     @property
     def recover_s(self) -> float:
-        """How long the cluster may take to be healthy again."""
+        """How many seconds the cluster may take to become healthy after the restart of a node."""
         ...
 
     def version(self, node: str) -> str:
@@ -78,7 +78,7 @@ class Restarts(Protocol):
         ...
 
     def why_unsupported(self, version: str, next_version: str) -> str:
-        """Return a sentence if the vendor does not support going from one version to the other; else nothing."""
+        """Return why the vendor does not support this upgrade or downgrade; "" if no such reason is known."""
         ...
 
     @property
@@ -91,7 +91,7 @@ class Restarts(Protocol):
         ...
 
     async def finalize(self, node: str) -> Mapping[str, str]:
-        """Have a broker raise the features to those of its version; return the levels that they shall have."""
+        """Finish an upgrade: ask this broker to raise the cluster's feature levels. Return the expected levels."""
         ...
 
     async def obstacles(self, goals: dict[str, int]) -> Sequence[str]:
@@ -118,7 +118,7 @@ class Restarts(Protocol):
         ...
 
     def is_ephemeral(self, node: str) -> bool:
-        """Return whether the node's store ends with a planned restart, as an emptyDir does with its pod."""
+        """Return whether a planned restart deletes the node's data, as with a Kubernetes emptyDir volume."""
         ...
 
     async def delete_store(self, node: str) -> str:
@@ -157,6 +157,8 @@ class Restarts(Protocol):
         ...
 
     def report_failed_start(self, node: str, fault_id: str, *, is_final: bool = False) -> str:
-        """Record that the node has ended after its last start, or does not answer; return sentences that say so.
-        ``is_final`` says that nothing else was broken, so that further starts by a supervisor will not help."""
+        """Record that a started node has exited or does not answer, and return the error message.
+
+        `is_final` means that no other fault explains the failure, so starting the node again will not help.
+        """
         ...

@@ -27,13 +27,13 @@ LONGEST_MAX_S: Final = 1.0
 FSYNC_AND_OUTSIDE: Final = "fsync+outside-replication"
 """The window that stops both the fsyncs of the targets and their replication to other nodes."""
 SENDS: Final = 5
-"""A window ends when so many of its sends are acknowledged, or have waited for `ANSWER_SHARE` of its longest time."""
-ANSWER_SHARE: Final = 0.3
+"""A window ends when this many sends are acknowledged, or have waited for `OVERDUE_FRACTION` of its longest time."""
+OVERDUE_FRACTION: Final = 0.3
 ATTEMPTS: Final = 5
-"""So often a window is opened at most. It is closed again, without the fault, if it has shown nothing."""
-GAP_WAIT_WINDOWS: Final = 6
+"""The most attempts to stop replication or fsyncs. One is repeated unless it shows whether sends still succeed."""
+IDLE_TIMEOUT_FACTOR: Final = 6
 POLL_S: Final = 0.01
-_WITHOUT_REPLICAS: Final = (Role.CLIENT, Role.PROXY, Role.NAME_SERVER)
+_ROLES_WITHOUT_REPLICAS: Final = (Role.CLIENT, Role.PROXY, Role.NAME_SERVER)
 
 
 class Stopped(StrEnum):
@@ -153,10 +153,10 @@ class RiskWindow:
         Return whether it became clear. Both resume between the attempts, and stay stopped after the last one.
         """
         for _ in range(ATTEMPTS - 1):
-            if await self._attempt():
+            if await self._stop_once():
                 return True
             await self._let_cluster_recover()
-        return await self._attempt()
+        return await self._stop_once()
 
     async def _let_cluster_recover(self) -> None:
         """Resume replication and fsyncs, and let the cluster recover before they are stopped again.
@@ -169,21 +169,21 @@ class RiskWindow:
         if self._world.sends is not None and self._may_be_queued_behind_older_send:
             get_sends_so_far = self._world.sends.watch(self._led_groups)  # tracks all sends from now on
             await asyncio.sleep(recovery_s)
-            await _await_no_send_in_flight(get_sends_so_far, timeout_s=GAP_WAIT_WINDOWS * self._request.longest_s)
+            await _await_no_send_in_flight(get_sends_so_far, timeout_s=IDLE_TIMEOUT_FACTOR * self._request.longest_s)
         else:
             await asyncio.sleep(recovery_s)
 
-    async def _attempt(self) -> bool:
+    async def _stop_once(self) -> bool:
         """Stop replication or fsyncs, wait, and record that time span. Return False if the stop should be repeated."""
         if self._world.sends is not None:  # the lab's own producers run, so their sends can be observed
-            return await self._attempt_under_load(self._world.sends)
+            return await self._stop_and_observe_sends(self._world.sends)
         await self._stop_replication_or_fsyncs()
         begin_ns = self._world.now_ns()
         await asyncio.sleep(self._request.longest_s)
         self._attempt_spans_ns.append((begin_ns, self._world.now_ns()))
         return True  # no sends can be observed, so another attempt would show no more
 
-    async def _attempt_under_load(self, sends: Sends) -> bool:
+    async def _stop_and_observe_sends(self, sends: Sends) -> bool:
         """Stop replication or fsyncs, observe a few sends, and store the outcome and the time span of this attempt.
 
         Return whether the sends show if the broker still acknowledges during the stop. Each `sends.watch` returns a
@@ -224,11 +224,11 @@ class RiskWindow:
     async def _stop_replication_or_fsyncs(self) -> None:
         """Stop the targets' replication, their fsyncs, or both, as requested."""
         if self.pairs:
-            await self._cut()
+            await self._cut_replication_links()
         if self._request.stopped is Stopped.FSYNC:
-            await self._hold_syncs()
+            await self._block_fsyncs()
 
-    async def _cut(self) -> None:
+    async def _cut_replication_links(self) -> None:
         """Cut the targets' replication links, and start probing in the background whether packets still pass."""
         world = self._world
         async with world.ledger.network_lock:
@@ -237,7 +237,7 @@ class RiskWindow:
         self._is_cut = True
         self._leak_probe = asyncio.ensure_future(world.network.matrix(world.ledger.cut_links()))
 
-    async def _hold_syncs(self) -> None:
+    async def _block_fsyncs(self) -> None:
         """Block the fsyncs of all running or paused targets.
 
         An error is raised only after all disks have answered, so that none gets blocked after the caller's cleanup.
@@ -264,15 +264,16 @@ class RiskWindow:
     def _count_acknowledged_or_overdue(self, seen: SendsSeen) -> int:
         """Return a lower bound on the number of sends that are acknowledged or overdue.
 
-        An unacknowledged send is overdue after the fraction `ANSWER_SHARE` of the longest stop of replication or fsyncs
-        (`longest_s`). The broker is then taken to be withholding its acknowledgement.
+        Replication or fsyncs are stopped for at most `longest_s`. A send that has waited for a fixed fraction of that
+        time is overdue: the broker is taken to be withholding its acknowledgement.
         """
-        time_to_answer_ns = int(ANSWER_SHARE * self._request.longest_s * 1e9)
+        time_to_answer_ns = int(OVERDUE_FRACTION * self._request.longest_s * 1e9)
         cutoff_ns = self._world.now_ns() - time_to_answer_ns
         old_enough = sum(begun_ns <= cutoff_ns for begun_ns in seen.begun_ns)
         return max(seen.acknowledged, old_enough)  # not the sum, since a send may be in both counts
 
     def _disks(self) -> SyncHoldingDisks:
+        """Return the interface that blocks the nodes' fsyncs. Raises UnsupportedError if the cluster has none."""
         disks: object = self._world.disks
         if not isinstance(disks, SyncHoldingDisks):
             raise UnsupportedError("window=fsync: the disks of this cluster cannot hold fsyncs")
@@ -328,7 +329,7 @@ def _links_to_peers(nodes: Collection[str], roles: Mapping[str, RoleReport]) -> 
 
     The reverse links are left out, so that followers can still acknowledge what they have when these are cut.
     """
-    servers = [report for report in roles.values() if report.role not in _WITHOUT_REPLICAS]
+    servers = [report for report in roles.values() if report.role not in _ROLES_WITHOUT_REPLICAS]
     targets = [report for report in servers if report.node in nodes]
     return frozenset(
         (target.host, peer.host)

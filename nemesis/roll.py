@@ -20,13 +20,13 @@ from nemesis.waiting import roles_for
 from nemesis.world import NodeState, Role, RoleReport, World
 
 POLL_S = 0.1
-STEADY_S = 1.0
+MIN_HEALTHY_PERIOD_S = 1.0
 """The cluster must be healthy for so long before the next node is stopped."""
-HELD_MOST_S = 120.0
-"""So long a roll waits for the end of other faults, beyond the time that the cluster has for its recovery."""
+MAX_EXTENSION_S = 120.0
+"""How far other active faults can postpone the deadline for the cluster's recovery."""
 
 
-async def _unrecorded(step: FaultRun, action: Action) -> Record:
+async def _run_without_recording(step: FaultRun, action: Action) -> Record:
     """Stop (inject) or start (heal) one node of a rolling restart, without writing that to the history."""
     return await (step.inject() if action is Action.INJECT else step.heal())
 
@@ -35,7 +35,9 @@ async def _unrecorded(step: FaultRun, action: Action) -> Record:
 class Surroundings:
     """What a roll needs of whoever carries out the faults."""
 
-    run_and_record: Callable[[FaultRun, Action], Awaitable[Record]] = _unrecorded  # injects or heals one step
+    run_and_record: Callable[[FaultRun, Action], Awaitable[Record]] = (
+        _run_without_recording  # injects or heals one step
+    )
     has_other_faults: Callable[[], bool] = lambda: False
     is_stopped: Callable[[], bool] = lambda: False  # no further step may begin
 
@@ -252,7 +254,7 @@ class Roll:
             await self._await_health(restarts, error_text="the cluster was not healthy")
         roles = await roles_for(self._target_selector, world)
         selected = resolve(self._target_selector, roles, world.rng)
-        return _processes_among(world, roles, selected), roles
+        return _restartable_nodes(world, roles, selected), roles
 
     def _new_step(
         self, world: World, restarts: Restarts, fault_id: str, node: str, successors: Sequence[str] | None
@@ -287,12 +289,12 @@ class Roll:
         return start
 
     async def _let_replicas_catch_up(self, restarts: Restarts) -> None:
-        """Wait until a health check has found no silent node or lagging replica ("obstacle") for `steady_s` seconds.
+        """Wait until all nodes have answered, and no replica has lagged, for `steady_s` seconds in a row.
 
         Give up silently after the option ``settle`` or the cluster's recovery timeout, whichever is shorter.
         """
         limit_s = min(self._pace.settle_s, restarts.recover_s)
-        await self._await_no_obstacles(limit_s, _new_health_check(restarts), steady_s=min(STEADY_S, limit_s))
+        await self._await_no_problems(limit_s, _new_health_check(restarts), steady_s=min(MIN_HEALTHY_PERIOD_S, limit_s))
 
     async def _start_node(self, shutdown: FaultRun, restarts: Restarts, node: str) -> Record:
         """Start a stopped node, and return the record of that.
@@ -317,7 +319,7 @@ class Roll:
     async def _await_health(self, restarts: Restarts, error_text: str, quote_log_of: str = "") -> None:
         """Wait until all nodes answer and all replicas have caught up. Raises RollStoppedError at the timeout."""
         timeout_s = restarts.recover_s
-        problems = await self._await_no_obstacles(timeout_s, _new_health_check(restarts), steady_s=STEADY_S)
+        problems = await self._await_no_problems(timeout_s, _new_health_check(restarts), steady_s=MIN_HEALTHY_PERIOD_S)
         if problems:
             log_quote = _log_quote(restarts, quote_log_of) if quote_log_of else ""
             raise RollStoppedError(f"{error_text} within {timeout_s:g} s: {'; '.join(problems)}{log_quote}")
@@ -329,20 +331,19 @@ class Roll:
             state = world.processes.state(node)
             return [] if state is NodeState.RUNNING else [f"{node} is {state.value}"]
 
-        if found := await self._await_no_obstacles(restarts.recover_s, obstacles, steady_s=0.0):
+        if found := await self._await_no_problems(restarts.recover_s, obstacles, steady_s=0.0):
             raise RollStoppedError(found[0])
 
-    async def _await_no_obstacles(
+    async def _await_no_problems(
         self, limit_s: float, list_problems: Callable[[], Awaitable[Sequence[str]]], steady_s: float
     ) -> Sequence[str]:
-        """Poll `list_problems` for problems, such as lagging replicas. Return () once there have been none for
-        `steady_s`.
+        """Poll until there have been no problems, such as lagging replicas, for `steady_s` seconds. Then return ().
 
         If there are still problems after `limit_s`, return them. Raises RollStoppedError if the test's load is stopped.
         """
         now = asyncio.get_running_loop().time
         deadline = now() + limit_s
-        hard_deadline = deadline + HELD_MOST_S  # other faults cannot extend the wait beyond this
+        hard_deadline = deadline + MAX_EXTENSION_S  # other faults cannot extend the wait beyond this
         healthy_since = None
         while not self.surroundings.is_stopped():
             problems = await list_problems()
@@ -409,7 +410,7 @@ def _failure_reasons(step: FaultRun) -> str:
     return "; ".join(dict.fromkeys(reasons))
 
 
-def _processes_among(world: World, roles: Mapping[str, RoleReport], names: Sequence[str]) -> tuple[str, ...]:
+def _restartable_nodes(world: World, roles: Mapping[str, RoleReport], names: Sequence[str]) -> tuple[str, ...]:
     """Return those of `names` that can be restarted: no clients, and no destroyed or never started nodes.
 
     Raises FaultError if none remains.

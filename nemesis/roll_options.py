@@ -17,9 +17,9 @@ from nemesis.restart import EPHEMERAL_STEP
 from nemesis.restarting import Change
 from nemesis.roll import Pace, Roll
 
-ROLL_WAITS: Final = ("caught-up", "port")
+WAIT_OPTION_VALUES: Final = ("caught-up", "port")
 """What a roll waits for before it stops the next node."""
-_NEXT_SETTING = re.compile(r"\+(?=[\w.-]+=)")
+_SETTING_SEPARATOR = re.compile(r"\+(?=[\w.-]+=)")
 
 
 def _parse_change(text: str, options: Mapping[str, str]) -> Change:
@@ -28,7 +28,7 @@ def _parse_change(text: str, options: Mapping[str, str]) -> Change:
     if "version" in options and not (version.strip() and version.isprintable()):
         raise CatalogueError(f"{text}: name a version, as in version=9.1.0")
     settings = {}
-    for setting in _NEXT_SETTING.split(options["set"]) if "set" in options else ():
+    for setting in _SETTING_SEPARATOR.split(options["set"]) if "set" in options else ():
         key, equals, value = setting.partition("=")
         if not equals or not key.strip() or not setting.isprintable():
             raise CatalogueError(f"{text}: write set=KEY=VALUE, and + between several settings")
@@ -39,7 +39,7 @@ def _parse_change(text: str, options: Mapping[str, str]) -> Change:
 def _check_pace_options(text: str, options: Mapping[str, str]) -> None:
     """Raise CatalogueError if a rolling restart's timing option has an unknown value, or lacks an option it needs."""
     # The allowed values of each option; the first is its default.
-    choices = {"wait": ROLL_WAITS, "stop": ("one", "all"), "start": ("together", "ordered")}
+    choices = {"wait": WAIT_OPTION_VALUES, "stop": ("one", "all"), "start": ("together", "ordered")}
     for key, values in choices.items():
         if key in options and options[key] not in values:
             raise CatalogueError(f"{text}: {key}={options[key]}{render_nearest(options[key], values)}")

@@ -26,7 +26,7 @@ SHAPES = (
 )
 """The partition shapes without names in them, as specs write them behind ``partition:``."""
 
-_PLAIN_SHAPES = {
+_UNTARGETED_SHAPES = {
     shape.word: shape.shape for shape in shapes.SHAPES if shape.takes != "TARGET" and shape.shape is not Shape.NAMED
 } | {"majorities-ring": Shape.RING}
 TARGETED_SHAPES = {shape.word.removesuffix("-"): shape.shape for shape in shapes.SHAPES if shape.takes == "TARGET"}
@@ -42,11 +42,11 @@ def parse_shape(text: str, asked: str) -> tuple[Shape, str, tuple[tuple[str, ...
     message quotes `text`, the whole fault.
     """
     if asked.startswith("["):
-        return Shape.NAMED, "", _parse_components(text, asked)
+        return Shape.NAMED, "", _parse_listed_sides(text, asked)
     name, _, target = asked.partition(":")
-    if name in _PLAIN_SHAPES:
+    if name in _UNTARGETED_SHAPES:
         _check_no_target(text, name, target)
-        return _PLAIN_SHAPES[name], target, ()
+        return _UNTARGETED_SHAPES[name], target, ()
     if name in TARGETED_SHAPES:
         return TARGETED_SHAPES[name], target or "master", ()
     if name.startswith("isolate-"):
@@ -57,7 +57,7 @@ def parse_shape(text: str, asked: str) -> tuple[Shape, str, tuple[tuple[str, ...
 
 def _check_no_target(text: str, shape_name: str, target: str) -> None:
     """Raise CatalogueError for a text such as ``halves:leader``. Only ``replication:GROUP`` may name something."""
-    if target and _PLAIN_SHAPES[shape_name] is not Shape.REPLICATION:
+    if target and _UNTARGETED_SHAPES[shape_name] is not Shape.REPLICATION:
         raise CatalogueError(f"{text}: {shape_name} takes no target")
 
 
@@ -70,7 +70,7 @@ def _reject_target_as_shape(text: str, name: str) -> None:
 
 def _unknown_shape_error(text: str, name: str) -> CatalogueError:
     """Return the error for an unknown shape of a partition, which suggests the known ones."""
-    known = [*SHAPES, *_PLAIN_SHAPES, *TARGETED_SHAPES, "[[client-1],[leader]]"]
+    known = [*SHAPES, *_UNTARGETED_SHAPES, *TARGETED_SHAPES, "[[client-1],[leader]]"]
     return unknown_word(text, "partition", name or "(none)", known)
 
 
@@ -95,20 +95,20 @@ def _reject_miswritten_target(text: str, target: str) -> None:
         raise CatalogueError(message, meant=text.replace(f"isolate-{target}", f"isolate-{keyword}"))
 
 
-def _parse_components(text: str, asked: str) -> tuple[tuple[str, ...], ...]:
-    """Return the components of a split such as ``[[a,b],[c,d]]``. Quotes and blanks are ignored."""
-    compact = _QUOTE_OR_BLANK.sub("", asked)
+def _parse_listed_sides(text: str, sides_text: str) -> tuple[tuple[str, ...], ...]:
+    """Return the sides of a network partition written as ``[[a,b],[c,d]]``. Quotes and blanks are ignored."""
+    compact = _QUOTE_OR_BLANK.sub("", sides_text)
     if not (compact.startswith("[[") and compact.endswith("]]")):
         raise CatalogueError(f"{text}: a split is written as [[a,b],[c,d]]")
-    component_texts = compact[2:-2].split("],[")
-    components = tuple(tuple(names.split(",")) for names in component_texts)
-    members = [name for component in components for name in component]
+    side_texts = compact[2:-2].split("],[")
+    sides = tuple(tuple(names.split(",")) for names in side_texts)
+    members = [name for side in sides for name in side]
     has_valid_names = all(_MEMBER.fullmatch(name) for name in members)
-    if len(components) < 2 or not has_valid_names:
+    if len(sides) < 2 or not has_valid_names:
         raise CatalogueError(f"{text}: a split is written as [[a,b],[c,d]], two components at least")
     for name in members:
         _check_member(text, name)
-    return components
+    return sides
 
 
 def _check_member(text: str, name: str) -> None:

@@ -15,11 +15,11 @@ from nemesis.request import FaultSpec, Request
 from nemesis.resource_fault import ResourceFault
 from nemesis.world import LimitProbe, Limits, Pair, PortState, Share, World
 
-CPU_EXCESS_SHARE = 0.25
+RELATIVE_CPU_TOLERANCE = 0.25
 """The fraction by which the measured CPU time may exceed the limit, since the measurement takes time, too."""
-CPU_MARGIN = 0.02
+ABSOLUTE_CPU_TOLERANCE = 0.02
 """The share of one CPU that is tolerated in addition, which matters for small limits."""
-LOOKS = 3
+MAX_CPU_MEASUREMENTS = 3
 """How often the CPU time is measured. The first measurement may count time that was granted before the limit."""
 _MEGABYTES: Final = re.compile(r"(\d{1,6})MB")
 
@@ -40,32 +40,32 @@ class Starve(ResourceFault):
 
     async def _apply_to_all(self, world: World, targets: Sequence[TargetNode]) -> frozenset[Pair]:
         """Before the injection, raise UnsupportedError if CPU time and memory cannot be limited. No links are cut."""
-        _limits(world)
+        _limit_control(world)
         return await super()._apply_to_all(world, targets)
 
     async def _inject_one(self, world: World, target: TargetNode) -> str:
         """Limit a node to the strictest of this fault's and all other active limits; return what was done."""
         limits = _strictest([*_active_limits(world, target), self._requested_limits])
-        description = await _limits(world).limit(target.node, limits)
+        description = await _limit_control(world).limit(target.node, limits)
         world.ledger.set_condition(self._fault_id, target.node, self._requested_limits)
         return description
 
     async def _heal_one(self, world: World, target: TargetNode) -> str:
         """Lift this fault's limits from a node and keep those of other faults; return what was done."""
         world.ledger.clear_condition(self._fault_id, target.node)
-        return await _limits(world).limit(target.node, _strictest(_active_limits(world, target)))
+        return await _limit_control(world).limit(target.node, _strictest(_active_limits(world, target)))
 
     async def _check_injected(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
         """Return whether the node's limits are set and its measured CPU time stays within them, and the evidence."""
-        for _attempt in range(LOOKS):  # the first measurement may count CPU time from before the limit
-            measured, evidence = await _measure(world, target.node)
+        for _attempt in range(MAX_CPU_MEASUREMENTS):  # the first measurement may count CPU time from before the limit
+            measured, evidence = await _measure_limits(world, target.node)
             if _is_within_cpu_limit(measured.cpu, limit=self._requested_limits.cpu):
                 return _has_intended_limits(world, target, measured), evidence
         return False, evidence
 
     async def _check_healed(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
         """Return whether only the limits of other faults remain and the node answers, and the evidence."""
-        measured, evidence = await _measure(world, target.node)
+        measured, evidence = await _measure_limits(world, target.node)
         is_lifted = _has_intended_limits(world, target, measured)
         if target.node in self._held_by_other_faults:  # they may keep it from answering
             return is_lifted, evidence
@@ -73,15 +73,15 @@ class Starve(ResourceFault):
         return is_lifted and port_state is PortState.ANSWERS, {**evidence, "port": port_state.value}
 
 
-async def _measure(world: World, node: str) -> tuple[LimitProbe, dict[str, object]]:
+async def _measure_limits(world: World, node: str) -> tuple[LimitProbe, dict[str, object]]:
     """Return a node's limits and CPU use, and the same figures as evidence for the history."""
-    measured = await _limits(world).look(node)
+    measured = await _limit_control(world).look(node)
     return measured, measured.told()
 
 
 def _is_within_cpu_limit(used: float, limit: float | None) -> bool:
     """Return whether a used share of a CPU fits the limit, with a relative and an absolute tolerance."""
-    return limit is None or used <= limit * (1 + CPU_EXCESS_SHARE) + CPU_MARGIN
+    return limit is None or used <= limit * (1 + RELATIVE_CPU_TOLERANCE) + ABSOLUTE_CPU_TOLERANCE
 
 
 def _active_limits(world: World, target: TargetNode) -> list[Share]:
@@ -107,14 +107,14 @@ def _has_intended_limits(world: World, target: TargetNode, measured: LimitProbe)
     return cpu_agrees and memory_agrees
 
 
-def _limits(world: World) -> Limits:
+def _limit_control(world: World) -> Limits:
     """Return the interface that limits the nodes' resources. Raises UnsupportedError if the cluster has none."""
     if world.limits is None:
         raise UnsupportedError("starve: these nodes get all that the machine has")
     return world.limits
 
 
-def _parse_share(text: str, options: Mapping[str, str]) -> Share:
+def _parse_limits(text: str, options: Mapping[str, str]) -> Share:
     """Return the limits for options such as ``cpu=5%,memory=256MB``. `text` is the whole fault, for error messages."""
     if not options:
         options = {"cpu": "10%"}
@@ -143,7 +143,7 @@ def _parse_memory(text: str, memory: str | None) -> int | None:
 
 def _parse_starve(request: Request) -> FaultSpec:
     """Return the spec of a fault such as ``starve:leader,cpu=10%``. Raises CatalogueError."""
-    limits = _parse_share(request.text, request.options)
+    limits = _parse_limits(request.text, request.options)
     return request.spec_on_targets(Starve, share=limits)
 
 

@@ -11,8 +11,8 @@ import unicodedata
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final
 
-SIMILAR: Final = 0.6
-GRAVE_SIMILAR: Final = 0.85  # destory, remvoe; not: stop, move
+MIN_SIMILARITY: Final = 0.6
+MIN_DESTRUCTIVE_SIMILARITY: Final = 0.85  # destory, remvoe; not: stop, move
 
 Synonyms = Mapping[str, Sequence[str]]
 """What others say, and our words for it: the first that is possible is meant."""
@@ -82,10 +82,10 @@ def similar(word: str, known: Iterable[str], grave: Collection[str] = ()) -> str
     """
     by_lower_case = {name.lower(): name for name in sorted(known, reverse=True)}
     normalized = _normalized(word)
-    for candidate in difflib.get_close_matches(normalized, by_lower_case, n=4, cutoff=SIMILAR):
+    for candidate in difflib.get_close_matches(normalized, by_lower_case, n=4, cutoff=MIN_SIMILARITY):
         known_word = by_lower_case[candidate]
         similarity = difflib.SequenceMatcher(None, candidate, normalized).ratio()
-        if known_word not in grave or similarity >= GRAVE_SIMILAR:
+        if known_word not in grave or similarity >= MIN_DESTRUCTIVE_SIMILARITY:
             return known_word
     return None
 

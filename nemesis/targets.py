@@ -105,10 +105,14 @@ TARGETS = (
 ROLE_WORDS = {target.word: target.role for target in TARGETS if target.role is not None and target.share is None}
 """Singular: one of them, at random. With an s: all of them."""
 
-SHARE_WORDS = {target.word: target.share for target in TARGETS if target.share is not None and target.role is None}
+BROKER_COUNT_BY_KEYWORD = {
+    target.word: target.share for target in TARGETS if target.share is not None and target.role is None
+}
 """Shares of the brokers, including dead ones."""
 
-LED_WORDS = {target.word: target.share for target in TARGETS if target.share is not None and target.role is not None}
+LEADER_SIDE_SIZE_BY_KEYWORD = {
+    target.word: target.share for target in TARGETS if target.share is not None and target.role is not None
+}
 """Shares of one group, its leader among them."""
 
 MOMENT_WORDS = tuple(moment.value for moment in Moment)
@@ -146,6 +150,7 @@ class UnknownTargetError(TargetError):
     """`word` is neither the name of a node nor a word for targets."""
 
     def __init__(self, word: str) -> None:
+        """Report a fault's target (`word`) that is neither a node's name nor a keyword such as "leader"."""
         super().__init__(f"{word} is neither a node nor one of {', '.join(WORDS)}")
         self.word = word
 
@@ -154,7 +159,8 @@ class VacantTargetError(TargetError):
     """`word` is a word for targets, but none of the nodes in `reports` has that role."""
 
     def __init__(self, word: str, reports: Sequence[RoleReport]) -> None:
-        super().__init__(f"nobody is {word} now: {_describe(reports)}")
+        """Report that no node matches a target (`word`) such as "leader" now, and list the nodes' current roles."""
+        super().__init__(f"nobody is {word} now: {_describe_roles(reports)}")
         self.word = word
 
 
@@ -167,7 +173,7 @@ def needs_leader(word: str) -> bool:
 def _includes_leader(keyword: str) -> bool:
     """Return True for "leader" and "master", their plurals, "leader-minority" and "leader-majority"."""
     singular = keyword.removesuffix("s")
-    return ROLE_WORDS.get(singular) is Role.MASTER or keyword in LED_WORDS
+    return ROLE_WORDS.get(singular) is Role.MASTER or keyword in LEADER_SIDE_SIZE_BY_KEYWORD
 
 
 def has_leader(word: str, roles: Mapping[str, RoleReport]) -> bool:
@@ -176,12 +182,12 @@ def has_leader(word: str, roles: Mapping[str, RoleReport]) -> bool:
     If the target names no group, all replica groups need one.
     """
     reports = list(roles.values())
-    groups_with_leader = _scopes_with_leader(reports)
-    required_groups = _named_scopes(word) or _replication_groups(reports)
+    groups_with_leader = _prefixes_with_leader(reports)
+    required_groups = _target_prefixes(word) or _replication_groups(reports)
     return bool(groups_with_leader) and required_groups <= groups_with_leader
 
 
-def _scopes_with_leader(reports: list[RoleReport]) -> set[str]:
+def _prefixes_with_leader(reports: list[RoleReport]) -> set[str]:
     """Return each prefix X for which the target ``X/leader`` has a living node.
 
     A prefix is a replica group, such as "broker-a", or a kind of node, such as "controller".
@@ -191,7 +197,7 @@ def _scopes_with_leader(reports: list[RoleReport]) -> set[str]:
     return {leader.group for leader in leaders} | {leader.kind for leader in leaders}
 
 
-def _named_scopes(selector: str) -> set[str]:
+def _target_prefixes(selector: str) -> set[str]:
     """Return what stands before the slashes: ``broker-a/leader+client`` gives {"broker-a"}."""
     return {part.strip().rpartition("/")[0] for part in selector.split("+")} - {""}
 
@@ -255,8 +261,8 @@ def _resolve_part(part: str, roles: Mapping[str, RoleReport], rng: random.Random
     all_nodes = list(roles.values())
     selector = _redirect_embedded_role(part, all_nodes)  # "controller" may become "namesrv"
     scope, slash, keyword = selector.rpartition("/")
-    candidates = _candidates_in_scope(scope, keyword, all_nodes) if slash else all_nodes
-    selected = _by_word(keyword, candidates, rng)
+    candidates = _candidates_for_prefix(scope, keyword, all_nodes) if slash else all_nodes
+    selected = _select_by_keyword(keyword, candidates, rng)
     if not selected:
         raise VacantTargetError(selector, candidates)
     return [report.node for report in selected]
@@ -292,20 +298,20 @@ def _runs_only_inside_brokers(role_name: str, reports: Sequence[RoleReport]) -> 
     return role_name in embedded_roles - standalone_roles
 
 
-def _candidates_in_scope(scope: str, keyword: str, reports: Sequence[RoleReport]) -> list[RoleReport]:
-    """Return the nodes that the prefix (`scope`) of a target such as ``broker-a/leader`` stands for.
+def _candidates_for_prefix(prefix: str, keyword: str, reports: Sequence[RoleReport]) -> list[RoleReport]:
+    """Return the nodes that the `prefix` of a target such as ``broker-a/leader`` stands for.
 
     The first reading that matches wins: a non-broker role, any other role (`kind`) or a data centre (`site`), or a
     replica group. `keyword` is the part after the slash. Raises TargetError if nothing matches.
     """
     candidates = (
-        _relabelled_as_brokers(scope, keyword, reports)  # controller/majority
-        or [report for report in reports if scope in (report.kind, report.site)]  # broker/one, site-b/one
-        or [replica for replica in in_each_group(reports) if replica.group == scope]  # broker-a/leader
+        _relabelled_as_brokers(prefix, keyword, reports)  # controller/majority
+        or [report for report in reports if prefix in (report.kind, report.site)]  # broker/one, site-b/one
+        or [replica for replica in in_each_group(reports) if replica.group == prefix]  # broker-a/leader
     )
     if not candidates:
-        noun = "site" if is_data_centre(scope) else "broker group"
-        raise TargetError(f"no {noun} is called {scope}")
+        noun = "site" if is_data_centre(prefix) else "broker group"
+        raise TargetError(f"no {noun} is called {prefix}")
     return candidates
 
 
@@ -332,14 +338,14 @@ def _non_broker_nodes_of_kind(kind: str, reports: Sequence[RoleReport], *, inclu
     return standalone + [report for report in _second_roles_of_brokers(reports) if report.group == kind]
 
 
-def _by_word(word: str, reports: Sequence[RoleReport], rng: random.Random) -> Sequence[RoleReport]:
+def _select_by_keyword(word: str, reports: Sequence[RoleReport], rng: random.Random) -> Sequence[RoleReport]:
     """Return the nodes that one target word, such as ``majority`` or ``followers``, selects. Raises TargetError."""
     brokers = _brokers(reports)
     if is_data_centre(word):
         return [report for report in reports if report.site == word]
-    if word in SHARE_WORDS:  # one, minority, majority, all
+    if word in BROKER_COUNT_BY_KEYWORD:  # one, minority, majority, all
         return _draw_brokers(word, brokers, rng)
-    if word in LED_WORDS:  # leader-minority, leader-majority
+    if word in LEADER_SIDE_SIZE_BY_KEYWORD:  # leader-minority, leader-majority
         return _draw_leader_with_followers(word, in_each_group(brokers), rng)
     if word == LONGEST_LOG:
         return _with_longest_log(brokers)
@@ -347,10 +353,10 @@ def _by_word(word: str, reports: Sequence[RoleReport], rng: random.Random) -> Se
         return _busiest_consumer(reports)
     if word == RESTARTED:
         return _last_restarted(brokers)
-    if members := _by_declared_role(word, reports, rng):  # a system's own role, such as "controller"
+    if members := _select_by_declared_role(word, reports, rng):  # a system's own role, such as "controller"
         return members
     if word == NON_LEADER:
-        return _non_leader(brokers, rng)
+        return _draw_non_leader(brokers, rng)
     if word == CLUSTER:
         return [report for report in reports if report.role is not Role.CLIENT]
     candidates = _candidates_for_role_word(word, reports)  # a built-in role, such as "leader" or "clients"
@@ -381,7 +387,7 @@ def _last_restarted(brokers: Sequence[RoleReport]) -> list[RoleReport]:
     return restarted[-1:]
 
 
-def _by_declared_role(word: str, reports: Sequence[RoleReport], rng: random.Random) -> list[RoleReport]:
+def _select_by_declared_role(word: str, reports: Sequence[RoleReport], rng: random.Random) -> list[RoleReport]:
     """Resolve a role that the system declares: all ``controllers``, or one ``controller``, preferably a living one."""
     members = [report for report in reports if _names_declared_role(word, report)]
     if not members:
@@ -450,7 +456,7 @@ def _with_longest_log(brokers: Sequence[RoleReport]) -> Sequence[RoleReport]:
     return longest_first[:1]
 
 
-def _non_leader(brokers: Sequence[RoleReport], rng: random.Random) -> Sequence[RoleReport]:
+def _draw_non_leader(brokers: Sequence[RoleReport], rng: random.Random) -> Sequence[RoleReport]:
     """Return a list with one random living broker for the target "non-leader"; empty if there is no candidate.
 
     The consumer group's coordinator is preferred, since a fault on it also affects the consumers.
@@ -516,12 +522,12 @@ def _has_newest_epoch(report: RoleReport, masters: Sequence[RoleReport]) -> bool
 
 def _draw_leader_with_followers(word: str, brokers: Sequence[RoleReport], rng: random.Random) -> Sequence[RoleReport]:
     """Draw one leader and enough of its followers for ``leader-minority`` or ``leader-majority``."""
-    leaders = _by_word("leader", brokers, rng)
+    leaders = _select_by_keyword("leader", brokers, rng)
     if not leaders:
         return []
     followers = [report for report in brokers if report.group == leaders[0].group and report.node != leaders[0].node]
     group_size = len(followers) + 1
-    count = LED_WORDS[word](group_size)  # the size of that minority or majority
+    count = LEADER_SIDE_SIZE_BY_KEYWORD[word](group_size)  # the size of that minority or majority
     if count == 0:
         raise TargetError(f"{group_size} brokers have no minority")
     return [leaders[0], *rng.sample(followers, count - 1)]
@@ -529,7 +535,7 @@ def _draw_leader_with_followers(word: str, brokers: Sequence[RoleReport], rng: r
 
 def _draw_brokers(word: str, brokers: Sequence[RoleReport], rng: random.Random) -> Sequence[RoleReport]:
     """Draw as many brokers as ``one``, ``minority``, ``majority`` or ``all`` means."""
-    count = SHARE_WORDS[word](len(brokers))  # for example, "majority" of 5 is 3
+    count = BROKER_COUNT_BY_KEYWORD[word](len(brokers))  # for example, "majority" of 5 is 3
     if not brokers:
         return []
     if count == 0:
@@ -537,6 +543,7 @@ def _draw_brokers(word: str, brokers: Sequence[RoleReport], rng: random.Random) 
     return rng.sample(brokers, count)
 
 
-def _describe(reports: Sequence[RoleReport]) -> str:
+def _describe_roles(reports: Sequence[RoleReport]) -> str:
+    """Return the nodes' roles for an error message, such as "a is master (dead), b is slave"."""
     descriptions = [f"{report.node} is {report.role.value}{'' if report.alive else ' (dead)'}" for report in reports]
     return ", ".join(descriptions) or "there are no nodes"

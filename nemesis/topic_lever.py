@@ -29,7 +29,7 @@ class TopicChange(StrEnum):
 
     @property
     def step(self) -> str:
-        """The step that makes this change, as plans write it."""
+        """The text that requests this topic change in a test plan, such as ``alter:replicas``."""
         return f"{ALTER}:{self.value}"
 
 
@@ -51,7 +51,7 @@ class TopicAdmin(Protocol):
     """Held during a whole step, so that no later change hides this one before it is read back."""
 
     async def brokers(self) -> Sequence[str]:
-        """Return the brokers that may have the load's topic; none while a group has no leader that answers."""
+        """Return the brokers that may host the test topic; empty while a replica group has no reachable leader."""
         ...
 
     async def requests(self, change: TopicChange) -> Sequence[TopicRequest]:

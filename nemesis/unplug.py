@@ -30,7 +30,7 @@ class Unplug:
         self._target_selector = word
         self._delay_after_election_s = after_s  # for a target such as "elected"
         self._fault_id = ""
-        self._unplugged: dict[str, int] = {}  # host to the number of its unplugged interface
+        self._unplugged_by_host: dict[str, int] = {}  # host to the number of its unplugged interface
 
     async def inject(self, world: World, fault_id: str) -> Done:
         """Unplug the active network interface of each target's host, and return what was done and when.
@@ -64,7 +64,7 @@ class Unplug:
     async def _check_spare_interfaces(self, world: World, hosts: tuple[str, ...]) -> None:
         """Raise FaultError if one of the hosts has no second working network interface."""
         for host in hosts:
-            if not await self._has_spare(world, host):
+            if not await self._has_spare_interface(world, host):
                 raise FaultError(f"{host} has only one network interface and would be cut off: use blackhole:{host}")
 
     def _reserve_active_interfaces(self, world: World, hosts: tuple[str, ...]) -> dict[str, int]:
@@ -77,12 +77,12 @@ class Unplug:
         if busy_hosts:
             raise FaultError(f"another fault has just unplugged a network interface of {' and '.join(busy_hosts)}")
         for host in hosts:
-            self._unplugged[host] = _cables(world).plugged(host).index(True)  # the first one with a carrier
+            self._unplugged_by_host[host] = _cables(world).plugged(host).index(True)  # the first one with a carrier
             world.ledger.set_condition(self._fault_id, host, UnpluggedInterface())
-        return self._unplugged
+        return self._unplugged_by_host
 
     @staticmethod
-    async def _has_spare(world: World, host: str) -> bool:
+    async def _has_spare_interface(world: World, host: str) -> bool:
         """Return whether a host has at least two connected network interfaces.
 
         This polls, since the kernel takes up to a second to report a new link signal (carrier).
@@ -96,34 +96,40 @@ class Unplug:
         return interface_count > 1 and await poll(world, has_two_carriers, world.patience.matrix_s)
 
     async def prove_injected(self, world: World) -> Proof:
-        """The hosts see no carrier on the interface, and all hosts reach each other as before."""
-        return await self._prove(world, plugged=False)
+        """Verify that the unplugged interfaces have no link signal, and that the hosts reach each other as before."""
+        return await self._prove_carriers(world, plugged=False)
 
     async def heal(self, world: World) -> Done:
         """Plug the unplugged network interfaces in again, and return what was done and when."""
         async with world.ledger.network_lock:
-            descriptions = [await _cables(world).plug(host, interface) for host, interface in self._unplugged.items()]
-            for host in self._unplugged:
+            descriptions = [
+                await _cables(world).plug(host, interface) for host, interface in self._unplugged_by_host.items()
+            ]
+            for host in self._unplugged_by_host:
                 world.ledger.clear_condition(self._fault_id, host)
             done_ns = world.now_ns()
         return Done((), "; ".join(descriptions), done_ns)
 
     async def prove_healed(self, world: World) -> Proof:
-        """The hosts see a carrier on the interface again."""
-        return await self._prove(world, plugged=True)
+        """Verify that the interfaces have a link signal again, and that the hosts reach each other as before."""
+        return await self._prove_carriers(world, plugged=True)
 
-    async def _prove(self, world: World, *, plugged: bool) -> Proof:
-        """Return the proof that the interfaces of this fault have a carrier (if `plugged`) or none, and that the hosts
-        still reach each other as intended."""
+    async def _prove_carriers(self, world: World, *, plugged: bool) -> Proof:
+        """Verify that this fault's network interfaces have a link signal (carrier) if `plugged`, and otherwise none.
+
+        Then probe all pairs of hosts: a host has a second interface, so unplugging one must disconnect nothing.
+        """
         cables = _cables(world)
 
         async def carriers_are_as_expected() -> bool:
-            return all(cables.plugged(host)[interface] is plugged for host, interface in self._unplugged.items())
+            return all(
+                cables.plugged(host)[interface] is plugged for host, interface in self._unplugged_by_host.items()
+            )
 
         is_confirmed = await poll(world, carriers_are_as_expected, world.patience.matrix_s)
         evidence = {
             host: ["works" if has_carrier else "dead" for has_carrier in cables.plugged(host)]
-            for host in self._unplugged
+            for host in self._unplugged_by_host
         }
         if not is_confirmed:
             return Proof.of(False, lines=evidence)
@@ -132,12 +138,14 @@ class Unplug:
 
 
 def _cables(world: World) -> NetworkInterfaces:
+    """Return the control of the hosts' network interfaces. Raises UnsupportedError if the cluster has none."""
     if world.cables is None:
         raise UnsupportedError("unplug: these hosts have no network interface that could be unplugged")
     return world.cables
 
 
 def _parse_unplug(request: Request) -> FaultSpec:
+    """Parse a fault such as ``unplug:leader``, which disconnects one of a host's two network interfaces."""
     return request.spec_on_targets(Unplug)
 
 

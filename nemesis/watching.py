@@ -28,8 +28,7 @@ class Elections(Protocol):
     """What nodes write about elections, as they write it: faults wait for it."""
 
     async def next(self, moment: Moment, group: str) -> Election:
-        """Wait without a timeout until a node of the group ("": any) next wins an election or votes, as `moment`
-        says."""
+        """Wait without a timeout for the next election win or vote (`moment`) in a replica group; "" means any."""
         ...
 
 

@@ -133,7 +133,7 @@ class Processes(Protocol):
         ...
 
     def pid(self, node: str) -> int | None:
-        """Process id of the current or, if it is dead, of the last incarnation; None if never started."""
+        """Return the id of the node's latest process, even if that has exited; None if it was never started."""
         ...
 
     def incarnation(self, node: str) -> int:
@@ -141,7 +141,7 @@ class Processes(Protocol):
         ...
 
     async def kill(self, node: str, fault_id: str) -> str:
-        """SIGKILL the node with all its children; return what was done. The exit counts as expected by this fault."""
+        """SIGKILL the node and its children, and attribute the exit to the fault `fault_id`. Return a description."""
         ...
 
     async def start(self, node: str) -> str:
@@ -161,7 +161,7 @@ class Processes(Protocol):
         ...
 
     async def gone(self, pid: int) -> bool:
-        """Whether no living process with this id exists that the supervisor started (a zombie counts as gone)."""
+        """Return whether the node process with this id has exited. A zombie counts as exited."""
         ...
 
     async def stopped(self, node: str) -> bool:
@@ -188,7 +188,7 @@ class GracefulTermination(Protocol):
         ...
 
     def ending(self, node: str) -> str:
-        """What ended the node's last incarnation: the name of a signal, or its exit code in words; "" if it runs."""
+        """Return how the node's last process ended, such as "SIGKILL" or its exit code in words; "" if it runs."""
         ...
 
 
@@ -262,7 +262,7 @@ class Roles(Protocol):
     """The roles of the nodes, as they report them themselves."""
 
     async def roles(self) -> Mapping[str, RoleReport]:
-        """Node (or client host) name to its report; nodes that do not answer are in it with ``alive`` false."""
+        """Return the role report of each node and client host, by name. A silent node has `alive` set to False."""
         ...
 
     async def promote(self, node: str) -> str:
@@ -312,12 +312,11 @@ class Members(Protocol):
     """Groups that elect their leader by majority: who belongs to them, and who leads. Levers raise LeverError."""
 
     async def configurations(self, group: str) -> Mapping[str, Configuration]:
-        """Return by node the voters and learners that it reports for its group. Silent and removed nodes are left
-        out."""
+        """Return each node's view of the group's voters and learners. Silent and removed nodes are left out."""
         ...
 
     async def spare(self, group: str) -> str | None:
-        """A node that is kept ready for this group and has never been part of it; None if there is none left."""
+        """Return an unused spare node that can be added to this replica group; None if none is left."""
         ...
 
     async def join(self, node: str) -> str:
