@@ -62,7 +62,8 @@ class Routes(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     @property
     def first_topics(self) -> tuple[str, ...]:
-        """The name of the first topic, or those of the queues that stand for it. A step may change their filters."""
+        """The topics whose filters a plan may change: the queues behind the exchange (`bound`), or else only the first
+        topic."""
         return self.bound or (self.topics[0].name,)
 
     @property
@@ -86,7 +87,8 @@ class Routes(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         return next((one for one in self.of_group(group) if one.topic in sources), None)
 
     def filters_of_members(self, group: str) -> dict[int, tuple[str, ...]]:
-        """Return by thread the filters with which the members of a group begin to read the first topic."""
+        """Return {client thread: labels in its initial filter for the first topic} for a consumer group. Spare members
+        are left out, since they do not join at the start."""
         filters = {}
         for member in self.members:
             if member.is_spare:

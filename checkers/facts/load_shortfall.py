@@ -14,25 +14,25 @@ from checkers.facts.node_samples import all_samples
 from checkers.history.calls import calls_of_load
 from checkers.history.columns import INFO, INVOKE, OK, History, Int, Mask
 
-MIN_SHARE: Final = 0.9
+MIN_ACHIEVED_SHARE: Final = 0.9
 """Share of the requested rate that counts as reached."""
 
-MIN_CALM_S: Final = 3
-"""Seconds of load before the first fault that a statement needs."""
+MIN_MEASUREMENT_S: Final = 3
+"""Seconds of load before the first fault that are needed to measure the rate."""
 
-SILENT_SHARE: Final = 0.02
-"""So many sends that wait for their timeout can hold the clients back."""
+MAX_TIMED_OUT_SHARE: Final = 0.02
+"""If a larger share of the sends times out, waiting for them can hold the clients back."""
 
-QUICK_TIMEOUT_SHARE: Final = 0.1
-FEW_ANSWERS: Final = 10
-"""Answers are slow if there are at least FEW_ANSWERS, and their median is above QUICK_TIMEOUT_SHARE of the timeout."""
+SLOW_SHARE_OF_TIMEOUT: Final = 0.1
+MIN_LATENCY_SAMPLES: Final = 10
+"""Answers are slow if there are at least this many, and their median reaches SLOW_SHARE_OF_TIMEOUT of the timeout."""
 
 SECOND: Final = 1_000_000_000
 
-PAUSED_MAX: Final = 1000
-"""So many turns count for one pause of a client at most, which bounds the memory."""
+MAX_SKIPPED_CALLS: Final = 1000
+"""The most skipped calls that are counted for one pause of a client. This bounds the memory."""
 
-BUSY: Final = 0.7
+SATURATED_CPU_SHARE: Final = 0.7
 """A Python process that runs or waits for a CPU for this share of the time delays its operations."""
 
 
@@ -60,7 +60,7 @@ class Shortfall:
 
     @property
     def sentences(self) -> str:
-        """What a verdict says about it."""
+        """The overload warning in a verdict: the requested and the achieved rate, and the bottleneck if it is known."""
         cause = f" {self.bottleneck.value}" if self.bottleneck else ""
         return f"Overloaded: {self}.{cause} Latencies and recovery times include that overload."
 
@@ -82,12 +82,12 @@ def shortfall_of(facts: Facts, until: int | None = None) -> Shortfall | None:
     managed, measured_until = _achieved_rate_and_end(facts, until)
     if (
         managed is None
-        or managed >= MIN_SHARE * meta.rate
+        or managed >= MIN_ACHIEVED_SHARE * meta.rate
         or _has_other_cause_than_overload(facts, meta.rate, measured_until)
     ):
         return None
     # CPU samples reach beyond the span that they cover, so a second is left out at both ends.
-    bottleneck = _bottleneck(facts, begin=facts.idle.first_load + SECOND, end=measured_until - SECOND)
+    bottleneck = _find_bottleneck(facts, begin=facts.idle.first_load + SECOND, end=measured_until - SECOND)
     return Shortfall(meta.rate, managed, bottleneck, unit=_rate_unit(facts.history))
 
 
@@ -123,7 +123,7 @@ def _rate_in_whole_seconds(times: Int, begin: int, end: int) -> float | None:
     """Return the operations a second, given their `times`, in the whole seconds from `begin` to `end`; None if those
     are too few for a measurement."""
     seconds = (end - begin) // SECOND
-    if seconds < MIN_CALM_S:
+    if seconds < MIN_MEASUREMENT_S:
         return None
     return float(np.count_nonzero((times >= begin) & (times < begin + seconds * SECOND)) / seconds)
 
@@ -141,7 +141,7 @@ def _are_calls_on_time(history: History, rate: float, until: int) -> bool:
     interval_ns = (history.meta.threads or 1) * SECOND / rate  # between two calls of one client
     delays = _start_delays_ns(history, until)
     on_time_count = sum(delay < interval_ns for delay in delays)
-    return bool(delays) and on_time_count >= MIN_SHARE * len(delays)
+    return bool(delays) and on_time_count >= MIN_ACHIEVED_SHARE * len(delays)
 
 
 def _start_delays_ns(history: History, until: int) -> list[int]:
@@ -175,35 +175,33 @@ def _call_start_times(history: History) -> Int:
     """Return the start times of the client calls, from which the rate is measured.
 
     `call.paused` counts the scheduled calls that the client skipped on purpose. They must not lower the rate, so a call
-    with paused=2 is listed three times. `PAUSED_MAX` bounds the memory.
+    with paused=2 is listed three times. `MAX_SKIPPED_CALLS` bounds the memory.
     """
     calls = calls_of_load(history)
-    repeats = np.array([1 + min(call.paused or 0, PAUSED_MAX) for call in calls], dtype=np.int64)
+    repeats = np.array([1 + min(call.paused or 0, MAX_SKIPPED_CALLS) for call in calls], dtype=np.int64)
     times: Int = np.repeat(np.array([call.time for call in calls], dtype=np.int64), repeats)
     return times
 
 
-def _bottleneck(facts: Facts, begin: int, end: int) -> Bottleneck | None:
+def _find_bottleneck(facts: Facts, begin: int, end: int) -> Bottleneck | None:
     """Return what limited the load from `begin` to `end`, judging by the CPU time of the clients' processes and of the
     nodes; None if no client was sampled."""
     cpu = _cpu_use(facts.history, begin, end)
     if not cpu.cpus_wanted_by_client:
         return None
-    if max(cpu.cpus_wanted_by_client) >= BUSY:
+    if max(cpu.cpus_wanted_by_client) >= SATURATED_CPU_SHARE:
         return _main_cpu_user(cpu)
     # No client was short of CPU time, so they mostly waited for answers.
     return Bottleneck.SERVER_LATENCY if facts.history.meta.traits.sends_messages else Bottleneck.CALL_LATENCY
 
 
 def _main_cpu_user(cpu: _CpuUse) -> Bottleneck:
-    """Return who is to blame for a CPU shortage: the clients, the servers, or other programs on the machine.
-
-    `BUSY` is the share of one CPU at which a single client process is saturated.
-    """
-    if max(cpu.client_cpus, cpu.server_cpus) < BUSY:  # both sides used little, so other programs took the CPUs
+    """Return who is to blame for a CPU shortage: the clients, the servers, or other programs on the machine."""
+    # Both sides used little, so other programs took the CPUs.
+    if max(cpu.client_cpus, cpu.server_cpus) < SATURATED_CPU_SHARE:
         return Bottleneck.MACHINE
     client_count = len(cpu.cpus_wanted_by_client)
-    are_clients_at_limit = cpu.client_cpus >= BUSY * client_count
+    are_clients_at_limit = cpu.client_cpus >= SATURATED_CPU_SHARE * client_count
     return Bottleneck.CLIENTS if are_clients_at_limit or cpu.client_cpus >= cpu.server_cpus else Bottleneck.SERVER_CPU
 
 
@@ -241,7 +239,7 @@ def _were_clients_blocked_by_timeouts(facts: Facts, until: int) -> bool:
     has_ended = sends.returned >= 0  # by an answer or by a timeout
     is_counted = has_ended & (facts.history.events.time[sends.invoked] < until)
     timeout_count = np.count_nonzero(is_counted & (sends.type == INFO))  # INFO: the outcome is unknown
-    has_many_timeouts = bool(timeout_count > SILENT_SHARE * np.count_nonzero(is_counted))
+    has_many_timeouts = bool(timeout_count > MAX_TIMED_OUT_SHARE * np.count_nonzero(is_counted))
     return has_many_timeouts and not _were_answers_slow(facts.history, is_counted, until)
 
 
@@ -250,6 +248,6 @@ def _were_answers_slow(history: History, is_counted: Mask, until: int) -> bool:
     sent_at = history.events.time[history.sends.invoked]
     answered_at = history.events.time[history.sends.returned]
     latencies = (answered_at - sent_at)[is_counted & (history.sends.type == OK) & (answered_at < until)]
-    if len(latencies) < FEW_ANSWERS:
+    if len(latencies) < MIN_LATENCY_SAMPLES:
         return False  # too few to tell
-    return bool(np.median(latencies) >= QUICK_TIMEOUT_SHARE * history.meta.operation_timeout_ns)
+    return bool(np.median(latencies) >= SLOW_SHARE_OF_TIMEOUT * history.meta.operation_timeout_ns)

@@ -37,30 +37,33 @@ class Cause:
 def loss_causes(facts: Facts, rows: Int) -> list[Cause]:
     """Return for each lost send in `rows` the fault to blame, if any.
 
-    That is the fault that ended the leader's term in which the send was acknowledged. If the terms do not show it, it
-    is the first fault of the send's group that was not yet over at the acknowledgement, or had healed just before.
+    A new leader may overwrite what the old one acknowledged, so the fault that ended the send's term is blamed. If that
+    is unknown, a fault is chosen by the time of the acknowledgement.
     """
     if not len(rows):
         return []
     if facts not in _TERM_STARTS_CACHE:
         _TERM_STARTS_CACHE[facts] = _term_starts(facts)
     causes = []
-    suspects_by_group: dict[str, _Suspects] = {}
+    suspects_by_group: dict[str, _SuspectedFaults] = {}
     for row in rows.tolist():
         group = facts.group_of(int(facts.send_queue[row]))
         if group not in suspects_by_group:
-            suspects_by_group[group] = _Suspects(facts, group, _TERM_STARTS_CACHE[facts].get(group, []))
+            suspects_by_group[group] = _SuspectedFaults(facts, group, _TERM_STARTS_CACHE[facts].get(group, []))
         suspects = suspects_by_group[group]
         causes.append(suspects.cause_by_term(row) or suspects.cause_by_time(row))
     return causes
 
 
-class _Suspects:
+class _SuspectedFaults:
     """The faults that may have caused the losses of one group. Commands are left to the explanation of a loss."""
 
     def __init__(self, facts: Facts, group: str, term_starts: Sequence[_TermStart]) -> None:
-        """Collect the faults that may have lost a broker group's messages: those that targeted its nodes (direct), or
-        without any, those that may affect it in another way, such as through a name server."""
+        """Collect the faults that may have lost a broker group's messages.
+
+        Faults that targeted its nodes (direct) are preferred. Without any, indirect ones count, such as a name
+        server's.
+        """
         self._facts = facts
         self._group = group
         self._term_starts = term_starts
@@ -125,7 +128,7 @@ def _term_starts(facts: Facts) -> dict[str, list[_TermStart]]:
     # `claims` collects the evidence of who led (acknowledgements, statuses, logs); `timeline` groups it into terms.
     terms_by_group = timeline(evidence=claims(facts, acknowledgements(facts)))
     starts = {group: _starts_of_writing_terms(terms) for group, terms in terms_by_group.items()}
-    for group, first_acks in _first_acks(facts).items():
+    for group, first_acks in _first_ack_of_each_term(facts).items():
         if group not in starts:  # no leader is known, so each term begins with its first acknowledgement
             starts[group] = [_TermStart(group, term, earliest=time, latest=time) for term, time in first_acks]
     return starts
@@ -147,7 +150,7 @@ def _term_start(term: Term) -> _TermStart:
     return _TermStart(term.group, term.number, earliest=earliest, latest=min(certainly_led_at, default=earliest))
 
 
-def _first_acks(facts: Facts) -> dict[str, list[tuple[int, int]]]:
+def _first_ack_of_each_term(facts: Facts) -> dict[str, list[tuple[int, int]]]:
     """Return by broker group the sorted pairs (leader's term, time of the first acknowledgement in that term)."""
     sends = facts.history.sends
     time = facts.history.events.time
@@ -175,7 +178,7 @@ def _cause_by_next_term(faults: Sequence[Window], term_starts: Sequence[_TermSta
     successor = next((later for later in term_starts if later.term > term), None)
     if successor is None or successor.earliest < 0:  # no later term, or none with a known time
         return None
-    fault = _last_fault_at(faults, begin=successor.earliest, end=successor.latest)
+    fault = _last_fault_during_or_before(faults, begin=successor.earliest, end=successor.latest)
     return (
         None
         if fault is None
@@ -183,7 +186,7 @@ def _cause_by_next_term(faults: Sequence[Window], term_starts: Sequence[_TermSta
     )
 
 
-def _last_fault_at(faults: Sequence[Window], begin: int, end: int) -> Window | None:
+def _last_fault_during_or_before(faults: Sequence[Window], begin: int, end: int) -> Window | None:
     """Return the last injected fault that overlaps a span, or else the last one before it."""
     begun = [fault for fault in faults if fault.inject_begin <= end]
     overlapping = [fault for fault in begun if fault.heal_end >= begin]

@@ -19,8 +19,10 @@ def lost_names(evidence: Mapping[str, object]) -> dict[str, tuple[str, ...]]:
 
 
 def _lists_posix_losses(report: object) -> bool:
-    """Tell whether a node's report of a simulated power cut lists the affected files, and the damage is of a kind that
-    POSIX allows but ext4 and XFS are not expected to show. The key "arises" says where such damage can occur."""
+    """Tell whether a node's report of a simulated power cut lists files with POSIX-only damage.
+
+    "arises": "posix" marks damage that POSIX allows, but that ext4 and XFS are not expected to show.
+    """
     return isinstance(report, Mapping) and isinstance(report.get("files"), Mapping) and report.get("arises") == "posix"
 
 

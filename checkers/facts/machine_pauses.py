@@ -19,7 +19,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.serving_conditions import Span
 from checkers.history.columns import Int
 
-MIN_PAUSE_NS: Final = 500_000_000
+MIN_MACHINE_PAUSE_NS: Final = 500_000_000
 """Shorter pauses are common on a busy machine, and followers tolerate them."""
 
 MIN_POLLS: Final = 5
@@ -36,8 +36,8 @@ class PollSchedule:
     pause: int
 
     def missed(self, span: Span) -> bool:
-        """Tell whether the lab failed to poll the node during a span: the first poll after the span's beginning became
-        overdue inside the span, and was sent only after its end."""
+        """Tell whether the lab missed a poll of this node: the poll became overdue during `span`, and was not sent
+        until the span was over."""
         begin, end = span
         next_poll = int(np.searchsorted(self.asked_at, begin, side="right"))  # an index into the request times
         if not 0 < next_poll < len(self.asked_at):  # polling had not begun, or was over
@@ -48,20 +48,20 @@ class PollSchedule:
         """Return the time from which poll number `poll` counts as late. It is due one polling interval (`pause`) after
         the previous poll ended."""
         previous_ended_at = int(self.over[poll - 1])
-        tolerance = MIN_PAUSE_NS // 2  # half of the shortest machine freeze that is detected
+        tolerance = MIN_MACHINE_PAUSE_NS // 2  # half of the shortest machine freeze that is detected
         return previous_ended_at + self.pause + tolerance
 
 
 def machine_pauses(facts: Facts) -> tuple[Span, ...]:
-    """Return the spans in which the whole machine was paused, in order: nothing was recorded for `MIN_PAUSE_NS`, and
-    the lab missed its own regular polls. A simulated run has none."""
+    """Return the sorted spans in which the whole machine was paused: nothing was recorded for `MIN_MACHINE_PAUSE_NS`,
+    and the lab missed its own regular polls. A simulated run has none."""
     if facts.history.meta.simulated:
         return ()
     name_server_polls = _name_server_schedules(facts)
     broker_polls = _broker_schedules(facts)
     poll_times = [polls.asked_at for polls in (*name_server_polls, *broker_polls)]
     silences = _silences([facts.history.events.time, *poll_times]) if poll_times else []
-    return tuple(span for span in silences if _lab_was_late(name_server_polls, broker_polls, span))
+    return tuple(span for span in silences if _lab_missed_polls(name_server_polls, broker_polls, span))
 
 
 def _name_server_schedules(facts: Facts) -> list[PollSchedule]:
@@ -77,10 +77,10 @@ def _broker_schedules(facts: Facts) -> list[PollSchedule]:
 
 
 def _silences(activity_times: list[Int]) -> list[Span]:
-    """Merge some arrays of times, and return the gaps in them that are longer than `MIN_PAUSE_NS`."""
+    """Merge some arrays of times, and return the gaps in them that are longer than `MIN_MACHINE_PAUSE_NS`."""
     times = np.concatenate(activity_times)
     times.sort(kind="stable")  # takes linear time, since the events are almost sorted
-    gap_starts = np.flatnonzero(np.diff(times) > MIN_PAUSE_NS)
+    gap_starts = np.flatnonzero(np.diff(times) > MIN_MACHINE_PAUSE_NS)
     return [(int(times[index]), int(times[index + 1])) for index in gap_starts]
 
 
@@ -90,8 +90,8 @@ def total_seconds(spans: Iterable[Span]) -> float:
 
 
 def pause_excuse(pauses: Iterable[Span], begin: int, end: int, excess_s: float) -> str:
-    """Return a text that excuses a measured time which exceeds its limit by `excess_s` seconds, because the machine
-    stalled for at least as long meanwhile; empty if it did not."""
+    """Return a remark that pauses of the machine may explain why the time from `begin` to `end` was `excess_s` seconds
+    over its limit. Return "" if the pauses were too short for that."""
     paused_s = total_seconds(clip_spans(pauses, begin, end))
     return (
         f"this machine was paused for {paused_s:.1f} s, which may be the reason"
@@ -130,7 +130,7 @@ def _poll_schedules(answers: Iterable[tuple[str, int, int]]) -> list[PollSchedul
     return schedules
 
 
-def _lab_was_late(server_polls: Sequence[PollSchedule], broker_polls: Sequence[PollSchedule], span: Span) -> bool:
+def _lab_missed_polls(server_polls: Sequence[PollSchedule], broker_polls: Sequence[PollSchedule], span: Span) -> bool:
     """Tell whether the lab missed a due poll of any name server, or of most brokers. A single broker proves nothing,
     since a node that is gone is not polled any more."""
     missed = [polls.missed(span) for polls in broker_polls]

@@ -61,8 +61,8 @@ def _higher_offset_arrived_at(history: History, send_rows: Int, arrivals: _Arriv
 
 
 def receipts(history: History, group: str | None = None) -> tuple[Int, Int]:
-    """Return two parallel arrays with an element for each time that a consumer of a group (None: of any group) got or
-    handled a message: the row number of the message's send, and that of the consumer's read."""
+    """Return every delivery to a consumer group (None: any group) as two parallel arrays: (row of the message's send,
+    row of the consumer's read). Handling a message counts as a delivery too."""
     entries = history.entries  # one for each message that a read returned
     send_by_entry = _send_by_value(history)[entries.value]
     is_wanted = _is_consumer_read(history, group)[entries.read] & (send_by_entry >= 0)
@@ -114,9 +114,8 @@ def skipping_reads(history: History, queue: Int, rows: Int) -> Int:
     A read that returns the offsets 4 and 7 has skipped 5 and 6. The array `queue` has the queue number of every send.
     """
     gaps = _offset_gaps(history)
-    indices_by_offset = np.argsort(
-        history.sends.offset[rows], kind="stable"
-    )  # indices into `rows`, sorted for bisection
+    # Indices into `rows`, sorted for bisection.
+    indices_by_offset = np.argsort(history.sends.offset[rows], kind="stable")
     queues_in_order = queue[rows[indices_by_offset]]
     first_read = np.full(len(rows), -1, dtype=np.int64)
     for queue_number in np.unique(queues_in_order).tolist():
@@ -136,14 +135,16 @@ def _skipping_reads_in_queue(history: History, gaps: _OffsetGaps, queue: int, se
     send_events = history.sends.invoked[send_rows]
     first_read = np.full(len(send_rows), -1, dtype=np.int64)
     # The reads come in recorded order. `skipped` is a slice of `send_rows`.
-    for read, skipped in _skipped_parts(history, gaps, queue, sorted_offsets=history.sends.offset[send_rows]):
+    for read, skipped in _skipped_offset_slices(history, gaps, queue, sorted_offsets=history.sends.offset[send_rows]):
         was_already_sent = send_events[skipped] < history.reads.returned[read]  # compares event indices
         is_first_skip = first_read[skipped] < 0
         first_read[skipped] = np.where(was_already_sent & is_first_skip, read, first_read[skipped])
     return first_read
 
 
-def _skipped_parts(history: History, gaps: _OffsetGaps, queue: int, sorted_offsets: Int) -> Iterator[tuple[int, slice]]:
+def _skipped_offset_slices(
+    history: History, gaps: _OffsetGaps, queue: int, sorted_offsets: Int
+) -> Iterator[tuple[int, slice]]:
     """For each gap in a read of this queue that contains some of `sorted_offsets`, yield the row of the read and the
     slice of those offsets. A read that went from 4 to 7 has skipped the slice 1:3 of [2, 5, 6, 9]."""
     starts = np.searchsorted(sorted_offsets, gaps.offset_before, side="right")
@@ -162,8 +163,8 @@ class _OffsetGaps(NamedTuple):
 
 
 def _offset_gaps(history: History) -> _OffsetGaps:
-    """Return where reads skipped offsets although they must not: a read returned 4 and then 7, or asked for 5 and got
-    7."""
+    """Return the gaps in reads that must deliver consecutive offsets. A read has a gap if it returned 4 and then 7, or
+    asked for 5 and got 7."""
     entries = history.entries  # one for each message that a read returned
     entry_rows = np.flatnonzero(_must_be_gapless(history)[entries.read])  # `read`: the row of an entry's read
     expected = _expected_offsets(history, entry_rows)  # -1: unknown

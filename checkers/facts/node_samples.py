@@ -56,7 +56,8 @@ class NodeSamples:
 
 
 def all_samples(history: History) -> tuple[list[NodeSamples], int]:
-    """Return the samples of all incarnations in the order of the history, and how many events could not be read."""
+    """Return (resource usage samples of each process, number of unreadable events). Each start of a node (incarnation)
+    counts as a separate process."""
     incarnations = []
     unreadable = 0
     for event in history.lab(EVENT):
@@ -78,9 +79,8 @@ def client_hosts(history: History, processes: Int) -> Int:
     host_by_thread = np.full(thread_count, -1, dtype=np.int64)
     for host_samples in history.lab(EVENT):
         host_by_thread[_client_threads(host_samples.value, thread_count)] = host_samples.index
-    thread_by_process: Int = (
-        processes % thread_count
-    )  # as in Jepsen, each crash adds the thread count to a process number
+    # As in Jepsen, each crash adds the thread count to a process number.
+    thread_by_process: Int = processes % thread_count
     return host_by_thread[thread_by_process]
 
 
@@ -103,10 +103,10 @@ def _parse_samples(index: int, value: Any) -> NodeSamples | None:
     incarnation = value.get("incarnation")
     if not isinstance(incarnation, int):
         incarnation = 0
-    return NodeSamples(index, node, incarnation, np.array(times, dtype=np.int64), _parse_figures(value, len(times)))
+    return NodeSamples(index, node, incarnation, np.array(times, dtype=np.int64), _parse_series(value, len(times)))
 
 
-def _parse_figures(value: Mapping[Any, Any], sample_count: int) -> dict[str, Float]:
+def _parse_series(value: Mapping[Any, Any], sample_count: int) -> dict[str, Float]:
     """Return the measured series of a `node-samples` event by name, such as "cpu_s". A series must have one number for
     each sample; a null becomes NaN."""
     figures = {}

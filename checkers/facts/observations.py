@@ -189,13 +189,13 @@ def _as_number(value: Any) -> float | None:
     return value if isinstance(value, int | float) else None
 
 
-def _asked_time(value: Mapping[str, Any], event: Event) -> int:
+def _request_time(value: Mapping[str, Any], event: Event) -> int:
     """Return when the lab sent the request that an event answers; 0, the start of the run, if that is not recorded."""
     asked = as_integer(value.get("t_asked"))
     return 0 if asked is None else min(asked, event.time)
 
 
-def _queue_ranges(value: Any) -> dict[str, tuple[int, int]]:
+def _parse_queue_ranges(value: Any) -> dict[str, tuple[int, int]]:
     """Read the offset range of each queue from a value like {"q0": [0, 120]}. Malformed entries are left out."""
     if not isinstance(value, Mapping):
         return {}
@@ -221,7 +221,7 @@ def _group_name(history: History, value: Mapping[str, Any]) -> str:
     return as_text(value.get("group")) or history.meta.group_of_node(value["node"]) or ""
 
 
-def _vote(value: Mapping[str, Any]) -> str | None:
+def _parse_vote(value: Mapping[str, Any]) -> str | None:
     """Return the node for which a node has voted: "" if it has not voted, and None if it does not report votes."""
     if "vote" not in value:
         return None
@@ -239,7 +239,7 @@ def _is_ready(history: History, answer: Mapping[str, Any]) -> bool:
     return answer["role"] != "follower" or bool(answer.get("leader"))
 
 
-def _status(history: History, event: Event) -> Status | None:
+def _parse_status(history: History, event: Event) -> Status | None:
     """Parse a `status` event: one poll of a broker, answered or not. Return None if it lacks the node, or has an answer
     without a role."""
     value = event.value
@@ -251,7 +251,7 @@ def _status(history: History, event: Event) -> Status | None:
         value["node"],
         _group_name(history, value),
         as_text(value.get("incarnation")),
-        _asked_time(value, event),
+        _request_time(value, event),
         event.time,
     )
     starved = as_integer(value.get("starved_ns"))  # how long the process has waited for a CPU
@@ -269,22 +269,22 @@ def _status(history: History, event: Event) -> Status | None:
         serving=_as_boolean(value.get("serving")),
         term=as_integer(value.get("term")),
         leader=as_text(value.get("leader")),
-        vote=_vote(value),
+        vote=_parse_vote(value),
         begin=as_integer(value.get("begin")),
         end=as_integer(value.get("end")),
         durable=as_integer(value.get("durable")),
         commit=as_integer(value.get("commit")),
-        queues=_queue_ranges(value.get("queues")),
+        queues=_parse_queue_ranges(value.get("queues")),
         ready=_is_ready(history, value),
         log_bounds=_log_bounds(value),
         disk_used=_as_number(value.get("disk_used")),
     )
 
 
-def _master_status(history: History, event: Event) -> Status | None:
+def _parse_master_slave_status(history: History, event: Event) -> Status | None:
     """Parse the status event of a master or a slave, and translate it to Raft's words: a slave is a follower, a master
     is a leader, and the epoch is the term. Return None if the event is malformed."""
-    status = _status(history, event)
+    status = _parse_status(history, event)
     if status is None or not status.answered:
         return status
     epoch = event.value.get("epoch")
@@ -296,7 +296,7 @@ def _master_status(history: History, event: Event) -> Status | None:
     )
 
 
-def _election_event(history: History, event: Event) -> ElectionEvent | None:
+def _parse_election_event(history: History, event: Event) -> ElectionEvent | None:
     """Read an `election` event. Return None if it lacks the node, the term or what happened."""
     value = event.value
     if not isinstance(value, Mapping) or not isinstance(value.get("node"), str):
@@ -323,7 +323,7 @@ def as_strings(value: Any) -> tuple[str, ...]:
     return tuple(map(str, value)) if isinstance(value, Sequence) and not isinstance(value, str) else ()
 
 
-def _membership(history: History, event: Event) -> Membership | None:
+def _parse_membership(history: History, event: Event) -> Membership | None:
     """Read a `membership` event. Return None if it lacks the group or the voters."""
     value = event.value
     if not isinstance(value, Mapping) or not isinstance(value.get("group"), str):
@@ -341,7 +341,7 @@ def _membership(history: History, event: Event) -> Membership | None:
     return Membership(event.index, value["group"], voters, learners, quorum, time)
 
 
-def _listing(history: History, value: Any) -> Listing | None:
+def _parse_group_listing(history: History, value: Any) -> Listing | None:
     """Parse what a name server's route lists for one broker group: its brokers by id, its term and its queue count.
     Known addresses become node names. Return None if the entry is malformed."""
     if not isinstance(value, Mapping) or not isinstance(value.get("brokers"), Mapping):
@@ -353,33 +353,33 @@ def _listing(history: History, value: Any) -> Listing | None:
     return Listing(brokers, as_integer(value.get("term")), as_integer(value.get("queues")))
 
 
-def _listings(history: History, groups: Any) -> dict[str, Listing] | None:
+def _parse_group_listings(history: History, groups: Any) -> dict[str, Listing] | None:
     """Read all groups of a route, by name. Return None if one of them is malformed."""
     if not isinstance(groups, Mapping):
         return None
     listings = {}
     for name, value in groups.items():
-        listing = _listing(history, value)
+        listing = _parse_group_listing(history, value)
         if listing is None:
             return None
         listings[str(name)] = listing
     return listings
 
 
-def _route(history: History, event: Event) -> Route | None:
+def _parse_route(history: History, event: Event) -> Route | None:
     """Parse a `route` event: a name server's answer on which brokers serve a topic. Return None if the name server's
     name ("ns") is missing, or the answer is malformed."""
     value = event.value
     if not isinstance(value, Mapping) or not isinstance(value.get("ns"), str):
         return None
     answered = value.get("answered") is not False  # true if the field is absent
-    listings = _listings(history, value.get("groups", {})) if answered else {}
+    listings = _parse_group_listings(history, value.get("groups", {})) if answered else {}
     if listings is None:
         return None
     incarnation = as_text(value.get("incarnation")) or ""
     source = as_text(value.get("from")) or SIDE_CHANNEL  # who asked; by default the lab itself
     topic = as_text(value.get("topic")) or ""
-    asked = _asked_time(value, event)
+    asked = _request_time(value, event)
     return Route(event.index, value["ns"], incarnation, source, asked, event.time, answered, topic, listings)
 
 
@@ -412,21 +412,22 @@ def observe(history: History) -> Observed:
     reader = _EventReader(history)
     reports_terms = history.meta.abilities.reports_terms
     return Observed(
-        statuses=reader.read("status", _status) if reports_terms else [],
-        appointed=[] if reports_terms else reader.read("status", _master_status),
-        ballots=reader.read("election", _election_event),
-        memberships=reader.read("membership", _membership),
-        routes=reader.read("route", _route),
+        statuses=reader.read("status", _parse_status) if reports_terms else [],
+        appointed=[] if reports_terms else reader.read("status", _parse_master_slave_status),
+        ballots=reader.read("election", _parse_election_event),
+        memberships=reader.read("membership", _parse_membership),
+        routes=reader.read("route", _parse_route),
         unreadable=reader.unreadable,
     )
 
 
 def status_gap_texts(history: History, observed: Observed, excluded: frozenset[str], begin: int, end: int) -> list[str]:
-    """Return the reasons why the status answers may not show what every voter did between `begin` and `end`."""
+    """Return the reasons why the status polls from `begin` to `end` are insufficient evidence, such as a voter that was
+    not polled for too long. The `excluded` nodes need no polls."""
     reasons = [] if history.meta.groups else ["the run names no broker group"]
     for name, group in sorted(history.meta.groups.items()):
         changes = [change for change in observed.memberships if change.group == name]
-        problems = _group_problems(group, observed.of_group(name), changes, excluded, begin, end)
+        problems = _reasons_group_cannot_be_judged(group, observed.of_group(name), changes, excluded, begin, end)
         reasons += [f"{name}: {problem}" for problem in problems]
     for kind, count in sorted(observed.unreadable.items()):
         if kind in ("status", "membership"):
@@ -434,7 +435,7 @@ def status_gap_texts(history: History, observed: Observed, excluded: frozenset[s
     return reasons
 
 
-def _group_problems(
+def _reasons_group_cannot_be_judged(
     group: GroupMeta,
     statuses: Sequence[Status],
     changes: Sequence[Membership],
@@ -474,6 +475,7 @@ def _voters_without_answer(
 
 
 def _is_majority(votes: int, voters: Sequence[str]) -> bool:
+    """Tell whether a quorum size (`votes`) is more than half of the voters, and at most all of them."""
     return len(voters) // 2 < votes <= len(voters)
 
 

@@ -188,7 +188,7 @@ class FaultPeriod:
 
 
 def disruptions(windows: Sequence[Window]) -> list[Window]:
-    """Return the faults without the promotions, which are a part of a recovery, in the order of their injection."""
+    """Return the faults (`windows`) except promotions of a follower, which end an outage rather than cause one."""
     return [window for window in windows if not window.has_only(Effect.PROMOTES)]
 
 
@@ -240,7 +240,7 @@ def outages(scope: ScopeOperations, windows: Sequence[Window], load: Span) -> li
     operations = _without_lab_delays(scope, timeline.faults)
     unserved = _unserved_operations(operations, timeline, load)
     return [
-        _with_begin_at_faults(outage, operations, timeline)
+        _dated_from_faults(outage, operations, timeline)
         for outage in _observed_outages(unserved, timeline.injection_times)
     ]
 
@@ -249,7 +249,8 @@ class _FaultTimeline:
     """The faults of a run in the order of their injection, for searches by time."""
 
     def __init__(self, faults: Sequence[Window]) -> None:
-        """Index the faults by their injection times, and keep for each count n when the first n were all over."""
+        """Index the faults by injection time. Also keep the running maximum of their end times, so that
+        `are_earlier_over` needs only one lookup."""
         self.faults = faults
         self.injection_times: Int = np.array([fault.inject_begin for fault in faults], dtype=np.int64)
         end_times = [_fault_end(fault) for fault in faults]
@@ -267,7 +268,7 @@ class _FaultTimeline:
         return self._latest_end_of_first_n[earlier_count] < time
 
 
-def _with_begin_at_faults(outage: Outage, operations: ScopeOperations, faults: _FaultTimeline) -> Outage:
+def _dated_from_faults(outage: Outage, operations: ScopeOperations, faults: _FaultTimeline) -> Outage:
     """Return the outage with its beginning set by the faults between the last success and the first failure.
 
     Example: success at 8 s, fault at 10 s, failure at 11 s. The outage began between 8 s (`possible_begin`) and 11 s
@@ -284,7 +285,7 @@ def _with_begin_at_faults(outage: Outage, operations: ScopeOperations, faults: _
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class _Unserved:
+class _UnservedOperations:
     """The operations that failed or waited, in the order of their beginning."""
 
     begin: Int
@@ -295,7 +296,7 @@ class _Unserved:
     next_success: Int
 
 
-def _unserved_operations(operations: ScopeOperations, timeline: _FaultTimeline, load: Span) -> _Unserved:
+def _unserved_operations(operations: ScopeOperations, timeline: _FaultTimeline, load: Span) -> _UnservedOperations:
     """Return the operations that show an outage, by start time: they failed, or waited long while nothing succeeded."""
     load_begin, load_end = load
     next_success = _next_successes(operations)
@@ -305,7 +306,7 @@ def _unserved_operations(operations: ScopeOperations, timeline: _FaultTimeline, 
     # A single failure at the very end of the run is too little evidence.
     is_unserved = (failed | (long_wait_ns > 0)) & ~_is_lone_final_failure(operations, timeline.faults)
     rows = _rows_by_time(is_unserved, operations.begin)
-    return _Unserved(
+    return _UnservedOperations(
         begin=operations.begin[rows],
         wait_end=operations.begin[rows] + long_wait_ns[rows],
         failed=failed[rows],
@@ -332,7 +333,9 @@ def _long_waits_ns(operations: ScopeOperations, until: Int) -> Int:
 def _is_interrupted(operations: ScopeOperations, injection_times: Int, load_end: int) -> Mask:
     """Mark the operations that were in flight when a fault was injected or the load ended. Their failure does not show
     that the service was down when they began."""
-    return (operations.end > load_end) | _any_within(injection_times, after=operations.begin, until=operations.end)
+    return (operations.end > load_end) | _spans_contain_instant(
+        injection_times, after=operations.begin, until=operations.end
+    )
 
 
 def _previous_successes(operations: ScopeOperations, load_begin: int) -> Int:
@@ -351,7 +354,7 @@ def _next_successes(operations: ScopeOperations) -> Int:
     return times_then_never[operations.gap_number]  # `gap_number`: how many successes preceded an operation
 
 
-def _observed_outages(unserved: _Unserved, injection_times: Int) -> list[Outage]:
+def _observed_outages(unserved: _UnservedOperations, injection_times: Int) -> list[Outage]:
     """Group the failed or waiting operations into outages."""
     if not len(unserved.begin):
         return []
@@ -359,7 +362,7 @@ def _observed_outages(unserved: _Unserved, injection_times: Int) -> list[Outage]
     return [_outage_shown_by(unserved, slice(start, stop)) for start, stop in pairwise(boundaries)]
 
 
-def _outage_shown_by(unserved: _Unserved, rows: slice) -> Outage:
+def _outage_shown_by(unserved: _UnservedOperations, rows: slice) -> Outage:
     """Return the outage that some consecutive failed or waiting operations (`unserved`) show.
 
     It certainly lasted from the first one's start to the end of the last wait, and possibly from the success before to
@@ -390,11 +393,11 @@ def _extended_back_to_injection(outage: Outage, operations: ScopeOperations, inj
 def _without_lab_delays(operations: ScopeOperations, faults: Sequence[Window]) -> ScopeOperations:
     """Return the operations without the delays that the lab caused by blocking replication or fsync before a fault."""
     for blocked_from, blocked_until in _blocked_spans(faults):
-        operations = _postponed(operations, blocked_from, blocked_until)
+        operations = _without_blocking_delay(operations, blocked_from, blocked_until)
     return operations
 
 
-def _postponed(operations: ScopeOperations, blocked_from: int, blocked_until: int) -> ScopeOperations:
+def _without_blocking_delay(operations: ScopeOperations, blocked_from: int, blocked_until: int) -> ScopeOperations:
     """Return the operations without the delay that the lab itself caused by blocking replication or fsync.
 
     A delayed operation counts as begun when the block ended, and is dropped if it failed during the block. One that had
@@ -420,10 +423,11 @@ def _blocked_spans(faults: Sequence[Window]) -> list[Span]:
 
 
 def _is_lone_final_failure(operations: ScopeOperations, faults: Sequence[Window]) -> Mask:
-    """Mark the operation, if any, that alone follows the run's last success. One failure is too little evidence of an
-    outage, provided that all faults had ended before that success.
+    """Mark the run's last operation if it is the only one after the last success, and all faults had ended before that
+    success.
 
-    Nothing is marked if the operations are all the requests for the service (`is_complete`) rather than spot checks.
+    One failed spot check is too little evidence of an outage. If the operations are all the demand for the service
+    (`is_complete`), every failure counts and nothing is marked.
     """
     success_times = operations.done
     are_spot_checks = not operations.is_complete
@@ -446,13 +450,13 @@ def _is_one_operation(scope: ScopeOperations, marked: Mask) -> bool:
     return len(due_times) == 1 and min(due_times) >= 0
 
 
-def _any_within(instants: Int, after: Int, until: Int) -> Mask:
+def _spans_contain_instant(instants: Int, after: Int, until: Int) -> Mask:
     """Mark the spans `(after, until]` that contain one of the sorted instants."""
     within: Mask = np.searchsorted(instants, until, side="right") > np.searchsorted(instants, after, side="right")
     return within
 
 
-def _outage_start_rows(unserved: _Unserved, injection_times: Int) -> Int:
+def _outage_start_rows(unserved: _UnservedOperations, injection_times: Int) -> Int:
     """Return the rows of the failed or waiting operations that begin a new outage: the first one after each success.
 
     If the recovery was brief and no new fault was injected (`injection_times`), the previous outage continues instead.
@@ -462,7 +466,7 @@ def _outage_start_rows(unserved: _Unserved, injection_times: Int) -> Int:
     return np.flatnonzero(follows_success & ~_continues_outage(unserved, injection_times))
 
 
-def _continues_outage(unserved: _Unserved, injection_times: Int) -> Mask:
+def _continues_outage(unserved: _UnservedOperations, injection_times: Int) -> Mask:
     """Mark the failed or waiting operations that belong to the previous outage, because the recovery did not last.
 
     A relapse is a failure soon after a recovery, with no new fault injected in between. If row 2 failed and the next
@@ -481,7 +485,7 @@ def _continues_outage(unserved: _Unserved, injection_times: Int) -> Mask:
 
 def _is_relapse(injection_times: Int, recovered_at: Int, failed_at: Int) -> Mask:
     """Mark the failures that came within `STABLE_SERVICE_NS` of a recovery, with no new fault at or after it."""
-    has_new_fault = _any_within(injection_times, after=recovered_at - 1, until=failed_at)
+    has_new_fault = _spans_contain_instant(injection_times, after=recovered_at - 1, until=failed_at)
     return (failed_at - recovered_at < STABLE_SERVICE_NS) & ~has_new_fault
 
 
@@ -500,11 +504,11 @@ def outages_of(period: FaultPeriod, found: Sequence[Outage]) -> list[Outage]:
     An outage counts if it overlaps the fault. One that begins after the fault counts if clients noticed it before
     another fault was injected or healed (`next_event`).
     """
-    candidates = _overlapping(found, begin=period.begin, end=period.next_event)
+    candidates = _overlapping_outages(found, begin=period.begin, end=period.next_event)
     return [outage for outage in candidates if outage.certain_begin <= period.end or outage.noticed < period.next_event]
 
 
-def _overlapping(sorted_outages: Sequence[Outage], begin: int, end: int) -> Sequence[Outage]:
+def _overlapping_outages(sorted_outages: Sequence[Outage], begin: int, end: int) -> Sequence[Outage]:
     """Return the outages that certainly overlap the time from `begin` to just before `end`."""
     already_over_count = bisect_left(sorted_outages, begin, key=lambda outage: outage.certain_end)
     begun_count = bisect_left(sorted_outages, end, key=lambda outage: outage.certain_begin)

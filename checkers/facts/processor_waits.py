@@ -11,7 +11,7 @@ from typing import Any, Final, NamedTuple
 
 from checkers.facts.facts import Facts
 
-BUSY_SHARE: Final = 0.6
+MIN_BUSY_SHARE: Final = 0.6
 """A node is busy between two polls if it runs, or waits for a CPU, for this share of the time."""
 
 
@@ -27,7 +27,7 @@ def starved(facts: Facts, group: str, begin: int, end: int) -> dict[str, float]:
     """Return for each node of a group the share of a span in which it waited for a CPU. A node is left out unless it
     was sampled both before and after the span."""
     shares: dict[str, float] = {}
-    for (node, _), samples in _samples(facts, group).items():
+    for (node, _), samples in _cpu_samples_by_process(facts, group).items():
         before = [sample for sample in samples if sample.time <= begin]
         after = [sample for sample in samples if sample.time >= end]
         if before and after:
@@ -40,7 +40,7 @@ def starved(facts: Facts, group: str, begin: int, end: int) -> dict[str, float]:
 def longest_processor_wait(facts: Facts, begin: int, end: int) -> tuple[str, float]:
     """Return (node, seconds) for the node that waited longest for a CPU within a span; ("", 0.0) if none waited."""
     waited_ns = {"": 0}  # by node; "" wins if no node waited
-    for (node, _incarnation), samples in _samples(facts).items():
+    for (node, _incarnation), samples in _cpu_samples_by_process(facts).items():
         within = sorted((sample for sample in samples if begin <= sample.time <= end), key=lambda sample: sample.time)
         waited_ns[node] = waited_ns.get(node, 0) + sum(_cpu_wait_while_busy_ns(*pair) for pair in pairwise(within))
     node = max(waited_ns, key=waited_ns.__getitem__)
@@ -48,7 +48,7 @@ def longest_processor_wait(facts: Facts, begin: int, end: int) -> tuple[str, flo
 
 
 def processor_wait_text(wait: Mapping[str, Any]) -> str:
-    """Return the sentence for the member `processor_wait` of an outage in a verdict."""
+    """Return the remark that a CPU shortage prolonged an outage. `wait` is {"node": name, "s": seconds waited}."""
     return (
         f"The node {wait['node']} waited for a CPU during {wait['s']:.0f} s of the outage, "
         "which would be shorter on a machine with more CPUs."
@@ -66,11 +66,11 @@ def _cpu_wait_while_busy_ns(first: Sample, second: Sample) -> int:
         return waited
     ran = second.used - first.used
     elapsed = second.time - first.time
-    is_busy = waited + ran >= BUSY_SHARE * elapsed
+    is_busy = waited + ran >= MIN_BUSY_SHARE * elapsed
     return waited if is_busy else 0
 
 
-def _samples(facts: Facts, group: str | None = None) -> dict[tuple[str, str | None], list[Sample]]:
+def _cpu_samples_by_process(facts: Facts, group: str | None = None) -> dict[tuple[str, str | None], list[Sample]]:
     """Return the polled CPU wait and run times by (node, incarnation), of one group or of all."""
     samples: dict[tuple[str, str | None], list[Sample]] = {}
     for status in facts.observed.all_statuses:

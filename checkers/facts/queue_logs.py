@@ -72,42 +72,43 @@ class QueueLogs:
 
     @property
     def row_by_entry(self) -> Int:
-        """For each row of `Entries`, its row in these logs, or -1."""
+        """For each message that a read returned (an entry), its row in this table of (queue, offset, message), or
+        -1."""
         return self.entry_row
 
     @property
     def row_by_send(self) -> Int:
-        """For each row of `Sends`, its row in these logs, or -1."""
+        """For each send, the row (queue, offset, message) that its acknowledgement named, or -1."""
         return self.send_row
 
     @property
     def send_by_value(self) -> npt.NDArray[np.int32]:
-        """For each value number, its row in `Sends`."""
+        """For each message (by value number), the row of its first send in `history.sends`, or -1."""
         return self.sender
 
     @property
     def in_final_read_by_value(self) -> Mask:
-        """For each value number, whether the final read returned it."""
+        """For each message (by value number), whether the read at the end of the run returned it."""
         return self.drained
 
     @property
     def in_final_read_by_row(self) -> Mask:
-        """For each row, whether the final read returned it."""
+        """For each row (queue, offset, message), whether the read at the end of the run returned it."""
         return self.in_drain
 
     @property
     def was_read_by_value(self) -> Mask:
-        """For each value number, whether any read returned it."""
+        """For each message (by value number), whether any read returned it."""
         return self.seen
 
     @property
     def is_acknowledged_by_value(self) -> Mask:
-        """For each value number, whether the answer to its send promises that it is kept, as SEND_OK does."""
+        """For each message (by value number), whether its send was fully acknowledged, as with SEND_OK."""
         return self.promised
 
     @property
     def is_acknowledged_by_row(self) -> Mask:
-        """For each row, whether an acknowledgement promised this offset to this value."""
+        """For each row (queue, offset, message), whether an acknowledgement binds the message to that offset."""
         return self.holds_promise
 
     @property
@@ -118,7 +119,7 @@ class QueueLogs:
 
     @property
     def holds_duplicates_by_queue(self) -> Mask:
-        """For each queue number, whether its topic holds duplicates of other messages."""
+        """For each queue, whether the broker keeps copies of messages in it, as in a retry or dead-letter queue."""
         return self.alias
 
     @property
@@ -136,7 +137,7 @@ def _differs_from_previous(*columns: Int) -> Mask:
     return starts
 
 
-def _distinct(queue: Int, offset: Int, value: Int) -> tuple[Int, Int]:
+def _distinct_rows(queue: Int, offset: Int, value: Int) -> tuple[Int, Int]:
     """Deduplicate the rows (queue, offset, value), like `np.unique`. Return the index of each distinct row in sorted
     order, and for each given row its position among the distinct ones."""
     order, differs_from_previous = _sort_rows(queue, offset, value)  # the mask is in sorted order
@@ -182,8 +183,7 @@ def _truncatable_groups(history: History, faults: tuple[Window, ...], queue_grou
         # Readers see only committed records, and these vanish only if too many replicas lose their disks.
         return {group for group in meta.groups if _may_lose_committed_records(history, faults, group)}
     if meta.abilities.acknowledgements_name_node:
-        # Each acknowledgement (promise) names the master that gave it, so a change of master is visible.
-        # By a promotion or data loss.
+        # Each acknowledgement names its master, so a change of master is visible even without a fault.
         replaced = {group for group in meta.groups if _has_fault_replaced_log(history, faults, group)}
         return replaced | _groups_with_several_masters(history, queue_groups, is_acknowledged=promises(history))
     # Otherwise any fault may have changed the leader. Without faults, two nodes must have reported that they lead.
@@ -194,7 +194,7 @@ def _has_fault_replaced_log(history: History, faults: tuple[Window, ...], group:
     """Tell whether a fault may have replaced the log that a group serves: it promoted another member to master, or took
     data from a master."""
     members = {*history.meta.groups[group].nodes, group}  # a fault may also target the group by its name
-    masters = _masters(history, group) or members  # if the masters are unknown, any member may be one
+    masters = _acknowledging_nodes(history, group) or members  # if the masters are unknown, any member may be one
     for fault in faults:
         if fault.has(Effect.PROMOTES) and fault.touches(members):
             return True
@@ -221,7 +221,7 @@ def _reported_leaders(history: History, group: str) -> set[str]:
     return {str(one.get("node")) for one in statuses if (one.get("group"), one.get("role")) == (group, "leader")}
 
 
-def _masters(history: History, group: str) -> set[str]:
+def _acknowledging_nodes(history: History, group: str) -> set[str]:
     """Return the nodes that have acknowledged sends to a group; an empty set if one of them is not known."""
     masters = set()
     for address in _acknowledging_addresses(history, group):
@@ -314,7 +314,7 @@ def _mask_at(numbers: Int, count: int) -> Mask:
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class _Rows:
+class _LogRows:
     """Sorted distinct rows (queue, offset, value), and the row of each entry and of each send (-1: none)."""
 
     queue: Int
@@ -327,7 +327,7 @@ class _Rows:
         return len(self.queue)
 
 
-def _reported_rows(history: History, entry_queue: Int, is_copy_queue: Mask) -> _Rows:
+def _reported_rows(history: History, entry_queue: Int, is_copy_queue: Mask) -> _LogRows:
     """Return each distinct (queue, offset, value) that a read or an acknowledgement has reported. Reads of the queues
     that hold second copies, such as retry queues, are left out."""
     sends = history.sends
@@ -336,7 +336,7 @@ def _reported_rows(history: History, entry_queue: Int, is_copy_queue: Mask) -> _
     return _merged_rows(history, entry_queue, entry_mask=has_read_offset, send_mask=has_acknowledged_offset)
 
 
-def _merged_rows(history: History, entry_queue: Int, entry_mask: Mask, send_mask: Mask) -> _Rows:
+def _merged_rows(history: History, entry_queue: Int, entry_mask: Mask, send_mask: Mask) -> _LogRows:
     """Merge the messages that were read (entries) and sent into one table of distinct (queue, offset, value).
 
     Only those in the two masks are included. `of_entry` and `of_send` give each one's row in the table, or -1.
@@ -344,18 +344,18 @@ def _merged_rows(history: History, entry_queue: Int, entry_mask: Mask, send_mask
     queue = np.concatenate([entry_queue[entry_mask], history.sends.queue[send_mask]], dtype=np.int64)
     offset = np.concatenate([history.entries.offset[entry_mask], history.sends.offset[send_mask]])
     value = np.concatenate([history.entries.value[entry_mask], history.sends.value[send_mask]], dtype=np.int64)
-    distinct_indices, table_row_by_input = _distinct(queue, offset, value)
+    distinct_indices, table_row_by_input = _distinct_rows(queue, offset, value)
     entry_count = int(np.count_nonzero(entry_mask))  # the inputs are the entries, followed by the sends
-    return _Rows(
+    return _LogRows(
         queue[distinct_indices],
         offset[distinct_indices],
         value[distinct_indices],
-        of_entry=_spread(table_row_by_input[:entry_count], entry_mask),
-        of_send=_spread(table_row_by_input[entry_count:], send_mask),
+        of_entry=_expand_to_mask(table_row_by_input[:entry_count], entry_mask),
+        of_send=_expand_to_mask(table_row_by_input[entry_count:], send_mask),
     )
 
 
-def _spread(numbers: Int, mask: Mask) -> Int:
+def _expand_to_mask(numbers: Int, mask: Mask) -> Int:
     """Return an array as long as `mask`, with the `numbers` where it is set and -1 elsewhere."""
     spread = np.full(len(mask), -1, dtype=np.int64)
     spread[mask] = numbers
@@ -380,7 +380,7 @@ def _target_queue_by_value(history: History) -> Int:
     return queue_by_value
 
 
-class _Reports:
+class _ReportedOffsets:
     """What reads and acknowledgements have reported: the distinct `rows` (queue, offset, value), and their masks."""
 
     def __init__(self, history: History, drain: Drain) -> None:
@@ -421,7 +421,7 @@ class _Reports:
         """Mark the rows (queue, offset, value) whose message must stay at that offset because it was acknowledged."""
         is_acknowledged = (self.rows.value >= 0) & self.is_acknowledged_by_value[self.rows.value]  # -1: unreadable
         # A retried send may have left duplicates at other offsets, which were never acknowledged.
-        must_stay: Mask = is_acknowledged & ~_left_by_other_attempts(self.history, self.rows)
+        must_stay: Mask = is_acknowledged & ~_duplicates_from_retries(self.history, self.rows)
         # A delayed message, for example, is acknowledged without an offset, and a new leader may give it another.
         if self.history.meta.brokers_enqueue_later:
             must_stay &= ~self._legitimately_moved_rows()
@@ -454,14 +454,14 @@ class _Reports:
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class _Guarantees:
+class _OffsetGuarantees:
     """Which rows must keep their offsets, and which rows and queues may rightly have been truncated."""
 
     is_acknowledged_by_row: Mask
     is_truncatable_by_row: Mask
     is_truncatable_by_queue: Mask
 
-    def revoke(self, recreation: Recreation, rows: _Rows) -> None:
+    def revoke(self, recreation: Recreation, rows: _LogRows) -> None:
         """Drop the guarantees for the messages that a queue had before it was deleted and created again.
 
         They are treated as unacknowledged, and as allowed to vanish (truncatable).
@@ -472,11 +472,13 @@ class _Guarantees:
         self.is_truncatable_by_queue[recreation.queue] = True  # its offsets start again, as after a truncation
 
 
-def _guarantees(reports: _Reports, faults: tuple[Window, ...], recreations: Sequence[Recreation]) -> _Guarantees:
+def _offset_guarantees(
+    reports: _ReportedOffsets, faults: tuple[Window, ...], recreations: Sequence[Recreation]
+) -> _OffsetGuarantees:
     """Return which of the (queue, offset, message) rows that clients saw were acknowledged, and which rows and queues a
     legitimate log truncation may have hit, as after a failover."""
     is_truncatable_queue = _truncatable_queues(reports.history, faults)
-    guarantees = _Guarantees(
+    guarantees = _OffsetGuarantees(
         is_acknowledged_by_row=reports.acknowledged_rows(),
         is_truncatable_by_row=reports.truncatable_rows(faults, is_truncatable_queue),
         is_truncatable_by_queue=is_truncatable_queue,
@@ -486,7 +488,7 @@ def _guarantees(reports: _Reports, faults: tuple[Window, ...], recreations: Sequ
     return guarantees
 
 
-def _unskippable_rows(reports: _Reports, guarantees: _Guarantees) -> Mask:
+def _unskippable_rows(reports: _ReportedOffsets, guarantees: _OffsetGuarantees) -> Mask:
     """Mark the rows (queue, offset, message) that no reader may skip: they were acknowledged, are in the final read, or
     cannot have been removed by a log truncation or an aborted transaction."""
     run_has_transactions = bool(reports.history.lab("transaction"))
@@ -494,7 +496,7 @@ def _unskippable_rows(reports: _Reports, guarantees: _Guarantees) -> Mask:
     return guarantees.is_acknowledged_by_row | reports.in_final_read_by_row | ~may_vanish
 
 
-def _left_by_other_attempts(history: History, rows: _Rows) -> Mask:
+def _duplicates_from_retries(history: History, rows: _LogRows) -> Mask:
     """Mark the duplicates that retries left among the `rows` (queue, offset, value). If a retried message is stored at
     the offsets 5 and 6, and was acknowledged with 6, the row of offset 5 is marked."""
     is_retried_by_value = _retried_values(history)
@@ -507,7 +509,8 @@ def _left_by_other_attempts(history: History, rows: _Rows) -> Mask:
 
 
 def _retried_values(history: History) -> Mask:
-    """Mark the messages that got their offset after several attempts; all if the client library resends unnoticed."""
+    """Mark the messages whose send was retried and then got an offset. If the client library retries on its own
+    (`resends`), attempts cannot be counted, so all messages are marked."""
     if history.meta.claims.resends:
         return np.ones(len(history.values), dtype=bool)
     sends = history.sends
@@ -515,7 +518,7 @@ def _retried_values(history: History) -> Mask:
     return _mask_at(sends.value[has_offset & (sends.attempts > 1)], len(history.values))
 
 
-def _clashing_rows(rows: _Rows) -> Int:
+def _clashing_rows(rows: _LogRows) -> Int:
     """Return the rows that repeat the queue and offset of the row before. Rows are sorted and distinct, so each of
     these has a second value at that offset. Unreadable values (-1) do not count."""
     known = np.flatnonzero(rows.value >= 0)
@@ -532,13 +535,15 @@ def queue_logs(
     `drain` is the run's final read. `recreations` lists the queues that were deleted and created again; by default they
     are derived from the faults (`windows`).
     """
-    reports = _Reports(history, drain)  # what the brokers told the clients
+    reports = _ReportedOffsets(history, drain)  # what the brokers told the clients
     if recreations is None:
         recreations = find_recreations(history, windows, reports.in_final_read_by_value)
-    return _as_queue_logs(reports, _guarantees(reports, windows, recreations), recreations)
+    return _as_queue_logs(reports, _offset_guarantees(reports, windows, recreations), recreations)
 
 
-def _as_queue_logs(reports: _Reports, guarantees: _Guarantees, recreations: Sequence[Recreation]) -> QueueLogs:
+def _as_queue_logs(
+    reports: _ReportedOffsets, guarantees: _OffsetGuarantees, recreations: Sequence[Recreation]
+) -> QueueLogs:
     """Assemble `QueueLogs`, the table of each distinct (queue, offset, message) that clients were told."""
     rows = reports.rows
     sends = reports.history.sends

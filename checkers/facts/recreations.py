@@ -29,10 +29,10 @@ class Recreation:
 
 
 def find_recreations(history: History, faults: Sequence[Window], drained: Mask) -> list[Recreation]:
-    """Return each case in which an operator's command deleted a queue, whose offsets then started again.
+    """Return each case in which an operator's command deleted a queue and the queue's offsets started again.
 
-    That is ruled out if the final read (`drained`) found an acknowledged message from before, or if another fault came
-    in between.
+    `drained` marks the messages that the final read found. If an acknowledged old message is among them, the queue was
+    not deleted.
     """
     if not removing_commands(faults):
         return []
@@ -72,7 +72,9 @@ class _RecreationSearch:
             return None
         snapshots = self._snapshots_by_queue.get(self._history.queues[queue], ())
         reset_event = _first_event_showing_reset(snapshots, reset, command)
-        if _has_fault_event(self._faults, begin=command.inject_begin, end=self._history.time_of(reset_event)):
+        if _was_fault_injected_or_healed(
+            self._faults, begin=command.inject_begin, end=self._history.time_of(reset_event)
+        ):
             return None
         return Recreation(queue, command, former_values=self._missing_values(reset.old_sends), evidence=reset_event)
 
@@ -168,7 +170,7 @@ def _first_event_showing_reset(extents: Sequence[RecordedExtent], reset: _Offset
     return reset.answer_event
 
 
-def _has_fault_event(faults: Sequence[Window], begin: int, end: int) -> bool:
+def _was_fault_injected_or_healed(faults: Sequence[Window], begin: int, end: int) -> bool:
     """Tell whether a fault was injected or healed between two times."""
     for overlapping in faults_during(faults, begin, end):
         lasts_throughout = overlapping.inject_end < begin and end < overlapping.heal_begin

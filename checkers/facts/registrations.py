@@ -34,4 +34,5 @@ def _is_registration_observable(facts: Facts, node: str, started: int, until: in
 
 
 def _lists_node(route: Route, node: str) -> bool:
+    """Tell whether a name server's route lists this node as a broker of any group."""
     return any(node in listing.brokers.values() for listing in route.groups.values())

@@ -19,7 +19,7 @@ from checkers.history.columns import NEVER, Int, Mask
 
 MIN_PROGRAM_START_NS: Final = 10_000
 """No program acts sooner after its start. With a coarse clock, the extents before a command are recorded that late."""
-OVERTAKING_NS: Final = 1_000_000_000
+MAX_DELIVERY_REORDERING_NS: Final = 1_000_000_000
 """For so long before a command, a reader may get a message while an older one is still on its way to another."""
 
 
@@ -123,13 +123,13 @@ class QueueRemovals:
     def _precedes_deleting_command(self, skipped_at: Int) -> Mask:
         """Mark the messages that were skipped clearly before any command was allowed to delete them. The margin is for
         deliveries that overtake each other."""
-        return skipped_at < self.allowed_from - OVERTAKING_NS
+        return skipped_at < self.allowed_from - MAX_DELIVERY_REORDERING_NS
 
     def _has_other_cause(self, expired: Mask) -> Mask:
         """Mark the missing messages that an operator's deleting command cannot account for.
 
-        These vanished before or after the command while an older message stayed, or they outlived the command and then
-        reached a retention limit (`expired`).
+        There are two cases. The message vanished at another time than the command ran, and an older one survived. Or it
+        outlived the command, and a retention limit explains its absence (`expired`).
         """
         outlived_command = self._was_present_after_command()
         vanished_after_or_before = outlived_command | self.count_fell_before_commands()
@@ -266,8 +266,8 @@ def losses_hidden_by_limits(queue: StoredMessages, sightings: Sightings, due: In
 def _was_inspected_after(queue: StoredMessages, sightings: Sightings, step: Window) -> bool:
     """Tell whether the queue was looked at after a fault or command (`step`), so that a loss would have been noticed.
 
-    Old messages are those acknowledged before the step. A snapshot of the queue counts if it was taken soon after the
-    step, or while old messages were still there. After a fault, any sight of an old message counts too.
+    A timely snapshot of the queue suffices. After a fault, so does seeing any message that was acknowledged before it
+    (an old one).
     """
     is_old = queue.acknowledged_at <= step.inject_begin
     old_seen_until = int(sightings.known_present_until[is_old].max(initial=-1))
@@ -281,7 +281,7 @@ def _was_inspected_after(queue: StoredMessages, sightings: Sightings, step: Wind
 def _has_timely_snapshot(sightings: Sightings, step_end: int, old_seen_until: int) -> bool:
     """Tell whether a snapshot of the queue (`extents`) was requested in time to show what a fault or command did.
 
-    That is soon after its end (`step_end`), or at the latest when messages from before it were last seen
+    It must follow the step's end closely, or come while messages from before the step were still seen in the queue
     (`old_seen_until`).
     """
     deadline = max(step_end + MAX_EFFECT_DELAY_NS, old_seen_until)

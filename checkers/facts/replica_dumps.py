@@ -28,7 +28,7 @@ from checkers.safe_files import open_regular
 
 _FILE_DIGEST_BYTES = 16
 
-_DIGEST_HEX = 15
+_COMPARED_HEX_DIGITS = 15
 """Hex digits of a digest that are compared: 60 bits fit a column."""
 
 
@@ -46,8 +46,8 @@ class DumpLine(msgspec.Struct, gc=False):
     c: bool | None = None
 
 
-_COLUMNS: Final = "osdtqkvxc"
-_LINE: Final = msgspec.json.Decoder(DumpLine)
+_COLUMN_KEYS: Final = "osdtqkvxc"
+_LINE_DECODER: Final = msgspec.json.Decoder(DumpLine)
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,11 +116,11 @@ class Replicas:
         return values
 
 
-def _digest(text: str) -> int:
+def _digest_as_integer(text: str) -> int:
     """Return a record's hexadecimal digest as a number that fits into 64 bits. Any other text, as in filler records,
     becomes a negative number made of its first 7 bytes, so that it equals no real digest."""
     try:
-        return int(text[:_DIGEST_HEX], 16)
+        return int(text[:_COMPARED_HEX_DIGITS], 16)
     except ValueError:
         return -int.from_bytes(text.encode()[:7], "big") - 1
 
@@ -129,7 +129,7 @@ def _is_list(value: Any) -> bool:
     return isinstance(value, Sequence) and not isinstance(value, str)
 
 
-def _epochs(value: Any) -> tuple[Epoch, ...] | None:
+def _parse_epochs(value: Any) -> tuple[Epoch, ...] | None:
     """Parse a list of [number, id, start offset] rows. Return () if `value` is no list, and None if a row is
     malformed."""
     if not _is_list(value):
@@ -157,7 +157,7 @@ def _verify_digest(path: Path, folder: Path, digest: Any) -> None:
         raise ValueError(f"{path} is not the file that was recorded: something changed it since")
 
 
-class _Records:
+class _RecordBuffer:
     """Collects the records of a dump as nine 64-bit numbers each: -1 stands for null and for values that nobody
     sent."""
 
@@ -174,7 +174,7 @@ class _Records:
         `HistoryError`, `OSError` or `OverflowError`, the records before the damage are kept."""
         # The optional compiled `_reader` appends the lines that it can parse; `read_lines` decodes and yields the rest.
         append_natively = self._append_compiled if self._reader is not None else None
-        for decoded_lines in read_lines(path, decoder=_LINE, take=append_natively, folder=folder):
+        for decoded_lines in read_lines(path, decoder=_LINE_DECODER, take=append_natively, folder=folder):
             try:
                 self._append_decoded(decoded_lines)
             except OverflowError:  # a number exceeds 64 bits: append line by line, until the bad line raises again
@@ -188,13 +188,13 @@ class _Records:
         assert self._reader is not None
         # The last three arguments are the tables that turn queue names and messages into numbers.
         end = self._reader.take_records(block, at, self.buffer, self._queues, self._queues.names, self._values)
-        record_bytes = 8 * len(_COLUMNS)  # each column is a 64-bit number
+        record_bytes = 8 * len(_COLUMN_KEYS)  # each column is a 64-bit number
         return (len(self.buffer) - size_before) // record_bytes, end
 
     def _append_decoded(self, lines: Sequence[DumpLine]) -> None:
         """Append each line to the buffer as a row of numbers. Converting a whole column at a time is faster."""
         columns = []
-        for key in _COLUMNS:
+        for key in _COLUMN_KEYS:
             json_values = list(map(attrgetter(key), lines))
             columns.append(array("q", self._as_numbers(key, json_values)))  # raises OverflowError beyond 64 bits
         rows = np.array(columns, dtype=np.int64).T
@@ -203,7 +203,7 @@ class _Records:
     def _as_numbers(self, key: str, column: Sequence[Any]) -> Iterable[int]:
         """Convert the values of one JSON key of a dump's lines to integers. Null and unknown messages become -1."""
         if key == "d":  # the record's digest, in hex
-            return map(_digest, column)
+            return map(_digest_as_integer, column)
         if key == "q":  # queue name, replaced by its number
             return map(self._queues.__getitem__, column)
         if key == "v":  # message value
@@ -214,11 +214,11 @@ class _Records:
 
     def columns(self) -> dict[str, Int]:
         """Return the records as one array for each one-letter JSON key of the dump file, such as "o" for the offset."""
-        rows = np.frombuffer(bytes(self.buffer), dtype=np.int64).reshape(-1, len(_COLUMNS))
-        return {name: rows[:, number].copy() for number, name in enumerate(_COLUMNS)}
+        rows = np.frombuffer(bytes(self.buffer), dtype=np.int64).reshape(-1, len(_COLUMN_KEYS))
+        return {name: rows[:, number].copy() for number, name in enumerate(_COLUMN_KEYS)}
 
 
-def _read_records(value: dict[str, Any], folder: Path | None, records: _Records) -> str | None:
+def _read_records(value: dict[str, Any], folder: Path | None, records: _RecordBuffer) -> str | None:
     """Read the file that the event of a dump names into `records`. Return why that failed, or None if it did not."""
     name = str(value.get("file") or "")
     if folder is None or not name:
@@ -234,7 +234,7 @@ def _read_records(value: dict[str, Any], folder: Path | None, records: _Records)
     return None
 
 
-def _read_dump(event: Event, folder: Path | None, records: _Records) -> Dump:
+def _read_dump(event: Event, folder: Path | None, records: _RecordBuffer) -> Dump:
     """Read the dump file that an event names, with the empty collector `records`. A damaged dump has a `problem`."""
     header: dict[str, Any] = event.value if isinstance(event.value, dict) else {}
     file_problem = _read_records(header, folder, records)
@@ -243,10 +243,10 @@ def _read_dump(event: Event, folder: Path | None, records: _Records) -> Dump:
 
 
 def _header_problem(header: Mapping[str, Any]) -> str | None:
-    """Return why the event of a dump shows it to be incomplete, or None if it does not."""
+    """Return why the `header` of a replica's log dump makes the dump unusable; None if the header is in order."""
     if header.get("complete") is not True:
         return "the dump was not read to its end"
-    if None in (as_integer(header.get("begin")), as_integer(header.get("end")), _epochs(header.get("epochs"))):
+    if None in (as_integer(header.get("begin")), as_integer(header.get("end")), _parse_epochs(header.get("epochs"))):
         return "the event does not tell where the log begins and ends, or its terms cannot be read"
     return None
 
@@ -263,7 +263,7 @@ def _as_dump(event: Event, header: Mapping[str, Any], columns: Mapping[str, Int]
         begin=as_integer(header.get("begin")) or 0,
         end=as_integer(header.get("end")) or 0,
         commit=None if commit is None or commit < 0 else commit,
-        epochs=_epochs(header.get("epochs")) or (),
+        epochs=_parse_epochs(header.get("epochs")) or (),
         complete=problem is None,
         problem=problem,
         offset=columns["o"],
@@ -295,7 +295,7 @@ def load_replicas(
     collecting = gc.isenabled()
     gc.disable()
     try:
-        dumps = tuple(_read_dump(event, folder, _Records(queues, values, reader)) for event in history.lab("dump"))
+        dumps = tuple(_read_dump(event, folder, _RecordBuffer(queues, values, reader)) for event in history.lab("dump"))
     finally:
         if collecting:
             gc.enable()

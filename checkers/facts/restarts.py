@@ -38,7 +38,8 @@ class FailedStart(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
 
     @property
     def sentence(self) -> str:
-        """Which node did not start, and with what."""
+        """The sentence that reports the failed start: the node waited for other nodes (`awaited`), exited (`ending`),
+        or ran without answering."""
         if self.awaited:
             others = ", ".join(self.awaited)
             return f"{self.node} opened no port in {self.waited_s:.0f} s, and did once the lab had started {others}."
@@ -88,7 +89,7 @@ class Roll(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def is_complete(self) -> bool:
-        """Whether every node was restarted, and each step is proven."""
+        """Whether the rolling restart reached every node, and the lab verified each restart."""
         return self.verified is True
 
 
@@ -113,7 +114,8 @@ Value = TypeVar("Value", bound=msgspec.Struct)
 
 
 def recorded_hangs(history: History) -> list[Hang]:
-    """Return the groups for which the lab has restarted all nodes."""
+    """Return a `Hang` for each broker group that did not recover after the faults, so that the lab restarted all
+    nodes."""
     return recorded_values(history, HANG, Hang)
 
 

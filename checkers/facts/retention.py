@@ -83,8 +83,8 @@ class Retention:
         return int(max(last_seen_by_queue, default=-1))
 
     def beyond_limits(self, values: Int) -> Mask:
-        """Mark those of these messages (`values`) that retention has neither certainly (`removed`) nor possibly
-        (`doubtful`) deleted."""
+        """Mark the messages (`values`) that retention cannot have deleted. `removed` marks the certain deletions, and
+        `doubtful` the possible ones."""
         result: Mask = ~(self.removed | self.doubtful)[values]
         return result
 
@@ -105,14 +105,14 @@ def judge_retention(history: History, windows: Sequence[Window], drain: Drain, l
     for queue in _queues_to_judge(history, windows, drain, logs):
         snapshots = snapshots_by_queue.get(history.queues[queue.queue_number], ())
         # This marks the deleted messages in `result`. Sightings say when each message was last there and first gone.
-        _judge_queue(result, queue, sightings_of(queue, snapshots, faults, earliest_expiry(queue)))
+        _record_deletions_in_queue(result, queue, sightings_of(queue, snapshots, faults, earliest_expiry(queue)))
     # A message is due for deletion as soon as either a limit or a command allows it.
     result.due[:] = np.minimum(result.due, result.by_commands.allowed_from)
     result.by_commands.hidden.update(_losses_hidden_by_commands(result))  # losses that a deletion may have covered up
     return result
 
 
-def _judge_queue(result: Retention, queue: _Queue, sightings: Sightings) -> None:
+def _record_deletions_in_queue(result: Retention, queue: _QueueWithLimits, sightings: Sightings) -> None:
     """Record in `result` what retention limits and operators' commands deleted from one queue. `sightings` says when
     each of its messages was there."""
     result.sightings.append((queue.values, sightings))  # kept to cite snapshots as evidence later
@@ -124,8 +124,11 @@ def _judge_queue(result: Retention, queue: _Queue, sightings: Sightings) -> None
 
 
 def _losses_hidden_by_commands(retention: Retention) -> dict[str, Mask]:
-    """Return {id of a fault or command: mask of the messages that it may have lost}. Of its possible losses (`rivals`),
-    only those are kept that an operator's allowed deletion explains just as well."""
+    """Return {id of a fault or command: mask of the messages that it may have lost unnoticed}.
+
+    `retention.rivals` has each step's possible losses. A loss is hidden if an operator's command was allowed to delete
+    the same message.
+    """
     has_deleting_command = retention.by_commands.command >= 0  # -1 stands for none
     return {
         step_id: mask_of(possibly_lost, len(has_deleting_command)) & has_deleting_command
@@ -151,7 +154,9 @@ def _empty_retention(count: int) -> Retention:
     )
 
 
-def _queues_to_judge(history: History, windows: Sequence[Window], drain: Drain, logs: QueueLogs) -> Iterable[_Queue]:
+def _queues_to_judge(
+    history: History, windows: Sequence[Window], drain: Drain, logs: QueueLogs
+) -> Iterable[_QueueWithLimits]:
     """Return the non-empty queues to examine for deletions by retention limits or by commands (among `windows`).
 
     Queues in which the broker keeps copies, such as retry queues, are left out. Runs of a user's own program are not
@@ -163,7 +168,7 @@ def _queues_to_judge(history: History, windows: Sequence[Window], drain: Drain, 
     if not retention_limits and not removing_commands(windows):
         return []
     numbers = np.flatnonzero(~logs.holds_duplicates_by_queue).tolist()
-    queues = (_Queue(history, windows, drain, logs, number) for number in numbers)
+    queues = (_QueueWithLimits(history, windows, drain, logs, number) for number in numbers)
     return (queue for queue in queues if len(queue.values))  # one at a time, since each caches large arrays
 
 
@@ -259,7 +264,7 @@ class _ExpiryByLimit:
         return limits
 
 
-class _Queue(StoredMessages):
+class _QueueWithLimits(StoredMessages):
     """The messages of one queue, compared with the limits of its topic."""
 
     def judge_limits(self, result: Retention, sightings: Sightings) -> None:
@@ -271,7 +276,7 @@ class _Queue(StoredMessages):
         if not may_have_expired.any():
             return
         if len(self._complete_final_reads):
-            self._judge_missing(result, sightings)
+            self._record_deletions_by_limits(result, sightings)
         else:  # a partial read cannot show a deletion, so unread messages stay undecided (`doubtful`)
             result.doubtful[self.values] = may_have_expired & ~self.is_in_final_read
 
@@ -290,7 +295,7 @@ class _Queue(StoredMessages):
         return self._expiry_by_limit.earliest()
 
     @cached_property
-    def _overtaken_at(self) -> Int:
+    def _newer_delivered_at(self) -> Int:
         """For each message the time at which a consumer first got a newer one, or NEVER."""
         return self._earliest_among_newer(self.received_at)
 
@@ -308,7 +313,7 @@ class _Queue(StoredMessages):
         is_complete = (reads.complete == 1) & (reads.type == OK)
         return np.flatnonzero(self.drain.is_final_by_read & (reads.queue == self.queue_number) & is_complete)
 
-    def _judge_missing(self, result: Retention, sightings: Sightings) -> None:
+    def _record_deletions_by_limits(self, result: Retention, sightings: Sightings) -> None:
         """Record in `result` which of the queue's missing messages a retention limit deleted, and whether it did so
         before consumers could get them (`too_late`). Each finding has a certain and an uncertain form."""
         is_deleted, may_be_deleted = self._deleted_by_limits(sightings)
@@ -351,10 +356,10 @@ class _Queue(StoredMessages):
 
     def _missed_by_clients_at(self) -> Int:
         """Return for each missing message when a client first found it absent: a final read lacked it, a sequential
-        reader skipped it, or a work queue delivered a newer message (`_overtaken_at`)."""
+        reader skipped it, or a work queue delivered a newer message (`_newer_delivered_at`)."""
         missed_at: Int = np.minimum(self._found_missing_at(), self.skipped_by_readers_at())
         if self.history.meta.claims.consuming_removes:  # a work queue, which delivers the oldest message first
-            missed_at = np.minimum(missed_at, self._overtaken_at)
+            missed_at = np.minimum(missed_at, self._newer_delivered_at)
         return missed_at
 
     def _expired_before_vanishing(self, sightings: Sightings) -> tuple[Mask, Mask]:
@@ -379,7 +384,8 @@ class _Queue(StoredMessages):
 
     @cached_property
     def _is_in_last_read(self) -> Mask:
-        """Marks the messages that were returned by the complete final read that ended last."""
+        """Marks the messages in the very last complete read of the queue. The lab may read it several times after the
+        load."""
         reads = self.history.reads
         read_rows = self._complete_final_reads
         last = read_rows[reads.returned[read_rows].argmax()]
@@ -389,8 +395,8 @@ class _Queue(StoredMessages):
         """Mark the messages that a retention limit deleted before their delivery, or before their redelivery. Consumers
         are not to blame for missing these."""
         was_received = self.received_at < NEVER
-        # `_overtaken_at` is when a consumer first got a newer message. One that had expired by then was not skipped.
-        expired_undelivered = is_deleted & ~was_received & (self._expiry.certainly_at <= self._overtaken_at)
+        # A message that had expired before a newer one was delivered was not skipped.
+        expired_undelivered = is_deleted & ~was_received & (self._expiry.certainly_at <= self._newer_delivered_at)
         if self.is_acknowledged_on_delivery:  # with auto-ack, nothing is redelivered
             return expired_undelivered
         return expired_undelivered | (was_received & self._expired_before_redelivery(is_deleted))
@@ -399,18 +405,18 @@ class _Queue(StoredMessages):
         """Mark the deleted messages that may have expired before the broker had to deliver them again. Also mark those
         that a consumer returned to a work queue that was at its limit."""
         # A redelivery is overdue only once a consumer has got a newer message and the redelivery timeout has passed.
-        overdue_at: Int = np.maximum(self._overtaken_at, self._redelivery_deadline())
+        overdue_at: Int = np.maximum(self._newer_delivered_at, self._redelivery_deadline())
         return (is_deleted & (self._expiry.possibly_at <= overdue_at)) | self._may_be_dropped_after_requeue
 
     def _perhaps_expired_before_delivery(self, is_deleted: Mask) -> Mask:
         """Mark the deleted, undelivered messages that may have either expired in time or been skipped by consumers.
 
         A message expired between `possibly_at` and `certainly_at`. If a consumer first got a newer message
-        (`_overtaken_at`) between these times, the order of the two events is unknown.
+        (`_newer_delivered_at`) between these times, the order of the two events is unknown.
         """
         is_undelivered = is_deleted & (self.received_at == NEVER)
-        seems_skipped = is_undelivered & (self._overtaken_at < self._expiry.certainly_at)
-        is_undecided: Mask = seems_skipped & (self._expiry.possibly_at <= self._overtaken_at)
+        seems_skipped = is_undelivered & (self._newer_delivered_at < self._expiry.certainly_at)
+        is_undecided: Mask = seems_skipped & (self._expiry.possibly_at <= self._newer_delivered_at)
         # A fault may also have interrupted the delivery, and the message then expired while it awaited redelivery.
         if not self.is_acknowledged_on_delivery:  # with auto-ack, nothing is redelivered
             is_undecided[seems_skipped] |= self._in_delivery_during_fault(self.send_rows[seems_skipped])

@@ -12,7 +12,8 @@ from checkers.facts.fault_windows import Window
 
 
 def end_of(step: Window) -> int:
-    """Return when a step was over. One that is never healed, such as a promotion, is over when it is done."""
+    """Return when a fault or command (`step`) was over: at the end of its healing, or of its injection if it is never
+    undone, like a promotion."""
     return step.inject_end if step.permanent and not step.heal_seen else step.heal_end
 
 

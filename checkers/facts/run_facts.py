@@ -140,10 +140,10 @@ class Facts:
         )
 
     def _first_required_offset(self, queue: int) -> int:
-        """Return the offset from which on a queue must still have its messages at the end of the run.
+        """Return the lowest offset that a queue must still have at the end of the run, which is normally 0.
 
-        That is normally 0. If the log's beginning is gone and the final read (`drain`) cannot prove a loss, retention
-        may have trimmed the log, so only the offsets from the first one read are required.
+        If the log's beginning is gone and the final read (`drain`) is inconclusive, retention may have trimmed the log.
+        The result is then the first offset that was read.
         """
         # The outcome of the lab's check that the log still has its beginning: True, False, or None if not checked.
         has_kept_beginning = self.step(DrainRule.RETAINED, queue)

@@ -39,8 +39,11 @@ def send_answers(facts: Facts) -> Int:
 
 
 def groups_without_promises(facts: Facts) -> list[str]:
-    """Return the groups that are configured never to answer SEND_OK: they gave a weak status, such as
-    SLAVE_NOT_AVAILABLE, even before the first fault, and SEND_OK to no send of the workload."""
+    """Return the broker groups that never give a full acknowledgement (SEND_OK), such as a SYNC_MASTER without a slave.
+
+    Such a group gave a weak status like SLAVE_NOT_AVAILABLE even before the first fault, and no SEND_OK to the
+    workload.
+    """
     if not facts.weak.any():
         return []
     got_send_ok = facts.is_acknowledged_by_send & facts.history.sends.is_from_workload

@@ -59,8 +59,11 @@ def _agreed_terms(terms_by_replica: Iterable[Int], message_count: int, lowest_va
 
 
 def _terms_at_offsets(history: History, replicas: Replicas, rows: Int) -> Int:
-    """Return for each send in `rows` the leader's term under which the replicas' final logs hold its message at the
-    acknowledged offset; -1 if no replica has it there, or the replicas disagree."""
+    """Return for each send in `rows` the leader's term of its record in the replicas' final logs.
+
+    The record is looked up at the acknowledged offset. The term is -1 if no replica has the message there, or the
+    replicas disagree.
+    """
     sends = history.sends
     # (queue, offset) as one integer.
     positions = _packed_positions(sends.queue[rows].astype(np.int64), sends.offset[rows])

@@ -15,12 +15,12 @@ from checkers.facts.run_facts import Facts
 from checkers.history.calls import CALL, is_rejection
 from checkers.history.columns import NEVER, History, Int, Mask
 
-SILENCE_NS: Final = 500_000_000
+MIN_OUTAGE_GAP_NS: Final = 500_000_000
 """The cluster is down if no node serves a write for this long."""
 
-ANSWERING_NS: Final = 2_000_000_000
-RECOVERY_NS: Final = 5_000_000_000
-"""If nodes answered for no more than ANSWERING_NS of a fault, the first RECOVERY_NS of service after it count, too."""
+BRIEF_SERVICE_NS: Final = 2_000_000_000
+COUNTED_RECOVERY_NS: Final = 5_000_000_000
+"""If nodes answered for at most BRIEF_SERVICE_NS of a fault, this much service after the fault counts too."""
 
 
 def rejected_writes(history: History) -> Mask:
@@ -62,11 +62,11 @@ def _has_successful_neighbour(rejections: Int, other_writes: Int, has_succeeded:
 
 
 def failed_beside_service(begin: Int, end: Int, is_served: Mask) -> Mask:
-    """Mark the writes that failed although the cluster was up: they began in a gap of less than `SILENCE_NS` between
-    served writes. `begin` and `end` are the times of all writes."""
+    """Mark the writes that failed although the cluster was up: they began in a gap of less than `MIN_OUTAGE_GAP_NS`
+    between served writes. `begin` and `end` are the times of all writes."""
     if not is_served.any():
         return np.zeros(len(begin), dtype=bool)
-    was_cluster_up = _gap_lengths_around(begin, served_at=np.sort(end[is_served])) < SILENCE_NS
+    was_cluster_up = _gap_lengths_around(begin, served_at=np.sort(end[is_served])) < MIN_OUTAGE_GAP_NS
     return was_cluster_up & ~is_served
 
 
@@ -92,22 +92,22 @@ class FaultSuccesses:
     def during(self, fault: Window) -> int:
         """Return how many writes succeeded during a fault.
 
-        A brief fault, or one that keeps the cluster down, leaves hardly any time to write (at most `ANSWERING_NS`). The
-        writes during the recovery after it then count too.
+        A brief fault, or one that keeps the cluster down, leaves hardly any time to write (at most `BRIEF_SERVICE_NS`).
+        The writes during the recovery after it then count too.
         """
-        was_hardly_serving = self._serving_ns(fault) <= ANSWERING_NS
+        was_hardly_serving = self._serving_ns(fault) <= BRIEF_SERVICE_NS
         end = self._recovery_end(fault) if was_hardly_serving else fault.heal_begin
         successes_before, successes_by_end = np.searchsorted(self._succeeded_at, [fault.inject_end, end]).tolist()
         return int(successes_by_end - successes_before)
 
     def _serving_ns(self, fault: Window) -> int:
         """Return for how long nodes answered during a fault: the total length of the time slots that have an answer."""
-        slot_ns = SILENCE_NS
+        slot_ns = MIN_OUTAGE_GAP_NS
         first, stop = np.searchsorted(self._answered_at, [fault.inject_end, fault.heal_begin]).tolist()
         slots = (self._answered_at[first:stop] - fault.inject_end) // slot_ns
         return len(np.unique(slots)) * slot_ns
 
     def _recovery_end(self, fault: Window) -> int:
-        """Return the time `RECOVERY_NS` after the first answer since a fault's healing began; NEVER without one."""
+        """Return the time `COUNTED_RECOVERY_NS` after the first answer since a fault's healing began, or NEVER."""
         first = int(np.searchsorted(self._answered_at, fault.heal_begin))
-        return int(self._answered_at[first]) + RECOVERY_NS if first < len(self._answered_at) else int(NEVER)
+        return int(self._answered_at[first]) + COUNTED_RECOVERY_NS if first < len(self._answered_at) else int(NEVER)

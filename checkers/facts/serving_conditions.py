@@ -168,10 +168,10 @@ def _ready_after_exit(facts: Facts, node: str, exited_at: int) -> int:
     if not answers:
         return int(NEVER)
     deadline = min(answer.time for answer in answers) + round(facts.history.meta.start_s * 1e9)
-    return _ready_at(answers, deadline)
+    return _ready_in_all_groups_at(answers, deadline)
 
 
-def _ready_at(statuses: Iterable[Status], deadline: int) -> int:
+def _ready_in_all_groups_at(statuses: Iterable[Status], deadline: int) -> int:
     """Return by when a node had reported itself ready in all its groups; `deadline` if it had not by then."""
     answers = [status for status in statuses if status.answered]
     groups = {answer.group for answer in answers}
@@ -229,7 +229,7 @@ def _ready_time_from_polls(facts: Facts, fault: Window, polls: Sequence[Status],
     """
     first_poll = bisect_right(polls, since, key=_REQUEST_TIME)
     if first_poll < len(polls):
-        return _ready_at(polls[first_poll : bisect_right(polls, latest, key=_REQUEST_TIME)], latest)
+        return _ready_in_all_groups_at(polls[first_poll : bisect_right(polls, latest, key=_REQUEST_TIME)], latest)
     if fault.healed is Proof.TRUE:
         healing_event = fault.ops[-1]
         return min(latest, facts.history.time_of(healing_event))
@@ -237,8 +237,10 @@ def _ready_time_from_polls(facts: Facts, fault: Window, polls: Sequence[Status],
 
 
 def _earliest_join_time(facts: Facts, started_at: int) -> int:
-    """Return the earliest time at which a restarted node can be expected to rejoin. In a system where it needs a leader
-    for that, this is when no node is down or cut off any more."""
+    """Return from when a restarted node can be expected to rejoin, which is normally at once.
+
+    In some systems it needs a leader to rejoin. It may then have to wait until no node is down or cut off.
+    """
     if not facts.history.meta.claims.restarted_need_leader:
         return started_at
     for begin, end in _disrupted_spans(facts):
@@ -309,8 +311,10 @@ def _only_cuts_links(fault: Window) -> bool:
 def _instants_of_change(
     windows: Iterable[Window], outages: Iterable[tuple[str, int, int]], begin: int, end: int
 ) -> list[int]:
-    """Return in order `begin`, `end` and the instants between them at which an injection, a healing or the outage of a
-    node that exited begins or ends."""
+    """Return the sorted times from `begin` to `end` at which the cluster's state may change, including these two.
+
+    `windows` are the faults, and `outages` has (node, exited at, ready again at).
+    """
     instants = {begin, end}
     for window in windows:
         instants.update((window.inject_begin, window.inject_end, window.heal_begin, window.heal_end))
@@ -336,7 +340,7 @@ def _cut_pairs(windows: Iterable[Window]) -> frozenset[tuple[str, str]]:
 
 
 def _faults_with_unknown_targets(windows: Iterable[Window]) -> tuple[str, ...]:
-    """Return the ids of those faults of which it is not known which nodes they keep from working."""
+    """Return the ids of the faults whose records do not say which nodes or links they hit."""
     return tuple(window.id for window in windows if _has_unknown_targets(window))
 
 
@@ -358,9 +362,11 @@ class Participants:
         return (*self.voters, *self.clients, *self.name_servers, *others)
 
 
-def _connected_sets(facts: Facts, state: FaultState, nodes: Iterable[str], size: int) -> Iterator[tuple[str, ...]]:
-    """Yield the sets of so many healthy nodes that all reach each other. Roles have a handful of nodes, so all
-    combinations are tried."""
+def _healthy_connected_sets(
+    facts: Facts, state: FaultState, nodes: Iterable[str], size: int
+) -> Iterator[tuple[str, ...]]:
+    """Yield each set of `size` healthy nodes that all reach each other under the faults in `state`. The nodes are few,
+    so all combinations are tried."""
     host = facts.history.meta.host_of
     healthy = [node for node in nodes if node not in state.down | state.degraded]
     for chosen in combinations(healthy, max(size, 0)):
@@ -372,7 +378,7 @@ def _reaches_needed_roles(facts: Facts, state: FaultState, participants: Partici
     """Tell whether a node or host reaches a working quorum of each role that sends need, such as the controllers."""
     for role_nodes, quorum_size in participants.needed_roles:
         reachable = _reachable_from(facts, state, name, among=role_nodes)
-        healthy_quorums = _connected_sets(facts, state, nodes=reachable, size=quorum_size)
+        healthy_quorums = _healthy_connected_sets(facts, state, nodes=reachable, size=quorum_size)
         if not any(healthy_quorums):
             return False
     return True
@@ -393,7 +399,7 @@ def possible_leaders(facts: Facts, state: FaultState, participants: Participants
     host = facts.history.meta.host_of
     healthy = [voter for voter in participants.voters if voter not in state.down | state.degraded]
     usable = [voter for voter in healthy if _reaches_needed_roles(facts, state, participants, voter)]
-    if not any(_connected_sets(facts, state, usable, participants.quorum)):
+    if not any(_healthy_connected_sets(facts, state, usable, participants.quorum)):
         return []
     # A voter counts itself too.
     votes = {voter: sum(state.connected(host(voter), host(peer)) for peer in usable) for voter in usable}
@@ -502,10 +508,12 @@ def leadership_spans(facts: Facts, group: str, nodes: Iterable[str]) -> list[Spa
     of_group = [status for status in facts.observed.statuses if status.group == group]
     answers = [status for status in of_group if status.answered and status.term is not None]
     term_begins = _term_begins(answers)
-    return merge_spans(_certain_span(streak, term_begins) for streak in _leading_streaks(answers, frozenset(nodes)))
+    return merge_spans(
+        _proven_leadership_span(streak, term_begins) for streak in _leading_streaks(answers, frozenset(nodes))
+    )
 
 
-def _certain_span(streak: Sequence[Status], term_begins: dict[int, int]) -> Span:
+def _proven_leadership_span(streak: Sequence[Status], term_begins: dict[int, int]) -> Span:
     """Return (begin, end) of the time in which a node certainly was the leader. `streak` has consecutive status polls
     in which it led one term. The span ends early if a later term began."""
     led_term = streak[0].term or 0
@@ -515,7 +523,7 @@ def _certain_span(streak: Sequence[Status], term_begins: dict[int, int]) -> Span
 
 
 def _term_begins(answers: Iterable[Status]) -> dict[int, int]:
-    """Return for each term the time of the earliest question whose answer reported it."""
+    """Return for each leader's term when the first status poll that reported it was sent."""
     begins: dict[int, int] = {}
     for answer in answers:
         term = answer.term or 0

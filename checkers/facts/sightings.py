@@ -18,7 +18,7 @@ from checkers.facts.rivals import faults_during
 from checkers.facts.stored_messages import StoredMessages
 from checkers.history.columns import NEVER, Int, Mask
 
-ACKNOWLEDGING_NS: Final = 20_000_000
+MAX_CONSUMER_ACK_DELAY_NS: Final = 20_000_000
 """A work queue may still count a message for so long after a consumer has handled it."""
 
 
@@ -71,16 +71,16 @@ def sightings_of(
     The evidence is the lab's snapshots of the queue (`extents`) and the clients' reads. `faults` are those of the
     cluster, and `expiry` says from when on a retention limit may delete each message.
     """
-    comparison = _Comparison(queue, extents, faults, expiry)
+    comparison = _SnapshotComparison(queue, extents, faults, expiry)
     for snapshot in extents:
         active_faults = faults_during(faults, begin=snapshot.t_asked, end=snapshot.time)
         comparison.add(snapshot, is_fault_free=not active_faults)
     # A delivery is weak evidence: it may come from the consumer's buffer after the queue lost the message. So
     # deliveries are used only if there are no snapshots.
-    return _with_reads(comparison.sightings, read_at=queue.last_reads(with_consumers=not extents))
+    return _extended_by_reads(comparison.sightings, read_at=queue.last_reads(with_consumers=not extents))
 
 
-def _with_reads(sightings: Sightings, read_at: Int) -> Sightings:
+def _extended_by_reads(sightings: Sightings, read_at: Int) -> Sightings:
     """Return a copy of `sightings` in which each message's `known_present_until` is raised to the time of its last
     read.
 
@@ -117,7 +117,7 @@ def _last_request_before(snapshots: Sequence[RecordedExtent], times: Int) -> Int
     return request_times[np.searchsorted(request_times, times) - 1]
 
 
-class _Comparison:
+class _SnapshotComparison:
     """Fills in `sightings` from one extent after the other. Each costs time for the messages that the queue held."""
 
     def __init__(
@@ -133,7 +133,7 @@ class _Comparison:
         self._truncated_at = queue.truncated_at()  # when a later send got the same or a lower offset
         self._offsets_jumped_at = queue.jumped_at(faults)  # when later offsets jumped ahead during a fault
         self._earliest_consumed_at, self._latest_consumed_at = queue.consumption_span()
-        self._is_finally_missing = ~queue.is_in_final_read & (self._latest_consumed_at == NEVER)
+        self._is_missing_at_end = ~queue.is_in_final_read & (self._latest_consumed_at == NEVER)
 
         # What changes with each snapshot:
         self.sightings = _initial_sightings(queue, snapshots)
@@ -175,7 +175,7 @@ class _Comparison:
         Absence counts only if no fault was active (`is_fault_free`), since a lagging node may have answered.
         """
         if snapshot.values is not None:
-            self._compare_values(rows, snapshot, snapshot.values, is_fault_free=is_fault_free)
+            self._compare_listed_messages(rows, snapshot, snapshot.values, is_fault_free=is_fault_free)
         elif snapshot.count is not None:
             not_yet_gone = rows[self.sightings.gone_by[rows] > snapshot.t_asked]  # the count can include only these
             self._compare_count(not_yet_gone, snapshot, snapshot.count, is_fault_free=is_fault_free)
@@ -203,7 +203,7 @@ class _Comparison:
         may_be_gone = self._truncated_at[rows] <= snapshot.time
         if snapshot.count is None:  # with a count, the caller has checked that it fills the range
             may_be_gone |= self._may_be_in_hole(rows, snapshot.time)
-        is_doubtful = self._is_finally_missing[rows] & may_be_gone  # the others were consumed or survived
+        is_doubtful = self._is_missing_at_end[rows] & may_be_gone  # the others were consumed or survived
         present: Int = rows[~is_doubtful]
         return present
 
@@ -221,7 +221,7 @@ class _Comparison:
 
         Remember this snapshot for the next call, and return the rows of the messages from its first offset on.
         """
-        previous = self._previous_fault_free(snapshot)
+        previous = self._previous_fault_free_snapshot(snapshot)
         self._fault_free_snapshots.append(snapshot)
         if offsets.start < (previous.first or 0):  # the head moved back, so messages taken for trimmed may be there
             self._tracked_rows = np.arange(self._sent_count)  # makes `_note_gone_below` examine all sent messages again
@@ -241,7 +241,7 @@ class _Comparison:
         is_inside: Mask = (self._queue.min_position[rows] < end_offset) & (self._overwritten_at[rows] > time)
         return is_inside
 
-    def _previous_fault_free(self, snapshot: RecordedExtent) -> RecordedExtent:
+    def _previous_fault_free_snapshot(self, snapshot: RecordedExtent) -> RecordedExtent:
         """Return the last fault-free snapshot that was answered before this one was requested, or else this one."""
         earlier = (other for other in reversed(self._fault_free_snapshots) if other.time <= snapshot.t_asked)
         return next(earlier, snapshot)
@@ -259,16 +259,19 @@ class _Comparison:
             self._tracked_rows = remaining
         return remaining
 
-    def _compare_values(
+    def _compare_listed_messages(
         self, rows: Int, snapshot: RecordedExtent, values: Sequence[str], *, is_fault_free: bool
     ) -> None:
-        """Note the messages in `rows` as present if a snapshot of the queue lists them in `values`. If no fault was
-        active, note the others as gone, provided that they were acknowledged before and are missing in the end."""
+        """Record which messages in `rows` are present or gone, given the messages that a snapshot lists (`values`).
+
+        An unlisted message is gone only if it was already acknowledged and is still missing at the end of the run.
+        During a fault nothing is recorded as gone, since a lagging node may have answered.
+        """
         queue = self._queue
         is_listed = np.isin(queue.values[rows], [queue.history.value_numbers.get(value, -1) for value in values])
         self._note_present(rows[is_listed], snapshot)
         if is_fault_free:
-            is_acknowledged_and_missing = self._is_finally_missing[rows] & (
+            is_acknowledged_and_missing = self._is_missing_at_end[rows] & (
                 queue.acknowledged_at[rows] < snapshot.t_asked
             )
             self._note_gone(rows[is_acknowledged_and_missing & ~is_listed], snapshot)
@@ -279,7 +282,8 @@ class _Comparison:
         If the count covers all that may have been unconsumed, they are recorded as present. Otherwise it is compared
         with those that must have been there (`_expected_in`), to record which are gone.
         """
-        counted_since = snapshot.t_asked - ACKNOWLEDGING_NS  # a message that was just consumed may still be counted
+        # A message that was just consumed may still be counted.
+        counted_since = snapshot.t_asked - MAX_CONSUMER_ACK_DELAY_NS
         maybe_unconsumed = rows[self._latest_consumed_at[rows] >= counted_since]  # includes those never consumed
         if count >= len(maybe_unconsumed):
             self._note_present(maybe_unconsumed, snapshot)
@@ -294,7 +298,7 @@ class _Comparison:
         of 7 shows that all 3 were gone. A count of 8 or 9 does not show which, so only its time is kept
         (`count_fell_at`).
         """
-        is_missing_at_end = self._is_finally_missing[expected]
+        is_missing_at_end = self._is_missing_at_end[expected]
         is_acknowledged = self._queue.logs.is_acknowledged_by_value[self._queue.values[expected]]
         if count <= np.count_nonzero(~is_missing_at_end):
             self._note_gone(expected[is_missing_at_end], snapshot)

@@ -13,7 +13,7 @@ from checkers.facts.leaderships import leaderships
 from checkers.facts.loss_causes import GRACE_NS
 from checkers.facts.serving_conditions import last_effect
 
-SETTLING_NS: Final = 2_000_000_000
+LATE_ANSWERS_NS: Final = 2_000_000_000
 """For so long after a split, clients may still get answers from the side that is discarded."""
 SPLITTING: Final = (Effect.CUTS_NETWORK, Effect.FREEZES_PROCESS)
 
@@ -27,8 +27,8 @@ class Overlap(NamedTuple):
 
 
 def possible_splits(facts: Facts, group: str) -> list[tuple[int, int]]:
-    """Return the spans in which a group may have had two leaders, in a system that admits split brain: from a fault
-    that keeps its replicas apart until shortly after that is over and only one leader is left."""
+    """Return the (begin, end) of each period in which a fault may have given a group two leaders. The result is empty
+    unless the system is declared to allow split brain (`may_split`)."""
     nodes = set(facts.history.meta.groups[group].nodes)
     if not facts.history.meta.claims.may_split or len(nodes) < 2:
         return []
@@ -45,13 +45,13 @@ def _split_span(facts: Facts, group: str, fault: Window) -> tuple[int, int] | No
     """Return (begin, end) of the time in which a fault may have given a group two leaders (split brain), or None.
 
     Either two leaders were observed (an overlap) by `GRACE_NS` after the fault, or the fault separated the replicas.
-    The span includes `SETTLING_NS`, in which the deposed side may still answer clients.
+    The span includes `LATE_ANSWERS_NS`, in which the deposed side may still answer clients.
     """
     fault_end = last_effect(fault)
     overlap_ends = _ends_of_overlaps(facts, group, since=fault.inject_begin, until=fault_end + GRACE_NS)
     if not overlap_ends and not _separates(fault, set(facts.history.meta.groups[group].nodes)):
         return None
-    return fault.inject_begin, max([fault_end, *overlap_ends]) + SETTLING_NS
+    return fault.inject_begin, max([fault_end, *overlap_ends]) + LATE_ANSWERS_NS
 
 
 def _separates(fault: Window, nodes: set[str]) -> bool:

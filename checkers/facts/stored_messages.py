@@ -125,7 +125,7 @@ class StoredMessages:
         final_reads = np.flatnonzero(self.drain.is_final_by_read & (reads.queue == self.queue_number)).tolist()
         return [self.history.entries.value[reads.start[read] : reads.stop[read]] for read in final_reads]
 
-    def _first_reads(self, is_wanted_read: Mask) -> Int:
+    def _first_read_at(self, is_wanted_read: Mask) -> Int:
         """Return for each message of this queue when a wanted read first returned it; NEVER if none did. All reads of
         consumer groups are searched, since a delivery need not name its queue."""
         is_by_consumer = self.history.reads.group >= 0  # -1: no consumer group
@@ -149,7 +149,7 @@ class StoredMessages:
         if the group does not subscribe to this message."""
         reads = self.history.reads
         is_delivery = (reads.kind == POLL) | (reads.kind == HANDLE)
-        received_at = self._first_reads(is_delivery & (reads.group == group_number))
+        received_at = self._first_read_at(is_delivery & (reads.group == group_number))
         is_unsubscribed = unsubscribed_values(self.history, self.history.groups[group_number])[self.values]
         return np.where(is_unsubscribed, NEVER, self._earliest_among_newer(received_at))
 
@@ -158,7 +158,7 @@ class StoredMessages:
 
         They skipped it if they got an older and a newer message, and nobody ever read the message itself.
         """
-        read_at = self._first_reads(_is_sequential_read(self.history))
+        read_at = self._first_read_at(_is_sequential_read(self.history))
         follows_read_message = self.is_newer_than_any(read_at < NEVER)
         is_never_read = ~self.logs.was_read_by_value[self.values]
         newer_read_at = self._earliest_among_newer(read_at)
@@ -197,9 +197,8 @@ class StoredMessages:
         start of that send.
         """
         truncated_at = np.full(len(self.values), NEVER, dtype=np.int64)
-        first_send_after_ack = np.searchsorted(
-            self.sent_at, self.acknowledged_at, side="right"
-        )  # messages are in send order
+        # Messages are in send order.
+        first_send_after_ack = np.searchsorted(self.sent_at, self.acknowledged_at, side="right")
         for message, later_message in _next_at_or_below(self.min_position, search_from=first_send_after_ack):
             truncated_at[message] = self.sent_at[later_message]
         return truncated_at
@@ -252,12 +251,12 @@ class StoredMessages:
     def received_at(self) -> Int:
         """For each message the time at which a consumer first got it, or NEVER."""
         reads = self.history.reads
-        return self._first_reads((reads.group >= 0) & ((reads.kind == POLL) | (reads.kind == HANDLE)))
+        return self._first_read_at((reads.group >= 0) & ((reads.kind == POLL) | (reads.kind == HANDLE)))
 
     @cached_property
     def consumed_at(self) -> Int:
         """For each message the time by which every consumer group had handled it, or NEVER."""
-        return _consumed_at(self.history)[self.values]
+        return _handled_by_all_groups_at(self.history)[self.values]
 
     def consumption_span(self) -> tuple[Int, Int]:
         """Return two arrays by message: the earliest and the latest time at which a consumer may have removed it from
@@ -267,7 +266,7 @@ class StoredMessages:
         if self.is_acknowledged_on_delivery:  # the delivery itself removes the message
             return self._delivery_span()
         # The message is removed once it is handled. If it was delivered again, it was in the queue until then.
-        return self.consumed_at, np.maximum(self.consumed_at, self._last_deliveries())
+        return self.consumed_at, np.maximum(self.consumed_at, self._last_delivered_at())
 
     @property
     def is_acknowledged_on_delivery(self) -> bool:
@@ -279,12 +278,12 @@ class StoredMessages:
         """Return two arrays by message: the earliest and the latest time at which the broker may have handed it to a
         consumer. Both are NEVER if no consumer got it."""
         is_by_consumer = self.history.reads.group >= 0  # -1: a reader without a consumer group
-        first_received_at = self._first_reads(is_by_consumer)
+        first_received_at = self._first_read_at(is_by_consumer)
         earliest = np.where(first_received_at < NEVER, self.sent_at, NEVER)  # the client may have prefetched it at once
         # The latest time is that of the last receipt (POLL). The maximum keeps NEVER for a message that nobody got.
-        return earliest, np.maximum(first_received_at, self._last_deliveries(kind=POLL))
+        return earliest, np.maximum(first_received_at, self._last_delivered_at(kind=POLL))
 
-    def _last_deliveries(self, kind: int | None = None) -> Int:
+    def _last_delivered_at(self, kind: int | None = None) -> Int:
         """Return for each message when a consumer last got it; -1 if none did. `kind` selects reads, such as POLL."""
         reads = self.history.reads
         is_by_consumer = reads.group >= 0
@@ -296,7 +295,7 @@ class StoredMessages:
         return time_by_value[self.values]
 
 
-def _consumed_at(history: History) -> Int:
+def _handled_by_all_groups_at(history: History) -> Int:
     """Return for each message (by value number) the time by which every consumer group that subscribes to it had
     handled it; NEVER if one did not, or if none subscribes."""
     no_subscriber = -1

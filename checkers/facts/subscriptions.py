@@ -13,9 +13,9 @@ from checkers.history.columns import NEVER, OK, History, Int, Mask
 from checkers.history.meta import Meta
 from checkers.workload_routes import LoadTopic, Routes, Subscription
 
-_Decision = tuple[Int, Mask | bool]
+_FilterDecision = tuple[Int, Mask | bool]
 """The value numbers of some messages, and whether each is rejected. It overrides earlier decisions about them."""
-ROUTING_NS: Final = 1_000_000_000
+MAX_ROUTING_DELAY_NS: Final = 1_000_000_000
 """How long after its send a message may reach an exchange, if the producer waits for no confirmation."""
 
 
@@ -37,8 +37,8 @@ def unsubscribed_values(history: History, group: str) -> Mask:
 
 
 def forbidden_values(history: History, group: str) -> Mask:
-    """Mark the messages that a consumer group must not get: they were sent to another topic than its own, or every
-    filter that it has had since their sends rejects them."""
+    """Mark the messages that a consumer group must not get: those of topics that it does not subscribe to, and those
+    that every version of its filter since the send rejects."""
     return _filtered_out_messages(history, group, np.all)
 
 
@@ -68,7 +68,7 @@ class _TopicMessages:
         self._send_rows = np.flatnonzero(np.isin(named_queues(history), queues_of_topic(history, topic.name)))
         self.values: Int = history.sends.value[self._send_rows]
 
-    def rejections(self, group: str, combine: Callable[..., Mask]) -> Iterator[_Decision]:
+    def rejections(self, group: str, combine: Callable[..., Mask]) -> Iterator[_FilterDecision]:
         """Yield pairs (message indices, is filtered out) for a consumer group and this topic. The second part is a
         mask, or one bool for all. Later pairs override earlier ones.
 
@@ -80,7 +80,9 @@ class _TopicMessages:
         elif subscription.labels:  # it filters by label; without a filter it rejects nothing
             yield from self._rejections_by_label(subscription, combine)
 
-    def _rejections_by_label(self, subscription: Subscription, combine: Callable[..., Mask]) -> Iterator[_Decision]:
+    def _rejections_by_label(
+        self, subscription: Subscription, combine: Callable[..., Mask]
+    ) -> Iterator[_FilterDecision]:
         """Yield pairs (messages, is rejected) under a subscription's label filter. Later pairs take precedence.
 
         The filter may change during the run, and each version in force at or after a send counts. `combine` is `np.any`
@@ -100,7 +102,7 @@ class _TopicMessages:
 
     def _routed_and_marker_overrides(
         self, subscription: Subscription, first_filter_rejects: Mask
-    ) -> Iterator[_Decision]:
+    ) -> Iterator[_FilterDecision]:
         """Yield (messages, is rejected) for two exceptions to label filtering in a queue behind a RabbitMQ-style
         exchange. The second part is a mask, or one bool for all."""
         # An exchange filters when it routes, so a later change of the filter does not affect a routed message.
@@ -131,10 +133,10 @@ def _rejections_by_filter(history: History, topic: LoadTopic, values: Int, filte
 def _latest_routing_times(history: History) -> Int:
     """Return for each send the latest time at which an exchange routed its message; NEVER if the send did not succeed.
 
-    A producer may not wait for a confirmation, so routing can take until `ROUTING_NS` after the send returns.
+    A producer may not wait for a confirmation, so routing can take until `MAX_ROUTING_DELAY_NS` after the send returns.
     """
     sends = history.sends
-    return np.where(sends.type == OK, history.events.time[sends.returned] + ROUTING_NS, NEVER)
+    return np.where(sends.type == OK, history.events.time[sends.returned] + MAX_ROUTING_DELAY_NS, NEVER)
 
 
 def subscribed_sends(history: History, group: str) -> Mask:
@@ -203,4 +205,5 @@ def required_sends(meta: Meta, replica_group: str, gate: float) -> float:
 
 
 def _topics_of(meta: Meta, replica_group: str) -> list[str]:
+    """Return the topics that have queues on a replica group."""
     return [topic for topic, groups in meta.topics.items() if replica_group in groups]

@@ -183,11 +183,11 @@ def claims(facts: Facts, acks: Acks) -> list[Claim]:
     )
     for claim in chain(*sources):
         key = (claim.group, claim.term, claim.node, claim.kind)
-        merged[key] = _combined(merged[key], claim) if key in merged else claim
+        merged[key] = _merge_claims(merged[key], claim) if key in merged else claim
     return [merged[key] for key in sorted(merged)]
 
 
-def _combined(old: Claim, new: Claim) -> Claim:
+def _merge_claims(old: Claim, new: Claim) -> Claim:
     """Merge two pieces of evidence that a node led a term. Of their (begin, end) intervals, `first` keeps the one that
     ends first, and `last` the one that begins last."""
     firsts = [claim.first for claim in (old, new) if claim.first is not None]
@@ -285,11 +285,11 @@ def timeline(evidence: Sequence[Claim]) -> Mapping[str, list[Term]]:
         by_term.setdefault((claim.group, claim.term), []).append(claim)
     terms: dict[str, list[Term]] = {}
     for (group, number), term_claims in sorted(by_term.items()):
-        terms.setdefault(group, []).append(_term(group, number, term_claims))
+        terms.setdefault(group, []).append(_summarise_term(group, number, term_claims))
     return terms
 
 
-def _term(group: str, number: int, evidence: Sequence[Claim]) -> Term:
+def _summarise_term(group: str, number: int, evidence: Sequence[Claim]) -> Term:
     """Summarise the evidence about one term of a group: who led it, when, and when the leader served clients."""
     leaders = sorted({claim.node for claim in evidence})
     kinds = sorted({claim.kind for claim in evidence})
@@ -300,29 +300,29 @@ def _term(group: str, number: int, evidence: Sequence[Claim]) -> Term:
         group=group,
         number=number,
         leaders=tuple(leaders),
-        first_led_at=_certainly_from(timed),
-        last_led_at=_certainly_until(timed),
-        may_have_led_from=_possibly_from(timed),
-        first_served_at=_certainly_from(serving),
-        last_served_at=_certainly_until(serving),
+        first_led_at=_certainly_led_from(timed),
+        last_led_at=_certainly_led_until(timed),
+        may_have_led_from=_possibly_led_from(timed),
+        first_served_at=_certainly_led_from(serving),
+        last_served_at=_certainly_led_until(serving),
         acks=ack_count,
         kinds=tuple(kinds),
     )
 
 
-def _possibly_from(evidence: Sequence[Claim]) -> int | None:
+def _possibly_led_from(evidence: Sequence[Claim]) -> int | None:
     """Return the earliest time at which a node may have been observed as the leader; None without times. Each
     `claim.first` is the (begin, end) of the interval in which a first observation was made."""
     return min((claim.first[0] for claim in evidence if claim.first), default=None)
 
 
-def _certainly_from(evidence: Sequence[Claim]) -> int | None:
+def _certainly_led_from(evidence: Sequence[Claim]) -> int | None:
     """Return the earliest time by which a node had certainly been the leader; None without times. Each `claim.first` is
     the (begin, end) of the interval in which a first observation was made."""
     return min((claim.first[1] for claim in evidence if claim.first), default=None)
 
 
-def _certainly_until(evidence: Sequence[Claim]) -> int | None:
+def _certainly_led_until(evidence: Sequence[Claim]) -> int | None:
     """Return the latest time up to which a node was certainly still the leader; None without times. Each `claim.last`
     is the (begin, end) of the interval in which a last observation was made."""
     return max((claim.last[0] for claim in evidence if claim.last), default=None)

@@ -9,16 +9,16 @@ from typing import Any
 from checkers.history.columns import NEVER, TYPES, History
 from checkers.history.event import SEND_OK
 
-NS = 1_000_000_000
+NS_PER_SECOND = 1_000_000_000
 
 _MAX_QUEUES_SHOWN = 4
 _MAX_VALUE_CHARACTERS = 400
-_OUTCOMES = {"ok": "ok", "fail": "a certain failure", "info": "an unknown outcome"}
+_OUTCOME_PHRASES = {"ok": "ok", "fail": "a certain failure", "info": "an unknown outcome"}
 
 
 def seconds_text(time: int | float) -> str:
     """Render an instant or a duration in nanoseconds as seconds."""
-    return "never" if time >= NEVER else f"{time / NS:.3f} s"
+    return "never" if time >= NEVER else f"{time / NS_PER_SECOND:.3f} s"
 
 
 def names_text(names: Iterable[str], limit: int = 6) -> str:
@@ -93,7 +93,7 @@ def _recorded_outcome(history: History, row: int) -> str:
     if status_number >= 0:
         return history.statuses[status_number]
     completion_type = TYPES[int(history.sends.type[row])]  # "ok", "fail" or "info"
-    return _OUTCOMES[completion_type]
+    return _OUTCOME_PHRASES[completion_type]
 
 
 def describe_event(history: History, index: int) -> dict[str, Any]:
@@ -121,7 +121,7 @@ def _event_text(history: History, index: int, f: str) -> str:
 
 
 def _read_event_text(history: History, index: int) -> str:
-    """Return what the read to which an event belongs got from its first few queues; empty if there is no such read."""
+    """Describe what the read with the event `index` returned from its first few queues; "" if the event is no read."""
     reads = history.reads
     rows = ((reads.returned == index) | (reads.invoked == index)).nonzero()[0]
     return "; ".join(_read_text(history, int(row)) for row in rows[:_MAX_QUEUES_SHOWN])
@@ -170,6 +170,7 @@ def _read_text(history: History, row: int) -> str:
 
 
 def _offset_and_value(history: History, entry: int) -> str:
+    """Return "OFFSET: VALUE" for one message that a read returned (`entry`)."""
     entries = history.entries
     return f"{int(entries.offset[entry])}: {value_text(history, int(entries.value[entry]))}"
 

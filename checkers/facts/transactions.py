@@ -34,7 +34,7 @@ class Transaction:
 
     @property
     def is_torn(self) -> bool:
-        """Whether one of its messages is there, and another is certainly not."""
+        """Whether the transaction broke atomicity: one of its messages was read, and another is certainly missing."""
         return any(part.is_there for part in self.parts) and any(part.is_missing for part in self.parts)
 
 
@@ -44,11 +44,11 @@ def transactions_of(facts: Facts) -> list[Transaction]:
     if not events:
         return []
     is_missing_send = _certainly_missing_sends(facts)
-    transactions = (_transaction(facts, event, is_missing_send) for event in events)
+    transactions = (_parse_transaction(facts, event, is_missing_send) for event in events)
     return [transaction for transaction in transactions if transaction is not None]
 
 
-def _transaction(facts: Facts, event: Event, is_missing_send: Mask) -> Transaction | None:
+def _parse_transaction(facts: Facts, event: Event, is_missing_send: Mask) -> Transaction | None:
     """Return the transaction that an event lists; None if it has no recorded sends, as one aborted on purpose."""
     values = event.value["values"]
     input_positions = event.value.get("inputs") or [None] * len(values)  # only a pipeline has inputs

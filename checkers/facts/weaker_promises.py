@@ -11,10 +11,10 @@ from checkers.summary import WeakerPromise
 
 
 def weaker_promises(facts: Facts) -> list[WeakerPromise]:
-    """Return the weakest promise of each group whose acknowledgements came to guarantee fewer copies than at the start
-    of the run. The fewest copies come first, and then the earliest."""
+    """Return a `WeakerPromise` for each broker group whose acknowledgements guaranteed fewer copies later in the run,
+    as after the removal of members. The result is sorted by copies, then by time."""
     found = (
-        _find_drop_to_single_copy(facts, group) or _smallest_majority(facts, group)
+        _find_drop_to_single_copy(facts, group) or _find_drop_in_majority_size(facts, group)
         for group in facts.history.meta.groups
     )
     return sorted(filter(None, found), key=lambda promise: (promise.copies, promise.since_s))
@@ -28,7 +28,7 @@ def _find_drop_to_single_copy(facts: Facts, group: str) -> WeakerPromise | None:
     since = _first_single_copy_ack(facts, group) if facts.history.meta.groups[group].copies > 1 else None
     if since is None:
         return None
-    possible_causes = _steps(facts, group, Effect.PROMOTES, Effect.REMOVES_MEMBER)
+    possible_causes = _steps_targeting_group(facts, group, Effect.PROMOTES, Effect.REMOVES_MEMBER)
     latest_cause = next((step.id for step in reversed(possible_causes) if step.inject_begin <= since), "")
     return WeakerPromise(group, copies=1, since_s=round(since / 1e9, 3), fault=latest_cause)
 
@@ -42,16 +42,16 @@ def _first_single_copy_ack(facts: Facts, group: str) -> int | None:
     return int(times.min()) if len(times) else None
 
 
-def _smallest_majority(facts: Facts, group: str) -> WeakerPromise | None:
-    """Return how few copies an acknowledgement came to guarantee as members left a majority-based group, and since
-    which step. Going from 5 members to 3 lowers it from 3 copies to 2. Return None if it never fell."""
+def _find_drop_in_majority_size(facts: Facts, group: str) -> WeakerPromise | None:
+    """Return the smallest majority that a group had as members left, with the step that led to it; None if it never
+    shrank. Going from 5 members to 3 lowers the copies behind an acknowledgement from 3 to 2."""
     meta = facts.history.meta
     if meta.elects(group) != "majority":
         return None
     members = set(meta.groups[group].electors)
     copies = meta.groups[group].copies
     weakest = None
-    for step in _steps(facts, group, Effect.ADDS_MEMBER, Effect.REMOVES_MEMBER):
+    for step in _steps_targeting_group(facts, group, Effect.ADDS_MEMBER, Effect.REMOVES_MEMBER):
         if step.has(Effect.ADDS_MEMBER):
             members.update(step.targets)
         else:
@@ -63,7 +63,7 @@ def _smallest_majority(facts: Facts, group: str) -> WeakerPromise | None:
     return weakest
 
 
-def _steps(facts: Facts, group: str, *effects: Effect) -> list[Window]:
+def _steps_targeting_group(facts: Facts, group: str, *effects: Effect) -> list[Window]:
     """Return the faults and other steps of the plan that have one of these effects and target a node of the group."""
     described = facts.history.meta.groups[group]
     nodes = {*described.nodes, *described.learners}

@@ -18,7 +18,7 @@ REJECTED: Final = "REJECTED"
 
 
 def has_call_shape(event: Event) -> bool:
-    """Tell whether the value of an event is a name with one further value."""
+    """Tell whether an event's value has the form of a client call: [name, argument or result], such as ["write", 3]."""
     return isinstance(event.value, list) and len(event.value) == 2 and isinstance(event.value[0], str)
 
 

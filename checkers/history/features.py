@@ -56,14 +56,14 @@ def has_effect(effect: str) -> Condition:
     return lambda event: effect in (value_at(event, "effects") or ())
 
 
-def _reports_late_beginning(drain_step: Mapping[str, Any]) -> bool:
+def _reports_trimmed_log(drain_step: Mapping[str, Any]) -> bool:
     """Return whether an event of the final read reports that a log no longer has its oldest messages."""
     return value_at(drain_step, "rule") == DrainRule.RETAINED and value_at(drain_step, "ok") is False
 
 
 def _has_new_traits(meta: Mapping[str, Any]) -> bool:
-    """Return whether a history's meta event records other workload properties (traits) than older releases would infer
-    from the workload's name."""
+    """Tell whether older releases would misjudge a history's workload. They infer its properties (traits) from its
+    name, and ignore those recorded in the header (`meta`)."""
     recorded = value_at(meta, "traits")
     return recorded is not None and recorded != traits_by_name(str(value_at(meta, "workload"))).to_json()
 
@@ -119,7 +119,7 @@ FEATURES: Final = (
     # An excused failed start leaves nothing undecided once the lab has repaired the node.
     Feature(name="repaired-starts", events=("repair",)),
     # The claim `cleanup` and the disks' usage decide whether a log that begins late has lost messages.
-    Feature(name="cleanup", events=("drain-step",), when=_reports_late_beginning, claim="cleanup"),
+    Feature(name="cleanup", events=("drain-step",), when=_reports_trimmed_log, claim="cleanup"),
     # An extent shows that messages were gone before a limit or a command allowed it.
     Feature(name="extents", events=("extent",)),
     # A run whose stores did not age as planned is not valid.
@@ -138,7 +138,8 @@ def unknown_features(names: Iterable[str]) -> list[str]:
 
 
 def with_features(meta: Mapping[str, Any], names: Iterable[str]) -> dict[str, Any]:
-    """Return the value of a meta event that lists these features too, in a format that has features."""
+    """Return a copy of a history's header (`meta`) with these feature names added. The format version is raised if it
+    is too old to list features."""
     version = max(meta.get("format", 1), FORMAT_WITH_FEATURES)
     return {**meta, "format": version, "features": sorted({*meta.get("features", ()), *names})}
 
@@ -158,7 +159,7 @@ class FeatureFinder:
     def add(self, event: Mapping[str, Any]) -> None:
         """Add to `found` the optional features of the file format that this event uses, such as operators' commands.
 
-        The header ("meta") and the names of past events are remembered, since `_can_occur` needs them.
+        The header ("meta") and the names of past events are remembered, since `_are_preconditions_met` needs them.
         """
         process = event.get("process")
         # All events of the fault injector (nemesis) share one name.
@@ -166,11 +167,11 @@ class FeatureFinder:
         if name == "meta":
             self._meta = event
         for feature in self._features_by_event.get(name, ()):
-            if self._can_occur(feature) and feature.when(event):  # `when` tests the event's content
+            if self._are_preconditions_met(feature) and feature.when(event):  # `when` tests the event's content
                 self.found.add(feature.name)
         self._seen_events.add(name)
 
-    def _can_occur(self, feature: Feature) -> bool:
+    def _are_preconditions_met(self, feature: Feature) -> bool:
         """Tell whether this history can use an optional feature of the file format at this point.
 
         A feature may require an earlier event (named by `after`), and a property of the system (`claim`) that the

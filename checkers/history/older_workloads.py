@@ -4,7 +4,7 @@ from typing import Final
 
 from checkers.workload_traits import Traits
 
-_TRAITS: Final = {
+_TRAITS_BY_WORKLOAD: Final = {
     "application": Traits(from_programs=True),
     "log": Traits(senders_read=True),
     "transactions": Traits(in_transactions=True),
@@ -17,4 +17,4 @@ _TRAITS: Final = {
 def traits_by_name(workload: str) -> Traits:
     """Return a workload's properties (traits) as releases up to 0.6.0 infer them from its name. An unknown name stands
     for plain sends."""
-    return _TRAITS.get(workload, Traits())
+    return _TRAITS_BY_WORKLOAD.get(workload, Traits())

@@ -26,6 +26,7 @@ class RowTable:
         self.buffer = bytearray()
 
     def add(self, row: tuple[int, ...]) -> None:
+        """Append a row, with one integer for each column."""
         self.buffer += self.pack(*row)
 
     def rows(self) -> npt.NDArray[np.int64]:

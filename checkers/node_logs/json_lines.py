@@ -32,8 +32,8 @@ LEVEL_NAMES: Final = {
     "20": "DEBUG",
     "10": "TRACE",  # pino and Bunyan
 }
-LONGEST_LINE: Final = 1 << 16
-_SECONDS_LIMIT: Final = 10**11
+MAX_LINE_LENGTH: Final = 1 << 16
+_MAX_UNIX_SECONDS: Final = 10**11
 """A larger Unix time is in milliseconds."""
 
 
@@ -43,15 +43,15 @@ def readable_line(line: str) -> str:
     A line stays unchanged if it is not a JSON object with a message, or is too long. Lines with the field "t_ns" also
     stay: they come from the lab's own nodes, and are parsed elsewhere.
     """
-    if not line.startswith("{") or len(line) > LONGEST_LINE or '"t_ns"' in line:
+    if not line.startswith("{") or len(line) > MAX_LINE_LENGTH or '"t_ns"' in line:
         return line
     try:
-        return _text_of(_flattened(json.loads(line))) or line
+        return _format_log_fields(_flattened(json.loads(line))) or line
     except (ValueError, RecursionError):
         return line
 
 
-def _text_of(fields: dict[str, Any]) -> str:
+def _format_log_fields(fields: dict[str, Any]) -> str:
     """Return the fields as one line; empty if none of them is a message."""
     message = _pop_text(fields, MESSAGE_KEYS)
     if not message:
@@ -66,7 +66,7 @@ def _text_of(fields: dict[str, Any]) -> str:
 
 
 def _flattened(record: dict[str, Any]) -> dict[str, Any]:
-    """Return a record with the members of its objects under keys such as ``error.message``."""
+    """Flatten one level of nesting: {"error": {"message": "x"}} becomes {"error.message": "x"}."""
     fields = {}
     for key, value in record.items():
         if isinstance(value, dict):
@@ -77,7 +77,8 @@ def _flattened(record: dict[str, Any]) -> dict[str, Any]:
 
 
 def _pop_text(fields: dict[str, Any], names: Sequence[str]) -> str:
-    """Remove the first of these fields that is a string or a number, in any case, and return it as one line."""
+    """Pop the first field in `names` that holds a string or a number, and return it as one line; "" without one. Keys
+    are matched case-insensitively."""
     keys = {key.lower(): key for key in fields}
     for name in names:
         if name in keys and isinstance(fields[keys[name]], str | int | float):
@@ -89,7 +90,7 @@ def _time_text(time: str) -> str:
     """Return a Unix time as a date with the time of day, and any other text as it is."""
     try:
         number = float(time)
-        seconds = number if number < _SECONDS_LIMIT else number / 1000
+        seconds = number if number < _MAX_UNIX_SECONDS else number / 1000
         return datetime.fromtimestamp(seconds, UTC).isoformat(timespec="milliseconds")
     except (ValueError, OverflowError, OSError):
         return time

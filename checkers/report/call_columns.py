@@ -36,11 +36,11 @@ def call_columns(history: History, place: Int, example_lines: Collection[int], l
     read_names = model.reads if model else ()
     calls = sorted(operations_of(history, CALL), key=lambda call: call.begin)
     # A call's fate is the category that colours it, such as written, failed or part of the counter-example.
-    fates = np.array([_fate(call, read_names, example_lines) for call in calls], dtype=np.int64)
+    fates = np.array([_colour_category(call, read_names, example_lines) for call in calls], dtype=np.int64)
     table = _CallTable(calls, fates, number_by_event=place)
     return {
         "sends": table.as_send_columns(late_ns),  # the page draws calls with its code for sends
-        "calls": [_text(call, read_names) for call in table.calls],  # their captions
+        "calls": [_call_caption(call, read_names) for call in table.calls],  # their captions
         "fate_counts": np.bincount(fates).tolist(),
         # `as_send_columns` has collected these names, and refers to them by index.
         "nodes": [clipped(name) for name in table.nodes.names],
@@ -84,7 +84,7 @@ def _delta_encoded(numbers: Int | list[int]) -> list[int]:
     return deltas
 
 
-def _fate(call: Operation, reads: Collection[str], example_lines: Collection[int]) -> CallFate:
+def _colour_category(call: Operation, reads: Collection[str], example_lines: Collection[int]) -> CallFate:
     """Return the category that colours a call in the report: part of the counter-example, or else its outcome."""
     line_number = call.invoked.index + 1
     if line_number in example_lines:
@@ -105,11 +105,12 @@ def _lateness_ns(call: Operation) -> int:
 
 
 def _error_code(call: Operation) -> str | None:
+    """Return the error code recorded for a client call, such as "REJECTED"; None without an error."""
     error = call.field("error")
     return str(error.get("code")) if isinstance(error, dict) else None
 
 
-def _text(call: Operation, reads: Collection[str]) -> str:
+def _call_caption(call: Operation, reads: Collection[str]) -> str:
     """Return a call as `k1: read() → 3`."""
     name, argument = call.argument  # recorded as [name, argument], and the result as [name, result]
     text = f"{name}({'' if argument is None else shown(argument)})"

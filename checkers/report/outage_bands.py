@@ -31,12 +31,12 @@ def outage_bands(verdict: Verdict) -> list[OutageBand]:
     """Return the chart's bands for the outages of all faults, in time order. Outages with one span share a band."""
     by_span: dict[tuple[float, float], OutageBand] = {}
     for fault in verdict.fault_rows:
-        for band in _bands_of(recovery_figures=fault.rto or {}):
+        for band in _bands_of_fault(recovery_figures=fault.rto or {}):
             by_span.setdefault(band.span, band)
     return [by_span[span] for span in sorted(by_span)]
 
 
-def _bands_of(recovery_figures: Mapping[str, Any]) -> Iterator[OutageBand]:
+def _bands_of_fault(recovery_figures: Mapping[str, Any]) -> Iterator[OutageBand]:
     """Yield the bands that mark one fault's outages on the report's timeline.
 
     First comes the outage that producers noticed, if any. Then come those of broker groups that producers routed
@@ -50,9 +50,10 @@ def _bands_of(recovery_figures: Mapping[str, Any]) -> Iterator[OutageBand]:
 
 
 def _downtime_band(downtime: Downtime, length_text: str) -> OutageBand:
-    """Return the band of an outage. Only one of the whole topic has a `silence`: a part without any acknowledgement."""
+    """Return the band that marks an outage on the report's timeline. If the whole topic was down, the band also has the
+    part without any acknowledgement (`silence`)."""
     silence = downtime.silence if downtime.affected is Affected.TOPIC else None
-    return OutageBand(downtime.span, length_text, _sentence(downtime), silence)
+    return OutageBand(downtime.span, length_text, _outage_caption(downtime), silence)
 
 
 def _avoided_group_bands(recovery_figures: Mapping[str, Any]) -> Iterator[OutageBand]:
@@ -63,7 +64,8 @@ def _avoided_group_bands(recovery_figures: Mapping[str, Any]) -> Iterator[Outage
         yield OutageBand(span, f"{outage.seconds:.1f} s", sentence)
 
 
-def _sentence(downtime: Downtime) -> str:
+def _outage_caption(downtime: Downtime) -> str:
+    """Return the sentence that says which sends or writes an outage affected."""
     if downtime.affected is Affected.GROUPS:
         return f"Sends to {clipped(joined(downtime.groups))} fail or wait, while other groups serve."
     return "Some writes fail or wait." if downtime.affected is Affected.SOME_WRITES else "Some sends fail or wait."

@@ -12,8 +12,8 @@ from lab.plans.plan import FaultStep, Plan
 
 
 def suspected_episodes(plan: Plan, suspects: Collection[str]) -> Iterator[Plan]:
-    """Yield a smaller plan for each episode (a group of dependent faults) that has a fault whose id is in
-    `suspects`."""
+    """Yield a plan with only one episode (a group of dependent faults), for each episode with a fault id in `suspects`.
+    A plan that has only one episode yields nothing."""
     episodes = episodes_of(plan)
     for episode in episodes:
         if len(episodes) > 1 and any(step.id in suspects for step in episode):
@@ -23,12 +23,12 @@ def suspected_episodes(plan: Plan, suspects: Collection[str]) -> Iterator[Plan]:
 def fewer_episodes(plan: Plan) -> Iterator[Plan]:
     """Yield smaller variants of a failing plan, the smallest first. An episode is a group of dependent faults."""
     episodes = episodes_of(plan)
-    for reduction in (_each_alone, _without_one_episode, _without_one_step):
+    for reduction in (_each_episode_alone, _without_one_episode, _without_one_step):
         for remaining in reduction(episodes):
             yield with_episodes(plan, remaining)
 
 
-def _each_alone(episodes: Sequence[Steps]) -> Iterator[list[Steps]]:
+def _each_episode_alone(episodes: Sequence[Steps]) -> Iterator[list[Steps]]:
     """Yield each of several episodes alone: the shortest first, and of equally long ones the latest."""
     if len(episodes) > 1:
         latest_first = episodes[::-1]
@@ -48,7 +48,7 @@ def _without_one_step(episodes: Sequence[Steps]) -> Iterator[list[Steps]]:
     for index, episode in enumerate(episodes):
         for step in reversed(episode[1:]):  # the first step marks the start of its episode
             if not any(_depends_on(other, step.id) for other in episode):
-                yield [*episodes[:index], _without(episode, step.id), *episodes[index + 1 :]]
+                yield [*episodes[:index], _episode_without_step(episode, step.id), *episodes[index + 1 :]]
 
 
 def _depends_on(step: FaultStep, other_id: str) -> bool:
@@ -63,7 +63,7 @@ def _depends_on(step: FaultStep, other_id: str) -> bool:
     return starts_by_other or ends_by_other
 
 
-def _without(episode: Steps, step_id: str) -> list[FaultStep]:
+def _episode_without_step(episode: Steps, step_id: str) -> list[FaultStep]:
     """Return the episode without this step. Its id is also removed from the ids that other steps must outlast."""
     kept = [step for step in episode if step.id != step_id]
     return [replace(step, outlasts=tuple(other for other in step.outlasts if other != step_id)) for step in kept]

@@ -12,7 +12,7 @@ from xml.etree import ElementTree
 from checkers.text.escaping import visible
 
 JUNIT: Final = "junit.xml"
-_NOT_IN_XML: Final = re.compile("[\ufffe\uffff]")
+_INVALID_XML_CHARACTERS: Final = re.compile("[\ufffe\uffff]")
 
 
 class Problem(StrEnum):
@@ -48,13 +48,14 @@ def render_junit(cases: Sequence[Case]) -> bytes:
     suite.set("failures", str(counts[Problem.FAILURE]))
     suite.set("errors", str(counts[Problem.ERROR]))
     suite.set("skipped", str(counts[Problem.SKIPPED]))
-    suite.extend([_element_of(case) for case in cases])
+    suite.extend([_testcase_element(case) for case in cases])
     ElementTree.indent(root)
     text: bytes = ElementTree.tostring(root, encoding="utf-8", xml_declaration=True)
     return text + b"\n"
 
 
-def _element_of(case: Case) -> ElementTree.Element:
+def _testcase_element(case: Case) -> ElementTree.Element:
+    """Return the JUnit <testcase> element for a case, with its problem and its attachment if it has them."""
     element = ElementTree.Element("testcase", classname=case.class_name, name=_xml_text(case.name))
     if case.file:
         element.set("file", _xml_text(case.file))
@@ -70,4 +71,4 @@ def _element_of(case: Case) -> ElementTree.Element:
 
 def _xml_text(text: str) -> str:
     """Return the text without characters that XML does not allow."""
-    return _NOT_IN_XML.sub("", "\n".join(visible(line) for line in text.split("\n")))
+    return _INVALID_XML_CHARACTERS.sub("", "\n".join(visible(line) for line in text.split("\n")))

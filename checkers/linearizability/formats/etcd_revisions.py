@@ -121,8 +121,10 @@ def _add_operations(answer: Answer, operations: Sequence[Any], results: Iterator
 
 
 def has_placeholders(answers: Sequence[Answer]) -> bool:
-    """Return whether a report has a constant in place of its revisions, as one that was converted or written by hand
-    may: at least three answers, several of them to changes, and all with the same number."""
+    """Tell whether the revisions in an etcd report are dummy values, as in a converted or hand-written file.
+
+    Real changes each get a new revision, so one number throughout, despite several changes, is taken for a placeholder.
+    """
     is_constant = len(answers) >= 3 and len({answer.revision for answer in answers}) == 1
     return is_constant and sum(answer.is_change for answer in answers) > 1
 
@@ -133,7 +135,7 @@ def revision_anomalies(answers: Sequence[Answer]) -> list[FileAnomaly]:
     The revisions of keys are judged only if those of the store are in order, since they have no meaning otherwise.
     """
     in_call_order = sorted(answers, key=lambda answer: answer.called)
-    changes = _Changes(in_call_order)
+    changes = _ChangeIndex(in_call_order)
     # The store's revision must not go back. If it never does, no two changes may share a revision.
     anomalies = list(_stale_store_revisions(in_call_order)) or list(changes.shared_revisions(in_call_order))
     if not anomalies:
@@ -149,16 +151,18 @@ def _stale_store_revisions(in_call_order: Sequence[Answer]) -> Iterator[FileAnom
     """
     for answer, highest in _with_highest_earlier(in_call_order):
         if highest is not None and answer.revision_before < highest.revision:
-            yield _stale_revision(answer, earlier=highest)
+            yield _stale_revision_anomaly(answer, earlier=highest)
 
 
-def _stale_revision(answer: Answer, earlier: Answer) -> FileAnomaly:
+def _stale_revision_anomaly(answer: Answer, earlier: Answer) -> FileAnomaly:
     """Return the anomaly for an answer whose etcd revision is too low: below that of an `earlier` answer, or equal to
     it although the request changed the store."""
     after = f"after process {earlier.client} had got revision {earlier.revision}"
     if answer.revision < earlier.revision:
-        return _anomaly(GOES_BACK, answer, f"got revision {answer.revision} {after}", earlier)
-    return _anomaly(REUSED, answer, f"got revision {answer.revision} for a change that began {after}", earlier)
+        return _anomaly_citing_answers(GOES_BACK, answer, f"got revision {answer.revision} {after}", earlier)
+    return _anomaly_citing_answers(
+        REUSED, answer, f"got revision {answer.revision} for a change that began {after}", earlier
+    )
 
 
 def _first_change_by_revision(answers: Sequence[Answer]) -> dict[int, Answer]:
@@ -171,8 +175,8 @@ def _first_change_by_revision(answers: Sequence[Answer]) -> dict[int, Answer]:
 
 
 def _with_highest_earlier(by_call: Sequence[Answer]) -> Iterator[tuple[Answer, Answer | None]]:
-    """Pair each answer with the one of the highest revision that had returned before its call; None if none had. The
-    answers are sorted by the times of their calls."""
+    """Yield (answer, highest) for etcd answers sorted by call time. Of all answers that had returned before this call,
+    `highest` has the highest revision; it is None if none had returned."""
     not_yet_returned = sorted(by_call, key=lambda answer: answer.returned, reverse=True)
     highest: Answer | None = None
     for answer in by_call:
@@ -183,7 +187,7 @@ def _with_highest_earlier(by_call: Sequence[Answer]) -> Iterator[tuple[Answer, A
         yield answer, highest
 
 
-class _Changes:
+class _ChangeIndex:
     """The answered changes, by their revisions and their keys."""
 
     def __init__(self, answers: Sequence[Answer]) -> None:
@@ -201,7 +205,7 @@ class _Changes:
         for answer in answers:
             if answer.is_change and (first := self._by_revision[answer.revision]) is not answer:
                 text = f"got revision {answer.revision} for a change, as did process {first.client} for another"
-                yield _anomaly(REUSED, answer, text, first)
+                yield _anomaly_citing_answers(REUSED, answer, text, first)
 
     def contradictions(self, answer: Answer) -> Iterator[FileAnomaly]:
         """Yield the anomalies in the key revisions that one etcd request saw.
@@ -217,7 +221,7 @@ class _Changes:
         if failed and all(self._is_unchanged(key, revision, answer.revision_before) for key, revision in failed):
             key, revision = failed[0]
             text = f"failed a comparison of {value_text(key)} with revision {revision}, which that key still had"
-            yield _anomaly(WRONG_BRANCH, answer, text, self._by_revision[revision])
+            yield _anomaly_citing_answers(WRONG_BRANCH, answer, text, self._by_revision[revision])
 
     def _anomaly_if_impossible(
         self, name: str, answer: Answer, verb: str, key: str, revision: int
@@ -226,7 +230,7 @@ class _Changes:
 
         `verb` says how it saw the key, such as "read". `answer.revision_before` was the store's revision then.
         """
-        latest_key_revision = self._last_change(key, answer.revision_before)
+        latest_key_revision = self._last_change_revision(key, answer.revision_before)
         cited_write = self._by_revision.get(revision)  # the write that the anomaly cites as evidence
         if revision > answer.revision_before:  # from the future
             reason = f"the store was at revision {answer.revision_before}"
@@ -237,9 +241,11 @@ class _Changes:
             reason = "that revision did not put it"
         else:
             return
-        yield _anomaly(name, answer, f"{verb} {value_text(key)} with revision {revision}, but {reason}", cited_write)
+        yield _anomaly_citing_answers(
+            name, answer, f"{verb} {value_text(key)} with revision {revision}, but {reason}", cited_write
+        )
 
-    def _last_change(self, key: str, until: int) -> int:
+    def _last_change_revision(self, key: str, until: int) -> int:
         """Return the revision of a key's last answered change up to a revision; 0 if there is none."""
         revisions = self._revisions_of_key.get(key, [])
         count = bisect_right(revisions, until)
@@ -250,11 +256,11 @@ class _Changes:
         That is certain only if every revision in between belongs to an answered request."""
         known_changes = bisect_right(self._revisions, until) - bisect_right(self._revisions, since)
         are_all_changes_known = known_changes == until - since
-        is_last_put = self._last_change(key, until) == since and key in self._by_revision[since].put
+        is_last_put = self._last_change_revision(key, until) == since and key in self._by_revision[since].put
         return is_last_put and are_all_changes_known
 
 
-def _anomaly(name: str, answer: Answer, predicate: str, other: Answer | None) -> FileAnomaly:
+def _anomaly_citing_answers(name: str, answer: Answer, predicate: str, other: Answer | None) -> FileAnomaly:
     """Return an anomaly with the text "process N `predicate`", which cites the lines of both answers."""
     lines = (answer.line,) if other is None else (other.line, answer.line)
     return FileAnomaly(name, (), f"process {answer.client} {predicate}", lines)

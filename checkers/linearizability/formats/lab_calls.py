@@ -25,7 +25,7 @@ from checkers.linearizability.operations import Operation
 _IMPORT_OPTIONS: Final = {"failed-cas": "observed", "keyed": False, "key": "", "failed-dequeue": "dropped"}
 """What a run's history means where the file of another tool would be ambiguous."""
 
-_CONVERTED: Final = {"counter": ("decrement", "decr", "dec"), "fifo-queue": ("drain",), "kv": ("txn",)}
+_CONVERTIBLE_OPERATIONS: Final = {"counter": ("decrement", "decr", "dec"), "fifo-queue": ("drain",), "kv": ("txn",)}
 """The operations that `Semantics` converts into others of a model."""
 
 
@@ -101,7 +101,7 @@ def _refuse_unknown_names(raw_history: RawHistory, model: str) -> None:
     known = functions(model)
     first_lines = {call.f: call.line for call in reversed(raw_history.calls)}
     for name, line in first_lines.items():
-        if name_in_model(name, model) not in (*known, *_CONVERTED.get(model, ())):
+        if name_in_model(name, model) not in (*known, *_CONVERTIBLE_OPERATIONS.get(model, ())):
             raw_history.problems.add(line, f"{name!r} is not an operation of {model}, which has {', '.join(known)}")
     raw_history.raise_problems()
 
@@ -111,7 +111,8 @@ class _ModelByKey:
     its pure operations, whose orders the search need not try."""
 
     def __init__(self, model: Any, reads: tuple[str, ...]) -> None:
-        """Wrap a user's model. Unless it says which operations change nothing (`pure`), these are the `reads`."""
+        """Wrap a user's model. If it has no `pure` method to recognise read-only operations, supply one that accepts
+        the names in `reads`."""
         self._model = model
         if reads and not hasattr(model, "pure"):
             self.pure = lambda operation: operation.f in reads

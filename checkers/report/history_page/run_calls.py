@@ -29,11 +29,11 @@ from checkers.report.history_page.run_queues import HEADLINES, OPERATIONS_IN_VIE
 from checkers.report.history_page.viewer_data import ViewerData
 from checkers.verdict import Record, Validity, Verdict, call_result_of
 
-BUDGET: Final = Budget(wall_ms=2000)
-KEY_OPERATIONS_MAX: Final = 20_000
+RECHECK_BUDGET: Final = Budget(wall_ms=2000)
+MAX_RECHECKED_CALLS: Final = 20_000
 """A key with more operations gets no view, since it would have to be judged a second time."""
 
-WHOLE_VIEW: Final = "lab check --model with --report writes a page with all keys."
+ALL_KEYS_HINT: Final = "lab check --model with --report writes a page with all keys."
 
 
 def example_of_run(verdict: Verdict) -> ExamplePicture | None:
@@ -77,7 +77,7 @@ def _summary_entry(record: Record, result: CallResult, example: ExamplePicture |
         headline=result.anomaly or HEADLINES[validity],
         sentence=record.anomalies[0].text if result.anomaly else "; ".join(record.reasons),
         example=example,
-        scope=WHOLE_VIEW,  # a hint on how to get a page with all keys
+        scope=ALL_KEYS_HINT,
     )
 
 
@@ -95,24 +95,24 @@ def _with_interactive_view(entry: QueueResult, result: CallResult, facts: Facts)
     # `tries` bounds the search for other orders.
     viewer = ViewerData(recheck, example, faults_of_run(facts), tries=TRIES)
     view_data = viewer.excerpt(OPERATIONS_IN_VIEWS).data  # limits the number of operations on the page
-    return replace(entry, scope=_scope_text(view_data, calls[0].key), data=pack_data(view_data))
+    return replace(entry, scope=_view_caption(view_data, calls[0].key), data=pack_data(view_data))
 
 
 def _check_again(calls: Sequence[Call], model: Any) -> CheckedHistory | None:
     """Check the calls on one key for linearizability; None without a model, or if they are none or too many."""
-    if model is None or not 0 < len(calls) <= KEY_OPERATIONS_MAX:
+    if model is None or not 0 < len(calls) <= MAX_RECHECKED_CALLS:
         return None
     built_in_name = model if isinstance(model, str) else None
     history = History(model_operations(calls, built_in_name).operations)
-    decision = check(history, model, budget=BUDGET)
-    return CheckedHistory(history, model, decision, options={"budget": BUDGET})
+    decision = check(history, model, budget=RECHECK_BUDGET)
+    return CheckedHistory(history, model, decision, options={"budget": RECHECK_BUDGET})
 
 
-def _scope_text(view_data: Mapping[str, Any], key: object) -> str:
+def _view_caption(view_data: Mapping[str, Any], key: object) -> str:
     """Return the sentences that say which operations a view has, and how to see all."""
     operation_count = len(view_data["operations"]["key"])
     of_key = "" if key is None else f" of the key {key}"
-    return f"The view has {operation_count:,} operations{of_key}. {WHOLE_VIEW}"
+    return f"The view has {operation_count:,} operations{of_key}. {ALL_KEYS_HINT}"
 
 
 def _calls_to_show(result: CallResult, facts: Facts) -> list[Call]:
@@ -135,11 +135,14 @@ def _counter_example(result: CallResult, sentence: str, operations: Sequence[Ope
     example = tuple(by_line[stored.line] for stored in result.example if stored.line in by_line)
     if not example:
         return None
-    return CounterExample(example, finding=_finding(result, sentence, by_line), anomaly=result.anomaly, key=result.key)
+    return CounterExample(
+        example, finding=_explained_anomaly(result, sentence, by_line), anomaly=result.anomaly, key=result.key
+    )
 
 
-def _finding(result: CallResult, sentence: str, by_line: Mapping[Any, Operation]) -> ExplainedAnomaly:
-    """Divide a stored counter-example into the culprit, whose result no order allows, and the operations it cites."""
+def _explained_anomaly(result: CallResult, sentence: str, by_line: Mapping[Any, Operation]) -> ExplainedAnomaly:
+    """Rebuild the explanation of a stored linearizability violation. The culprit is the operation with an impossible
+    result, and the others are cited as evidence. `by_line` has the operations by line of the history."""
     known = [stored for stored in result.example if stored.line in by_line]
     culprit = next((by_line[stored.line] for stored in known if stored.is_impossible), None)
     cited = tuple(by_line[stored.line] for stored in known if not stored.is_impossible)

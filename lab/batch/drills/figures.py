@@ -63,8 +63,8 @@ def figures_of(outcome: Outcome) -> Figures:
 
 
 def _detection_times(outcome: Outcome) -> tuple[float | None, ...]:
-    """Return for each fault the most seconds until monitoring noticed it, or None if it did not. The result is empty
-    for a run without monitoring."""
+    """Return for each fault an upper bound on the seconds until monitoring noticed it, or None if it did not. The
+    result is empty for a run without monitoring."""
     check = outcome.check(CheckCode.MONITORING_NOTICES)
     if not check.counts:
         return ()
@@ -82,12 +82,12 @@ def read_columns(path: Path) -> list[Column]:
 
 def store_column(path: Path, new: Column) -> list[Column]:
     """Merge one system's drill results (a column) into a JSON file, and return all its columns. Raises OSError."""
-    columns = _merged(read_columns(path), new)
+    columns = _merge_column(read_columns(path), new)
     replace_file(path, msgspec.json.format(msgspec.json.encode(columns), indent=1) + b"\n")
     return columns
 
 
-def _merged(columns: list[Column], new: Column) -> list[Column]:
+def _merge_column(columns: list[Column], new: Column) -> list[Column]:
     """Return one column of drill results for each system. Results in `new` replace earlier ones of the same drill."""
     by_system = {(column.version, column.simulated): column for column in columns}
     system = (new.version, new.simulated)

@@ -12,7 +12,7 @@ from lab.batch.drills.catalogue import ENGLISH, Drill, Phrases, catalogue
 from lab.batch.drills.figures import Column, Figures
 from lab.batch.suite_cells import VALID
 
-WIDTH: Final = 80
+TERMINAL_WIDTH: Final = 80
 INDENT: Final = "  "
 
 
@@ -24,10 +24,10 @@ def render_figures(figures: Figures | None, language: str = ENGLISH) -> str:
         return phrases.not_run
     parts = [] if figures.verdict == VALID else [figures.verdict]
     if figures.noticed_after_s:  # a drill of the monitoring: how soon an alert came for each fault
-        parts += _monitoring_parts(figures.noticed_after_s, phrases)
+        parts += _monitoring_phrases(figures.noticed_after_s, phrases)
     elif figures.sends:
-        parts += _outage_parts(figures, phrases)
-        parts += _send_parts(figures, phrases)
+        parts += _outage_phrases(figures, phrases)
+        parts += _send_phrases(figures, phrases)
     if figures.lost:
         parts.append(phrases.lost.format(count=figures.lost, total=figures.acknowledged))
     elif figures.verdict == VALID:
@@ -37,7 +37,7 @@ def render_figures(figures: Figures | None, language: str = ENGLISH) -> str:
     return phrases.separator.join([*parts, *figures.known_defects])
 
 
-def _outage_parts(figures: Figures, phrases: Phrases) -> Iterator[str]:
+def _outage_phrases(figures: Figures, phrases: Phrases) -> Iterator[str]:
     """Yield the phrases that say what was down in a drill and for how long, or that nothing was."""
     bypassed = figures.avoided_outage  # a broker group was down, but producers used the others
     if bypassed:
@@ -68,7 +68,7 @@ def _what_was_down(downtime: Downtime | None, time: str, phrases: Phrases) -> st
     return templates[downtime.affected].format(groups=", ".join(downtime.groups), time=time)
 
 
-def _send_parts(figures: Figures, phrases: Phrases) -> Iterator[str]:
+def _send_phrases(figures: Figures, phrases: Phrases) -> Iterator[str]:
     """Yield the phrases that say how many sends were not acknowledged, and whether new clients could send."""
     if unacknowledged := figures.sends - figures.acknowledged:
         yield phrases.unacknowledged.format(count=unacknowledged, total=figures.sends)
@@ -78,7 +78,7 @@ def _send_parts(figures: Figures, phrases: Phrases) -> Iterator[str]:
         yield phrases.new_client_sends if all(figures.new_clients_sent) else phrases.new_client_fails
 
 
-def _monitoring_parts(noticed_after_s: Sequence[float | None], phrases: Phrases) -> Iterator[str]:
+def _monitoring_phrases(noticed_after_s: Sequence[float | None], phrases: Phrases) -> Iterator[str]:
     """Yield the phrases that say how many faults the monitoring noticed, and how long it took at most."""
     times = [seconds for seconds in noticed_after_s if seconds is not None]
     yield phrases.noticed.format(count=len(times), total=len(noticed_after_s))
@@ -110,7 +110,8 @@ def render_table(columns: Sequence[Column], language: str = ENGLISH) -> str:
 
 
 def render_list(drills: Sequence[Drill], columns: Sequence[Column], language: str) -> str:
-    """Return a paragraph for each drill, and then one about all of them."""
+    """Render the failure drills for a terminal: each one's question, command, answer and results on each system
+    (`columns`). A general paragraph follows."""
     lines = []
     for drill in drills:
         texts = drill.texts[language]
@@ -125,7 +126,8 @@ def render_list(drills: Sequence[Drill], columns: Sequence[Column], language: st
 
 
 def _wrapped(text: str, language: str, prefix: str) -> list[str]:
+    """Wrap a text for the terminal, with `prefix` before the first line and the other lines indented to match."""
     if language != ENGLISH:  # Chinese may break anywhere, so the terminal does it
         return [f"{prefix}{text}"]
     indent = " " * len(prefix)
-    return textwrap.wrap(text, WIDTH, initial_indent=prefix, subsequent_indent=indent, break_on_hyphens=False)
+    return textwrap.wrap(text, TERMINAL_WIDTH, initial_indent=prefix, subsequent_indent=indent, break_on_hyphens=False)

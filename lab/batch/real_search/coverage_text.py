@@ -17,9 +17,9 @@ def coverage_rows(result: RealSearchResult) -> Iterator[tuple[str, str]]:
     texts_by_label = {
         "occurred": [f"{one.title} ({many(one.runs, 'run')})" for one in situations if one.runs],
         "never": [f"{one.title} ({render_absence(one)})" for one in absent if not one.left_out],
-        "left out": _by_reason((one.id, one.left_out) for one in absent if one.left_out),
-        "workloads": [_render_runs(one) for one in workloads if one.runs],
-        "not run": _by_reason((one.name, render_omission(one)) for one in workloads if not one.runs),
+        "left out": _lines_by_reason((one.id, one.left_out) for one in absent if one.left_out),
+        "workloads": [_render_workload_runs(one) for one in workloads if one.runs],
+        "not run": _lines_by_reason((one.name, render_omission(one)) for one in workloads if not one.runs),
         "limits": list(limit_sentences(result)),
     }
     for label, texts in texts_by_label.items():
@@ -57,7 +57,8 @@ def render_refused_size(message_bytes: int) -> str:
     return f"the cluster acknowledged no message of {message_bytes:,} bytes (load.message_bytes)"
 
 
-def _render_runs(workload: WorkloadCoverage) -> str:
+def _render_workload_runs(workload: WorkloadCoverage) -> str:
+    """Return how often a search ran a workload, such as "log in 5 runs, 2 with consumers, 1 with retries"."""
     parts = [f"{workload.name} in {many(workload.runs, 'run')}"]
     if workload.with_consumers:
         parts.append(f"{workload.with_consumers} with consumers")
@@ -66,7 +67,7 @@ def _render_runs(workload: WorkloadCoverage) -> str:
     return ", ".join(parts)
 
 
-def _by_reason(names_with_reasons: Iterable[tuple[str, str]]) -> list[str]:
+def _lines_by_reason(names_with_reasons: Iterable[tuple[str, str]]) -> list[str]:
     """Return one line such as "a, b: reason" for each distinct reason."""
     names: dict[str, list[str]] = {}
     for name, reason in names_with_reasons:
