@@ -20,17 +20,17 @@ from checkers.facts.node_samples import Float
 POINTS: Final = 16
 """With fewer points nothing is judged."""
 
-RISING: Final = 0.5
+MIN_NET_RISING_SHARE: Final = 0.5
 """Of the pairs of points that differ, more must rise than fall by this share of them."""
 
-STEP: Final = 0.1
+MIN_QUARTER_RISE_SHARE: Final = 0.1
 """Each quarter of the run must add this share of the whole growth."""
 
 
 @dataclass(frozen=True, slots=True)
 class Limit:
-    """What is no growth yet: less than `slope` for a thousand operations, less than `total` altogether, or an end
-    below `ratio` times the beginning."""
+    """The thresholds that a rise must all reach to count as growth: `slope` per thousand operations, `total` over the
+    whole line, and the `ratio` of its end to its beginning."""
 
     slope: float
     total: float
@@ -46,7 +46,7 @@ class Trend:
     end: float
     lasting: bool
     since: float = 0.0
-    """The place of the first point."""
+    """The x of the first point, in thousands of operations."""
     before: float = math.inf
     """The median of the values before the first point; infinite if there are none."""
 
@@ -130,18 +130,19 @@ def _pairwise_differences(done: Float, value: Float) -> tuple[Float, Float]:
 
 
 def _rises_in_each_quarter(value: Float) -> bool:
-    """Tell whether the median of each quarter exceeds the previous one by the share `STEP` of the whole rise."""
+    """Tell whether the median rises from each quarter of the values to the next, by a minimum share of the whole rise.
+    A single jump fails this test."""
     medians = np.array([np.median(quarter) for quarter in np.array_split(value, 4)])
     whole_rise = medians[-1] - medians[0]
-    return bool((np.diff(medians) >= STEP * whole_rise).all())
+    return bool((np.diff(medians) >= MIN_QUARTER_RISE_SHARE * whole_rise).all())
 
 
 def _mostly_rises(differences: Float) -> bool:
     """Tell whether clearly more differences are positive than negative: (rises - falls) / (rises + falls) must reach
-    `RISING`."""
+    `MIN_NET_RISING_SHARE`."""
     rises_minus_falls = np.sign(differences).sum()
     rises_plus_falls = max(int(np.count_nonzero(differences)), 1)
-    return bool(rises_minus_falls / rises_plus_falls >= RISING)
+    return bool(rises_minus_falls / rises_plus_falls >= MIN_NET_RISING_SHARE)
 
 
 def growth(done: Float, value: Float, limit: Limit) -> tuple[Trend, bool] | None:

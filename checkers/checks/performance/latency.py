@@ -80,7 +80,7 @@ def _record_measurements(facts: Facts, findings: Findings, sends: _TimedSends) -
     phases = _sends_by_phase(facts)
     delivery_rows = _delivery_rows(facts, sends, phases)
     _record_quantiles(findings, _send_rows(sends, phases) + delivery_rows)
-    findings.details["queues ms"] = _by_queue(facts, sends.acknowledged, sends.took)
+    findings.details["queues ms"] = _quantiles_by_queue(facts, sends.acknowledged, sends.took)
     findings.details["histogram ms"] = _histogram(sends.took[sends.acknowledged])
     # A row's "censored" is its number of undelivered messages.
     whole_run_row = next((row for row in delivery_rows if row["phase"] == "all"), None)
@@ -91,7 +91,8 @@ def _record_measurements(facts: Facts, findings: Findings, sends: _TimedSends) -
 def _timed_sends(facts: Facts) -> _TimedSends:
     """Return each send's outcome, and its latency (`took`) counted from its scheduled time (`due`).
 
-    The load excludes the lab's end-of-queue markers, sends after the load's end, and sends of clients hit by a fault.
+    Three kinds of sends are not part of the measured load: the lab's end-of-queue markers, sends after the load ended,
+    and sends of clients that a fault hit.
     """
     history = facts.history
     sends = history.sends
@@ -182,7 +183,7 @@ def _record_quantiles(findings: Findings, table: list[dict[str, Any]]) -> None:
     for row in rows:
         if row["phase"] == "all" and row["what"] not in (_WEAKER_ANSWER, _NO_ANSWER):
             for name in ("p50", "p99", "max"):
-                findings.metrics[f"{row['what']} {name} ms"] = _metric(row[name])
+                findings.metrics[f"{row['what']} {name} ms"] = _quantile_as_metric(row[name])
 
 
 def _record_counts(facts: Facts, findings: Findings, sends: _TimedSends, never_delivered: int) -> None:
@@ -294,8 +295,8 @@ def _quantile_row(quantity: str, phase: str, took: Int, censored: int = 0) -> di
 def _acknowledgement_quantiles(sends: _TimedSends) -> dict[str, Any] | None:
     """Return a table row with the quantiles of the time until a full acknowledgement; None if no send was measured.
 
-    Sends that returned without one rank as the slowest (`censored`). A quantile among them is only known to be "above
-    x", and x is at least that quantile of the times that all these sends really waited.
+    Sends that never got one (`censored`) rank as the slowest. If 2 % of the sends gave up after 3 s and the others were
+    faster, p99 is reported as "above 3 s".
     """
     acknowledged_ns = sends.took[sends.acknowledged]
     waited_in_vain_ns = sends.took[(sends.weakly_acknowledged | sends.outcome_unknown) & sends.has_returned]
@@ -311,12 +312,12 @@ def _with_lower_bound(quantile: Any, at_least: float) -> Any:
     return [max(quantile[0], at_least), None] if isinstance(quantile, list) else quantile
 
 
-def _metric(value: Any) -> Any:
+def _quantile_as_metric(value: Any) -> Any:
     """Convert a quantile to a metric: `[x, None]`, which means above x, becomes the interval (x, infinity)."""
     return (value[0], float("inf")) if isinstance(value, list) else value
 
 
-def _by_queue(facts: Facts, is_acknowledged: Mask, took: Int) -> list[dict[str, Any]]:
+def _quantiles_by_queue(facts: Facts, is_acknowledged: Mask, took: Int) -> list[dict[str, Any]]:
     """Return a table row for each queue, with the quantiles of the durations of its acknowledged sends. Both arrays
     have an element for each send."""
     rows = []

@@ -49,32 +49,31 @@ TITLE: Final = "nodes without faults stay steady"
 OPERATIONS: Final = 10_000
 """With fewer operations under load, growth is not judged."""
 
-WARM: Final = 0.25
+WARM_UP_SHARE: Final = 0.25
 """Share of the operations at the beginning that is left out: caches, connections and compiled code are still being
 made."""
 
-LONGER: Final = 2.0
-LONGER_MS: Final = 0.02
-"""Response times grow if in the end they are `LONGER` times as long, beyond the growth on nodes with other work, and
-if they rise by at least `LONGER_MS` for 1,000 operations."""
-CLEAR_MS: Final = 0.001
-"""The rise for 1,000 operations that is enough where there are nodes with other work to compare with."""
+MIN_SLOWDOWN_RATIO: Final = 2.0
+MIN_LATENCY_SLOPE: Final = 0.02
+"""A latency grows if it rises by this many ms per 1,000 operations, and ends `MIN_SLOWDOWN_RATIO` times as high."""
+SENSITIVE_LATENCY_SLOPE: Final = 0.001
+"""This smaller slope is enough if nodes with other work show how much the whole machine slowed down."""
 
-SLOWER: Final = 4.0
-CLEARLY: Final = 8.0
-"""A node is slow if it takes `SLOWER` times as long as its peers. If it takes `CLEARLY` times as long, a smaller
-difference is enough among nodes that do the same."""
+SLOW_RATIO: Final = 4.0
+VERY_SLOW_RATIO: Final = 8.0
+"""A node is slow if it takes `SLOW_RATIO` times as long as its peers. At `VERY_SLOW_RATIO`, a smaller
+difference in milliseconds is enough among nodes with the same role."""
 OTHER_ROLE: Final = {LEADING: FOLLOWING, FOLLOWING: LEADING}
-BETWEEN_ROLES: Final = 2.0
+CROSS_ROLE_TOLERANCE: Final = 2.0
 """A leader is compared with followers if there is no other leader, and followers with leaders if there is no other
 follower or if all are slow. Then this many times as much is allowed."""
-COMPARED: Final = 30
+MIN_ANSWERS_TO_COMPARE: Final = 30
 """With fewer answers of a node, it is not compared with others."""
 
-FORGETFUL: Final = 3
+MIN_UNANSWERED_FOR_VIOLATION: Final = 3
 """Fewer unanswered requests than this may be accidents, and are notes."""
 
-WORK: Final = Figure("cost-growth", "CPU time for an operation", Limit(1e-4, 0.05, 1.5), "ms")
+CPU_COST: Final = Figure("cost-growth", "CPU time for an operation", Limit(1e-4, 0.05, 1.5), "ms")
 """The CPU time that a node needs for each operation, as far as it does not grow with what clients need."""
 
 
@@ -89,16 +88,16 @@ class _Run:
 
     @property
     def ends_after_warm_up(self) -> Int:
-        """The end times of the operations, without the share `WARM` at the beginning."""
-        return self.operation_ends[int(WARM * len(self.operation_ends)) :]
+        """The end times of the operations after the warm-up."""
+        return self.operation_ends[int(WARM_UP_SHARE * len(self.operation_ends)) :]
 
     def progress_at(self, times_ns: Int) -> Float:
         """Convert times to the thousands of operations that had ended by then. Trends are fitted over these."""
         return np.searchsorted(self.operation_ends, times_ns).astype(np.float64) / 1e3
 
     def is_after_warm_up(self, progress: Float) -> Mask:
-        """Mark the values of `progress`, in thousands of operations, by which the share `WARM` of all had ended."""
-        return progress >= WARM * len(self.operation_ends) / 1e3
+        """Mark the values of `progress` (thousands of completed operations) that lie after the warm-up."""
+        return progress >= WARM_UP_SHARE * len(self.operation_ends) / 1e3
 
 
 @dataclass(frozen=True, slots=True)
@@ -155,12 +154,12 @@ def _judge_nodes(run: _Run, reporter: _Reporter) -> None:
     all_times = [*response_times(facts, is_normal_load), *replication_lags(facts, is_normal_load), *delivery_times]
     _report_trends(run, reporter, all_times, is_normal_load)
     _compare_with_peers(run, reporter, all_times)
-    _report_vain_waits(reporter, "unanswered", unanswered_requests(facts, outside_faults(facts), all_times))
-    _report_vain_waits(reporter, "held-back", held_back_messages(delivery_times, all_times))
+    _report_unanswered(reporter, "unanswered", unanswered_requests(facts, outside_faults(facts), all_times))
+    _report_unanswered(reporter, "held-back", held_back_messages(delivery_times, all_times))
 
 
 def _under_undisturbed_load(facts: Facts) -> Mask:
-    """Mark the events outside of faults and of idle times, in which a node answers sooner than usual."""
+    """Mark the events outside of faults and of pauses of the load. During a pause, nodes answer faster than usual."""
     return outside_faults(facts) & ~facts.idle.is_idle_at(facts.history.events.time)
 
 
@@ -202,7 +201,7 @@ def _compare_with_peers(run: _Run, reporter: _Reporter, all_times: Sequence[Resp
     have_different_network_delays = run.facts.history.meta.apart
     if have_different_network_delays:
         all_times = [times for times in all_times if not crosses_network(times.kind)]
-    reporter.findings.details["answers ms"] = [_median_row(times) for times in _comparable(all_times)]
+    reporter.findings.details["answers ms"] = [_median_row(times) for times in _with_enough_answers(all_times)]
     middle_ns = _middle_of_load_ns(run.facts)
     second_half = [times.later(middle_ns) for times in all_times]
     _report_slower(run, reporter, [*_slow_nodes(all_times), *_slow_nodes(second_half)])
@@ -266,17 +265,18 @@ def _resources_with_limits(facts: Facts) -> dict[str, Figure]:
 
 
 def _cpu_cost_trend(run: _Run, samples: NodeSamples) -> Iterator[_JudgedTrend]:
-    """Yield the trend of a node's CPU time per operation after the warm-up, judged by the limit in `WORK`. Yield
+    """Yield a line fitted to a node's CPU time per operation after the warm-up, with whether it grows too much. Yield
     nothing unless the node was sampled all that time."""
     if _was_sampled_throughout(samples, run.ends_after_warm_up):
         times_ns, ms_per_operation = run.cpu_times.costs(samples, run.ends_after_warm_up)
         yield from _fit_and_judge(
-            samples.node, figure=WORK, progress=run.progress_at(times_ns), values=ms_per_operation
+            samples.node, figure=CPU_COST, progress=run.progress_at(times_ns), values=ms_per_operation
         )
 
 
 def _was_sampled_throughout(samples: NodeSamples, operation_ends: Int) -> bool:
-    """Tell whether a node's samples reach from the first operation into the last of `BLOCKS` equal blocks of them."""
+    """Tell whether a node's resource samples cover nearly all of these operations. They must begin by the first
+    operation, and may miss only the last 1/`BLOCKS` of them."""
     block_size = len(operation_ends) // BLOCKS
     last_block = operation_ends[-block_size:]
     return bool(samples.time[0] <= operation_ends[0] and samples.time[-1] >= last_block[0])
@@ -291,17 +291,17 @@ def _fit_and_judge(node: str, figure: Figure, progress: Float, values: Float) ->
 
 
 def _report_slowing_nodes(run: _Run, reporter: _Reporter, all_times: Iterable[ResponseTimes]) -> list[_JudgedTrend]:
-    """Report growing latencies, and return one trend for each node and kind of request. That is the trend of the whole
-    run, unless only the trend of its later half grows."""
-    trend_by_key: dict[tuple[str, str], _JudgedTrend] = {}
+    """Report growing latencies, and return one trend for each node and kind of request. Of its two trends (whole run,
+    then later half), the first growing one is kept; if neither grows, the first."""
+    trend_by_node_and_kind: dict[tuple[str, str], _JudgedTrend] = {}
     for times, judged in _response_time_trends(run, all_times):
         key = (times.node, times.kind)
-        is_reported = key in trend_by_key and trend_by_key[key].is_growing
+        is_reported = key in trend_by_node_and_kind and trend_by_node_and_kind[key].is_growing
         if judged.is_growing and not is_reported:
             _report_latency_growth(run, reporter, times, judged)
-            trend_by_key[key] = judged
-        trend_by_key.setdefault(key, judged)
-    return list(trend_by_key.values())
+            trend_by_node_and_kind[key] = judged
+        trend_by_node_and_kind.setdefault(key, judged)
+    return list(trend_by_node_and_kind.values())
 
 
 def _response_time_trends(
@@ -331,15 +331,12 @@ def _judge_latency_line(times: ResponseTimes, line: Trend, limits: list[Limit]) 
 
 
 def _slowdown_limits(times: ResponseTimes, trends: Sequence[tuple[ResponseTimes, Trend]]) -> list[Limit]:
-    """Return the limits on the growth of a latency; exceeding any one counts. Slopes are in ms per 1,000 operations.
-
-    The latency must grow `LONGER`-fold. If the `trends` of other nodes show how much the whole machine slowed down,
-    that factor is allowed on top, and a second limit with a smaller slope and total rise applies.
-    """
+    """Return the limits on a latency's growth (slopes in ms per 1,000 operations); exceeding any one counts. If other
+    nodes show how much the whole machine slowed down, that factor is excused, and a more sensitive limit is added."""
     machine_slowdown = _slowdown_of_other_nodes(times.kind, trends)
-    min_growth_factor = LONGER * (machine_slowdown or 1.0)
-    coarse = Limit(slope=LONGER_MS, total=times.min_difference_ms, ratio=min_growth_factor)
-    sensitive = Limit(slope=CLEAR_MS, total=times.min_clear_difference_ms, ratio=min_growth_factor)
+    min_growth_factor = MIN_SLOWDOWN_RATIO * (machine_slowdown or 1.0)
+    coarse = Limit(slope=MIN_LATENCY_SLOPE, total=times.min_difference_ms, ratio=min_growth_factor)
+    sensitive = Limit(slope=SENSITIVE_LATENCY_SLOPE, total=times.min_clear_difference_ms, ratio=min_growth_factor)
     return [coarse] if machine_slowdown is None else [coarse, sensitive]
 
 
@@ -392,8 +389,8 @@ def _report_slowing_subsets(
 def _subset_trend(run: _Run, subset: Course) -> Iterator[_JudgedTrend]:
     """Yield the line fitted to the extra latency of a subset of a node's sends; nothing for too few points. It counts
     as growing if it reaches a slope (ms per 1,000 operations), a total rise (ms) and a ratio of end to beginning."""
-    slowdown_of_all_sends = subset.longer  # a factor, for which the subset is not blamed
-    limit = Limit(slope=LONGER_MS, total=subset.min_difference_ms, ratio=LONGER * slowdown_of_all_sends)
+    overall_slowdown = subset.longer  # a factor, for which the subset is not blamed
+    limit = Limit(slope=MIN_LATENCY_SLOPE, total=subset.min_difference_ms, ratio=MIN_SLOWDOWN_RATIO * overall_slowdown)
     figure = Figure(finding="latency-growth", label=f"time for {subset.label}", limit=limit, unit="ms")
     yield from _fit_and_judge(subset.node, figure, run.progress_at(subset.time), subset.ms)
 
@@ -438,10 +435,10 @@ class _Peers(NamedTuple):
     @property
     def tolerance(self) -> float:
         """The factor by which thresholds are widened, since leaders and followers do different work."""
-        return 1.0 if self.have_same_role else BETWEEN_ROLES
+        return 1.0 if self.have_same_role else CROSS_ROLE_TOLERANCE
 
 
-class _Comparison(NamedTuple):
+class _PeerComparison(NamedTuple):
     """One quantile of the response times of a node and of its peers."""
 
     times: ResponseTimes
@@ -455,14 +452,14 @@ class _Comparison(NamedTuple):
         return self.node_ms >= factor * self.peers_ms and self.node_ms - self.peers_ms >= difference_ms
 
     def is_much_slower(self) -> bool:
-        """Tell whether the node's latency exceeds that of its peers by both a factor and some milliseconds.
-
-        The usual factor is `SLOWER` (4). Within one role, fewer milliseconds suffice at the factor `CLEARLY` (8).
-        """
-        if self.peers.have_same_role and self.exceeds(factor=CLEARLY, difference_ms=self.times.min_clear_difference_ms):
+        """Tell whether the node is slower than its peers by both a factor and some milliseconds. If the factor is very
+        high and the peers have the same role, fewer milliseconds are enough."""
+        if self.peers.have_same_role and self.exceeds(
+            factor=VERY_SLOW_RATIO, difference_ms=self.times.min_clear_difference_ms
+        ):
             return True
         tolerance = self.peers.tolerance  # 1 within a role; 2 between leaders and followers, whose work differs
-        return self.exceeds(factor=SLOWER * tolerance, difference_ms=self.times.min_difference_ms * tolerance**2)
+        return self.exceeds(factor=SLOW_RATIO * tolerance, difference_ms=self.times.min_difference_ms * tolerance**2)
 
     def text(self) -> str:
         """Return a sentence with both times and their ratio."""
@@ -473,9 +470,9 @@ class _Comparison(NamedTuple):
         )
 
 
-def _comparable(all_times: Iterable[ResponseTimes]) -> list[ResponseTimes]:
+def _with_enough_answers(all_times: Iterable[ResponseTimes]) -> list[ResponseTimes]:
     """Return the series of response times with enough requests for a comparison, sorted by kind and node."""
-    long_enough = [times for times in all_times if len(times.asked_at) >= COMPARED]
+    long_enough = [times for times in all_times if len(times.asked_at) >= MIN_ANSWERS_TO_COMPARE]
     return sorted(long_enough, key=lambda times: (times.kind, times.node))
 
 
@@ -485,18 +482,18 @@ def _median_row(times: ResponseTimes) -> dict[str, Any]:
     return {"node": times.node, "what": times.kind, "median": median_ms, "answers": len(times.asked_at)}
 
 
-def _slow_nodes(all_times: Iterable[ResponseTimes]) -> Iterator[_Comparison]:
+def _slow_nodes(all_times: Iterable[ResponseTimes]) -> Iterator[_PeerComparison]:
     """Yield a comparison for each node and kind of request in which the node is much slower than its peers."""
-    comparable = _comparable(all_times)
+    comparable = _with_enough_answers(all_times)
     for times in comparable:
         comparison = _much_slower_quantile(times, _peers_of(times, comparable))
         if comparison is not None:
             yield comparison
 
 
-def _report_slower(run: _Run, reporter: _Reporter, comparisons: Iterable[_Comparison]) -> None:
+def _report_slower(run: _Run, reporter: _Reporter, comparisons: Iterable[_PeerComparison]) -> None:
     """Report nodes that are slower than their peers, only once for each node and kind of request."""
-    first: dict[tuple[str, str], _Comparison] = {}
+    first: dict[tuple[str, str], _PeerComparison] = {}
     for comparison in comparisons:
         first.setdefault((comparison.times.node, comparison.times.kind), comparison)
     for (node, _kind), comparison in first.items():
@@ -528,9 +525,9 @@ def _are_all_followers_slow(all_times: Sequence[ResponseTimes]) -> bool:
     return all(_much_slower_quantile(follower, leaders) is not None for follower in followers)
 
 
-def _lacked_cpu(cpu_times: CpuTimes, comparison: _Comparison) -> bool:
-    """Tell whether waiting for a free CPU explains a node's extra latency over its peers. It does not if the node
-    computes much more per operation than peers in the same role."""
+def _lacked_cpu(cpu_times: CpuTimes, comparison: _PeerComparison) -> bool:
+    """Tell whether waiting for a free CPU explains why a node is slower than its peers. A node that needs much more CPU
+    time per operation than peers in the same role is not excused."""
     requests, peers = comparison.times, comparison.peers
     span = (int(requests.asked_at[0]), int(requests.answered_at[-1]))
     if peers.have_same_role and _uses_more_cpu(cpu_times, requests.node, peers, span):
@@ -545,23 +542,22 @@ def _uses_more_cpu(cpu_times: CpuTimes, node: str, peers: _Peers, span: tuple[in
     return cpu_times.cost(node, *span) >= DEARER * peers_cost
 
 
-def _much_slower_quantile(times: ResponseTimes, peers: _Peers) -> _Comparison | None:
+def _much_slower_quantile(times: ResponseTimes, peers: _Peers) -> _PeerComparison | None:
     """Return the comparison at the first quantile at which a node is much slower than its peers, if there is one."""
     if not peers.times:
         return None
     for quantile, quantile_name in times.shares:
         node_ms = float(np.quantile(times.took_ms, quantile))
         peers_ms = float(np.median([np.quantile(peer.took_ms, quantile) for peer in peers.times]))
-        comparison = _Comparison(times, peers, quantile_name, node_ms, peers_ms)
+        comparison = _PeerComparison(times, peers, quantile_name, node_ms, peers_ms)
         if comparison.is_much_slower():
             return comparison
     return None
 
 
-def _report_vain_waits(reporter: _Reporter, finding_type: str, requests: Sequence[UnansweredRequest]) -> None:
-    """Report requests that waited in vain while their node served others. Fewer than `FORGETFUL` may be accidents, and
-    are only notes."""
-    are_few = len(requests) < FORGETFUL
+def _report_unanswered(reporter: _Reporter, finding_type: str, requests: Sequence[UnansweredRequest]) -> None:
+    """Report requests that got no timely answer while their node served others; only as notes if they are few."""
+    are_few = len(requests) < MIN_UNANSWERED_FOR_VIOLATION
     if are_few:
         reporter = replace(reporter, severity=Severity.NOTE)
     for request in requests:

@@ -20,13 +20,13 @@ from checkers.facts.facts import Facts
 from checkers.facts.node_samples import Float
 from checkers.history.columns import Int, Mask
 
-TAILS: Final = ((0.95, 32), (0.99, 16))
+TAIL_QUANTILES_AND_BLOCK_COUNTS: Final = ((0.95, 32), (0.99, 16))
 """The quantiles that are followed, each with the number of blocks: a pause that comes every few seconds is in each
 of them."""
-USUAL: Final = 2.0
+NORMAL_TAIL_TO_MEDIAN_RATIO: Final = 2.0
 """Of the slowest few sends, only the time beyond this many medians is followed."""
-TAIL_MS: Final = 20.0
-APART_MS: Final = 5.0
+MIN_TAIL_RISE_MS: Final = 20.0
+MIN_SUBSET_RISE_MS: Final = 5.0
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -75,8 +75,9 @@ def _timed_sends(facts: Facts, node: str, rows: Int, since: int) -> _NodeSends:
 
 
 def _tail_series(sends: _NodeSends) -> Iterator[Course]:
-    """Yield a time series for each high quantile of the durations, if enough sends lie above it for its points."""
-    for quantile, point_count in TAILS:
+    """Yield the time series of a node's tail latencies (p95 and p99). A quantile is skipped unless there is, on
+    average, at least one slower send for each point of its series."""
+    for quantile, point_count in TAIL_QUANTILES_AND_BLOCK_COUNTS:
         sends_above_quantile = len(sends.rows) * (1 - quantile)
         if sends_above_quantile >= point_count:
             yield _tail_excess(sends, quantile, point_count)
@@ -94,16 +95,16 @@ def _client_series(facts: Facts, sends: _NodeSends) -> Iterator[Course]:
     client_count = max(facts.history.meta.threads, 1)
     # As in Jepsen, the process numbers of one client differ by multiples of the number of clients.
     client_by_send = facts.history.sends.process[sends.rows] % client_count
-    for client, extra_ms, usual_ms in _extra_times_by_key(client_by_send, sends.took_ms):
-        yield _subset_series(sends, f"of client {client}", extra_ms, usual_ms)
+    for client, extra_ms_over_time, typical_ms in _extra_times_by_key(client_by_send, sends.took_ms):
+        yield _subset_series(sends, f"of client {client}", extra_ms_over_time, typical_ms)
 
 
-def _subset_series(sends: _NodeSends, subset_label: str, extra_ms: Float, usual_ms: float) -> Course:
+def _subset_series(sends: _NodeSends, subset_label: str, extra_ms: Float, typical_ms: float) -> Course:
     """Build the time series (`Course`) of how much slower a subset of a node's sends was than all its `sends`.
 
-    The values of `extra_ms` are spread evenly over the sends. `usual_ms` is the typical latency of all sends.
+    The values of `extra_ms` are spread evenly over the sends. `typical_ms` is the typical latency of all sends.
     """
-    min_rise_ms = max(APART_MS, usual_ms)  # a smaller rise will not be reported
+    min_rise_ms = max(MIN_SUBSET_RISE_MS, typical_ms)  # a smaller rise will not be reported
     return Course(
         node=sends.node,
         label=f"{SENT} {subset_label} beyond that of others",
@@ -130,8 +131,8 @@ def _tail_excess(sends: _NodeSends, quantile: float, block_count: int) -> Course
         node=sends.node,
         label=f"the slowest {1 - quantile:.0%} of {SENT} beyond the usual",
         time=_evenly_picked(sends.sent_at, block_count),
-        ms=tail_ms - USUAL * median_ms,
-        min_difference_ms=max(TAIL_MS, float(np.median(median_ms))),  # a smaller rise is ignored
+        ms=tail_ms - NORMAL_TAIL_TO_MEDIAN_RATIO * median_ms,
+        min_difference_ms=max(MIN_TAIL_RISE_MS, float(np.median(median_ms))),  # a smaller rise is ignored
         longer=_slowdown_factor(median_ms),  # how much ordinary sends slowed down; the tail may do so, too
     )
 

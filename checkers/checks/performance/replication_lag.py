@@ -17,10 +17,10 @@ from checkers.facts.facts import Facts
 from checkers.facts.observations import as_integer
 from checkers.history.columns import Int, Mask
 
-KIND: Final = "copies of what its leader wrote"
-LEAST_MS: Final = 20.0
+REPLICATION_LAG_LABEL: Final = "copies of what its leader wrote"
+MIN_LAG_DIFFERENCE_MS: Final = 20.0
 """Smaller differences do not count, since the end of a log is not known between two questions."""
-SHARES: Final = ((0.5, "medians"), (0.75, "the slowest quarters"))
+COMPARED_QUANTILES: Final = ((0.5, "medians"), (0.75, "the slowest quarters"))
 """The quantiles by which replicas are compared. A question that comes when nothing was written lately finds even a
 slow replica up to date, so the slowest quarters are compared, too."""
 
@@ -75,12 +75,12 @@ class _LogReport(NamedTuple):
 def _log_reports(facts: Facts, is_undisturbed: Mask) -> Iterator[_LogReport]:
     """Yield the log ends in the status events under load and outside of faults."""
     for event in facts.history.lab("status"):
-        report = _parse_status(event.value, answered_at=event.time) if isinstance(event.value, Mapping) else None
+        report = _parse_log_report(event.value, answered_at=event.time) if isinstance(event.value, Mapping) else None
         if report is not None and is_undisturbed[event.index] and event.time <= facts.span.load_end:
             yield report
 
 
-def _parse_status(status: Mapping[str, Any], answered_at: int) -> _LogReport | None:
+def _parse_log_report(status: Mapping[str, Any], answered_at: int) -> _LogReport | None:
     """Return the log end in a status, dated midway between its request and its answer; None if either is missing."""
     log_end = as_integer(status.get("end", status.get("max")))  # systems differ in the name
     asked_at = as_integer(status.get("t_asked"))
@@ -96,8 +96,8 @@ def _parse_status(status: Mapping[str, Any], answered_at: int) -> _LogReport | N
 def _replica_lag(node: str, reports: list[tuple[int, int]], leader_times: Int, leader_ends: Int) -> ResponseTimes:
     """Return a follower's lag at each of its `reports` (time, log end offset).
 
-    The lag runs from when the leader's log reached that offset until the report. The first of these times is
-    interpolated between the leader's own reports (`leader_times`, `leader_ends`).
+    If the leader reached offset 100 at 5 s and the follower reports 100 at 7 s, the lag is 2 s. The leader's time is
+    interpolated between its own reports (`leader_times`, `leader_ends`).
     """
     times, ends = np.array(reports, dtype=np.int64).T
     can_interpolate = (ends > leader_ends[0]) & (ends < leader_ends[-1])
@@ -109,13 +109,13 @@ def _as_response_times(replica: str, written_at: Int, copied_at: Int) -> Respons
     """Treat the leader's writes as requests and a replica's copies as answers, so that lags compare like latencies."""
     return ResponseTimes(
         node=replica,
-        kind=KIND,
+        kind=REPLICATION_LAG_LABEL,
         asked_at=written_at,
         answered_at=copied_at,
         host=np.full(len(written_at), LAB),  # measured by the lab, and not by a client
-        min_difference_ms=LEAST_MS,
-        min_clear_difference_ms=LEAST_MS,
-        shares=SHARES,  # the quantiles to compare
+        min_difference_ms=MIN_LAG_DIFFERENCE_MS,
+        min_clear_difference_ms=MIN_LAG_DIFFERENCE_MS,
+        shares=COMPARED_QUANTILES,
     )
 
 

@@ -20,7 +20,7 @@ from checkers.facts.observations import SIDE_CHANNEL, Route, Status
 from checkers.history.columns import INFO, INVOKE, MODE_ASSIGN, OK, POLL, Int, Mask, Reads, Sends
 from checkers.history.event import Event
 
-PARTS: Final = 4
+PARTS_PER_WAIT: Final = 4
 """A wait is divided into this many parts, and another request must have been served within each."""
 
 MIN_TIMEOUT_NS: Final = 400_000_000
@@ -31,7 +31,7 @@ LAB: Final = -2
 
 _UNKNOWN_NODE: Final = "a broker"
 
-READ: Final = "polls"
+POLL_REQUESTS: Final = "polls"
 SENT: Final = "sends"
 ROUTES_LAB: Final = "routes asked by the lab"
 STATE: Final = "questions for its state"
@@ -71,7 +71,7 @@ class ResponseTimes:
         return (self.answered_at - self.asked_at) / 1e6
 
     def later(self, since: int) -> ResponseTimes:
-        """Return the response times of the questions from a time on."""
+        """Return the response times of the requests that were sent at `since` or later."""
         first = int(np.searchsorted(self.asked_at, since))
         return replace(
             self, asked_at=self.asked_at[first:], answered_at=self.answered_at[first:], host=self.host[first:]
@@ -93,8 +93,8 @@ class UnansweredRequest:
 
 
 def crosses_network(kind: str) -> bool:
-    """Tell whether a kind of request travels between hosts. Status requests (`STATE`) and the lab's own route requests
-    do not, since the lab makes them on the node's host."""
+    """Tell whether a kind of request travels between hosts. The lab's own status and route requests do not, since it
+    makes them on the node's host."""
     return not kind.startswith(STATE) and kind != ROUTES_LAB
 
 
@@ -112,7 +112,7 @@ def _send_and_poll_times(facts: Facts, is_undisturbed: Mask) -> Iterator[Respons
     for node, rows in answered_sends(facts, is_undisturbed):
         yield _times_of_rows(facts, facts.history.sends, rows, node=node, kind=SENT)
     for node, rows in _answered_polls(facts, is_undisturbed):
-        yield _times_of_rows(facts, facts.history.reads, rows, node=node, kind=READ)
+        yield _times_of_rows(facts, facts.history.reads, rows, node=node, kind=POLL_REQUESTS)
 
 
 def _answered_polls(facts: Facts, is_undisturbed: Mask) -> Iterator[tuple[str, Int]]:
@@ -256,7 +256,7 @@ def _unanswered_sends(
             yield wait.as_request(serving_node, kind=SENT, was_only_late=not timed_out[row], text=was_stored_text)
 
 
-class _Wait(NamedTuple):
+class _RequestWait(NamedTuple):
     """A client host waited from `begin` to `end` for the answer to the request with the event `invocation`."""
 
     invocation: int
@@ -269,19 +269,19 @@ class _Wait(NamedTuple):
         return UnansweredRequest(node, kind, self.invocation, self.begin, self.end, text, answered=was_only_late)
 
 
-def _first_serving_node(times_of_nodes: Iterable[ResponseTimes], wait: _Wait) -> str | None:
+def _first_serving_node(times_of_nodes: Iterable[ResponseTimes], wait: _RequestWait) -> str | None:
     """Return the first node that answered other requests of the same client host throughout a wait, or None."""
     return next(
         (times.node for times in times_of_nodes if served_meanwhile(times, wait.host, wait.begin, wait.end)), None
     )
 
 
-def _slow_sends(facts: Facts, timed_out: Mask, is_undisturbed: Mask) -> Iterator[tuple[int, _Wait]]:
+def _slow_sends(facts: Facts, timed_out: Mask, is_undisturbed: Mask) -> Iterator[tuple[int, _RequestWait]]:
     """Return the row and the wait of each send of the load that timed out or was late, outside of faults."""
     sends = facts.history.sends
     is_measured = sends.is_from_workload & _ended_under_load(facts, sends) & is_undisturbed[sends.invoked]
     rows = np.flatnonzero(is_measured & (timed_out | _late_sends(facts)))
-    waits = _waits(facts, sends.invoked[rows], sends.returned[rows], sends.process[rows])
+    waits = _request_waits(facts, sends.invoked[rows], sends.returned[rows], sends.process[rows])
     return zip(rows.tolist(), waits, strict=True)
 
 
@@ -293,12 +293,12 @@ def _late_sends(facts: Facts) -> Mask:
     return marked
 
 
-def _waits(facts: Facts, invocations: Int, completions: Int, processes: Int) -> Iterator[_Wait]:
+def _request_waits(facts: Facts, invocations: Int, completions: Int, processes: Int) -> Iterator[_RequestWait]:
     """Yield a wait for each request, given its two events and its client process."""
     time_by_event = facts.history.events.time
     hosts = client_hosts(facts.history, processes)
     for invocation, completion, host in zip(invocations.tolist(), completions.tolist(), hosts.tolist(), strict=True):
-        yield _Wait(invocation, host, begin=int(time_by_event[invocation]), end=int(time_by_event[completion]))
+        yield _RequestWait(invocation, host, begin=int(time_by_event[invocation]), end=int(time_by_event[completion]))
 
 
 def _timed_out_sends(facts: Facts) -> Mask:
@@ -327,9 +327,9 @@ def _stored_text(facts: Facts, value: int) -> str:
 def _unanswered_other_operations(
     facts: Facts, is_undisturbed: Mask, all_times: Sequence[ResponseTimes]
 ) -> Iterator[UnansweredRequest]:
-    """Yield the requests other than sends that timed out or were late, outside of faults. One counts only if its client
-    host got other answers meanwhile: to the same operation, or from every broker."""
-    answers_of_brokers = _merged_by_node([times for times in all_times if times.kind in (SENT, READ)])
+    """Yield the requests other than sends that timed out or were late, outside of faults. To rule out a general stall,
+    a request counts only if its client host kept getting other answers while it waited."""
+    answers_of_brokers = _merged_by_node([times for times in all_times if times.kind in (SENT, POLL_REQUESTS)])
     # A timeout is recorded as a completion event, too.
     for operation_id, slow_completions in _slow_completions_by_operation(facts):
         successes = _successful_operations(facts, operation_id)
@@ -340,14 +340,14 @@ def _unanswered_other_operations(
 
 def _describe_slow_calls(
     facts: Facts, operation_name: str, completions: Int, all_times: Sequence[ResponseTimes]
-) -> Iterator[tuple[_Wait, UnansweredRequest]]:
+) -> Iterator[tuple[_RequestWait, UnansweredRequest]]:
     """Yield (the client's wait, its description for the report) for each call that timed out or succeeded late.
 
     `completions` are the events that end these calls of one operation, such as "poll".
     """
     events = facts.history.events
     node_by_event = _asked_nodes(facts, operation_name, all_times)
-    waits = _waits(
+    waits = _request_waits(
         facts, invocations=events.partner[completions], completions=completions, processes=events.process[completions]
     )
     for completion, wait in zip(completions.tolist(), waits, strict=True):
@@ -375,7 +375,8 @@ def _client_events_under_load(facts: Facts) -> Mask:
 
 
 def _slow_completions(facts: Facts) -> Mask:
-    """Mark the completions without an answer (INFO), and the late successes. A poll may wait, so it is never late."""
+    """Mark the events that end a request without an answer (INFO), or with a late success. A successful poll is never
+    late, because it may wait for a message to arrive."""
     events = facts.history.events
     invoked_at = events.time[np.maximum(events.partner, 0)]  # the partner is the invocation; -1 without one
     is_late = (events.type == OK) & (events.time - invoked_at >= MIN_TIMEOUT_NS)
@@ -400,7 +401,9 @@ def _successful_operations(facts: Facts, function: int) -> ResponseTimes:
     )
 
 
-def _were_others_served(same_kind_times: ResponseTimes, broker_times: Sequence[ResponseTimes], wait: _Wait) -> bool:
+def _were_others_served(
+    same_kind_times: ResponseTimes, broker_times: Sequence[ResponseTimes], wait: _RequestWait
+) -> bool:
     """Tell whether a client host's other requests were answered while one waited, which rules out a general stall. They
     must be of the same kind, or else every broker must have answered some."""
     if served_meanwhile(same_kind_times, wait.host, wait.begin, wait.end):
@@ -440,7 +443,7 @@ def _sole_serving_nodes(facts: Facts, all_times: Iterable[ResponseTimes]) -> dic
     """Return {group: node} for the groups in which only one node has answered sends or polls."""
     nodes_by_group: dict[str | None, set[str]] = {}
     for times in all_times:
-        if times.kind in (SENT, READ):
+        if times.kind in (SENT, POLL_REQUESTS):
             nodes_by_group.setdefault(facts.history.meta.group_of_node(times.node), set()).add(times.node)
     return {group: nodes.pop() for group, nodes in nodes_by_group.items() if len(nodes) == 1}
 
@@ -495,8 +498,8 @@ def _any_served_during(others: Iterable[ResponseTimes], request: Status | Route)
 def served_meanwhile(times: ResponseTimes, host: int, begin: int, end: int) -> bool:
     """Tell whether a client `host` kept getting answers while one of its requests waited from `begin` to `end`.
 
-    The wait is cut into `PARTS` equal parts, and each must contain a whole request of `times`. A wait that is too short
-    for a timeout gives False.
+    The wait is cut into equal parts. In each part, some request of `times` must have been both sent and answered. A
+    wait that is too short for a timeout gives False.
     """
     if end - begin < MIN_TIMEOUT_NS:
         return False
@@ -504,7 +507,7 @@ def served_meanwhile(times: ResponseTimes, host: int, begin: int, end: int) -> b
     is_same_host = times.host[first:last] == host
     asked = times.asked_at[first:last][is_same_host]
     answered = times.answered_at[first:last][is_same_host]
-    edges = np.linspace(begin, end, PARTS + 1).astype(np.int64).tolist()
+    edges = np.linspace(begin, end, PARTS_PER_WAIT + 1).astype(np.int64).tolist()
     return all(_any_served_within(asked, answered, part_begin, part_end) for part_begin, part_end in pairwise(edges))
 
 

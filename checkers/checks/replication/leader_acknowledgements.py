@@ -60,7 +60,7 @@ def report_stale_acknowledgements(facts: Facts, acks: Acks, findings: Findings) 
 
 
 def _record_time_of_deposed_leading(stale_by_group: Sequence[_StaleAcks], findings: Findings) -> None:
-    """Record for how long after its successor's acknowledgement a deposed leader still took sends, if any did."""
+    """Record the longest time for which a deposed leader still acknowledged sends after its successor had begun to."""
     longest_ns = max((stale.longest_delay_ns() for stale in stale_by_group), default=0)
     if longest_ns:
         findings.metrics["deposed leader acknowledged for s"] = round(longest_ns / 1e9, 3)
@@ -74,16 +74,17 @@ class _StaleAcks(NamedTuple):
     newer_rows: Int
 
     def select(self, is_selected: Mask) -> _StaleAcks:
-        """Return only the marked ones."""
+        """Return only the marked acknowledgements."""
         return _StaleAcks(self.acks, self.rows[is_selected], self.newer_rows[is_selected])
 
     def longest_delay_ns(self) -> int:
-        """Return the longest time from a newer term's acknowledgement to the beginning of a stale send, or 0."""
+        """Return for how long a deposed leader still accepted sends after a newer term had acknowledged one, or 0."""
         delays = self.acks.begin[self.rows] - self.acks.end[self.newer_rows]
         return int(delays.max(initial=0))
 
     def report(self, facts: Facts, findings: Findings, kind: str, severity: Severity) -> None:
-        """Add a finding for each of the first ones, and count the others."""
+        """Add a finding for each of the first `KEPT_PER_TYPE` stale acknowledgements, and only count the rest. Each
+        finding also cites the earlier acknowledgement from a newer term."""
         for stale, newer in zip(self.rows[:KEPT_PER_TYPE], self.newer_rows[:KEPT_PER_TYPE], strict=True):
             findings.found(_stale_anomaly(facts, self.acks, kind, severity, int(stale), int(newer)))
         findings.count_beyond_kept(kind, severity, total=len(self.rows))
@@ -116,7 +117,8 @@ def _stale_anomaly(
 
 
 def report_impossible_acknowledgements(facts: Facts, acks: Acks, findings: Findings) -> None:
-    """Report promises of m copies that were given while fewer than m - 1 other replicas could be reached."""
+    """Report acknowledgements that promised more copies than the leader could have made. For example, it promised 2
+    copies while faults cut it off from all other replicas."""
     promised = _promises_replication(facts, acks)
     for number, node in enumerate(acks.nodes):
         rows = np.flatnonzero((acks.node == number) & promised)
@@ -133,7 +135,7 @@ class _LeaderPromises:
         self._facts = facts
         self._group = group
         self._node = node
-        self._copies = _promised_copies(facts, group)
+        self._promised_copy_count = _promised_copies(facts, group)
         self._send_rows = acks.row[rows]
         self._sent_at = acks.begin[rows]
         self._answered_at = acks.end[rows]
@@ -145,23 +147,23 @@ class _LeaderPromises:
         may_answer_alone = self._facts.history.meta.elects(self._group) == "in-sync"
         kind = "impossible-ack-weak" if may_answer_alone else "impossible-ack"
         severity = Severity.NOTE if may_answer_alone else Severity.VIOLATION
-        impossible = self._with_too_few_peers()
+        impossible = self._sends_with_too_few_peers()
         for index in impossible[:KEPT_PER_TYPE].tolist():
-            findings.found(self._anomaly(index, kind, severity))
+            findings.found(self._impossible_ack_anomaly(index, kind, severity))
         findings.count_beyond_kept(kind, severity, total=len(impossible))
 
-    def _with_too_few_peers(self) -> Int:
+    def _sends_with_too_few_peers(self) -> Int:
         """Return the indices of the sends during which the leader reached too few replicas for the promised copies."""
         # If this node was down throughout a send, another node must have answered it.
         was_down = _lies_within_spans(surely_down(self._facts, self._node), self._sent_at, self._answered_at)
-        return np.flatnonzero((self._reachable_peers_by_send + 1 < self._copies) & ~was_down)
+        return np.flatnonzero((self._reachable_peers_by_send + 1 < self._promised_copy_count) & ~was_down)
 
-    def _anomaly(self, index: int, kind: str, severity: Severity) -> Anomaly:
+    def _impossible_ack_anomaly(self, index: int, kind: str, severity: Severity) -> Anomaly:
         """Return the finding for one send whose promised copies cannot have been made."""
         send = int(self._send_rows[index])
         text = (
-            f"{send_text(self._facts.history, send)}: that promises {self._copies} copies, but {self._node} could "
-            f"reach {int(self._reachable_peers_by_send[index])} other replica(s) all that time"
+            f"{send_text(self._facts.history, send)}: that promises {self._promised_copy_count} copies, but "
+            f"{self._node} could reach {int(self._reachable_peers_by_send[index])} other replica(s) all that time"
         )
         fault, events = _fault_and_events(self._facts, send, int(self._sent_at[index]))
         return Anomaly(kind, severity, text, scope=self._group, ops=events, core=events, fault=fault)

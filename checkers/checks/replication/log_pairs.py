@@ -34,6 +34,7 @@ class _LogPair:
 
     @property
     def name(self) -> str:
+        """The two replicas as findings name them, such as "n1 and n2 of broker-a"."""
         return f"{self.left.node} and {self.right.node} of {self.left.group}"
 
     @property
@@ -46,7 +47,8 @@ class _LogPair:
 
     @property
     def committed_until(self) -> int:
-        """Return the lower of the two replicas' commit offsets. A replica that reports none counts with `begin`."""
+        """Return the offset up to which both replicas report the log as committed. If a replica reports no commit
+        offset, the first compared offset (`begin`) is used for it."""
         return min(self.begin if dump.commit is None else dump.commit for dump in (self.left, self.right))
 
     @property
@@ -65,7 +67,7 @@ class _LogPair:
 
 def compare_logs(facts: Facts, left: Dump, right: Dump, findings: Findings) -> dict[str, Any]:
     """Report every difference between two replicas' logs, and return a table row that says how far they agree."""
-    pair = _aligned(facts, left, right)
+    pair = _align_logs(facts, left, right)
     _compare_epochs(facts, pair, findings)
     _check_log_matching(facts, pair, findings)
     _report_committed_divergence(facts, pair, findings)
@@ -82,7 +84,7 @@ def compare_logs(facts: Facts, left: Dump, right: Dump, findings: Findings) -> d
     }
 
 
-def _aligned(facts: Facts, left: Dump, right: Dump) -> _LogPair:
+def _align_logs(facts: Facts, left: Dump, right: Dump) -> _LogPair:
     """Align two logs at the first offset that both retain, and count their equal records from there on."""
     begin = max(left.begin, right.begin)
     left_rows = np.flatnonzero(left.offset >= begin)
@@ -194,7 +196,8 @@ def _shared_offsets(pair: _LogPair) -> tuple[Int, Int, Int]:
 
 
 def _report_committed_divergence(facts: Facts, pair: _LogPair, findings: Findings) -> None:
-    """Report two logs that differ, or of which one ends, below the offset that both replicas call committed."""
+    """Report two logs that disagree below the offset that both replicas report as committed. Either one log ends too
+    early, or their records differ."""
     text = f"{pair.name} both call the log confirmed up to {pair.committed_until}"
     differing_offsets = pair.first_difference
     if differing_offsets is None and _lacks_committed_records(pair):
@@ -237,9 +240,8 @@ def _report_different_tails(facts: Facts, pair: _LogPair, offset: int, findings:
 def _report_missing_tail(facts: Facts, pair: _LogPair, findings: Findings) -> None:
     """Report a replica whose log is only a prefix of the other's.
 
-    It is a violation if the missing part begins at or before the lab's last end-of-queue marker (sentinel). Later
-    records may still be on their way, which is a note. The finding is undecided without a marker, with an unusable
-    dump, or if the lab had not seen the replicas catch up before it dumped them (`had_become_equal`).
+    Every replica must have the log up to the lab's last end-of-queue marker; later records may still be in transit. The
+    finding is undecided without a marker, with an unusable dump, or if the replicas were never seen to catch up.
     """
     if len(pair.left_rows) > len(pair.right_rows):
         longer = pair.left

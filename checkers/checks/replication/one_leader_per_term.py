@@ -63,7 +63,7 @@ def _judge_all_evidence(facts: Facts, findings: Findings) -> None:
     _measure_overlaps(facts, terms_by_group, findings)
     _record_terms(terms_by_group, findings)
     _count_evidence(facts, findings)
-    _add_doubts(facts, acks, terms_by_group, findings)
+    _report_missing_evidence(facts, acks, terms_by_group, findings)
 
 
 def _report_violations(facts: Facts, acks: Acks, leadership_claims: Sequence[Claim], findings: Findings) -> None:
@@ -110,18 +110,19 @@ def _term_row(term: Term) -> dict[str, Any]:
     row: dict[str, Any] = {"group": term.group, "term": term.number, "leader": ", ".join(term.leaders)}
     if len(term.leaders) > 1:
         row["disputed"] = True
-    row["first"] = _seconds(term.first_led_at)
-    row["last"] = _seconds(term.last_led_at)
+    row["first"] = _rounded_seconds(term.first_led_at)
+    row["last"] = _rounded_seconds(term.last_led_at)
     row["acknowledged"] = term.acks
     row["evidence"] = ", ".join(term.kinds)
     return row
 
 
-def _seconds(time_ns: int | None) -> float | None:
+def _rounded_seconds(time_ns: int | None) -> float | None:
+    """Convert nanoseconds to seconds with three decimals; an unknown time stays None."""
     return None if time_ns is None else round(time_ns / 1e9, 3)
 
 
-def _add_doubts(facts: Facts, acks: Acks, terms: Mapping[str, list[Term]], findings: Findings) -> None:
+def _report_missing_evidence(facts: Facts, acks: Acks, terms: Mapping[str, list[Term]], findings: Findings) -> None:
     """Make the check undecided (`doubt`) for each gap in the evidence that could hide a second leader."""
     meta = facts.history.meta
     span = facts.span
@@ -183,14 +184,14 @@ def _report_two_leaders(evidence: Sequence[Claim], findings: Findings) -> None:
             continue
         first, second = list(claim_by_node.values())[:2]
         text = (
-            f"{group}: {first.node} led term {term} (by its {first.kind}{_time_text(first)}), and so did {second.node} "
-            f"(by its {second.kind}{_time_text(second)})"
+            f"{group}: {first.node} led term {term} (by its {first.kind}{_first_led_at_text(first)}), "
+            f"and so did {second.node} (by its {second.kind}{_first_led_at_text(second)})"
         )
         events = tuple(dict.fromkeys((*first.ops, *second.ops)))
         findings.found(Anomaly("two-leaders-one-term", Severity.VIOLATION, text, scope=group, ops=events, core=events))
 
 
-def _time_text(claim: Claim) -> str:
+def _first_led_at_text(claim: Claim) -> str:
     """Return " at <time>" for the time by which a node had first shown that it led; "" if that is unknown."""
     if claim.first is None:
         return ""
@@ -198,7 +199,7 @@ def _time_text(claim: Claim) -> str:
     return f" at {seconds_text(answered_at)}"
 
 
-class _Voter(NamedTuple):
+class _NodeInTerm(NamedTuple):
     """A node in one term of its group, in which it has one vote."""
 
     group: str
@@ -209,27 +210,28 @@ class _Voter(NamedTuple):
 class _Vote(NamedTuple):
     """A vote for a candidate, with the event that shows it and its time if that is known."""
 
-    voter: _Voter
+    voter: _NodeInTerm
     candidate: str
     event: int
     time: int | None
 
 
-def _votes(facts: Facts) -> Iterator[_Vote]:
+def _observed_votes(facts: Facts) -> Iterator[_Vote]:
     """Yield the votes that the nodes' election logs show, and then those in their statuses."""
     for ballot in facts.observed.ballots:
         if ballot.event == "granted" and ballot.to is not None:
-            yield _Vote(_Voter(ballot.group, ballot.node, ballot.term), ballot.to, ballot.index, ballot.time)
+            yield _Vote(_NodeInTerm(ballot.group, ballot.node, ballot.term), ballot.to, ballot.index, ballot.time)
     for status in facts.observed.statuses:
         if status.term is not None and status.vote:
-            yield _Vote(_Voter(status.group, status.node, status.term), status.vote, status.index, status.time)
+            yield _Vote(_NodeInTerm(status.group, status.node, status.term), status.vote, status.index, status.time)
 
 
 def _report_double_votes(facts: Facts, findings: Findings) -> None:
-    """Report nodes that voted for two candidates in one term. Only the loss of its store excuses a node."""
-    first_votes: dict[_Voter, _Vote] = {}
-    judged: set[tuple[_Voter, str]] = set()
-    for vote in _votes(facts):
+    """Report nodes that voted for two candidates in one term. A node is excused if a fault destroyed its store in
+    between, because its first vote was saved there."""
+    first_votes: dict[_NodeInTerm, _Vote] = {}
+    judged: set[tuple[_NodeInTerm, str]] = set()
+    for vote in _observed_votes(facts):
         first = first_votes.setdefault(vote.voter, vote)
         if vote.candidate == first.candidate or (vote.voter, vote.candidate) in judged:
             continue
@@ -243,7 +245,8 @@ def _report_double_votes(facts: Facts, findings: Findings) -> None:
 
 
 def _may_have_lost_store_between(facts: Facts, one: _Vote, other: _Vote) -> bool:
-    """Tell whether a node lost its store between two of its votes, or at all if their times are not known."""
+    """Tell whether a fault may have destroyed a node's store between two of its votes. If the time of either vote is
+    unknown, any such fault counts."""
     store_losses = _store_loss_times(facts, one.voter.node)
     if one.time is None or other.time is None:
         return bool(store_losses)
@@ -258,10 +261,10 @@ def _report_forgotten_votes(facts: Facts, findings: Findings) -> None:
     fault destroyed its store in between.
     """
     earliest_votes = _earliest_votes(facts)
-    reported: set[_Voter] = set()
+    reported: set[_NodeInTerm] = set()
     for status in facts.observed.statuses:
         # An unknown term becomes -1, which matches no vote.
-        node_in_term = _Voter(status.group, status.node, status.term if status.term is not None else -1)
+        node_in_term = _NodeInTerm(status.group, status.node, status.term if status.term is not None else -1)
         denies_voting = status.vote == ""  # None means that the status does not tell
         if not denies_voting or node_in_term in reported or node_in_term not in earliest_votes:
             continue
@@ -280,10 +283,10 @@ def _report_forgotten_votes(facts: Facts, findings: Findings) -> None:
         findings.found(Anomaly("forgotten-vote", Severity.VIOLATION, text, scope=status.group, ops=events, core=events))
 
 
-def _earliest_votes(facts: Facts) -> dict[_Voter, tuple[int, str, int]]:
+def _earliest_votes(facts: Facts) -> dict[_NodeInTerm, tuple[int, str, int]]:
     """Return (time, candidate, event) of the earliest evidence of each node's vote in each term."""
-    by_voter: dict[_Voter, list[tuple[int, str, int]]] = {}
-    for vote in _votes(facts):
+    by_voter: dict[_NodeInTerm, list[tuple[int, str, int]]] = {}
+    for vote in _observed_votes(facts):
         if vote.candidate and vote.time is not None:
             by_voter.setdefault(vote.voter, []).append((vote.time, vote.candidate, vote.event))
     return {voter: min(votes) for voter, votes in by_voter.items()}
@@ -354,7 +357,7 @@ def _split_at(observations: _SeenTerms, sorted_times: Sequence[int]) -> list[_Se
 
 
 def _report_lower_terms(node: str, seen: _SeenTerms, findings: Findings) -> None:
-    """Report each observation of a node that has a lower term than one that ended before it began."""
+    """Report each time that a node's term went backwards. Observations that overlap in time are not compared."""
     lower_rows, higher_rows = term_decreases(seen.term, begin=seen.begin, end=seen.end)
     for later, earlier in zip(lower_rows[:KEPT_PER_TYPE].tolist(), higher_rows[:KEPT_PER_TYPE].tolist(), strict=True):
         findings.found(_regression_anomaly(node, seen, earlier, later))
@@ -435,8 +438,11 @@ def _statuses_with_term_by_node(facts: Facts) -> dict[str, list[Status]]:
 def _overlap_s(
     facts: Facts, statuses_by_node: Mapping[str, list[Status]], old: Term, new: Term
 ) -> tuple[float, float] | None:
-    """Return the (least, most) seconds for which the leaders of two terms both called themselves leader. The most is
-    infinite if the old one was never seen deposed. None if one node led both, or if a term's times are unknown."""
+    """Return the (least, most) seconds for which an old and a new leader both called themselves leader.
+
+    The upper bound is infinite if the old leader was never seen deposed. The result is None if the same node led both
+    terms, or if a term's times are unknown.
+    """
     if old.leaders == new.leaders or new.may_have_led_from is None:
         return None
     if old.last_led_at is None or new.first_led_at is None:

@@ -39,9 +39,9 @@ def check_positions(facts: Facts) -> Record:
     incarnations: dict[tuple[str, str, str | None], list[Status]] = {}
     for status in statuses:
         incarnations.setdefault((status.group, status.node, status.incarnation), []).append(status)
-        _judge_answer(status, findings)
+        _report_impossible_offsets(status, findings)
     for key in sorted(incarnations, key=str):
-        _judge_incarnation(incarnations[key], findings)
+        _report_decreases_between_restarts(incarnations[key], findings)
     leader_statuses = [status for status in statuses if status.leads and status.serving is True]
     _report_rollbacks(facts, leader_statuses, findings)
     findings.counts["status answers"] = len(statuses)
@@ -85,14 +85,16 @@ def _queues_with_acknowledgements(facts: Facts, group: str) -> set[str]:
 
 
 def _time_text(status: Status) -> str:
+    """Return " at <time>" for the arrival of a status answer, to append to a finding."""
     return f" at {seconds_text(status.time)}"
 
 
 def _node_text(status: Status) -> str:
+    """Name the node that gave a status answer, such as "n1 of broker-a"."""
     return f"{status.node} of {status.group}"
 
 
-def _report(
+def _report_violation(
     findings: Findings, kind: str, text: str, status: Status, *other_events: int, offsets: Sequence[int] = ()
 ) -> None:
     """Add a violation whose evidence is a status answer and the `other_events`."""
@@ -102,7 +104,7 @@ def _report(
     )
 
 
-def _judge_answer(status: Status, findings: Findings) -> None:
+def _report_impossible_offsets(status: Status, findings: Findings) -> None:
     """Report impossible offsets in one status answer: a commit offset, a synced offset or a start offset beyond the end
     of the log, or a queue that begins after its end."""
     if status.commit is not None and status.end is not None and status.commit > status.end:
@@ -110,23 +112,23 @@ def _judge_answer(status: Status, findings: Findings) -> None:
             f"{_node_text(status)} calls {status.commit} committed, but its log ends at "
             f"{status.end}{_time_text(status)}"
         )
-        _report(findings, "commit-beyond-end", text, status, offsets=(status.commit, status.end))
+        _report_violation(findings, "commit-beyond-end", text, status, offsets=(status.commit, status.end))
     if status.durable is not None and status.end is not None and status.durable > status.end:
         text = (
             f"{_node_text(status)} calls {status.durable} synced at {seconds_text(status.time)}, but its log "
             f"ends at {status.end}"
         )
-        _report(findings, "durable-beyond-end", text, status, offsets=(status.durable, status.end))
+        _report_violation(findings, "durable-beyond-end", text, status, offsets=(status.durable, status.end))
     if status.begin is not None and status.end is not None and status.begin > status.end:
         text = (
             f"the log of {_node_text(status)} begins at {status.begin} and ends at {status.end} at "
             f"{seconds_text(status.time)}"
         )
-        _report(findings, "begin-beyond-end", text, status, offsets=(status.begin, status.end))
+        _report_violation(findings, "begin-beyond-end", text, status, offsets=(status.begin, status.end))
     for queue, (low, high) in sorted(status.queues.items()):
         if low > high:
             text = f"{queue} begins at {low} and ends at {high} on {_node_text(status)} at {seconds_text(status.time)}"
-            _report(findings, "begin-beyond-end", text, status, offsets=(low, high))
+            _report_violation(findings, "begin-beyond-end", text, status, offsets=(low, high))
 
 
 @dataclass(slots=True)
@@ -138,10 +140,10 @@ class _Maximum:
 
 
 def _with_newly_arrived_statuses(statuses: Sequence[Status]) -> Iterator[tuple[Status, list[Status]]]:
-    """Yield (status, newly arrived answers) in the order in which the statuses were requested.
+    """Yield each status in request order, with the answers that had arrived since the previous request was sent.
 
     Requests overlap, so an answer is certainly older than a status only if it arrived (`time`) before that status was
-    requested (`asked_at`). Each answer is listed once, with the first such status.
+    requested (`asked_at`).
     """
     by_arrival = sorted(statuses, key=lambda answer: (answer.time, answer.index))
     next_arrival = 0
@@ -153,7 +155,7 @@ def _with_newly_arrived_statuses(statuses: Sequence[Status]) -> Iterator[tuple[S
         yield status, arrived
 
 
-class _Maxima:
+class _HighestPositions:
     """The highest positions that a node has reported since it started."""
 
     def __init__(self) -> None:
@@ -185,10 +187,10 @@ def _keep_maximum(maxima: dict[str, _Maximum], name: str, value: int | None, sta
         maxima[name] = _Maximum(value, status)
 
 
-def _judge_incarnation(statuses: Sequence[Status], findings: Findings) -> None:
+def _report_decreases_between_restarts(statuses: Sequence[Status], findings: Findings) -> None:
     """Report terms and offsets that went back in a node's statuses between two restarts. Requests overlap, so each
     status is compared only with those that had arrived before it was requested."""
-    maxima = _Maxima()
+    maxima = _HighestPositions()
     for status, newly_arrived in _with_newly_arrived_statuses(statuses):
         for older in newly_arrived:
             maxima.add(older)
@@ -198,7 +200,7 @@ def _judge_incarnation(statuses: Sequence[Status], findings: Findings) -> None:
         _report_queue_decreases(findings, maxima, status)
 
 
-def _report_field_decreases(findings: Findings, maxima: _Maxima, status: Status) -> None:
+def _report_field_decreases(findings: Findings, maxima: _HighestPositions, status: Status) -> None:
     """Report a term, a commit position or a first log offset that is lower than the node had reported before."""
     for field, finding in _MONOTONIC_FIELDS:
         highest = maxima.of_fields.get(field)
@@ -207,7 +209,7 @@ def _report_field_decreases(findings: Findings, maxima: _Maxima, status: Status)
             _report_decrease(findings, finding, subject=f"{field} of", old=highest, new=value, status=status)
 
 
-def _report_queue_decreases(findings: Findings, maxima: _Maxima, status: Status) -> None:
+def _report_queue_decreases(findings: Findings, maxima: _HighestPositions, status: Status) -> None:
     """Report the queues that end or begin at a lower offset in a status than the node had reported before."""
     for queue, (begin, end) in sorted(status.queues.items()):
         for name, offset in (("max", end), ("min", begin)):
@@ -223,7 +225,7 @@ def _report_decrease(findings: Findings, kind: str, subject: str, old: _Maximum,
         f"{subject} {_node_text(status)} was {old.value} at {seconds_text(old.status.time)} and {new} at "
         f"{seconds_text(status.time)}, without a restart in between"
     )
-    _report(findings, kind, text, status, old.status.index, offsets=(old.value, new))
+    _report_violation(findings, kind, text, status, old.status.index, offsets=(old.value, new))
 
 
 class _Leader(NamedTuple):
@@ -243,12 +245,12 @@ class _HighestOffsets:
         order = np.argsort(acknowledged_at, kind="stable")
         offsets = sends.offset[send_rows[order]]
         kept = order[offsets == np.maximum.accumulate(offsets)]
-        self._times = acknowledged_at[kept]
+        self._acknowledged_at = acknowledged_at[kept]
         self._send_rows = send_rows[kept]
 
     def send_before(self, time: int) -> int | None:
         """Return the row of the send with the highest offset that was acknowledged before a time, or None."""
-        count_before = int(self._times.searchsorted(time))
+        count_before = int(self._acknowledged_at.searchsorted(time))
         return int(self._send_rows[count_before - 1]) if count_before else None
 
 
@@ -269,13 +271,13 @@ class _AcknowledgedOffsets:
         self._index_by_queue_and_leader: dict[tuple[int, _Leader | None], _HighestOffsets] = {}
 
     def highest_send(self, queue: int, leader: _Leader, before: int) -> int | None:
-        """Return the row of the send with the highest offset that `leader` must have in a queue, or None. It must have
-        the sends that were acknowledged before the time `before`, in its own term or an earlier one."""
-        highest_of_all = self._index(queue, required_of=None).send_before(before)
+        """Return the row of the send with the highest offset that `leader` must have in a queue, or None. A leader must
+        have every message that its own term or an earlier one had acknowledged by the time `before`."""
+        highest_of_all = self._offset_index(queue, required_of=None).send_before(before)
         if highest_of_all is None or self._must_have(leader, highest_of_all):
             return highest_of_all
         # Seldom, a later leader has acknowledged more. Only then is an index for this leader worth building.
-        return self._index(queue, required_of=leader).send_before(before)
+        return self._offset_index(queue, required_of=leader).send_before(before)
 
     def _must_have(self, leader: _Leader, send: int) -> bool:
         """Tell whether a leader must have a send's message, because it was acknowledged in the leader's term or an
@@ -293,7 +295,7 @@ class _AcknowledgedOffsets:
         is_required: Mask = np.where(terms >= 0, terms <= leader.term, is_own)
         return send_rows[is_required]
 
-    def _index(self, queue: int, required_of: _Leader | None) -> _HighestOffsets:
+    def _offset_index(self, queue: int, required_of: _Leader | None) -> _HighestOffsets:
         """Return a cached index of a queue's acknowledged sends: all of them, or those that a leader must have."""
         key = (queue, required_of)
         if key not in self._index_by_queue_and_leader:
@@ -393,7 +395,9 @@ def _report_end_before_send(facts: Facts, findings: Findings, status: Status, qu
     sends = facts.history.sends
     _, end = status.queues[queue]
     text = f"{_queue_end_text(status, queue, end)}, although {send_text(facts.history, send)}"
-    _report(findings, "queue-rollback", text, status, *sends.events_of(send), offsets=(end, int(sends.offset[send])))
+    _report_violation(
+        findings, "queue-rollback", text, status, *sends.events_of(send), offsets=(end, int(sends.offset[send]))
+    )
 
 
 def _report_shrunk_queue(findings: Findings, status: Status, queue: str, earlier_end: _Maximum) -> None:
@@ -401,10 +405,13 @@ def _report_shrunk_queue(findings: Findings, status: Status, queue: str, earlier
     _, end = status.queues[queue]
     earlier = f"{earlier_end.status.node} had shown it up to {earlier_end.value} in term {earlier_end.status.term}"
     text = f"{_queue_end_text(status, queue, end)}; {earlier}"
-    _report(findings, "queue-rollback", text, status, earlier_end.status.index, offsets=(end, earlier_end.value))
+    _report_violation(
+        findings, "queue-rollback", text, status, earlier_end.status.index, offsets=(end, earlier_end.value)
+    )
 
 
 def _queue_end_text(status: Status, queue: str, end: int) -> str:
+    """Return the start of a finding: which leader reported this end offset of a queue, in which term, and when."""
     return f"{_node_text(status)} serves term {status.term} and shows {queue} up to {end}{_time_text(status)}"
 
 

@@ -53,7 +53,7 @@ def check_replicas_agree(facts: Facts) -> Record:
     fully_dumped_groups = 0
     for group in groups:
         _doubt_incomplete_dumps(facts, group, findings)
-        if _was_read_whole(facts, group):
+        if _is_fully_dumped(facts, group):
             fully_dumped_groups += 1
         _compare_final_dumps(facts, group, findings)
     if facts.history.meta.abilities.dumps_logs:
@@ -104,7 +104,7 @@ def _surviving_replicas(facts: Facts, group: str) -> set[str]:
     return nodes - facts.drain.excluded
 
 
-def _was_read_whole(facts: Facts, group: str) -> bool:
+def _is_fully_dumped(facts: Facts, group: str) -> bool:
     """Tell whether every surviving replica of a group has a usable dump of its log."""
     dumps = facts.replicas.final.get(group, ())
     return bool(dumps) and not _replicas_without_dump(facts, group) and all(dump.problem is None for dump in dumps)
@@ -157,12 +157,14 @@ def _report_truncated(facts: Facts, before: Dump, after: Dump, findings: Finding
         record = record_text(facts, before, row)
         text = f"{before.node} of {before.group} had confirmed {record} and no longer holds it when read again"
         findings.found(
-            _truncation(before.group, text, offsets=(int(before.offset[row]),), events=(before.index, after.index))
+            _truncation_anomaly(
+                before.group, text, offsets=(int(before.offset[row]),), events=(before.index, after.index)
+            )
         )
     findings.count_beyond_kept("truncated-commit", Severity.VIOLATION, total=len(gone))
 
 
-def _truncation(group: str, text: str, *, offsets: tuple[int, ...], events: tuple[int, ...]) -> Anomaly:
+def _truncation_anomaly(group: str, text: str, *, offsets: tuple[int, ...], events: tuple[int, ...]) -> Anomaly:
     """Return the violation for committed records that are gone, with the events that prove it."""
     return Anomaly("truncated-commit", Severity.VIOLATION, text, scope=group, offsets=offsets, ops=events, core=events)
 
@@ -208,7 +210,7 @@ def _report_lost_commit(facts: Facts, dump: Dump, findings: Findings) -> None:
     if not was_wiped_since:
         text = f"{dump.node} of {dump.group} had called {commit.position} committed, and its log ends at {dump.end}"
         events = (commit.status.index, dump.index)
-        findings.found(_truncation(dump.group, text, offsets=(commit.position, dump.end), events=events))
+        findings.found(_truncation_anomaly(dump.group, text, offsets=(commit.position, dump.end), events=events))
 
 
 class _Commit(NamedTuple):
@@ -229,7 +231,7 @@ def _highest_own_commit(facts: Facts, dump: Dump) -> _Commit | None:
 def _statuses_since_data_loss(facts: Facts, dump: Dump) -> list[Status]:
     """Return the status answers of a dump's replica group from before the dump was taken. If faults destroyed data in
     that group, only the answers requested after the last such fault count."""
-    targets = _target_names(facts, dump.group)
+    targets = _fault_target_names(facts, dump.group)
     losses = [fault.inject_end for fault in facts.windows if fault.touches(targets) and fault.has(*LOSES_DATA)]
     last_loss = max(losses, default=-1)
     of_group = [status for status in facts.observed.statuses if status.group == dump.group]
@@ -271,10 +273,12 @@ def _replacement_anomaly(dump: Dump, term: Epoch, commit: _Commit) -> Anomaly:
         f"and in the log of {dump.node} term {term.number} begins at {term.start}: "
         "what was committed above has been replaced"
     )
-    return _truncation(dump.group, text, offsets=(term.start, commit.position), events=(status.index, dump.index))
+    return _truncation_anomaly(
+        dump.group, text, offsets=(term.start, commit.position), events=(status.index, dump.index)
+    )
 
 
-def _target_names(facts: Facts, group: str) -> tuple[str, ...]:
+def _fault_target_names(facts: Facts, group: str) -> tuple[str, ...]:
     """Return the names by which a fault may target a group: its nodes, those that joined later, and its own name."""
     meta = facts.history.meta.groups.get(group)
     joined = [voter for change in facts.observed.memberships if change.group == group for voter in change.voters]
@@ -282,8 +286,8 @@ def _target_names(facts: Facts, group: str) -> tuple[str, ...]:
 
 
 def _report_missing_copies(facts: Facts, findings: Findings) -> None:
-    """Report acknowledged messages that are on fewer replicas than their acknowledgement promised. That is only
-    undecided if the log dumps are incomplete, or the replicas had not caught up (`had_become_equal`)."""
+    """Report acknowledged messages that are on fewer replicas than their acknowledgement promised. This is a violation
+    if the log dumps are complete and the replicas had caught up (`had_become_equal`); else it is undecided."""
     for group, dumps in facts.replicas.final.items():
         if group not in facts.history.meta.groups:
             continue
@@ -314,7 +318,7 @@ def _count_copies(facts: Facts, group: str, replica_count: int) -> _Copies:
 def _report_under_replicated(
     facts: Facts, copies: _Copies, send_rows: Int, severity: Severity, findings: Findings
 ) -> None:
-    """Report the first of these sends as having too few copies, and count the others."""
+    """Report sends whose message has too few copies. Those after the first `KEPT_PER_TYPE` are only counted."""
     for send in send_rows[:KEPT_PER_TYPE].tolist():
         message = value_text(facts.history, int(facts.history.sends.value[send]))
         text = (
@@ -331,8 +335,8 @@ def _report_under_replicated(
 def _required_copies(facts: Facts, group: GroupMeta) -> Int:
     """Return for each send how many replicas of a group must hold its message.
 
-    Raft requires at least a majority. Elsewhere a send acknowledged as replicated requires the configured copies, and
-    any other send one. If that one copy is lost, the result is 0, since the check acknowledged-survive reports it.
+    Raft requires at least a majority. Other systems require the configured copies if the acknowledgement promised
+    replication, and else one. A lost unreplicated message gets 0, because the check acknowledged-survive reports it.
     """
     send_count = len(facts.history.sends)
     if facts.history.meta.abilities.commits_by_majority:  # Raft
@@ -356,7 +360,8 @@ def _lost_sends(facts: Facts) -> Int:
 
 
 def _must_be_stored(facts: Facts, group: str, dumps: Sequence[Dump]) -> Mask:
-    """Mark the acknowledged sends to a group whose messages retention cannot have removed before the last dump."""
+    """Mark the sends whose message must be in a group's log dumps: it was sent to that group, was acknowledged, and
+    cannot have expired before the last dump."""
     is_group_queue = queues_of_group(facts, group)
     is_sent_to_group = (facts.send_queue >= 0) & is_group_queue[facts.send_queue]
     is_retained = _surely_retained_sends(facts, at=max(dump.time for dump in dumps))
@@ -389,7 +394,7 @@ def _report_stranded(facts: Facts, findings: Findings) -> None:
 
 
 def _report_stranded_records(facts: Facts, dump: Dump, rows: Int, findings: Findings) -> None:
-    """Report the first of these records as stored but unreadable, and count the others."""
+    """Report records that a replica stores but no client can read. Beyond `KEPT_PER_TYPE` they are only counted."""
     for row in rows[:KEPT_PER_TYPE].tolist():
         text = _stranded_text(facts, dump.group, dump, row)
         offsets = (int(dump.offset[row]),)

@@ -71,8 +71,10 @@ def _difference_anomaly(facts: Facts, left: Dump, right: Dump, equal_count: int)
 
 
 def _missing_tail_anomaly(facts: Facts, left: Dump, right: Dump) -> Anomaly:
-    """Return the finding for a replica that lacks the other's last messages. It is a note if the replica may lag.
-    Otherwise it is a violation if the lab had seen the replicas catch up, and else undecided."""
+    """Return the finding for a replica that lacks the other's last messages.
+
+    It is only a note if the replica is allowed to lag, and undecided if the lab never saw the replicas catch up.
+    """
     shorter, longer = sorted((left, right), key=len)
     group = left.group
     text = f"{shorter.node} has only the first {len(shorter)} of the {len(longer)} messages of {group} on {longer.node}"
@@ -94,10 +96,10 @@ def _first_difference_text(facts: Facts, left: Dump, right: Dump, equal_count: i
 
 
 def _must_have_caught_up(facts: Facts, group: str, replica: Dump, lacked_values: Int) -> bool:
-    """Tell whether it is an error that a replica still lacks these messages (`lacked_values`, as ids).
+    """Tell whether a replica should already have the messages that it lacks (`lacked_values`, as ids).
 
-    It is if one of them was acknowledged, and the group's acknowledgements wait for followers. Otherwise the replica
-    may lag. An unusable dump (`problem`) proves nothing.
+    If the leader waits for followers before it acknowledges, the replica should have every acknowledged message.
+    Otherwise it may lag. An unusable dump (`problem`) gives False.
     """
     if not _waits_for_followers(facts, group) or replica.problem:
         return False
@@ -124,8 +126,11 @@ def _agreement_row(left: Dump, right: Dump, agreed: int) -> dict[str, Any]:
 
 
 def _without_trimmed(facts: Facts, dump: Dump, other: Dump) -> Dump:
-    """Return `dump` without the leading messages that retention may already have removed from `other`. If `dump` starts
-    at offset 0 and `other` at 5, offsets 0 to 4 are dropped, up to the first that cannot have expired."""
+    """Return `dump` without the leading messages that retention may already have removed from `other`.
+
+    If `dump` starts at offset 0 and `other` at 5, offsets 0 to 4 are dropped. If the message at 3 cannot have expired
+    yet, only 0 to 2 are.
+    """
     is_before_other = dump.queue_offset < other.queue_offset.min(initial=NEVER)  # all, if `other` is empty
     is_known_message = dump.value >= 0
     extra_messages = dump.value[: _count_leading_true(is_before_other & is_known_message)]
@@ -191,6 +196,7 @@ def _report_missing_messages(
 
 
 def _has_positions(facts: Facts) -> bool:
+    """Tell whether the system gives each message an offset (position) in its queue."""
     return facts.history.meta.abilities.has_positions
 
 
@@ -217,8 +223,8 @@ class _ReadPositions:
         """Store for each message where the final read (`log_rows`) found it, how often, and whether it was rerouted."""
         logs = facts.logs
         read_messages = logs.value[log_rows]
-        self._queue = _by_message(facts, read_messages, logs.queue[log_rows], default=-1)
-        self._offset = _by_message(facts, read_messages, logs.offset[log_rows], default=-1)
+        self._queue = _table_by_message_id(facts, read_messages, logs.queue[log_rows], default=-1)
+        self._offset = _table_by_message_id(facts, read_messages, logs.offset[log_rows], default=-1)
         self._read_count = np.bincount(read_messages, minlength=len(facts.history.values))
         self._is_rerouted = _rerouted_messages(facts)
 
@@ -237,7 +243,7 @@ class _ReadPositions:
         return rows[is_misplaced]
 
 
-def _by_message(facts: Facts, messages: Int, numbers: Int, *, default: int) -> Int:
+def _table_by_message_id(facts: Facts, messages: Int, numbers: Int, *, default: int) -> Int:
     """Return a lookup table over all message ids of the run, with `numbers` at `messages` and `default` elsewhere."""
     table = np.full(len(facts.history.values), default, dtype=np.int64)
     table[messages] = numbers
@@ -262,7 +268,7 @@ def _readable_records(facts: Facts, dump: Dump, queues: Mask) -> Int:
     rows = _message_rows(dump)
     has_offset = dump.queue_offset[rows] >= 0
     is_in_marked_queue = queues[dump.queue[rows]]
-    is_readable: Mask = has_offset & is_in_marked_queue & ~_behind_end_marker(facts, dump, rows)
+    is_readable: Mask = has_offset & is_in_marked_queue & ~_is_after_end_marker(facts, dump, rows)
     return rows[is_readable]
 
 
@@ -273,7 +279,7 @@ def report_unheld(facts: Facts, findings: Findings) -> None:
         if _are_dumps_conclusive(facts, group, dumps):
             unheld = _missing_in_dumps(facts, group, dumps, read_rows)
             for row in unheld[:KEPT_PER_TYPE].tolist():
-                findings.found(_unheld_anomaly(facts, group, dumps, row))
+                findings.found(_read_but_not_stored_anomaly(facts, group, dumps, row))
             findings.count_beyond_kept("index-mismatch", Severity.VIOLATION, total=len(unheld))
 
 
@@ -312,11 +318,11 @@ def _are_dumps_conclusive(facts: Facts, group: str, dumps: Sequence[Dump]) -> bo
 def _rows_in_no_dump(facts: Facts, rows: Int, dumps: Sequence[Dump]) -> Int:
     """Return those messages (`rows` of `facts.logs`) that no replica's dump has in the same queue. `value` is the id of
     a message, and is negative for a record without a known one."""
-    wanted = _queue_key(facts.logs.queue[rows], facts.logs.value[rows])
+    wanted = _pack_with_queue(facts.logs.queue[rows], facts.logs.value[rows])
     is_held = np.zeros(len(rows), dtype=bool)
     for dump in dumps:
         has_value = dump.value >= 0
-        is_held |= np.isin(wanted, _queue_key(dump.queue[has_value], dump.value[has_value]))
+        is_held |= np.isin(wanted, _pack_with_queue(dump.queue[has_value], dump.value[has_value]))
     return rows[~is_held]
 
 
@@ -340,7 +346,7 @@ def _acknowledged_without_copy(facts: Facts, group: str, messages: Int) -> Mask:
     return marked
 
 
-def _unheld_anomaly(facts: Facts, group: str, dumps: Sequence[Dump], row: int) -> Anomaly:
+def _read_but_not_stored_anomaly(facts: Facts, group: str, dumps: Sequence[Dump], row: int) -> Anomaly:
     """Return the violation for a message (`row` of `facts.logs`) that the final read found and no replica has."""
     queue = facts.queue_name(int(facts.logs.queue[row]))
     value = value_text(facts.history, int(facts.logs.value[row]))
@@ -362,7 +368,7 @@ def _is_stored_damaged(facts: Facts, rows: Int, dumps: Sequence[Dump]) -> Mask:
     message_names = [facts.history.values[message] for message in logs.value[rows]]
     # The history marks a damaged body by a suffix on the message's name.
     was_read_damaged = np.array([name.endswith(DAMAGED) for name in message_names], dtype=bool)
-    read_positions = _queue_key(logs.queue[rows], logs.offset[rows])
+    read_positions = _pack_with_queue(logs.queue[rows], logs.offset[rows])
     corrupt_positions = np.concatenate([_positions_of_unknown_bodies(dump) for dump in dumps])
     marked: Mask = was_read_damaged & np.isin(read_positions, corrupt_positions)
     return marked
@@ -371,7 +377,7 @@ def _is_stored_damaged(facts: Facts, rows: Int, dumps: Sequence[Dump]) -> Mask:
 def _positions_of_unknown_bodies(dump: Dump) -> Int:
     """Return queue and offset, packed into one number, of each record whose body is no message that was sent."""
     is_unknown = dump.value < 0
-    return _queue_key(dump.queue[is_unknown], dump.queue_offset[is_unknown])
+    return _pack_with_queue(dump.queue[is_unknown], dump.queue_offset[is_unknown])
 
 
 def report_early_answers(facts: Facts, findings: Findings) -> None:
@@ -379,7 +385,7 @@ def report_early_answers(facts: Facts, findings: Findings) -> None:
     if not facts.history.meta.abilities.commits_by_majority:
         return
     ack_term_by_message = _acknowledging_terms(facts)
-    queue_by_message = _by_message(facts, facts.history.sends.value, facts.send_queue, default=-1)
+    queue_by_message = _table_by_message_id(facts, facts.history.sends.value, facts.send_queue, default=-1)
     for dumps in facts.replicas.final.values():
         for dump in dumps:
             rows = _original_records(facts, dump, queue_by_message)
@@ -391,7 +397,7 @@ def _acknowledging_terms(facts: Facts) -> Int:
     sends = facts.history.sends
     has_one_attempt = sends.attempts <= 1  # another attempt may have written a record in another term
     is_known = facts.is_acknowledged_by_send & (sends.epoch >= 0) & has_one_attempt
-    return _by_message(facts, sends.value[is_known], sends.epoch[is_known], default=np.iinfo(np.int64).max)
+    return _table_by_message_id(facts, sends.value[is_known], sends.epoch[is_known], default=np.iinfo(np.int64).max)
 
 
 def _report_records_of_later_terms(
@@ -477,7 +483,7 @@ def _conclusive_final_read_entries(facts: Facts) -> Mask:
 
 
 def _client_queue_mask(facts: Facts) -> Mask:
-    """Mark, among all queues that the replicas' dumps can name, those of the topics that clients use."""
+    """Mark the queues that belong to the clients' topics. The mask is indexed by the queue numbers in log dumps."""
     topics = _client_topics(facts)
     is_used = [split_queue(name).topic in topics for name in facts.replicas.queue_names]
     return np.array(is_used or [False], dtype=bool)  # never empty, so that it can be indexed
@@ -489,8 +495,9 @@ def _client_topics(facts: Facts) -> set[str]:
     return {split_queue(name).topic for name, holds_copies in queues if not holds_copies}
 
 
-def _behind_end_marker(facts: Facts, dump: Dump, rows: Int) -> Mask:
-    """Mark those `rows` of a dump that lie behind the end marker of their queue, if it has one."""
+def _is_after_end_marker(facts: Facts, dump: Dump, rows: Int) -> Mask:
+    """Mark those `rows` of a log dump that come after their queue's end marker: the message at which the lab's final
+    read stops. Nothing is marked in a queue without a marker."""
     marker_offsets = _end_marker_offset_by_queue(facts)[dump.queue[rows]]
     has_marker = marker_offsets >= 0
     is_behind: Mask = has_marker & (dump.queue_offset[rows] > marker_offsets)
@@ -498,14 +505,15 @@ def _behind_end_marker(facts: Facts, dump: Dump, rows: Int) -> Mask:
 
 
 def _end_marker_offset_by_queue(facts: Facts) -> Int:
-    """Return the offset of each queue's end marker, or -1. Queues that only dumps know come last, and have none."""
+    """Return for each queue the offset of the lab's last message (end marker, `sentinel`), or -1. Queues that appear
+    only in log dumps are numbered after the clients' queues, and have no marker."""
     offsets_in_client_queues = facts.drain.sentinel
     offsets = np.full(len(facts.replicas.queue_names) + 1, -1, dtype=np.int64)  # one more for the queue -1, "none"
     offsets[: len(offsets_in_client_queues)] = offsets_in_client_queues
     return offsets
 
 
-def _queue_key(queue: Int, offset: Int) -> Int:
+def _pack_with_queue(queue: Int, offset: Int) -> Int:
     """Pack each pair of a queue and an offset (or value) into one integer, so that arrays of pairs can be compared."""
     return queue.astype(np.int64) * _KEYS_PER_QUEUE + offset
 

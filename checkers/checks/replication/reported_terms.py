@@ -62,10 +62,8 @@ def _claim_from(term: int, status_pairs: Sequence[tuple[Status, Status]]) -> Cla
         term,
         first_status.node,
         kind=STATUS,
-        first=(
-            first_status.asked_at,
-            first_status.time,
-        ),  # a status describes some instant between its request and its answer
+        # A status describes some instant between its request and its answer.
+        first=(first_status.asked_at, first_status.time),
         last=(last_status.asked_at, last_status.time),
         count=len(status_pairs),
         ops=(first_status.index, second_status.index),  # the events to cite; one pair is enough
@@ -108,8 +106,8 @@ def _is_proven_before(claim: Claim, time: int) -> bool:
 def _may_lose_terms(facts: Facts, window: Window) -> bool:
     """Tell whether a fault (`window`) may make a node forget its term and vote.
 
-    Damage to its store always may. A loss of unsynced data may unless the system promises to fsync (`synced`). The end
-    of its process may unless the system promises that its data survives a kill (`written`).
+    A system that promises to fsync (`synced`) keeps them when unsynced data is lost. One that promises to survive a
+    kill (`written`) keeps them when its process ends. No promise covers a damaged store.
     """
     promises = facts.history.meta.claims
     return (

@@ -98,7 +98,7 @@ def _expected_epochs(facts: Facts, dump: Dump) -> Int:
     numbers = np.array([epoch.number for epoch in dump.epochs], dtype=np.int64)
     table_row = np.searchsorted(starts, dump.offset, side="right") - 1  # negative before the table's first entry
     is_whole_raft_log = facts.history.meta.abilities.commits_by_majority and dump.begin == 0
-    # There a whole Raft log has no epoch (-1). In other logs, each record's own epoch (`dump.epoch`) is accepted.
+    # In an untrimmed Raft log no record may precede the table, so -1 is expected. Other logs may have any epoch there.
     before_table = np.full(len(dump), -1) if is_whole_raft_log else dump.epoch
     return np.where(table_row >= 0, numbers[table_row], before_table)
 
@@ -121,7 +121,8 @@ def _must_be_indexed(facts: Facts, dump: Dump) -> Mask:
 
 
 def _report_unindexed(facts: Facts, dump: Dump, must_be_indexed: Mask, replica: str, findings: Findings) -> None:
-    """Report records that the index of their queue does not point to; as undecided if it may still do so later."""
+    """Report log records that are missing from their queue's index. If the broker may still index a record later, the
+    finding is undecided."""
     _doubt_unknown_indexing(dump, replica, findings)
     is_missing = must_be_indexed & (dump.indexed == 0)  # 1 is indexed, and negative is unknown
     is_overdue = _indexing_is_due(facts, dump)
@@ -138,8 +139,8 @@ def _doubt_unknown_indexing(dump: Dump, replica: str, findings: Findings) -> Non
 
 
 def _indexing_is_due(facts: Facts, dump: Dump) -> Mask:
-    """Mark the records of a dump that their queue's index must already point to. These are the committed records.
-    Without Raft, they are all records once the replicas have caught up with each other (`had_become_equal`)."""
+    """Mark the records of a log dump that must already be in their queue's index: normally the committed ones. In a
+    group without Raft whose replicas have caught up (`had_become_equal`), all records must be."""
     is_raft = facts.history.meta.abilities.commits_by_majority
     if not is_raft and had_become_equal(facts, dump.group):
         return np.ones(len(dump), dtype=bool)
@@ -176,4 +177,5 @@ def _report_duplicate_queue_offsets(
 
 
 def _index_entry_text(facts: Facts, dump: Dump, row: int) -> str:
+    """Name the entry of a queue's index that belongs to a log record, such as "entry 7 of lab/broker-a/0"."""
     return f"entry {int(dump.queue_offset[row])} of {facts.queue_name(int(dump.queue[row]))}"

@@ -28,7 +28,13 @@ def classify_downtime(
     silence = _longest_silence(all_sends, proven_span)  # the part in which no send at all succeeded
     groups_down = _groups_down_while_others_served(proven_span, rows, by_group)
     affected = Affected.GROUPS if groups_down else _topic_or_some_sends(all_sends, proven_span, silence)
-    return Downtime(affected, _seconds(proven_span), _seconds(silence), groups_down, group_count=max(1, len(by_group)))
+    return Downtime(
+        affected,
+        _span_in_seconds(proven_span),
+        _span_in_seconds(silence),
+        groups_down,
+        group_count=max(1, len(by_group)),
+    )
 
 
 def _longest_silence(sends: ScopeOperations, span: Span) -> Span:
@@ -56,17 +62,18 @@ def _topic_or_some_sends(sends: ScopeOperations, outage: Span, span_without_succ
 
 
 def _overlap_ns(first: Span, second: Span) -> int:
+    """Return for how long two (begin, end) spans overlap; negative if there is a gap between them."""
     return min(first[1], second[1]) - max(first[0], second[0])
 
 
 def _serves_during(sends: ScopeOperations, span: Span) -> bool:
-    """Tell whether a send was acknowledged well within the span. One at either end proves nothing, since groups that
-    fail together do not fail and recover at the same instant."""
+    """Tell whether a send was acknowledged (`done`) within a span, ignoring a margin at both ends. The margin is needed
+    because broker groups that fail together do not stop and recover at the same instant."""
     begin, end = span
     margin_ns = min(MIN_OUTAGE_NS, (end - begin) // 4)
     first, last = np.searchsorted(sends.done, [begin + margin_ns, end - margin_ns]).tolist()
     return bool(first < last)
 
 
-def _seconds(span: Span) -> tuple[float, float]:
+def _span_in_seconds(span: Span) -> tuple[float, float]:
     return round(span[0] / 1e9, 3), round(span[1] / 1e9, 3)

@@ -29,6 +29,7 @@ def vacancy_excuse(facts: Facts, group: str, consumer_group: str, stall: Span) -
 
 
 def _spans_of(periods: list[Vacancy]) -> list[Span]:
+    """Return (begin, end) of each period in which a queue had no consumer."""
     return [(period.begin, period.end) for period in periods]
 
 
@@ -76,7 +77,8 @@ def _periods_without_consumer(facts: Facts, group: str, consumer_group: str, sta
 
 
 def _spans_explain_stall(facts: Facts, spans: list[Span], stall: Span) -> bool:
-    """Tell whether `spans` cover a stall so far that no uncovered part exceeds the allowed time without progress."""
+    """Tell whether the excused `spans` explain a stall: each part of the stall outside them must be within the allowed
+    time without progress."""
     if not spans:
         return False
     allowed_silence_ns = facts.history.meta.progress.window_s * 1e9

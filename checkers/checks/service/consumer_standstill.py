@@ -46,9 +46,9 @@ STALL_THRESHOLD_NS: Final = 1_000_000_000
 """Consumers stall once they have asked in vain for this long. A stall that is as old at an injection did
 not begin with that fault."""
 
-BUSY: Final = 0.9
+MIN_BUSY_SHARE: Final = 0.9
 """A member that handles messages for this share of a time works off a backlog."""
-_MIN_SPARE_SHARE: Final = 1 - BUSY
+_MIN_SPARE_SHARE: Final = 1 - MIN_BUSY_SHARE
 
 
 class Standstills:
@@ -62,15 +62,15 @@ class Standstills:
         self.excuses: list[Excuse] = []  # for the apparent outages that were not counted
 
     def for_scope(self, scope: ScopeOperations) -> Standstills:
-        """Return a cached `Standstills` for only the consumer threads (`members`) that read a scope, such as one
-        queue."""
+        """Return a cached `Standstills` for only the consumer threads (`members`) of a scope, such as one queue."""
         if scope.members not in self._instance_by_threads:
             narrowed = self._instance_by_threads[scope.members] = Standstills(self._facts, scope.members)
             narrowed.excuses = self.excuses  # shared, so that one list has all uncounted outages
         return self._instance_by_threads[scope.members]
 
     @cached_property
-    def _members(self) -> Members:
+    def _consumer_activity(self) -> Members:
+        """When each of the selected consumers was busy, and when it polled in vain."""
         return members_of(self._facts.history, self._threads)
 
     @cached_property
@@ -80,7 +80,8 @@ class Standstills:
         return [w for w in self._facts.windows if absent_hosts(history, w) and hits_consumer(history, w)]
 
     @cached_property
-    def _periods(self) -> list[FaultPeriod]:
+    def _fault_periods(self) -> list[FaultPeriod]:
+        """For each fault (`windows`), the period in which it was in force."""
         return fault_periods(self._facts.windows, self._facts.span.load_end)
 
     def of(self, scope: ScopeOperations) -> list[Outage]:
@@ -121,7 +122,7 @@ class Standstills:
         """Tell whether an outage began after all faults, in the last second of the load, and may have outlasted it."""
         load_end = self._facts.span.load_end
         is_in_last_second = load_end - STALL_THRESHOLD_NS < outage.certain_begin and load_end < outage.possible_end
-        return is_in_last_second and all(fault_period.end < outage.certain_begin for fault_period in self._periods)
+        return is_in_last_second and all(period.end < outage.certain_begin for period in self._fault_periods)
 
     def _is_only_backlog(self, scope: ScopeOperations, outage: Outage) -> bool:
         """Tell whether an apparent outage was only a backlog: every consumer was busy for nearly all of its proven
@@ -135,7 +136,7 @@ class Standstills:
         fault_overlaps_ns = (
             min(end, fault.heal_end) - max(begin, fault.inject_begin) for fault in self._consumer_host_faults
         )
-        return max(*self._members.asking_ns(begin, end), *fault_overlaps_ns, 0)
+        return max(*self._consumer_activity.asking_ns(begin, end), *fault_overlaps_ns, 0)
 
     def began_before(self, outage: Outage, window: Window) -> bool:
         """Tell whether consumers had already stalled when a fault (`window`) was injected.
@@ -148,10 +149,10 @@ class Standstills:
         return waited_before_fault_ns >= normal_wait_ns and not window.has_only(Effect.PROMOTES)
 
     def began_with(self, outage: Outage, window: Window, period: FaultPeriod) -> bool:
-        """Tell whether a consumer outage is attributed to a fault (`window`), which was in force during `period`.
+        """Tell whether a consumer outage is blamed on a fault (`window`), which was in force during `period`.
 
-        It is if it began during the fault. If it began in the recovery time allowed after the fault, it is attributed
-        only if neither another fault nor a backlog explains it.
+        An outage that began during the fault is always blamed on it. One that began in the allowed recovery time
+        afterwards is blamed on it unless another fault or a backlog explains the outage.
         """
         if self._began_after_recovery(outage, fault_end=period.end) or self.began_before(outage, window):
             return False
@@ -185,11 +186,12 @@ class Standstills:
         return end is not None and self._had_spare_time(outage.certain_begin, end)
 
     def _end_of_fault_free_part(self, outage: Outage) -> int | None:
-        """Return until when an outage ran without a harmful fault: its proven end, or the start of a fault during it.
-        None if the outage did not clearly begin before such a fault. Promoting a replica is a repair, and is
-        ignored."""
+        """Return when an outage ended, or when a fault was injected during it if that is earlier.
+
+        Returns None if the outage began with or during a fault. Harmless steps and promotions of replicas are ignored.
+        """
         end = outage.certain_end
-        for fault, period in zip(self._facts.windows, self._periods, strict=True):
+        for fault, period in zip(self._facts.windows, self._fault_periods, strict=True):
             overlaps = outage.certain_begin <= period.end and period.begin < end
             if overlaps and fault.may_disturb_service(ignoring=[Effect.PROMOTES]):
                 if not self.began_before(outage, fault):
@@ -198,7 +200,7 @@ class Standstills:
         return end
 
     def _had_spare_time(self, begin: int, end: int) -> bool:
-        """Tell whether some consumer was not busy with messages for long enough in a span to rule out a backlog."""
+        """Tell whether some consumer had enough spare time in a span to rule out that it was busy with a backlog."""
         length_ns = end - begin
         spare_ns = self._longest_spare_ns(begin, end)
         is_notable_time = spare_ns >= min(MIN_OUTAGE_NS, length_ns)
@@ -222,10 +224,9 @@ class Standstills:
         return [stall for stall in stalls if stall not in explained and self._have_all_polled_long_enough(stall)]
 
     def _caused_by_faults(self, stalls: list[Outage]) -> set[Outage]:
-        """Return the consumer outages (`stalls`) that are blamed on a fault, having begun during it or soon after
-        it."""
+        """Return the consumer outages (`stalls`) that are blamed on a fault: they began during it or soon after."""
         caused: set[Outage] = set()
-        for fault, period in zip(self._facts.windows, self._periods, strict=True):
+        for fault, period in zip(self._facts.windows, self._fault_periods, strict=True):
             if not fault.has_only(Effect.PROMOTES):  # a promotion is a repair, and causes no stall
                 nearby = outages_of(period, stalls)
                 caused.update(stall for stall in nearby if self.began_with(stall, fault, period))
@@ -234,16 +235,16 @@ class Standstills:
     def _have_all_polled_long_enough(self, outage: Outage) -> bool:
         """Tell whether every consumer polled in vain (`asking_ns`) for long enough during an outage to rule out that it
         was just busy. The time must reach both a fixed minimum and a share of the outage."""
-        shortest_polling_ns = min(self._members.asking_ns(*outage.certain_span))
+        shortest_polling_ns = min(self._consumer_activity.asking_ns(*outage.certain_span))
         is_long_enough_for_stall = shortest_polling_ns >= STALL_THRESHOLD_NS
         return is_long_enough_for_stall and shortest_polling_ns >= _required_spare_ns(outage)
 
 
 def _redelivery_evidence(facts: Facts, waits: ScopeOperations, at: int) -> list[int]:
-    """Return events which show that all messages that were still waiting at the time `at` only awaited a redelivery.
+    """Return events that prove an earlier delivery attempt for every message still waiting at the time `at`; else [].
 
-    The list is empty if that is not shown. Consumers must have taken the newest message, or they may really have
-    stalled. `waits` has no message ids, so the sends are looked up by the time at which they became deliverable.
+    If the newest message still waits, the consumers may really have stalled, so the result is [] too. `waits` has no
+    message ids, so its messages are matched to sends by the time at which they became deliverable.
     """
     ready_at = waits.due  # when each message became deliverable; None if `waits` describes reads
     if ready_at is None:
@@ -315,7 +316,8 @@ def _consumer_groups(facts: Facts) -> Sequence[str]:
 
 
 def _required_spare_ns(outage: Outage) -> float:
-    """Return for how much of an outage a consumer must have handled no message, so as not to count as busy."""
+    """Return how much spare time a consumer needs during an outage to rule out that it was just busy with a backlog.
+    That is a fixed share of the outage's proven length."""
     return _MIN_SPARE_SHARE * (outage.certain_end - outage.certain_begin)
 
 
@@ -348,8 +350,8 @@ def waiting_scopes(facts: Facts) -> list[ScopeOperations]:
 
 
 def _with_load_pauses(facts: Facts, waits: Sequence[ScopeOperations]) -> list[ScopeOperations]:
-    """Return `waits` with the same `idle` time set in each. Idle time counts towards no outage: the load was paused,
-    and no message waited for any consumer group."""
+    """Return `waits` with the same `idle` time set in each: the pauses of the load in which no message waited for any
+    consumer group. That time is not counted as downtime."""
     waits_over_all_queues = [scope for scope in waits if scope.name == DELIVERY]  # not those of single queues
     idle = idle_without_backlog(facts, waits_over_all_queues)
     return [replace(scope, idle=idle) for scope in waits]
@@ -362,7 +364,7 @@ def _waits_of_consumer_group(facts: Facts, group: str, ready_at: Int) -> Iterato
     to the set's topics.
     """
     queue_by_send = delivering_queues(facts.history, facts.send_queue, group)
-    consumption = _consumption(facts, group, ready_at)
+    consumption = _consumption_of_group(facts, group, ready_at)
     # The names are "delivery" for all queues, and "delivery <queue>".
     for name, is_in_scope in _expected_send_masks_by_name(facts, group, queue_by_send, ready_at).items():
         waits = _waits_in_scope(facts, consumption, name, is_in_scope)
@@ -406,7 +408,7 @@ class _Consumption(NamedTuple):
         return np.where(self.is_expired, next_taken_by_send, self.taken_at)
 
 
-def _consumption(facts: Facts, group: str, deliverable_at: Int) -> _Consumption:
+def _consumption_of_group(facts: Facts, group: str, deliverable_at: Int) -> _Consumption:
     """Find when a consumer group first took the message of each send, and which messages expired unread."""
     message_id_by_send = facts.history.sends.value
     taken_at = _first_taken_times(facts, group)[message_id_by_send]
@@ -453,18 +455,19 @@ def _next_times(times: Int, starts: Int) -> Int:
 
 
 def _known_queues(queues: Int) -> list[int]:
+    """Return the distinct queue numbers in ascending order, without the negative one that means "unknown"."""
     return [int(queue) for queue in np.unique(queues) if queue >= 0]
 
 
-def _sends_by_scope(facts: Facts, queues: Int, owed: Mask) -> dict[str, Mask]:
-    """Split the sends that must be delivered (`owed`) by queue, as {"delivery <queue>": mask}. `queues` has each send's
-    queue. The extra entry "delivery" marks all of them, except those to topics that rarely get a message."""
-    mask_by_name = {DELIVERY: owed.copy()}
-    for queue in _known_queues(queues[owed]):
+def _sends_by_scope(facts: Facts, queue_by_send: Int, is_expected: Mask) -> dict[str, Mask]:
+    """Split the sends that must be delivered (`is_expected`) by queue, as {"delivery <queue>": mask}. The extra entry
+    "delivery" marks all of them, except those to topics that rarely get a message."""
+    mask_by_name = {DELIVERY: is_expected.copy()}
+    for queue in _known_queues(queue_by_send[is_expected]):
         name = facts.queue_name(queue)
-        mask_by_name[f"{DELIVERY} {name}"] = owed & (queues == queue)
+        mask_by_name[f"{DELIVERY} {name}"] = is_expected & (queue_by_send == queue)
         if is_nearly_idle(facts.history.meta, name):
-            mask_by_name[DELIVERY] &= queues != queue
+            mask_by_name[DELIVERY] &= queue_by_send != queue
     return mask_by_name
 
 

@@ -59,7 +59,8 @@ def _one_row_per_call(facts: Facts, read_rows: Int) -> Int:
 
 
 def _as_operations(facts: Facts, read_rows: Int, idle: IdleTime) -> ScopeOperations:
-    """Return the times and outcomes of these reads. A read may wait for a message without that being an outage."""
+    """Collect the times and outcomes of these reads, to search them for outages. `may_wait` says that a slow read is no
+    outage, since it may have waited for a message. `idle` has the pauses of the load."""
     reads = facts.history.reads
     begin = facts.history.events.time[reads.invoked[read_rows]]
     end = facts.history.events.time[reads.returned[read_rows]]
@@ -76,7 +77,8 @@ def _reads_of_consumers(facts: Facts) -> Mask:
 
 
 def _was_cancelled_at_load_end(facts: Facts) -> Mask:
-    """Mark the unanswered reads that began after the last send, when the lab stops waiting for slow reads."""
+    """Mark the reads that began after the load's last send and got no answer (INFO). The lab stops waiting for slow
+    reads at that point, so they show no outage."""
     sends = facts.history.sends
     reads = facts.history.reads
     last_send = sends.invoked[sends.is_from_workload].max(initial=-1)

@@ -78,7 +78,7 @@ def _separates_from_name_server(facts: Facts, fault: Window, node: str, name_ser
 
 
 def _may_be_down(facts: Facts, fault: Window, name_server: str) -> bool:
-    """Tell whether the name server itself may have been away during the fault, so that its answers prove nothing."""
+    """Tell whether any fault hit the name server's own process during `fault`. Its answers then prove nothing."""
     return any(
         is_process_fault(other)
         and name_server in other.targets
@@ -137,4 +137,5 @@ def _answers_during(fault: Window, answers: Sequence[Route]) -> Sequence[Route]:
 
 
 def _has_broker(route: Route, node: str) -> bool:
+    """Tell whether a name server's answer lists a node as a broker of any group."""
     return any(node in listing.brokers.values() for listing in route.groups.values())

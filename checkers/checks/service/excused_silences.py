@@ -12,7 +12,7 @@ from checkers.facts.fault_windows import Window
 from checkers.facts.machine_pauses import clip_spans
 from checkers.facts.serving_conditions import Span
 
-_META_EVENT: Final = 0
+_SETTINGS_EVENT_INDEX: Final = 0
 """The index of the event with the settings of a run."""
 
 
@@ -50,10 +50,11 @@ def _grace_excuse(facts: Facts, group: str, silence: Span, grace_begin: int) -> 
 
 
 def _events_of_latest_fault(facts: Facts, time: int) -> tuple[int, ...]:
-    """Return the events of the fault that was last injected or healed by a time; without one, the run's meta event."""
+    """Return the event indices of the fault that was most recently injected or healed at `time`. Before the first
+    fault, return the index of the event with the run's settings."""
     begun = [fault for fault in facts.windows if fault.inject_begin <= time]
     if not begun:
-        return (_META_EVENT,)
+        return (_SETTINGS_EVENT_INDEX,)
     latest = max(begun, key=lambda fault: _last_action_at(fault, until=time))
     return latest.ops
 

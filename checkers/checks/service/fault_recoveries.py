@@ -64,6 +64,7 @@ class _FaultOutages(NamedTuple):
 
     @property
     def has_older(self) -> bool:
+        """Whether an outage was already under way when the fault was injected."""
         return self.older_end != 0
 
 
@@ -114,8 +115,8 @@ class _RecoveryMeter:
         return _fill_in_downtime(recovery, found.own, self._next_injection(period), self._load_end)
 
     def _had_no_load(self, fault: Window, period: FaultPeriod) -> bool:
-        """Tell whether no operation could have shown an outage: the load had ended before the fault, or was paused
-        (`idle`) after its injection for twice the shortest detectable outage."""
+        """Tell whether there was no load that could have shown an outage. Either the load had ended before the fault,
+        or it was paused (`idle`) right after the injection."""
         had_ended = self._last_operation_at < period.begin
         return had_ended or self._scope.idle.fills(fault.inject_end, fault.inject_end + 2 * MIN_OUTAGE_NS)
 
@@ -170,9 +171,11 @@ def _recovery_without_outage(
     last_send_at: int,
     failure_counts: tuple[int, int, int],
 ) -> Recovery:
-    """Return the recovery time of a fault that caused no visible outage. A short one may still lie between two
-    successes, so the lower bound (`certain_span`) is empty and the upper bound is the longest time without a
-    success."""
+    """Return the recovery time of a fault that caused no visible outage.
+
+    The lower bound (`certain_span`) is empty. A short outage may still hide between two successes, so the upper bound
+    (`possible_span`) is the longest time without a success.
+    """
     empty_span = (period.begin, period.begin)
     return Recovery(
         window=fault,
@@ -187,8 +190,8 @@ def _recovery_without_outage(
 
 
 def _longest_unseen_outage(operations: ScopeOperations, fault: Window, period: FaultPeriod, last_send_at: int) -> Span:
-    """Return the longest span in which an outage could have gone unnoticed: the longest without a successful operation
-    during a fault, counted from the last success before it."""
+    """Return the longest span without a successful operation during a fault; an outage may have gone unnoticed there.
+    The search starts at the last success before the fault."""
     # With `risk_window`, the lab itself blocks replication or fsync before the fault, so that time must not count.
     since = period.begin if fault.risk_window else operations.success_before(period.begin)
     return _longest_gap(operations, replace(period, begin=since), last_send_at)
@@ -264,7 +267,8 @@ def _upper_bound_span(recovery: Recovery, outage: Outage) -> Span:
 
 
 def _load_ended_soon_after(outage: Outage, idle: IdleTime, load_end: int) -> bool:
-    """Tell whether the service came back so late that the rest of the load cannot show that it was stable."""
+    """Tell whether the load ended too soon after an outage to show that the service was stable again. False if the
+    service never came back."""
     back_at = outage.possible_end
     return back_at < int(NEVER) and idle.non_idle_ns(back_at, load_end) < STABLE_SERVICE_NS
 

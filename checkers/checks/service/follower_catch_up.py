@@ -21,24 +21,24 @@ from checkers.facts.drain import group_scopes
 from checkers.facts.facts import Facts
 from checkers.facts.observations import SIDE_CHANNEL, Status
 
-LAST_NS: Final = 20_000_000_000
+CATCH_UP_LOOKBACK_NS: Final = 20_000_000_000
 """How long before the deadline the considered answers begin. That is many questions, even where each takes seconds."""
 
 
 def catch_up_text(facts: Facts, group: str, deadline: int) -> str:
     """Describe how a group's followers were still catching up when the lab stopped waiting for them at `deadline`.
 
-    Returns "" if the last statuses do not show that: there was no stable leader that all name servers listed and that
-    had committed its whole log, or a follower made no progress.
+    Returns "" unless the group was healthy: it had one stable leader, all name servers listed that leader, its whole
+    log was committed, and every lagging follower made progress.
     """
     # When the run's final phase (`drain`) found all nodes of the group running.
     all_running_at = facts.drain.time(DrainRule.ALL_RUNNING, group_scopes(group))
-    begin = max(deadline - LAST_NS, all_running_at)  # only the last seconds before the deadline count
+    begin = max(deadline - CATCH_UP_LOOKBACK_NS, all_running_at)
     statuses, answers_by_node = _statuses_of_voters(facts, group, begin, deadline)
     leader = _only_leader(statuses, answers_by_node)
     if leader is None or not _is_listed_by_all_name_servers(facts, group, begin, deadline, leader):
         return ""
-    return _followers_text(answers_by_node, leader, were_all_answered=all(status.answered for status in statuses))
+    return _slow_followers_text(answers_by_node, leader, were_all_answered=all(status.answered for status in statuses))
 
 
 def _statuses_of_voters(facts: Facts, group: str, begin: int, end: int) -> tuple[list[Status], dict[str, list[Status]]]:
@@ -53,13 +53,15 @@ def _statuses_of_voters(facts: Facts, group: str, begin: int, end: int) -> tuple
     return statuses, {node: [status for status in answered if status.node == node] for node in voters}
 
 
-def _followers_text(answers_by_node: Mapping[str, Sequence[Status]], leader: str, *, were_all_answered: bool) -> str:
-    """Return a text which says that followers were only slow to catch up, given each node's status answers.
+def _slow_followers_text(
+    answers_by_node: Mapping[str, Sequence[Status]], leader: str, *, were_all_answered: bool
+) -> str:
+    """Describe the progress of followers that were merely slow to catch up, given each node's status answers.
 
-    It is "" if they do not show that: the leader had not committed its whole log, a follower made no steady progress,
-    or no follower lagged and every status request was answered (`were_all_answered`).
+    Returns "" if slowness is not the explanation: the leader's log was not fully committed, a follower was stuck, or
+    neither a follower nor a status answer was late.
     """
-    leader_end = _committed_end(answers_by_node[leader])
+    leader_end = _fully_committed_log_end(answers_by_node[leader])
     followers = {node: answers for node, answers in answers_by_node.items() if node != leader}
     if leader_end is None or not all(_follows_steadily(answers, leader) for answers in followers.values()):
         return ""
@@ -81,8 +83,9 @@ def _only_leader(statuses: Sequence[Status], answers_by_node: Mapping[str, Seque
     return leaders.pop() if len(leaders) == 1 and len(terms) == 1 and all(answers_by_node.values()) else None
 
 
-def _committed_end(answers: Sequence[Status]) -> int | None:
-    """Return the end of a leader's log, if it served in all these answers and had committed everything in the last."""
+def _fully_committed_log_end(answers: Sequence[Status]) -> int | None:
+    """Return the log end in a leader's last status answer. Return None if part of the log was uncommitted then, or if
+    the node was not a serving leader in all of its `answers`."""
     last = answers[-1]
     return last.end if last.commit == last.end and all(status.leads and status.serving for status in answers) else None
 
@@ -186,6 +189,7 @@ def _progress_text(first: Status, last: Status, leader_end: int) -> str:
 
 
 def _ever_falls(positions: Sequence[int]) -> bool:
+    """Tell whether any log offset is lower than the one before it."""
     return any(later < earlier for earlier, later in pairwise(positions))
 
 

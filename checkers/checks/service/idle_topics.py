@@ -23,11 +23,11 @@ def without_pauses_of_idle_topics(meta: Meta, rows: Sequence[Recovery]) -> list[
         if not is_nearly_idle(meta, row.group_or_queue):
             kept.append(row)
         elif row.has_outage:
-            kept.append(_observed_part(meta, row))
+            kept.append(_narrow_to_observed_outage(meta, row))
     return kept
 
 
-def _observed_part(meta: Meta, outage: Recovery) -> Recovery:
+def _narrow_to_observed_outage(meta: Meta, outage: Recovery) -> Recovery:
     """Narrow an outage in a rarely used topic to the time in which operations failed or waited (`certain_span`), plus a
     margin. Otherwise the pauses between messages would inflate its upper bound (`possible_span`, `gap`).
 

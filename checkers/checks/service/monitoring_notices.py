@@ -18,20 +18,20 @@ from checkers.verdict import Anomaly, Findings, Record, Severity
 
 NAME: Final = CheckCode.MONITORING_NOTICES
 TITLE: Final = "the monitoring notices"
-WATCHES: Final = "monitor"
+MONITOR_STARTED_EVENT: Final = "monitor"
 """The event that shows that a monitoring began to watch."""
 
 
 def is_watched(facts: Facts) -> bool:
-    """Tell whether a monitoring watched the run, or should have because the plan has a bound for it."""
-    return bool(facts.history.lab(WATCHES)) or facts.history.meta.bounds.detect_s is not None
+    """Tell whether the run was monitored, or should have been because the plan limits the time to detect a fault."""
+    return bool(facts.history.lab(MONITOR_STARTED_EVENT)) or facts.history.meta.bounds.detect_s is not None
 
 
 def check_monitoring(facts: Facts) -> Record:
     """Check that the monitoring raised an alert for each fault in time, and none without a fault. If the plan has no
     bound `detect_s`, the times are only measured."""
     findings = Findings(NAME, TITLE)
-    if not facts.history.lab(WATCHES):  # the event that records the start of the monitoring
+    if not facts.history.lab(MONITOR_STARTED_EVENT):
         findings.doubt("no monitoring watched the run, so nobody knows what it would have noticed")
         return findings.record()
     all_alerts = alerts(facts.history)
@@ -70,8 +70,8 @@ def _report_detection(facts: Facts, notice: Notice, pauses: Sequence[Span], find
 
 
 def _report_monitor_command_failures(facts: Facts, fault_notices: Sequence[Notice], findings: Findings) -> None:
-    """Report failures of the monitoring command. If a fault got no alert, also note output of the command that may have
-    been meant as one."""
+    """Report failures of the monitoring command. If some fault got no alert, also note the command's unrecognised
+    output, which may have been meant as an alert."""
     for event in facts.history.lab("monitor-failed"):
         text = f"the monitoring itself failed at {seconds_text(event.time)}: {event.value}"
         # A failure affects the verdict only if the plan limits the time to detect a fault.

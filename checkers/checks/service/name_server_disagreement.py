@@ -28,7 +28,7 @@ class SteadyAnswer:
 
 
 def listing_text(listing: Listing | None) -> str:
-    """Render an answer about one group."""
+    """Describe what a name server lists for one broker group, such as "n1 with 4 queues"."""
     if listing is None:
         return "no route"
     return f"{listing.leader or 'no leader'} with {listing.queues} queues"
@@ -82,7 +82,7 @@ def _pairwise_differences(answers_by_server: dict[str, list[Route]], group: str)
     """Yield as JSON each span in which two of the name servers gave different answers about a group."""
     timelines = {server: steady_answers(answers, group) for server, answers in answers_by_server.items()}
     for one, other in combinations(sorted(timelines), 2):
-        for difference in _differences(timelines[one], timelines[other]):
+        for difference in _disagreement_rows(timelines[one], timelines[other]):
             yield {"name servers": [one, other], **difference}
 
 
@@ -95,10 +95,10 @@ def _by_question_and_server(routes: Sequence[Route]) -> dict[tuple[str, str], di
     return grouped
 
 
-def _differences(left: Sequence[SteadyAnswer], right: Sequence[SteadyAnswer]) -> Iterator[dict[str, Any]]:
+def _disagreement_rows(left: Sequence[SteadyAnswer], right: Sequence[SteadyAnswer]) -> Iterator[dict[str, Any]]:
     """Yield as JSON each span in which the answers of two name servers differed. An answer was observed from its
     `first` to its `last` time. "lasted" has the least and the most seconds."""
-    for one, other in _overlapping(left, right):
+    for one, other in _simultaneous_answers(left, right):
         if one.text != other.text:
             proven_begin = max(one.first, other.first)
             proven_end = min(one.last, other.last)
@@ -106,11 +106,11 @@ def _differences(left: Sequence[SteadyAnswer], right: Sequence[SteadyAnswer]) ->
             yield {"told": [one.text, other.text], "since": round(proven_begin / 1e9, 3), "lasted": least_and_most_s}
 
 
-def _overlapping(
+def _simultaneous_answers(
     left: Sequence[SteadyAnswer], right: Sequence[SteadyAnswer]
 ) -> Iterator[tuple[SteadyAnswer, SteadyAnswer]]:
-    """Yield the pairs of answers that were certainly given at the same time. Both lists are in order, so each answer
-    is visited once."""
+    """Yield the pairs of two name servers' answers that were valid at the same time. An answer was valid from its
+    `first` to its `last` time, and both lists are sorted by time."""
     i = j = 0
     while i < len(left) and j < len(right):
         a = left[i]

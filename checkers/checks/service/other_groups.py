@@ -13,10 +13,9 @@ from checkers.summary import RecoveryState
 
 
 def drop_outages_of_other_groups(facts: Facts, measured: list[Recovery]) -> list[Recovery]:
-    """Return the measured recovery times, without those that blame a fault for the outage of a replica group that it
-    did not hit.
+    """Return the recovery times, without the outages that were blamed on a fault in a different replica group.
 
-    The fault that did hit that group keeps a figure that is at least as long, so no outage escapes a bound.
+    If fault 1 hit group A while fault 2 kept group B down, the outage of B counts only for fault 2.
     """
     meta = facts.history.meta
     if not has_independent_groups(meta):
@@ -30,8 +29,8 @@ def _own_outages(outages: Sequence[Recovery], groups_by_fault: Mapping[str, Set[
 
     A wrongly blamed outage of a single group or queue is dropped. Cluster-wide ones are adjusted instead.
     """
-    outages_by_scope = _grouped(outages, key=lambda outage: outage.scope)
-    outages_by_fault = _grouped(outages, key=lambda outage: outage.window.id)
+    outages_by_scope = _group_by(outages, key=lambda outage: outage.scope)
+    outages_by_fault = _group_by(outages, key=lambda outage: outage.window.id)
     for outage in outages:
         fault_id = outage.window.id
         if not _is_caused_in_other_group(outage, outages_by_scope[outage.scope], groups_by_fault):
@@ -42,7 +41,7 @@ def _own_outages(outages: Sequence[Recovery], groups_by_fault: Mapping[str, Set[
             yield _limit_to_own_groups(outage, outages_by_fault[fault_id], groups_by_fault[fault_id])
 
 
-def _grouped(outages: Sequence[Recovery], key: Callable[[Recovery], str]) -> dict[str, list[Recovery]]:
+def _group_by(outages: Sequence[Recovery], key: Callable[[Recovery], str]) -> dict[str, list[Recovery]]:
     by_key: dict[str, list[Recovery]] = {}
     for outage in outages:
         by_key.setdefault(key(outage), []).append(outage)
@@ -67,11 +66,11 @@ def _is_caused_in_other_group(
     return any(outage.group in groups for groups in groups_per_suspect)
 
 
-def _covers_outage(outer: Recovery, row: Recovery) -> bool:
-    """Tell whether the outage in `outer` can explain the one in `row`: they overlap, and neither the lower nor the
-    upper bound of its length is smaller."""
-    overlaps = outer.possible_begin < row.possible_end and row.possible_begin < outer.possible_end
-    return outer.has_outage and overlaps and outer.lower >= row.lower and outer.upper >= row.upper
+def _covers_outage(outer: Recovery, inner: Recovery) -> bool:
+    """Tell whether the outage `outer` can explain the outage `inner`: they overlap, and `outer` is at least as long by
+    both the lower and the upper bound of its length."""
+    overlaps = outer.possible_begin < inner.possible_end and inner.possible_begin < outer.possible_end
+    return outer.has_outage and overlaps and outer.lower >= inner.lower and outer.upper >= inner.upper
 
 
 def _limit_to_own_groups(

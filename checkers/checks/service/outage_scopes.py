@@ -72,10 +72,11 @@ def _idle_time_of_producers(facts: Facts, sends: _Sends) -> IdleTime:
 
 
 def _sends_for_outage_search(facts: Facts, outcome: Int) -> _Sends:
-    """Return the times and outcomes of all sends. Their mask `is_counted` leaves out those that say nothing about the
-    cluster, such as the sends of a client that a fault had stopped or cut off.
+    """Return the times and outcomes of all sends. Their mask `is_counted` leaves out sends that say nothing about the
+    cluster, such as those of a client that a fault had stopped or cut off.
 
-    In a workload without messages each client stays with one node, so its failures are left out while others succeed.
+    In a workload without messages, each client writes to one fixed node. A failed write shows no outage of the cluster
+    there if other writes succeed meanwhile.
     """
     sends = _recorded_sends(facts, outcome)
     for fault, is_client_hit in absences(facts.history, facts.windows, facts.history.sends.process):

@@ -62,7 +62,7 @@ def participants(facts: Facts, group: str, at: int) -> Participants:
 
 def _voters_needed_for_send(meta: Meta, group: str, voter_count: int, election_quorum: int) -> int:
     """Return how many of a group's current voters must be up for a send to be acknowledged."""
-    declared = _declared_minimum(meta, group, voter_count)
+    declared = _configured_min_replicas(meta, group, voter_count)
     if declared is not None:
         return min(declared, voter_count)
     if meta.abilities.commits_by_majority:
@@ -71,11 +71,11 @@ def _voters_needed_for_send(meta: Meta, group: str, voter_count: int, election_q
     return min(max(election_quorum, copies_per_message), voter_count)
 
 
-def _declared_minimum(meta: Meta, group: str, voter_count: int) -> int | None:
+def _configured_min_replicas(meta: Meta, group: str, voter_count: int) -> int | None:
     """Return how many replicas a send needs: the setting `needed_replicas`, plus one per voter added since the start.
 
-    None means that the current quorum decides: the setting is absent, or only repeats the initial quorum. The latter
-    does not apply to an in-sync replica set that has grown.
+    Returns None, for "use the current quorum", if the setting is absent or equals the initial quorum. A group with an
+    in-sync replica set that has gained voters uses the setting even if it equals that quorum.
     """
     configured = meta.groups[group]
     if configured.needed_replicas is None:
@@ -91,8 +91,8 @@ def _declared_minimum(meta: Meta, group: str, voter_count: int) -> int | None:
 def obligations(facts: Facts, group: str, *, every_client: bool = False) -> list[Obligation]:
     """Return the time spans in which a replica group must serve, because enough of its nodes are reachable.
 
-    `every_client` asks about deliveries, which need all clients to reach the group; sends need only one. So a fault
-    that stops or isolates a client host suspends the duty to deliver, while sends are still due to the other hosts.
+    By default the spans are for sends, which must succeed while any one client host reaches the group. With
+    `every_client` they are for deliveries, which are required only while all client hosts reach it.
     """
     client_faults = [fault for fault in facts.windows if absent_hosts(facts.history, fault)]
     if not client_faults:
@@ -187,8 +187,8 @@ def _subperiods_with_quorum(
     *,
     every_client: bool,
 ) -> Iterator[FaultState]:
-    """Yield the parts of a period with unchanged faults in which one client, or every client, reaches enough nodes.
-    Each part begins only when restarted nodes have finished starting."""
+    """Split a period wherever the active faults change, and yield the parts in which one client (or `every_client`)
+    reaches a quorum. Each part begins only when restarted nodes have finished starting."""
     for part in fault_states(facts, members.names, *period):
         if must_serve(facts, part, members, every_client=every_client):
             # Each restart is (node, begin, end).
@@ -247,7 +247,7 @@ def promotions(facts: Facts, group: str) -> list[Window]:
 
 
 def last_send(facts: Facts) -> int:
-    """Return when the load sent its last message. After that it only waits for the last answers."""
+    """Return when the load's last send began; the end of the load if it had no sends."""
     sends = facts.history.sends
     send_events = sends.invoked[sends.is_from_workload]
     sent_at = facts.history.events.time[send_events]

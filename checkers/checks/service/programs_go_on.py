@@ -25,7 +25,7 @@ from checkers.verdict import Anomaly, Findings, Record, Severity
 
 NAME: Final = CheckCode.PROGRAMS_GO_ON
 TITLE: Final = "programs go on, and handle every message"
-KINDS: Final = (
+STORED_FINDING_KINDS: Final = (
     "never-handled",
     "stored-twice",
     "handled-twice",
@@ -35,7 +35,7 @@ KINDS: Final = (
     "restarted",
     "idle-consumer",
 )
-"""Those that a stored finding can have."""
+"""The kinds of findings that the history of an earlier release may contain as events."""
 PROGRAM_EVENTS: Final = (*EVENTS.values(), PROGRAM_FINDING, PROGRAM_HANDLING)
 
 
@@ -43,17 +43,18 @@ def has_programs(facts: Facts) -> bool:
     """Tell whether the check applies: the user's own programs were observed, or a user's command ran and the history
     has a message that the lab did not send (a foreign value)."""
     has_events = any(facts.history.lab(name) for name in PROGRAM_EVENTS)
-    return has_events or (_has_commands(facts) and has_foreign_value(facts.history.values))
+    return has_events or (_ran_user_command(facts) and has_foreign_value(facts.history.values))
 
 
-def _has_commands(facts: Facts) -> bool:
+def _ran_user_command(facts: Facts) -> bool:
+    """Tell whether any step of the run (`windows`) executed a user's own command."""
     return any(window.is_command for window in facts.windows)
 
 
 def check_programs(facts: Facts) -> Record:
     """Check that the user's own programs went on after the faults, and handled every message."""
     findings = Findings(NAME, TITLE)
-    result = _result_of(facts)
+    result = _judge_recorded_programs(facts)
     _copy_findings(findings, result)
     _add_message_counts(findings, result, is_beside_load=_has_lab_load(facts))
     _add_findings_stored_in_old_history(findings, facts)
@@ -79,8 +80,8 @@ def _add_message_counts(findings: Findings, result: ProgramsResult, *, is_beside
     """Record how many messages of the user's programs were lost or never handled. `result.flows` has one entry per
     topic; those with unknown acknowledgements are skipped.
 
-    `is_beside_load` means that the lab's own clients ran, too. Only then are losses added here, because the check
-    acknowledged-survive then covers the lab's messages instead of those of the programs.
+    Losses are added only if the lab's own clients ran, too (`is_beside_load`). Otherwise the check acknowledged-survive
+    already reports them.
     """
     topics = [flow for flow in result.flows if flow.acknowledged is not None]
     if topics and is_beside_load:
@@ -90,7 +91,7 @@ def _add_message_counts(findings: Findings, result: ProgramsResult, *, is_beside
         _add_consumer_figures(findings, _sum_consumer_figures(consumed_topics, is_beside_load=is_beside_load))
 
 
-def _result_of(facts: Facts) -> ProgramsResult:
+def _judge_recorded_programs(facts: Facts) -> ProgramsResult:
     """Judge the user's programs from their recorded events. If the lab's own load ran beside them, the result also says
     whether they interfered with its topic."""
     meta = facts.history.meta
@@ -103,7 +104,7 @@ def _result_of(facts: Facts) -> ProgramsResult:
         facts.history.values,
         meta.run,
         consuming_removes=meta.claims.consuming_removes,
-        has_commands=_has_commands(facts),
+        has_commands=_ran_user_command(facts),
     )
     return msgspec.structs.replace(result, shared_topic=interference_text)
 
@@ -126,9 +127,10 @@ def _add_losses(findings: Findings, flows: list[FlowFigures]) -> None:
 
 
 def _sum_consumer_figures(topics: list[FlowFigures], *, is_beside_load: bool) -> _ConsumerFigures:
-    """Sum up over all topics how many messages the user's programs never handled or got again, and find their longest
-    stall. Stalls are left out if the lab's own clients ran, too (`is_beside_load`): downtime is then measured by
-    them."""
+    """Sum over all topics the messages that the user's programs never handled or got again, and find the longest stall.
+
+    If the lab's own clients ran, too (`is_beside_load`), they measure the downtime, so stalls are left out.
+    """
     redelivered = [topic.redelivered for topic in topics if topic.redelivered is not None]
     stalls_s = [topic.stall_s for topic in topics if topic.stall_s is not None and not is_beside_load]
     return _ConsumerFigures(
@@ -146,7 +148,7 @@ def _add_findings_stored_in_old_history(findings: Findings, facts: Facts) -> Non
         value = event.value if isinstance(event.value, dict) else {}
         ops = (event.index,)
         severity = severities.get(str(value.get("severity")), Severity.UNDECIDED)
-        kind = str(value["kind"]) if value.get("kind") in KINDS else UNPROVEN
+        kind = str(value["kind"]) if value.get("kind") in STORED_FINDING_KINDS else UNPROVEN
         findings.found(Anomaly(kind, severity, str(value.get("text")), ops=ops, core=ops))
     for event in facts.history.lab(PROGRAM_HANDLING):
         with contextlib.suppress(msgspec.ValidationError):  # no verdict depends on the figures

@@ -70,7 +70,7 @@ STALL: Final = "stall"
 NEVER_RECOVERED: Final = "never-recovered"
 """The finding about a group that did not serve again after all healings."""
 
-IDLE_MOST: Final = 0.1
+MAX_SHARE_WITHOUT_SENDS: Final = 0.1
 """Share of the time in which a group must serve that may pass without any request; more leaves too much unseen."""
 
 
@@ -78,22 +78,23 @@ def check_progress(facts: Facts) -> Record:
     """Check that each group served whenever a quorum was reachable, and that it recovered after the faults."""
     findings = Findings(NAME, TITLE)
     if _check_settings(facts.history.meta, findings):
-        _add_doubts(_recording_doubts(facts), findings)
+        _mark_undecided(_recording_doubts(facts), findings)
         recovered_by_group = _check_recovery(facts, findings)
         _check_stalls(facts, recovered_by_group, findings)
-        _add_doubts(_fault_doubts(facts), findings)
+        _mark_undecided(_fault_doubts(facts), findings)
     return findings.record()
 
 
-def _add_doubts(reasons: Iterable[str], findings: Findings) -> None:
+def _mark_undecided(reasons: Iterable[str], findings: Findings) -> None:
     """Make the check undecided for each of these reasons."""
     for reason in reasons:
         findings.doubt(reason)
 
 
 def _check_stalls(facts: Facts, recovered_by_group: Mapping[str, bool], findings: Findings) -> None:
-    """Report when groups made no progress (stalls), and record when they had to (obligations) or were excused."""
-    all_obligations, stalls = _judge_groups(facts, recovered_by_group, findings)
+    """Report the stalls: times in which a replica group had to serve but made no progress. Also record the spans in
+    which groups had to serve (obligations), the excused outages, and the availability."""
+    all_obligations, stalls = _report_stalls_of_all_groups(facts, recovered_by_group, findings)
     _record_obligations(all_obligations, stalls, findings)
     if not all_obligations and all(recovered_by_group.values()):
         findings.judged_nothing = "progress was never owed for longer than the grace period and a window"
@@ -101,14 +102,14 @@ def _check_stalls(facts: Facts, recovered_by_group: Mapping[str, bool], findings
     _record_availability_shares(facts, all_obligations, stalls, findings)
 
 
-def _judge_groups(
+def _report_stalls_of_all_groups(
     facts: Facts, recovered_by_group: Mapping[str, bool], findings: Findings
 ) -> tuple[list[Obligation], list[Stall]]:
     """Report each group's stalls. Return the spans in which the groups had to serve, and all stalls."""
     all_obligations: list[Obligation] = []
     all_stalls: list[Stall] = []
     for group in sorted(facts.history.meta.groups):
-        _add_doubts(_voter_doubts(facts, group), findings)
+        _mark_undecided(_voter_doubts(facts, group), findings)
         group_obligations, stalls = _report_group_stalls(facts, group, findings)
         all_obligations += group_obligations
         all_stalls += stalls
@@ -221,7 +222,7 @@ def _recording_doubts(facts: Facts) -> Iterator[str]:
 
 
 def _voter_doubts(facts: Facts, group: str) -> Iterator[str]:
-    """Yield why the quorums of a group cannot be judged."""
+    """Yield the reasons why a group's quorum cannot be judged: it has too many voters, or the quorum is no majority."""
     configured = facts.history.meta.groups[group]
     voters = len(configured.electors)
     votes = configured.votes
@@ -257,7 +258,8 @@ def _obligation_row(obligation: Obligation, stalls: Sequence[Stall]) -> dict[str
 def _record_availability_shares(
     facts: Facts, must_serve_spans: Sequence[Obligation], stalls: Sequence[Stall], findings: Findings
 ) -> None:
-    """Record for which share of the load the groups had to serve, and for which share of that they did."""
+    """Record two shares: how much of the load the groups had to serve, and how much of that time sends did not stall.
+    Also report the time in which clients sent nothing."""
     must_serve_ns = _total_ns(facts, must_serve_spans)
     sends_stalled_ns = _total_ns(facts, [stall for stall in stalls if stall.what == "send"])
     findings.metrics["load under obligation"] = _share_of_load(facts, must_serve_ns)
@@ -280,11 +282,11 @@ def _share_of_load(facts: Facts, sum_over_groups_ns: int) -> float:
 
 def _report_time_without_sends(facts: Facts, stalls: Sequence[Stall], must_serve_ns: int, findings: Findings) -> None:
     """Record for how long clients sent nothing ("idle" stalls) while groups had to serve. An outage would go unseen
-    then, so more than the share `IDLE_MOST` of that time makes the check undecided."""
+    then, so too much of that time makes the check undecided."""
     idle_ns = _total_ns(facts, [stall for stall in stalls if stall.what == "idle"])
     if must_serve_ns:
         findings.metrics["idle s"] = round(idle_ns / 1e9, 3)
-    if idle_ns > IDLE_MOST * must_serve_ns:
+    if idle_ns > MAX_SHARE_WITHOUT_SENDS * must_serve_ns:
         findings.doubt(
             f"for {idle_ns / 1e9:.1f} of {must_serve_ns / 1e9:.1f} s in which progress was owed nobody asked for any"
         )
@@ -359,18 +361,18 @@ def _check_recovery(facts: Facts, findings: Findings) -> dict[str, bool]:
         elif not was_ready and facts.history.lab(EARLY_END):
             findings.doubt(f"{group} was not ready when the lab stopped waiting (drain.stop_at_violation)")
         elif not was_ready:
-            findings.found(_never_ready(facts, group))
+            findings.found(_never_ready_anomaly(facts, group))
         elif anomaly := _hang_finding(facts, group):
             recovered_by_group[group] = False
             findings.found(anomaly)
     return recovered_by_group
 
 
-def _never_ready(facts: Facts, group: str) -> Anomaly:
+def _never_ready_anomaly(facts: Facts, group: str) -> Anomaly:
     """Return the finding for a group that did not become ready at the end of the run."""
     text = f"{group} did not become ready after everything was healed: {_readiness_problem(facts, group)}"
     events = facts.drain.failure_events(DrainRule.READY, group_scopes(group))
-    return _never_recovered(group, text, doubt=_readiness_doubts(facts, group), events=events)
+    return _never_recovered_anomaly(group, text, doubt=_readiness_doubts(facts, group), events=events)
 
 
 def _readiness_doubts(facts: Facts, group: str) -> str:
@@ -395,8 +397,9 @@ def _final_catch_up_text(facts: Facts, group: str) -> str:
     return catch_up_text(facts, group, deadline=facts.drain.time(DrainRule.READY, group_scopes(group)))
 
 
-def _never_recovered(group: str, text: str, *, doubt: str, events: tuple[int, ...]) -> Anomaly:
-    """Return the finding that a group did not recover: undecided if there is a doubt, and otherwise a violation."""
+def _never_recovered_anomaly(group: str, text: str, *, doubt: str, events: tuple[int, ...]) -> Anomaly:
+    """Return the finding that a group did not recover. `doubt` says why the group may not be to blame, which makes the
+    finding undecided; with "" it is a violation."""
     severity = Severity.UNDECIDED if doubt else Severity.VIOLATION
     return Anomaly(NEVER_RECOVERED, severity, text + doubt, scope=group, ops=events, core=events)
 
@@ -431,7 +434,7 @@ def hangs(facts: Facts) -> list[Anomaly]:
 
 def _hang_finding(facts: Facts, group: str) -> Anomaly | None:
     """Return a finding if a healed group never served again, or did so only after a restart."""
-    return _endless_silence(facts, group) or _hang_ended_by_restart(facts, group)
+    return _endless_outage_finding(facts, group) or _hang_ended_by_restart(facts, group)
 
 
 def _hang_ended_by_restart(facts: Facts, group: str) -> Anomaly | None:
@@ -463,7 +466,7 @@ def _needed_restart_anomaly(facts: Facts, group: str, *, waited_s: float, gave_u
     doubt = _slow_machine_text(facts, group, begin=gave_up_at - round(waited_s * 1e9), end=gave_up_at)
     problem = _readiness_problem(facts, group) or "a queue acknowledged no end marker"
     text = f"{group} did not recover without a restart: after {waited_s:.0f} s without a fault, {problem}"
-    return _never_recovered(group, text, doubt=doubt, events=(event,))
+    return _never_recovered_anomaly(group, text, doubt=doubt, events=(event,))
 
 
 def _allowed_recovery_s(meta: Meta) -> float:
@@ -472,14 +475,17 @@ def _allowed_recovery_s(meta: Meta) -> float:
     return max(meta.progress.grace_s, meta.claims.recovery_s) + meta.progress.window_s
 
 
-def _endless_silence(facts: Facts, group: str) -> Anomaly | None:
-    """Return a finding if a healed group acknowledged nothing for longer than its recovery may take, up to and
-    including the end markers: the last message that the lab sends to each queue. Else None."""
+def _endless_outage_finding(facts: Facts, group: str) -> Anomaly | None:
+    """Return a finding if a group never acknowledged a send again after its faults were healed; else None.
+
+    The lab finishes by sending an end marker to each queue. All of these must have failed, and the outage must have
+    lasted longer than the allowed recovery time.
+    """
     markers = _end_markers(facts, group)
     if not markers or any(marker.ok for marker in markers) or not _was_able_to_serve(facts, group):
         return None
     end = max(marker.time for marker in markers)
-    since = _silent_since(facts, group, end)
+    since = _final_outage_begin(facts, group, end)
     if facts.idle.non_idle_ns(since, end) <= _allowed_recovery_s(facts.history.meta) * 1e9:
         return None
     return _silence_anomaly(facts, group, since, end, events=tuple(marker.index for marker in markers))
@@ -499,7 +505,7 @@ def _silence_anomaly(facts: Facts, group: str, since: int, end: int, events: tup
     )
     if problem := _readiness_problem(facts, group):
         text += f"; {problem}"
-    return _never_recovered(group, text, doubt=_slow_machine_text(facts, group, since, end), events=events)
+    return _never_recovered_anomaly(group, text, doubt=_slow_machine_text(facts, group, since, end), events=events)
 
 
 def _was_able_to_serve(facts: Facts, group: str) -> bool:
@@ -513,13 +519,13 @@ def _was_able_to_serve(facts: Facts, group: str) -> bool:
 
 
 def _is_intact_and_can_acknowledge(facts: Facts, group: str) -> bool:
-    """Tell whether no store in the whole cluster was damaged, and this group's settings allow a full acknowledgement.
-    `groups_without_promises` gave only weaker ones, even before the first fault."""
+    """Tell whether no store in the cluster was damaged, and this group is able to give full acknowledgements. The
+    `groups_without_promises` are not: they gave only weaker answers, even before the first fault."""
     is_damaged = any(fault.has(Effect.LOSES_STORE, Effect.CORRUPTS_STORE) for fault in facts.windows)
     return not is_damaged and group not in groups_without_promises(facts)
 
 
-def _silent_since(facts: Facts, group: str, end: int) -> int:
+def _final_outage_begin(facts: Facts, group: str, end: int) -> int:
     """Return when a replica group's final outage, which lasted until `end`, provably began: after its last
     acknowledgement, and after all faults and restarts. If the group looked healthy, it began with the next send."""
     ack_times, send_times = acknowledgement_and_send_times(facts, group)
@@ -539,8 +545,8 @@ def _last_disturbance(facts: Facts, group: str) -> int:
 
 
 def _why_unrecoverable(facts: Facts, group: str) -> str:
-    """Return why a group need not recover by itself, whatever is healed, for example since too many of its voters lost
-    their disks. Empty if it must."""
+    """Return why a group cannot be expected to recover without an operator, for example because too many of its voters
+    lost their disks. Return "" if it should recover by itself."""
     final_members = participants(facts, group, at=int(NEVER))
     quorums = [(final_members.voters, final_members.quorum), *final_members.needed_roles]  # such as controllers
     for nodes, needed in quorums:

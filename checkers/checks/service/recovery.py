@@ -62,7 +62,7 @@ class Recovery:
 
     @property
     def has_outage(self) -> bool:
-        """Tell whether an operation failed or waited."""
+        """Tell whether an outage was observed: some operation failed, or waited too long."""
         return self.state not in (RecoveryState.NONE_VISIBLE, RecoveryState.NO_DATA)
 
     @property

@@ -56,8 +56,8 @@ NAME: Final = CheckCode.RECOVERY_TIME
 TITLE: Final = "time to recover"
 
 
-NOTABLE_WAIT_S: Final = 1.5
-NOTABLE_WAIT_SHARE: Final = 0.2
+MIN_REPORTED_CPU_WAIT_S: Final = 1.5
+MIN_REPORTED_CPU_WAIT_SHARE: Final = 0.2
 """A node's wait for a CPU is told with an outage if it is that long, and that share of the outage."""
 
 
@@ -98,7 +98,7 @@ def _measure_outages(facts: Facts, findings: Findings) -> tuple[list[ScopeOperat
     stall_classifier = Standstills(facts)  # decides which fault, if any, caused a stall
     all_scopes = scopes(facts, consumer_waits)
     _record_stall_without_fault(stall_classifier, consumer_waits, findings)
-    recovery_times = _measure_all(facts, all_scopes, stall_classifier)
+    recovery_times = _measure_all_scopes(facts, all_scopes, stall_classifier)
     findings.excuses += stall_classifier.excuses  # collected during the two calls above
     return all_scopes, recovery_times
 
@@ -128,8 +128,8 @@ def _report_recoveries(
 
 
 def _recoveries_json(measured: Sequence[Recovery], by_fault: Mapping[str, list[Recovery]]) -> list[dict[str, Any]]:
-    """Return as JSON all recovery times of producers, and then one per fault for consumers. Only `by_fault` has the
-    latter: the worst case over all queues, under the name `DELIVERY`."""
+    """Return as JSON all `measured` recovery times of producers, then each fault's worst recovery time of consumers. In
+    `by_fault`, that worst case is the row with the scope `DELIVERY`."""
     consumer_rows = [row for row in chain(*by_fault.values()) if row.scope == DELIVERY]
     return [row.to_json() for row in (*_producer_recoveries(measured), *consumer_rows)]
 
@@ -149,7 +149,9 @@ def _last_send_ns(facts: Facts, scope_by_name: Mapping[str, ScopeOperations]) ->
     return min(facts.span.load_end, int(scope_by_name[ALL_SENDS].end.max()))
 
 
-def _measure_all(facts: Facts, all_scopes: Sequence[ScopeOperations], stall_classifier: Standstills) -> list[Recovery]:
+def _measure_all_scopes(
+    facts: Facts, all_scopes: Sequence[ScopeOperations], stall_classifier: Standstills
+) -> list[Recovery]:
     """Return each fault's recovery time in each set of operations (scope), such as the sends to one queue. Gaps that
     the fault did not cause, such as those of an empty queue, are taken out."""
     scope_by_name = {scope.name: scope for scope in all_scopes}
@@ -199,7 +201,7 @@ def _producer_outages_json(
         if outage is not None:
             json_by_fault[fault.id] = {
                 **outage.to_json(),
-                "shared_with": _sharing_faults(outage, outage_by_fault.values()),
+                "shared_with": _faults_with_same_outage(outage, outage_by_fault.values()),
                 **_cpu_wait_json(facts, outage),
                 **extent.to_json(outage, fault.id),
             }
@@ -238,7 +240,7 @@ def _report_each_fault(
     producer_outages: Mapping[str, Recovery | None],
 ) -> None:
     """Record each fault's recovery times for producers, consumers and name servers, and check the plan's bounds."""
-    bounds = _BoundsJudge(facts, findings)
+    bounds = _RecoveryLimitJudge(facts, findings)
     departures = deregistrations(facts)  # how long name servers listed brokers that were gone
     findings.details["departures"] = [departure.to_json() for departure in departures]
     for fault in facts.windows:
@@ -256,7 +258,7 @@ def _record_listing_time(departures: Sequence[Deregistration], fault: Window, fi
         findings.metrics[f"listed after {fault.id} s"] = (round(least_s, 3), round(most_s, 3))
 
 
-class _BoundsJudge:
+class _RecoveryLimitJudge:
     """Records recovery times, and compares them with the bounds of the plan."""
 
     def __init__(self, facts: Facts, findings: Findings) -> None:
@@ -269,7 +271,7 @@ class _BoundsJudge:
     def report_producers(self, fault: Window, overall: Recovery | None, rows: Sequence[Recovery]) -> None:
         """Record and check the `overall` recovery time of sends after a fault. `rows` has those of single queues."""
         if overall is not None:
-            self._findings.metrics[f"RTO {fault.id} s"] = _metric(overall)
+            self._findings.metrics[f"RTO {fault.id} s"] = _rounded_bounds_s(overall)
             if spread := _spread_of_queues(rows):
                 self._findings.details.setdefault("queues", {})[fault.id] = spread
             self._check_bound(overall, self._bounds.rto_s, affected="service")
@@ -280,7 +282,7 @@ class _BoundsJudge:
         """Record and check the recovery time of deliveries, which is one of a fault's `rows`."""
         recovery = next((row for row in rows if row.scope == DELIVERY), None)
         if recovery is not None:
-            self._findings.metrics[f"consumer RTO {fault.id} s"] = _metric(recovery)
+            self._findings.metrics[f"consumer RTO {fault.id} s"] = _rounded_bounds_s(recovery)
             self._check_bound(recovery, self._bounds.consumer_rto_s, affected="consumers")
         elif self._bounds.consumer_rto_s is not None:
             self._findings.doubt(f"{fault.kind} ({fault.id}): no deliveries to measure")
@@ -294,7 +296,7 @@ class _BoundsJudge:
         self._findings.found(_exceeded_anomaly(recovery, text, doubt=self._why_unproven(recovery, allowed_s)))
 
     def _why_unproven(self, recovery: Recovery, allowed_s: float) -> str:
-        """Return why it is not proven that the system took longer than allowed to recover; empty if it is proven."""
+        """Return why a recovery that may have exceeded `allowed_s` is no proven violation; "" if it is one."""
         proven_s = recovery.lower  # the lower bound of the downtime
         if proven_s > allowed_s:  # proven (""), unless a pause of the lab's machine explains the excess
             return pause_excuse(self._machine_pauses, *recovery.certain_span, excess_s=proven_s - allowed_s)
@@ -334,11 +336,11 @@ def _without_empty_queue_time(recovery: Recovery, load_end: int) -> Recovery:
     return replace(recovery, possible_span=with_unseen_margins(proven_wait, limit=recovery.possible_span))
 
 
-def _sends_by_group(facts: Facts, named: Mapping[str, ScopeOperations]) -> dict[str, ScopeOperations]:
-    """Return {broker group: its sends}, picked from the entries of `named` with keys such as "send broker-a". A group
-    that got no sends has no such entry, and is left out."""
+def _sends_by_group(facts: Facts, scope_by_name: Mapping[str, ScopeOperations]) -> dict[str, ScopeOperations]:
+    """Return {broker group: its sends}, from the entries with names such as "send broker-a". A group that got no sends
+    has no such entry, and is left out."""
     key_by_group = {group: f"{ALL_SENDS} {group}" for group in facts.history.meta.groups}
-    return {group: named[key] for group, key in key_by_group.items() if key in named}
+    return {group: scope_by_name[key] for group, key in key_by_group.items() if key in scope_by_name}
 
 
 def _groups_down(
@@ -396,26 +398,27 @@ def _cpu_wait_json(facts: Facts, outage: Recovery) -> dict[str, Any]:
     """Return as JSON the node that waited for a CPU during much of an outage, and for how long. Empty if none did, or
     if a fault may have limited the CPU on purpose."""
     outage_s = outage.lower  # the lower bound of its length
-    if outage_s < NOTABLE_WAIT_S or any(fault.has(Effect.LIMITS_RESOURCES) for fault in facts.windows):
+    if outage_s < MIN_REPORTED_CPU_WAIT_S or any(fault.has(Effect.LIMITS_RESOURCES) for fault in facts.windows):
         return {}
     node, waited_s = longest_processor_wait(facts, outage.certain_begin, outage.certain_end)
-    is_notable = waited_s >= max(NOTABLE_WAIT_S, NOTABLE_WAIT_SHARE * outage_s)
+    is_notable = waited_s >= max(MIN_REPORTED_CPU_WAIT_S, MIN_REPORTED_CPU_WAIT_SHARE * outage_s)
     return {"processor_wait": {"node": node, "s": round(waited_s, 1)}} if is_notable else {}
 
 
-def _sharing_faults(own: Recovery, of_all_faults: Iterable[Recovery | None]) -> list[str]:
+def _faults_with_same_outage(own: Recovery, of_all_faults: Iterable[Recovery | None]) -> list[str]:
     """Return the ids of the other faults whose longest outage has the same proven begin and end as `own`."""
     others = (other for other in of_all_faults if other is not None and other is not own)
     return [other.window.id for other in others if other.has_outage and other.certain_span == own.certain_span]
 
 
-def _metric(row: Recovery) -> tuple[float, float]:
+def _rounded_bounds_s(row: Recovery) -> tuple[float, float]:
     """Return the least and the most seconds of a recovery time, rounded."""
     return round(row.lower, 3), round(row.upper, 3)
 
 
 def _exceeded_anomaly(recovery: Recovery, problem: str, doubt: str) -> Anomaly:
-    """Return the finding for too long a recovery: undecided if there is a doubt, and otherwise a violation."""
+    """Return the finding for a recovery that took too long. `doubt` says why that is not proven, which makes the
+    finding undecided; with "" it is a violation."""
     fault = recovery.window
     text = f"{fault.kind} ({fault.id}): {problem}" + (f" ({doubt})" if doubt else "")
     severity = Severity.UNDECIDED if doubt else Severity.VIOLATION
@@ -429,7 +432,7 @@ def _measure_availability(facts: Facts, all_scopes: Sequence[ScopeOperations], f
     if sends is None or not len(sends):
         return
     findings.metrics["largest gap s"] = _longest_unacknowledged_s(sends)
-    for phase, is_in_phase in _phases(sends.begin, facts.windows).items():
+    for phase, is_in_phase in _phase_masks(sends.begin, facts.windows).items():
         if is_in_phase.any():
             findings.metrics[f"available {phase}"] = _acknowledged_share(sends, is_in_phase)
 
@@ -449,7 +452,7 @@ def _longest_unacknowledged_s(sends: ScopeOperations) -> float:
     return round(sends.idle.non_idle_seconds(longest_span), 3)
 
 
-def _phases(times: Int, faults: Sequence[Window]) -> dict[str, Mask]:
+def _phase_masks(times: Int, faults: Sequence[Window]) -> dict[str, Mask]:
     """Mark the times "before" the first fault, those "during" any fault, and all others as "after"."""
     is_during = np.zeros(len(times), dtype=bool)
     for fault in faults:

@@ -32,7 +32,7 @@ class GroupTerms:
     def __init__(self, group: str, terms: Sequence[Term]) -> None:
         """Keep all leader terms of a broker group, and select those by which name servers are judged (`served`)."""
         self.group = group
-        self._all = terms
+        self._all_terms = terms
         self._term_leader_pairs = {(term.number, leader) for term in terms for leader in term.leaders}
         # Only a term whose single leader was seen to serve tells what a name server should answer.
         self.served = [term for term in terms if len(term.leaders) == 1 and term.first_served_at is not None]
@@ -44,7 +44,7 @@ class GroupTerms:
         return RunningMaximum(starts, rank=_TERM_NUMBER)
 
     @cached_property
-    def _highest_begun(self) -> RunningMaximum[int]:
+    def _highest_begun_term_lookup(self) -> RunningMaximum[int]:
         """A lookup whose `before(time)` gives the highest term number that may have begun before that time. A term with
         an unknown start counts from time 0."""
         return RunningMaximum(((term.may_have_led_from or 0, term.number) for term in self.served), rank=int)
@@ -74,7 +74,8 @@ class GroupTerms:
                 yield term, term.first_served_at
 
     def serving_throughout(self, since: int, until: int) -> Term | None:
-        """Return the newest term that served before `since`, if it was still seen to serve at `until`; else None."""
+        """Return the term whose leader served all the time from before `since` to `until`, or None. Only the newest
+        term that had begun to serve is considered."""
         newest = self._newest_serving_term_lookup.before(since)
         if newest is None or newest.last_served_at is None:
             return None
@@ -82,17 +83,17 @@ class GroupTerms:
 
     def is_current(self, term: Term, time: int) -> bool:
         """Tell whether a term's leader still served at a time, and no newer term had begun."""
-        highest_number = self._highest_begun.before(time + 1) or 0  # + 1 includes the time itself
+        highest_number = self._highest_begun_term_lookup.before(time + 1) or 0  # + 1 includes the time itself
         still_served = (term.last_served_at or 0) >= time
         return still_served and highest_number <= term.number
 
     def begins_of_newer_terms(self, term: Term) -> list[int]:
         """Return the earliest possible beginning of each later term, where it is known."""
-        newer = [other for other in self._all if other.number > term.number]
+        newer = [other for other in self._all_terms if other.number > term.number]
         return [other.may_have_led_from for other in newer if other.may_have_led_from is not None]
 
     def _stated_term(self, listing: Listing) -> int | None:
-        """Return the term that an answer states; None if it states none, or one that its leader did not lead."""
+        """Return the term in a name server's listing; None if it has none, or the listed leader never led that term."""
         return listing.term if (listing.term, listing.leader) in self._term_leader_pairs else None
 
     def term_of(self, answer: Route) -> int | None:
@@ -102,9 +103,9 @@ class GroupTerms:
         if listing is None or listing.leader is None:
             return None
         stated = self._stated_term(listing)
-        return stated if stated is not None else self._newest_led_by(listing.leader, answer.time)
+        return stated if stated is not None else self._newest_term_led_by(listing.leader, answer.time)
 
-    def _newest_led_by(self, node: str, time: int) -> int | None:
+    def _newest_term_led_by(self, node: str, time: int) -> int | None:
         """Return the newest term that a node may have led up to and including a time; None without one."""
         terms_over_time = self._term_lookup_by_leader.get(node)
         return None if terms_over_time is None else terms_over_time.before(time + 1)
@@ -153,17 +154,14 @@ class Obstructions:
 
     def may_have_hidden(self, leader: str, answer: Route, *, within_ns: int) -> bool:
         """Tell whether a fault may have kept a leader from registering with the name server that gave `answer`. The
-        fault must overlap the time from `within_ns` before the request (`asked_at`) until the answer's arrival
-        (`time`)."""
-        latest_end_of_faults_begun = self._fault_end_lookup(answer.name_server, leader)
-        latest_end = latest_end_of_faults_begun.before(
-            answer.time + 1
-        )  # among the faults that had begun when the answer arrived
+        fault must have been in force during the request, or at most `within_ns` before it."""
+        fault_ends = self._fault_end_lookup(answer.name_server, leader)
+        latest_end = fault_ends.before(answer.time + 1)  # among the faults that had begun when the answer arrived
         return latest_end is not None and latest_end >= answer.asked_at - within_ns
 
     def may_have_hit_server(self, answer: Route, *, within_ns: int) -> bool:
         """Tell whether a fault may have hit the name server itself during an answer, or `within_ns` before it."""
-        # Only a fault of the name server can hide it from itself.
+        # With the name server passed as the leader, too, only faults that may affect the name server match.
         return self.may_have_hidden(answer.name_server, answer, within_ns=within_ns)
 
     def _fault_end_lookup(self, name_server: str, leader: str) -> RunningMaximum[int]:

@@ -33,7 +33,7 @@ class Staleness:
 
     def measure(self, terms: GroupTerms, answers: Sequence[Route]) -> None:
         """Measure how long name servers took to list each new leader of a group. Add a row for each change of leader,
-        name server and asking host (`source`), unless neither that leader nor a later one was ever listed."""
+        name server and asking host (`source`). There is no row if the name server never caught up."""
         answer_series = sorted(_by_server_and_source(answers).items())
         for term, serving_since in terms.leader_changes():
             for (name_server, source), series in answer_series:

@@ -44,7 +44,7 @@ def check_routes(facts: Facts) -> Record:
     answers = _answers_in_request_order(facts)
     staleness = _judge_groups(facts, terms_by_group, answers, findings)
     record_measurements(facts, answers, staleness, findings)
-    for doubt in _doubts(facts, answers, terms_by_group):
+    for doubt in _reasons_undecided(facts, answers, terms_by_group):
         findings.doubt(doubt)
     return findings.record()
 
@@ -60,7 +60,7 @@ def _judge_groups(
 ) -> Staleness:
     """Report the name servers' answers that list a wrong leader, a dead broker or a wrong number of queues. Return how
     long the answers lagged behind new leaders."""
-    judge = _Judge(facts, answers, findings)
+    judge = _RouteJudge(facts, answers, findings)
     for group in sorted(facts.history.meta.groups):
         judge.judge_group(GroupTerms(group, terms_by_group.get(group, ())))
     findings.counts["answers"] = len(answers)
@@ -69,7 +69,9 @@ def _judge_groups(
     return judge.staleness
 
 
-def _doubts(facts: Facts, answers: Sequence[Route], terms_by_group: Mapping[str, Sequence[Term]]) -> Iterator[str]:
+def _reasons_undecided(
+    facts: Facts, answers: Sequence[Route], terms_by_group: Mapping[str, Sequence[Term]]
+) -> Iterator[str]:
     """Yield the reasons why the check cannot decide: the history lacks routes, leaders, or what a fault cut."""
     yield from _missing_route_doubts(facts, answers)
     for group in sorted(facts.history.meta.groups):
@@ -180,8 +182,8 @@ class _LatestAnswers:
         by_server[answer.name_server] = TermSighting(answer, expected.number)
 
     def of_other_servers(self, answer: Route, expected: Term) -> list[Route]:
-        """Return the other name servers' latest answers to the same host about the same topic. Each was stored with the
-        leader term that it should have listed, and is comparable only if that term is `expected`."""
+        """Return the other name servers' latest answers to the same host (`source`) about the same topic. Only answers
+        that also had to list the leader of the term `expected` are included."""
         by_server = self._by_host_and_topic.get((answer.source, answer.topic), {})
         return [
             latest.answer
@@ -190,7 +192,7 @@ class _LatestAnswers:
         ]
 
 
-class _Judge:
+class _RouteJudge:
     """Judges the answers about one group after the other."""
 
     def __init__(self, facts: Facts, routes: Sequence[Route], findings: Findings) -> None:
@@ -252,7 +254,8 @@ class _Judge:
         return term
 
     def _routes_about(self, group: str) -> list[Route]:
-        """Return the answers about a group's topics since the load began and the group had time to register."""
+        """Return the name servers' answers about a group's topics, from the start of the load on. If the group was
+        added during the run, answers count only once it has had time to register."""
         routes = answers_about(self._facts, group, self._routes)
         if added := added_at(self._facts, group):
             routes = [route for route in routes if route.asked_at - self._allowed_lag_ns(route) >= added]
@@ -302,7 +305,7 @@ class _Judge:
         elif not terms.names_term_or_newer(answer, expected):
             in_term = "" if listing.term is None else f" in term {term_text(listing.term)}"
             text = f"{answer.name_server} named {listing.leader} as leader of {terms.group}{in_term}"
-            self._report("stale-route", f"{text} {_lateness_text(answer, expected)}", terms.group, answer)
+            self._report_violation("stale-route", f"{text} {_lateness_text(answer, expected)}", terms.group, answer)
 
     def _report_missing_leader(self, group: str, expected: Term, answer: Route) -> None:
         """Report an answer without a leader, unless the expected one may have stopped serving before it arrived."""
@@ -310,7 +313,7 @@ class _Judge:
             return
         missing = "no route" if answer.groups.get(group) is None else "no leader"
         text = f"{answer.name_server} had {missing} for {answer.topic} on {group} {_lateness_text(answer, expected)}"
-        self._report("missing-topic", text, group, answer)
+        self._report_violation("missing-topic", text, group, answer)
 
     def _report_disagreements(self, terms: GroupTerms, expected: Term, answer: Route, others: Sequence[Route]) -> None:
         """Report the other name servers' answers that list another leader or number of queues than `answer`. All should
@@ -321,10 +324,12 @@ class _Judge:
             return
         for other in others:
             other_listing = other.groups.get(group)
-            if other_listing is not None and self._conflict(listing, other_listing, answer):
-                self._report("disagreement", _disagreement_text(group, answer, other, expected), group, other, answer)
+            if other_listing is not None and self._listings_conflict(listing, other_listing, answer):
+                self._report_violation(
+                    "disagreement", _disagreement_text(group, answer, other, expected), group, other, answer
+                )
 
-    def _conflict(self, one: Listing, other: Listing, route: Route) -> bool:
+    def _listings_conflict(self, one: Listing, other: Listing, route: Route) -> bool:
         """Tell whether two name servers list different leaders or numbers of queues. The numbers may differ if the plan
         had requested more queues for the topic by the time of the answer `route`."""
         may_have_grown = bool(requested_queue_counts(self._facts.windows, route.topic, route.time))
@@ -343,7 +348,7 @@ class _Judge:
                 f"{answer.name_server} still listed {node} for {group} at {seconds_text(answer.time)}, dead since "
                 f"{seconds_text(kill.inject_end)}"
             )
-            self._report("route-to-dead", text, group, answer, fault=kill.id)
+            self._report_violation("route-to-dead", text, group, answer, fault=kill.id)
 
     def _kill_older_than_expiry(self, node: str, answer: Route) -> Window | None:
         """Return the fault that killed a broker so long before a name server's answer that the broker's registration
@@ -371,7 +376,7 @@ class _Judge:
         ):
             text = f"{answer.name_server} told {listing.queues} queues of {answer.topic} on {group} "
             text += f"at {seconds_text(answer.time)}, configured are {configured_count}"
-            self._report("wrong-queues", text, group, answer)
+            self._report_violation("wrong-queues", text, group, answer)
 
     # --- how answers follow each other
 
@@ -384,14 +389,14 @@ class _Judge:
             self._report_older_terms(terms, incarnations[key])
 
     def _report_older_terms(self, terms: GroupTerms, answers: Sequence[Route]) -> None:
-        """Report each answer of one name server that names an older term than it had named before the request."""
+        """Report each answer in which a name server went back to the leader of an older term."""
         newest_sightings = terms.newest_sightings(answers)
         for answer in answers:
             earlier = newest_sightings.before(answer.asked_at)  # the answer with the highest term so far
             _, term_at_most = terms.possible_terms(answer)  # without a stated term: any that its leader led
             if earlier is not None and term_at_most is not None and term_at_most < earlier.term:
                 text = _regression_text(terms.group, earlier, later=TermSighting(answer, term_at_most))
-                self._report("route-regression", text, terms.group, earlier.answer, answer)
+                self._report_violation("route-regression", text, terms.group, earlier.answer, answer)
 
     def _report_unregistered(self, terms: GroupTerms, routes: Sequence[Route]) -> None:
         """Report leaders that acknowledged sends, had time to register, and were listed by no name server."""
@@ -407,14 +412,14 @@ class _Judge:
             self._report_if_never_listed(terms.group, term, answers, until)
 
     def _report_if_never_listed(self, group: str, term: Term, answers: Sequence[Route], until: int) -> None:
-        """Report the leader of a term if there are answers, and none of them names it."""
+        """Report a term's leader if none of the name servers' `answers` lists it. Without answers, report nothing."""
         leader = term.leaders[0]
         if answers and all(_listed_leader(answer, group) != leader for answer in answers):
             text = (
                 f"{leader} acknowledged {term.acks} sends in term {term_text(term.number)} of {group} "
                 f"until {seconds_text(until)}, and none of {len(answers)} answers of name servers named it"
             )
-            self._report("unregistered-leader", text, group, answers[0])
+            self._report_violation("unregistered-leader", text, group, answers[0])
 
     def _answers_unaffected_by_faults(self, leader: str, answers: Sequence[Route]) -> list[Route]:
         """Keep the name servers' answers to the lab that should list `leader`: no fault had recently kept it from
@@ -437,9 +442,8 @@ class _Judge:
                 text += f", in {len(terms.served)} terms"
                 self._findings.found(Anomaly("flapping", Severity.NOTE, text, scope=terms.group))
 
-    def _report(self, kind: str, text: str, group: str, *routes: Route, fault: str | None = None) -> None:
-        """Add a violation with these answers as evidence. If a client asked for the last one, the text names its
-        host."""
+    def _report_violation(self, kind: str, text: str, group: str, *routes: Route, fault: str | None = None) -> None:
+        """Add a violation with these answers as evidence. If a client got the last one, the text names its host."""
         source_text = "" if routes[-1].source == SIDE_CHANNEL else f" (asked from {routes[-1].source})"
         ops = tuple(sorted({route.index for route in routes}))
         self._findings.found(
