@@ -37,9 +37,9 @@ class Lack:
 
 
 NO_DISKS: Final = Lack("the nodes have no disks of their own", "--disk ext4", 'disk="ext4"')
-NO_FILE_MOMENTS: Final = Lack("the nodes' file operations are not watched", "--file-moments", "file_moments=True")
+NO_FILE_WATCHING: Final = Lack("the nodes' file operations are not watched", "--file-moments", "file_moments=True")
 NO_SPARES: Final = Lack("the cluster has no spare node", "--set cluster.spares=4", "spares=4")
-ONE_LINK: Final = Lack("hosts have one network link, and would be cut off", "--set cluster.lines=2", "lines=2")
+NO_SECOND_LINK: Final = Lack("hosts have one network link, and would be cut off", "--set cluster.lines=2", "lines=2")
 
 
 class FaultRefusals:
@@ -62,7 +62,7 @@ class FaultRefusals:
         """Raise PlanError if the fault needs two network links for each host, and the cluster has only one."""
         links_per_host = self._cluster.plan.cluster.lines
         if spec.effects.has(Need.SECOND_LINK) and links_per_host < 2:
-            raise self._lack_error(spec, ONE_LINK)
+            raise self._lack_error(spec, NO_SECOND_LINK)
 
     def _require_resources(self, spec: FaultSpec, world: World) -> None:
         """Raise PlanError if the fault needs a cluster option, a feature of this machine or a load that is missing."""
@@ -87,8 +87,8 @@ class FaultRefusals:
     def _refuse_like_a_plan(self, spec: FaultSpec, earlier: Sequence[FaultStep], *, has_load: bool) -> None:
         """Validate a fault as if a plan file listed it after the `earlier` ones. Raises PlanError at the first mistake.
 
-        Destroying a node's store is exempt if no load runs: a plan would have to replace that node, but only in order
-        to read the load's messages back.
+        Without a client load, a fault that destroys a node's data is not validated. Plans must replace such a node so
+        that the load's messages can be read back, and here there are none.
         """
         has_file_trigger = spec.effects.has(Need.WATCHED_FILES)  # it waits for a file operation; never exempt
         if not has_load and spec.effects.has(Effect.LOSES_STORE) and not has_file_trigger:
@@ -122,9 +122,9 @@ class FaultRefusals:
             return NO_DISKS
         watches_writes = plan.cluster.file_moments or has_effect(plan, Need.WATCHED_WRITES)
         if effects.has(Need.WATCHED_FILES) and world.files is None:  # it is triggered by a file operation
-            return NO_FILE_MOMENTS
+            return NO_FILE_WATCHING
         if effects.has(Need.WATCHED_WRITES) and not watches_writes:
-            return NO_FILE_MOMENTS
+            return NO_FILE_WATCHING
         return None
 
     def _missing_spare(self, spec: FaultSpec, world: World) -> Lack | None:
@@ -159,6 +159,7 @@ class FaultRefusals:
         return PlanError(f"{spec.text}: {lack.reason}; start the cluster with {start}")
 
     def _load_advice(self) -> str:
+        """Return how to start the client load, worded for the command line or for the Python interface."""
         return f"start the cluster with `{self._up_command} --load`" if self._up_command else "call load() first"
 
     def _healing_advice(self, node: str, world: World) -> str:
@@ -190,5 +191,6 @@ def _missing_ability(spec: FaultSpec, world: World) -> str:
 
 
 def _has_spare_consumer(world: World) -> bool:
+    """Return whether the load keeps a consumer in reserve, which a deployment step can start."""
     consumers = () if world.consumers is None else world.consumers.members()
     return any(consumer.duty is Duty.SPARE for consumer in consumers)

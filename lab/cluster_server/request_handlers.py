@@ -103,7 +103,7 @@ class RequestHandlers:
             Inject: lambda request: run.faults.inject(request.fault),
             Arm: lambda request: run.faults.arm(request.fault),
             InjectIntoPrograms: self._inject_into_programs,
-            PlayFaults: self._play,
+            PlayFaults: self._start_fault_schedule,
             BeginExec: self._commands.begin_exec,
         }
 
@@ -119,8 +119,8 @@ class RequestHandlers:
             EndProgram: self._programs.end,
             CreateTopics: self._create_topics,
             RememberStart: lambda _: self._reset.remember(),
-            EmptyTopics: self._empty,
-            FollowTopic: self._follow,
+            EmptyTopics: self._recreate_topics,
+            FollowTopic: self._aim_faults_at_topic,
             ExamineStores: self._examine_stores,
             BeginRecording: self._begin_recording,
         }
@@ -130,7 +130,7 @@ class RequestHandlers:
         run = self.run
         cluster = self._cluster
         return {
-            GetStatus: self._status,
+            GetStatus: self._cluster_status,
             LocateHost: lambda request: describe_host(cluster, request.host),
             FindNode: lambda request: find_node(cluster, request.word),
             AwaitArmed: lambda request: run.faults.await_injection(request.id),
@@ -145,7 +145,7 @@ class RequestHandlers:
             GetPending: lambda request: pending_answer(cluster, request.topic),
             SendMessage: self._send,
             GetProgram: self._commands.state,
-            ReportToPlay: self._report_to_play,
+            ReportToPlay: self._report_to_fault_schedule,
             StopCluster: self._stop_cluster,
         }
 
@@ -166,7 +166,7 @@ class RequestHandlers:
         return Done() if answer is None else answer
 
     async def close(self) -> None:
-        """End all that requests have begun, before the nodes are stopped."""
+        """Stop the fault schedule, the user's programs and the run. Call this before the nodes are stopped."""
         if self._fault_schedule is not None:
             self._fault_schedule.task.cancel()
             await asyncio.wait({self._fault_schedule.task})
@@ -175,7 +175,7 @@ class RequestHandlers:
 
     # --- the cluster
 
-    async def _status(self, request: GetStatus) -> ClusterStatus:
+    async def _cluster_status(self, request: GetStatus) -> ClusterStatus:
         """Return the state of all nodes, the active faults by id and as text, and the progress of the load."""
         status = await describe_nodes(self._cluster)
         status.faults = list(self._scheduler.open)
@@ -214,14 +214,14 @@ class RequestHandlers:
         await self._masters.create_topics(request.names)
         self._topics.created.update(request.names)
 
-    async def _empty(self, request: EmptyTopics) -> None:
+    async def _recreate_topics(self, request: EmptyTopics) -> None:
         """Delete the previous test's topics, and create the requested ones anew, so that the next test starts empty."""
         self._topics.follow_first()  # faults aim at the leaders of the plan's topic again
         topics_to_delete = {*self._topics.created, *request.names}
         await self._reset.empty(topics_to_delete, topics=request.names)  # on the brokers
         self._topics.reset(request.names)  # in this process's bookkeeping
 
-    async def _follow(self, request: FollowTopic) -> FollowedTopic:
+    async def _aim_faults_at_topic(self, request: FollowTopic) -> FollowedTopic:
         """Make faults choose their targets by the leaders of the requested topic; answer whether it exists yet."""
         return FollowedTopic(exists=await self._topics.follow(request.topic))
 
@@ -275,7 +275,7 @@ class RequestHandlers:
         """The scheduler with the active faults: that of a plan's schedule if started, else that of manual faults."""
         return self.run.faults.scheduler if self._fault_schedule is None else self._fault_schedule.scheduler
 
-    async def _play(self, request: PlayFaults) -> None:
+    async def _start_fault_schedule(self, request: PlayFaults) -> None:
         """Begin to inject the scheduled faults of a plan in the background."""
         journal = self.run.recording.journal
         describe_injection_or_healing = partial(self.run.faults.reach.half_of, start_ns=journal.start_ns)
@@ -288,7 +288,7 @@ class RequestHandlers:
             describe=describe_injection_or_healing,
         )
 
-    async def _report_to_play(self, request: ReportToPlay) -> PlayState:
+    async def _report_to_fault_schedule(self, request: ReportToPlay) -> PlayState:
         """Pass the caller's progress to the running fault schedule, and return its state. Raises PlanError without
         one."""
         if self._fault_schedule is None:

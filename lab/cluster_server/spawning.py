@@ -51,11 +51,11 @@ class Spawner:
 
         `acknowledged` and `handled` are patterns that find the keys of sent and consumed messages in its output.
         """
-        request = self._request(launch, self._environment(launch))
+        request = self._start_request(launch, self._environment(launch))
         self._experiment.note_unplanned(f"it ran the program {request.name}")
         if topic is not None:
             self._recording.named_topics[request.name] = topic
-        return self._start(request, acknowledged, handled)
+        return self._start_and_record(request, acknowledged, handled)
 
     def start_command(
         self, launch: Launch, target: str | Node | None, exit_code: int | None, may_remove: str
@@ -65,11 +65,12 @@ class Spawner:
         The step has the `target` node and the expected `exit_code`. `may_remove` says which messages the command may
         delete without that counting as a loss, such as "consumed" or "all".
         """
-        request = self._request(launch, self._environment_with_tools(launch))
+        request = self._start_request(launch, self._environment_with_tools(launch))
         request.step = self._experiment.command_step(_replayable_argv(launch, request), target, exit_code, may_remove)
         if launch.env or launch.cwd is not None:  # a plan cannot express these
             self._experiment.note_unplanned(f"it ran the program {request.name} with env or cwd")
-        return self._start(request, acknowledged=None, handled=None)  # its output is not searched for messages
+        # Its output is not searched for messages.
+        return self._start_and_record(request, acknowledged=None, handled=None)
 
     def _environment_with_tools(self, launch: Launch) -> dict[str, str]:
         """Return a program's environment with the vendor's admin tools first on its PATH."""
@@ -85,14 +86,14 @@ class Spawner:
             environment["LC_CTYPE"] = "C.UTF-8"  # otherwise Java prints "?" for each Chinese character
         return environment
 
-    def _request(self, launch: Launch, environment: dict[str, str]) -> StartProgram:
+    def _start_request(self, launch: Launch, environment: dict[str, str]) -> StartProgram:
         """Return the request that starts a program, with its command line and a unique name."""
         folder = Path.cwd() if launch.cwd is None else Path(launch.cwd).absolute()
         argv = command_of(launch.program, launch.arguments, folder, environment.get("PATH"))
         name = f"{name_of(launch.program, launch.arguments, folder)}-{next(self._numbers)}"
         return StartProgram(name, argv, launch.host, environment, str(folder), launch.supervision)
 
-    def _start(self, request: StartProgram, acknowledged: str | None, handled: str | None) -> Program:
+    def _start_and_record(self, request: StartProgram, acknowledged: str | None, handled: str | None) -> Program:
         """Start a user's program, add it to the test's recording, and return it.
 
         `acknowledged` and `handled` are regular expressions. They find in its output the keys of the messages that it

@@ -9,12 +9,12 @@ from lab.errors import SetupError
 
 PACKAGED: Final = Path(__file__).resolve().parent / "manual"
 """The folder of a wheel into which setup.py copies README and docs/. A clone does not have it."""
-CLONE: Final = Path(__file__).resolve().parents[2]
+REPOSITORY_ROOT: Final = Path(__file__).resolve().parents[2]
 
 
 def chapter_files() -> dict[str, Path]:
     """Return the manual's Markdown files by their lowercase names without `.md`. Raises SetupError without a manual."""
-    root = PACKAGED if PACKAGED.is_dir() else CLONE
+    root = PACKAGED if PACKAGED.is_dir() else REPOSITORY_ROOT
     paths = []
     for pattern in ("*.md", "docs/*.md", "docs/*/*.md"):
         paths += sorted(root.glob(pattern))

@@ -28,12 +28,17 @@ from lab.show import progress_display
 from lab.systems.fetching import fetch_missing
 from nodes.compiled import digest
 
-LABELS: Final = Labels(title="Results of the drills", rows="drill", command="lab suite --drills", file="drills.html")
+PAGE_LABELS: Final = Labels(
+    title="Results of the drills", rows="drill", command="lab suite --drills", file="drills.html"
+)
 RUNS_FILE: Final = "drills.jsonl"
 
 
 def fetch_servers(only: Sequence[str], options: RunOptions) -> None:
-    """Download the servers for the drills, which all need the same. Raises PlanError and SetupError."""
+    """Download the servers for the predefined failure scenarios (drills). Raises PlanError and SetupError.
+
+    All drills use the same servers, so the first drill's plan is enough.
+    """
     fetch_missing(plan_of(drills_named(only)[0].plan, options))
 
 
@@ -79,14 +84,16 @@ class _DrillSuite:
         any_plan = next(iter(self._plans.values()))
         self._column = Column(version=any_plan.cluster.version, simulated=options.simulated, figures={})
         system_title = column_title(self._column)
-        self._cells = [_cell(self._drills[name], plan, system_title, execution) for name, plan in self._plans.items()]
+        self._cells = [
+            _drill_cell(self._drills[name], plan, system_title, execution) for name, plan in self._plans.items()
+        ]
 
     def run(self, out: Path, repeat: int | None) -> TableRuns:
         """Run each drill `repeat` times below `out`, continuing an interrupted call, and return all runs."""
         display = progress_display()
         if left_out := [name for name in self._drills if name not in self._plans]:
             display.line(f"left out, since they need a real cluster: {', '.join(left_out)}")
-        with TableRuns(out / RUNS_FILE, self._identity(repeat), out, self._execution, display) as runs:
+        with TableRuns(out / RUNS_FILE, self._resume_key(repeat), out, self._execution, display) as runs:
             runs.carry_out(self._cells, self._plan_of_cell, repeat=repeat or 1, describe=_progress_line)
             runs.finish()
         return runs
@@ -100,7 +107,7 @@ class _DrillSuite:
         outcomes = self._worst_outcome_by_drill(runs)
         self._column.figures.update({name: figures_of(outcome) for name, outcome in outcomes.items() if outcome.ran})
         table = build_table(
-            self._cells, runs.of, self._command, simulated=self._options.simulated, render=_outcome_text
+            self._cells, runs.of, self._replay_command, simulated=self._options.simulated, render=_outcome_text
         )
         markdown, page = _write_results(table, self._column, out)  # `page`: the HTML file's path
         # `refused`: this machine could not start some run.
@@ -111,7 +118,7 @@ class _DrillSuite:
         """Return the outcome of the worst run of each drill (a cell of the table) that has any runs."""
         return {cell.scenario: worst_run(runs.of(cell)).outcome for cell in self._cells if runs.of(cell)}
 
-    def _identity(self, repeat: int | None) -> Suite:
+    def _resume_key(self, repeat: int | None) -> Suite:
         """Return what must be unchanged for an interrupted command to be resumed.
 
         That is its drills (one table cell each), its options, and a hash of the nodes' code (`digest`).
@@ -123,7 +130,7 @@ class _DrillSuite:
         """Return the plan of the drill in a cell of the result table, with this seed and rate."""
         return plan_of(self._drills[cell.scenario].plan, replace(self._options, seed=seed, rate=rate))
 
-    def _command(self, cell: Cell, run: CellRun | None) -> Sequence[str]:
+    def _replay_command(self, cell: Cell, run: CellRun | None) -> Sequence[str]:
         """Return the command line that repeats a drill with the seed and rate of its `run`, or else as planned."""
         argv = self._drills[cell.scenario].command(simulated=self._options.simulated).split()
         settings = run or cell
@@ -138,7 +145,7 @@ def _write_results(run_table: Table, new_figures: Column, out: Path) -> tuple[st
     try:
         figures_of_all_systems = store_column(out / FILE, new_figures)
         markdown = render_table(figures_of_all_systems)
-        page = write_page(run_table, out, LABELS)
+        page = write_page(run_table, out, PAGE_LABELS)
         replace_file(page.with_suffix(".md"), f"{markdown}\n".encode())
     except OSError as error:
         raise SetupError(f"cannot write the table of the drills: {error.strerror}") from None
@@ -146,8 +153,10 @@ def _write_results(run_table: Table, new_figures: Column, out: Path) -> tuple[st
 
 
 def _possible_plans(drills: Sequence[Drill], options: RunOptions) -> dict[str, Plan]:
-    """Return the plans by the names of their drills. A simulation leaves out those that it refuses, unless that is all
-    of them. Raises PlanError."""
+    """Return {name: plan} for these predefined failure scenarios (drills).
+
+    A refused plan raises PlanError. In a simulation it is skipped instead, provided that at least one drill remains.
+    """
     plans = {}
     refusals = []
     for drill in drills:
@@ -161,7 +170,7 @@ def _possible_plans(drills: Sequence[Drill], options: RunOptions) -> dict[str, P
     return plans
 
 
-def _cell(drill: Drill, plan: Plan, system: str, execution: Execution) -> Cell:
+def _drill_cell(drill: Drill, plan: Plan, system: str, execution: Execution) -> Cell:
     """Return the result table's cell for one failure scenario (`drill`) on one system.
 
     A cell describes the run that will fill it. It includes the run's CPU and memory demand if the machine's free

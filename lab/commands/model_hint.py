@@ -14,7 +14,7 @@ from checkers.linearizability.models import NAMES
 from checkers.text.escaping import visible_line
 from checkers.text.formatting import listed
 
-OPERATIONS_NAMED: Final = 6
+MAX_OPERATIONS_LISTED: Final = 6
 
 
 def missing_model_text(path: Path) -> str:
@@ -26,7 +26,7 @@ def missing_model_text(path: Path) -> str:
     operations = _operation_names(path)  # empty for the lab's own or an unreadable file
     if not operations:
         return ""
-    operations_text = visible_line(listed([name[:40] for name in operations[:OPERATIONS_NAMED]]))
+    operations_text = visible_line(listed([name[:40] for name in operations[:MAX_OPERATIONS_LISTED]]))
     request = f"{path} is a history of another harness, so it needs --model."
     models = [model for model in NAMES if {*operations} <= {*functions(model)}]
     models = models or [model for model in NAMES if _has_synonyms(model, operations)]

@@ -9,7 +9,7 @@ import click
 
 from lab.plans.system_names import substitution_text
 
-TOLD: Final = "BROKERLAB_SYSTEM_TOLD"
+ALREADY_TOLD_VARIABLE: Final = "BROKERLAB_SYSTEM_TOLD"
 """Set for the processes of the same command, which may start again through sudo or in a user namespace."""
 
 
@@ -25,19 +25,19 @@ def explain_system_option(command: click.Command) -> None:
 def _with_explanation(callback: Callable[..., Any]) -> Callable[..., Any]:
     """Wrap a command so that it first prints which server runs in place of the one that --system names, if any.
 
-    The environment variable `TOLD` keeps child processes from printing it again.
+    The environment variable `ALREADY_TOLD_VARIABLE` keeps child processes from printing it again.
     """
 
     @functools.wraps(callback)
     def carry_out(*arguments: Any, **options: Any) -> Any:
         text = substitution_text(str(options.get("system")), str(options.get("version")))
-        if not text or TOLD in os.environ:
+        if not text or ALREADY_TOLD_VARIABLE in os.environ:
             return callback(*arguments, **options)
         click.echo(f"lab: {text}", err=True)
-        os.environ[TOLD] = "1"
+        os.environ[ALREADY_TOLD_VARIABLE] = "1"
         try:
             return callback(*arguments, **options)
         finally:
-            del os.environ[TOLD]
+            del os.environ[ALREADY_TOLD_VARIABLE]
 
     return carry_out

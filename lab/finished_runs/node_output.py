@@ -17,7 +17,7 @@ from lab.errors import PlanError
 from lab.plans.synonyms import did_you_mean, meant_word
 from lab.recording.rundir import RunDir
 
-POLL_S: Final = 0.1
+POLL_INTERVAL_S: Final = 0.1
 
 
 def node_log_lines(run: RunDir, node: str, should_follow: Callable[[], bool]) -> Iterator[str]:
@@ -43,7 +43,7 @@ def node_log_lines(run: RunDir, node: str, should_follow: Callable[[], bool]) ->
                     yield visible(masked_text(line.decode(errors="replace").removesuffix("\r"), secrets))
             if is_last_round:
                 return
-            time.sleep(POLL_S)
+            time.sleep(POLL_INTERVAL_S)
     finally:
         for reader in reader_by_path.values():
             reader.close()

@@ -35,12 +35,12 @@ def timelines(history: History, load: Load) -> list[Timeline]:
     statuses = observe(history)  # the nodes' answers to role polls
     is_acknowledged = promises(history)  # one boolean for each send
     return [
-        _timeline(history, load, name, faults, _takeovers(statuses.of_group(name)), is_acknowledged)
+        _group_timeline(history, load, name, faults, _takeovers(statuses.of_group(name)), is_acknowledged)
         for name in history.meta.groups
     ]
 
 
-def _timeline(
+def _group_timeline(
     history: History,
     load: Load,
     group_name: str,
@@ -60,14 +60,14 @@ def _timeline(
         replicas=frozenset(group.voters or group.nodes),
         faults=faults,
         takeovers=takeovers,
-        acknowledged=_sends(history, is_of_group & is_acknowledged),
-        unanswered=_sends(history, is_of_group & is_unanswered),
-        held=_held_messages(history, queues) if load.handling_s else (),  # delivered, and not yet handled
+        acknowledged=_send_periods(history, is_of_group & is_acknowledged),
+        unanswered=_send_periods(history, is_of_group & is_unanswered),
+        held=_unhandled_periods(history, queues) if load.handling_s else (),  # delivered, and not yet handled
         # The periods from a rejection to the redelivery, if consumers reject a share of the messages.
         rejected=_redelivery_waits(history, is_of_group & is_acknowledged) if load.reconsume_share else (),
         clients=frozenset(history.meta.clients),
         message_bytes=load.message_bytes if load.sends_messages else 0,
-        waiting_ns=_waiting_ns(load),  # how long the broker may hold a delayed or uncommitted message
+        waiting_ns=_max_wait_in_broker_ns(load),  # how long the broker may hold a delayed or uncommitted message
         periodic_copy_ns=_periodic_copy_ns(history.meta.claims),  # the shortest replication lag that counts
     )
 
@@ -78,17 +78,17 @@ def _queue_numbers(history: History, group_name: str) -> list[int]:
 
 
 def _periodic_copy_ns(claims: Claims) -> int:
-    """Return how long replication must stall so that followers copy the leader's metadata once in the meantime.
+    """Return the minimum length of a replication stall for a test of failovers; 0 means no minimum.
 
-    Return 0 (no minimum) if the system declares no such `periodic_copy`. Also return 0 with automatic failover, where a
-    follower that lags for so long might not be elected.
+    In some systems, followers copy the leader's metadata periodically (`periodic_copy`), and the stall must span one
+    copy. That is waived with automatic failover, where a follower that lags for so long might not be elected.
     """
     if claims.periodic_copy and not claims.fails_over:
         return int(claims.periodic_copy.period_s * NS_PER_S)
     return 0
 
 
-def _waiting_ns(load: Load) -> int:
+def _max_wait_in_broker_ns(load: Load) -> int:
     """Return how long a transactional or delayed message of this load may wait in the broker before readers get it."""
     if load.traits.in_transactions:
         return load.transaction_time.ns + NS_PER_S
@@ -135,7 +135,7 @@ def _takeovers(statuses: Iterable[Status]) -> list[Takeover]:
     return takeovers
 
 
-def _sends(history: History, is_wanted: Mask) -> list[Span]:
+def _send_periods(history: History, is_wanted: Mask) -> list[Span]:
     """Return the start and end time of each completed send that the mask selects, apart from end markers."""
     sends = history.sends
     is_end_marker = sends.is_end_marker
@@ -147,14 +147,14 @@ def _sends(history: History, is_wanted: Mask) -> list[Span]:
     return list(map(Span, begins, ends))
 
 
-def _values_of_read(history: History, row: int) -> list[int]:
+def _message_ids_of_read(history: History, row: int) -> list[int]:
     """Return the ids of the messages that one row of `history.reads` has delivered or handled."""
     entry_rows = slice(history.reads.start[row], history.reads.stop[row])
     values: list[int] = history.entries.value[entry_rows].tolist()
     return values
 
 
-def _held_messages(history: History, queues: list[int]) -> list[Span]:
+def _unhandled_periods(history: History, queues: list[int]) -> list[Span]:
     """Return the periods in which consumers held messages of these queues: from first delivery to first handling.
 
     There is one period for each message and consumer group. It ends at `NEVER` if the message was not handled.
@@ -166,7 +166,7 @@ def _held_messages(history: History, queues: list[int]) -> list[Span]:
     handled_at: dict[tuple[int, int], int] = {}
     for row in np.flatnonzero(is_selected).tolist():
         first_times = handled_at if reads.kind[row] == HANDLE else delivered_at
-        for message_id in _values_of_read(history, row):
+        for message_id in _message_ids_of_read(history, row):
             message = (int(reads.group[row]), message_id)
             first_times.setdefault(message, history.time_of(int(reads.returned[row])))
     return [Span(time, handled_at.get(message, int(NEVER))) for message, time in delivered_at.items()]
@@ -192,7 +192,7 @@ def _consumer_events(history: History, is_selected_send: Mask) -> Iterator[tuple
     for row in _consumer_rows_by_time(history):
         time = history.time_of(int(reads.returned[row]))
         is_failed_handling = reads.kind[row] == HANDLE and reads.type[row] == FAIL
-        for message_id in selected_ids.intersection(_values_of_read(history, row)):
+        for message_id in selected_ids.intersection(_message_ids_of_read(history, row)):
             yield (int(reads.group[row]), message_id), time, is_failed_handling
 
 

@@ -17,19 +17,23 @@ CONSUMER_FAULTS: Final = (
     f"pause:{BUSY_CONSUMER}",
     *(f"{DEPLOY}:{change}" for change in ConsumerChange),
 )
-MOST_PER_RUN: Final = 2
-SHARE: Final = 0.7
-"""Of the runs with random faults and consumers."""
+MAX_FAULTS_PER_RUN: Final = 2
+CONSUMER_FAULT_PROBABILITY: Final = 0.7
+"""Applies to each run with random faults and consumers."""
 
 
 def with_consumer_faults(plan: Plan, seed: int, possible: Sequence[str]) -> Plan:
-    """Return the plan with up to `MOST_PER_RUN` of the ``possible`` consumer faults added to its random faults.
+    """Return the plan with a few of the ``possible`` consumer faults added to its random faults.
 
-    That happens with the probability `SHARE`, and never to a plan with only admin operations or only crashes at file
-    operations.
+    The seed decides whether any are added. A plan with only admin operations, or only crashes at file operations, is
+    returned unchanged.
     """
     rng = random_stream(seed, "consumer faults")
-    if has_only_crashes(plan) or all(map(is_operation, plan.nemesis.faults)) or rng.random() >= SHARE:
+    if (
+        has_only_crashes(plan)
+        or all(map(is_operation, plan.nemesis.faults))
+        or rng.random() >= CONSUMER_FAULT_PROBABILITY
+    ):
         return plan
-    drawn = rng.sample(possible, min(MOST_PER_RUN, len(possible)))
+    drawn = rng.sample(possible, min(MAX_FAULTS_PER_RUN, len(possible)))
     return replace(plan, nemesis=replace(plan.nemesis, faults=(*plan.nemesis.faults, *drawn)))

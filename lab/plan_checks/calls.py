@@ -13,9 +13,9 @@ from lab.systems.registry import product_of
 from lab.workload_catalogue.lookup import WORKLOADS
 from nemesis.command_lever import Removal
 
-LOAD_KEYS: Final = ("workload", "rate", "clients", "hosts", "operation_timeout", "topic", "queues")
+GENERAL_LOAD_KEYS: Final = ("workload", "rate", "clients", "hosts", "operation_timeout", "topic", "queues")
 """The keys of [load] that have an effect."""
-BOUNDS: Final = ("rto_s", "detect_s", "repairs")
+BOUNDS_WITHOUT_MESSAGES: Final = ("rto_s", "detect_s", "repairs")
 """The bounds that such a run measures."""
 
 
@@ -57,17 +57,17 @@ def _places_about_messages(plan: Plan) -> Iterator[Place]:
 def _message_only_load_keys(load: Load) -> Iterator[Place]:
     """Yield the path of each [load] option that the user has set and that makes sense only for messages.
 
-    These are all options except `LOAD_KEYS`, which apply to any workload.
+    These are all options except `GENERAL_LOAD_KEYS`, which apply to any workload.
     """
     default_loads = (Load(**SYSTEM_FILE_DEFAULTS["load"]), Load())  # of other systems, and of RocketMQ
     for key in Load.__struct_fields__:
         differs_from_defaults = all(getattr(load, key) != getattr(default, key) for default in default_loads)
-        if differs_from_defaults and key not in LOAD_KEYS:
+        if differs_from_defaults and key not in GENERAL_LOAD_KEYS:
             yield ("load", key)
 
 
 def _message_only_judge_keys(plan: Plan) -> Iterator[Place]:
-    """Yield the path of each limit in [judge] that needs messages. Only the `BOUNDS` can be measured without them."""
-    yield from (("judge", "bounds", bound) for bound in plan.judge.bounds if bound not in BOUNDS)
+    """Yield the path of each limit in the plan's [judge] table that can be measured only with messages."""
+    yield from (("judge", "bounds", bound) for bound in plan.judge.bounds if bound not in BOUNDS_WITHOUT_MESSAGES)
     if plan.judge.gates.get("deliveries"):  # a required minimum of deliveries
         yield ("judge", "gates", "deliveries")

@@ -21,7 +21,7 @@ from nemesis.vocabulary import effects_of
 
 def why_impossible(text: str, plan: Plan) -> str:
     """Return why a step such as "deploy:roll" cannot work in a plan; empty if it can, or is of another kind."""
-    parsed = _deployments([text])
+    parsed = _parse_deployments([text])
     if not parsed:
         return ""
     deployment = parsed[0]
@@ -64,7 +64,7 @@ def _planned_deployments(plan: Plan) -> list[Deployment]:
     They are written like faults: as scheduled steps (`fault`), among the random faults (`nemesis`), or in
     `prepare_for`.
     """
-    return _deployments([*map(spec_of, plan.fault), *plan.nemesis.faults, *plan.cluster.prepare_for])
+    return _parse_deployments([*map(spec_of, plan.fault), *plan.nemesis.faults, *plan.cluster.prepare_for])
 
 
 def _why_filter_cannot_change(deployment: Deployment, plan: Plan) -> str:
@@ -89,6 +89,7 @@ def _initial_filters(load: Load) -> dict[str, set[str]]:
 
 
 def _all_labels(labels_by_group: Mapping[str, set[str]]) -> set[str]:
+    """Return the message labels (tags) to which at least one consumer group subscribes."""
     return {label for labels in labels_by_group.values() for label in labels}
 
 
@@ -178,7 +179,7 @@ def _why_overlapping(group: str, labels: Iterable[str], labels_by_group: Mapping
     return ""
 
 
-def _deployments(texts: Iterable[str]) -> list[Deployment]:
+def _parse_deployments(texts: Iterable[str]) -> list[Deployment]:
     """Return the parsed deployments, such as ``deploy:roll``, among these faults. Malformed ones are skipped."""
     found = []
     for text in texts:

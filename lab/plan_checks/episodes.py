@@ -66,7 +66,7 @@ def _step_mistakes(plan: Plan) -> Iterator[Mistake]:
             yield Mistake(f'sends needs until = "{SENDS}"', at=("fault", index, "sends"))
         yield from _unknown_leader(step, index, plan)
         yield from _unknown_outlasted_faults(step, index, one_time_ids)
-    yield from _deadlock(plan, ids)
+    yield from _deadlock_mistakes(plan, ids)
 
 
 def _step_ids(plan: Plan) -> list[str]:
@@ -92,11 +92,14 @@ def _unknown_outlasted_faults(step: FaultStep, index: int, valid_ids: list[str])
             yield Mistake(message, at=("fault", index, "outlasts"))
 
 
-def _deadlock(plan: Plan, ids: list[str]) -> Iterator[Mistake]:
-    """Yield a mistake if some faults must outlast others, and so would wait for each other in a circle."""
+def _deadlock_mistakes(plan: Plan, ids: list[str]) -> Iterator[Mistake]:
+    """Yield a mistake if fault steps would wait for each other forever.
+
+    Only plans that use `outlasts`, which delays a fault's healing until other faults have ended, are checked.
+    """
     if not any(step.outlasts for step in plan.fault):
         return
-    circle = _waiting_circle(plan, ids)
+    circle = _dependency_cycle(plan, ids)
     if circle:
         message = f"these faults would wait for each other: {', '.join(circle)}"
         yield Mistake(message, at=("fault", ids.index(circle[0])))
@@ -107,7 +110,7 @@ def _is_repeated(step: FaultStep) -> bool:
     return step.every is not None or EVERY in spec_of(step)
 
 
-def _waiting_circle(plan: Plan, ids: list[str]) -> list[str]:
+def _dependency_cycle(plan: Plan, ids: list[str]) -> list[str]:
     """Return the ids of faults that would wait for each other forever; [] if there is no such cycle.
 
     The graph has two events for each fault, (id, "begin") and (id, "end"), each with the events that must precede it.

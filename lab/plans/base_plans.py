@@ -13,7 +13,7 @@ from lab.plans.synonyms import did_you_mean, meant_word
 BASED_ON: Final = "based_on"
 PARTIAL_PLANS: Final = ("drills/common",)
 """Shipped files that are no plans of their own, and serve only as a base."""
-_NOT_INHERITED: Final = ("name", "text")
+_KEYS_NOT_INHERITED: Final = ("name", "text")
 
 
 def with_base_plans(source: Source) -> Source:
@@ -34,6 +34,7 @@ def with_base_plans(source: Source) -> Source:
 
 
 def _base_names(tables: Mapping[str, Any]) -> list[Any]:
+    """Return the names of the plans that a plan inherits from. Its key `based_on` is one name or a list."""
     names = tables.get(BASED_ON, [])
     return names if isinstance(names, list) else [names]
 
@@ -44,7 +45,7 @@ def _merged_with_bases(tables: Mapping[str, Any]) -> dict[str, Any]:
     merged: dict[str, Any] = {}
     for name in dict.fromkeys(_base_names(tables)):
         merged = _overlaid(merged, _merged_with_bases(_read_base_plan(name)))
-    for key in _NOT_INHERITED:
+    for key in _KEYS_NOT_INHERITED:
         merged.pop(key, None)
     merged = _overlaid(merged, tables)
     merged.pop(BASED_ON, None)

@@ -27,12 +27,14 @@ def routes_of(load: Load) -> Routes:
 
 def _with_full_names(routes: Routes, load: Load) -> Routes:
     """Return the topics and subscriptions with the load's topic and consumer group as prefixes of their names."""
-    topics = [replace(topic, name=_joined(load.topic, topic.name)) for topic in routes.topics]
+    topics = [replace(topic, name=_dashed_name(load.topic, topic.name)) for topic in routes.topics]
     subscriptions = [
-        Subscription(group=_joined(load.group, one.group), topic=_joined(load.topic, one.topic), labels=one.labels)
+        Subscription(
+            group=_dashed_name(load.group, one.group), topic=_dashed_name(load.topic, one.topic), labels=one.labels
+        )
         for one in routes.subscriptions
     ]
-    queues_of_exchange = [_joined(load.topic, name) for name in routes.bound]
+    queues_of_exchange = [_dashed_name(load.topic, name) for name in routes.bound]
     return Routes(topics=tuple(topics), subscriptions=tuple(subscriptions), bound=tuple(queues_of_exchange))
 
 
@@ -60,7 +62,7 @@ def _supported_routes(load: Load, *, has_filters: bool) -> Routes:
     return _with_one_group_per_topic(_without_overlaps(routes))  # no sharing: each group gets its own topic
 
 
-def _joined(*names: str) -> str:
+def _dashed_name(*names: str) -> str:
     """Join names with dashes, leaving out the placeholder for the plan's own topic or group."""
     return "-".join(name for name in names if name != OF_PLAN)
 
@@ -100,14 +102,14 @@ def _with_one_group_per_topic(routes: Routes) -> Routes:
     subscriptions: list[Subscription] = []
     for topic in routes.topics:
         readers = [one for one in routes.subscriptions if one.topic == topic.name]  # one for each consumer group
-        parts = _parts_of(topic, readers) if len(readers) > 1 else [topic]
+        parts = _split_topic(topic, readers) if len(readers) > 1 else [topic]
         topics += parts
         # There is one part for each reader, in order. Only a topic without readers has a part left over.
         subscriptions += (replace(reader, topic=part.name) for reader, part in zip(readers, parts, strict=False))
     return Routes(topics=tuple(topics), subscriptions=tuple(subscriptions))
 
 
-def _parts_of(topic: LoadTopic, readers: Sequence[Subscription]) -> list[LoadTopic]:
+def _split_topic(topic: LoadTopic, readers: Sequence[Subscription]) -> list[LoadTopic]:
     """Split a topic into one topic for each subscription (`readers`). The first keeps the original name.
 
     The topic's share of the sends (`weight`) is divided in proportion to how many labels (tags) each one subscribes to.
@@ -115,7 +117,7 @@ def _parts_of(topic: LoadTopic, readers: Sequence[Subscription]) -> list[LoadTop
     parts: list[LoadTopic] = []
     label_count = sum(len(reader.labels) for reader in readers)
     for reader in readers:
-        name = _joined(topic.name, reader.group) if parts else topic.name  # `parts` is empty for the first
+        name = _dashed_name(topic.name, reader.group) if parts else topic.name  # `parts` is empty for the first
         weight = max(1, topic.weight * len(reader.labels) // label_count)
         parts.append(LoadTopic(name=name, weight=weight, labels=reader.labels))
     return parts

@@ -203,7 +203,7 @@ class Load(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
 
     @property
     def lag_ns(self) -> int:
-        """The least age of a message when a consumer finishes it."""
+        """How old a message must be before a consumer may finish handling it; 0 if consumers do not lag."""
         return 0 if self.consumer_lag is None else self.consumer_lag.ns
 
     @property

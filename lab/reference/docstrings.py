@@ -5,7 +5,7 @@ import textwrap
 from typing import Final
 
 _CODE_OR_MARKUP: Final = re.compile(r"(?P<code>`[^`]+`)|(?P<option>(?<![\w-])--[a-z][\w-]*)|[\\*<~$]")
-_UNWRAPPED: Final = "\b\n"
+_NO_REWRAP_MARK: Final = "\b\n"
 """Click's mark for a paragraph that keeps its line breaks."""
 
 
@@ -13,8 +13,8 @@ def docstring_markdown(text: str) -> str:
     """Return the paragraphs of a dedented docstring as Markdown. Examples become blocks of code."""
     blocks = []
     for paragraph in text.split("\n\n"):
-        if paragraph.startswith((_UNWRAPPED, "    ")):
-            example = textwrap.dedent(paragraph.removeprefix(_UNWRAPPED))
+        if paragraph.startswith((_NO_REWRAP_MARK, "    ")):
+            example = textwrap.dedent(paragraph.removeprefix(_NO_REWRAP_MARK))
             blocks.append(f"```text\n{example.rstrip()}\n```")
         else:
             blocks.append(escaped_prose(paragraph))

@@ -11,14 +11,14 @@ import griffe
 from lab.reference.docstrings import docstring_markdown, escaped_prose
 from lab.reference.table import code, table_markdown
 
-_PACKAGES: Final = ("lab.", "nodes.", "checkers.", "nemesis.")
-_LINE_WIDTH: Final = 88
+_OWN_PACKAGE_PREFIXES: Final = ("lab.", "nodes.", "checkers.", "nemesis.")
+_MAX_SIGNATURE_WIDTH: Final = 88
 
 
 def function_entry(name: str, function: Any) -> str:
     """Return the heading, the signature and the description of a function that users call as `name`."""
     definition = _parsed_module(function.__module__)[function.__name__]
-    return f"### {code(name)}\n\n{_call_text(name, definition)}"
+    return f"### {code(name)}\n\n{_function_markdown(name, definition)}"
 
 
 def class_entry(name: str, kind: type, *, internal: Collection[str] = (), has_constructor: bool = True) -> str:
@@ -49,7 +49,7 @@ def _member_blocks(class_name: str, members: Sequence[griffe.Object | griffe.Ali
         if isinstance(member, griffe.Attribute):
             attributes.append(_attribute_row(member, has_default=has_default))
         elif isinstance(member, griffe.Function):
-            methods.append(f"#### `{class_name}.{member.name}`\n\n{_call_text(member.name, member)}")
+            methods.append(f"#### `{class_name}.{member.name}`\n\n{_function_markdown(member.name, member)}")
     return [*_attribute_blocks(attributes), *methods]
 
 
@@ -76,7 +76,7 @@ def _members(kind: type) -> dict[str, griffe.Object | griffe.Alias]:
     """Return the members that a class defines, or inherits from another class of brokerlab."""
     members: dict[str, griffe.Object | griffe.Alias] = {}
     for base in reversed(kind.__mro__):
-        if base.__module__.startswith(_PACKAGES):
+        if base.__module__.startswith(_OWN_PACKAGE_PREFIXES):
             members.update(_parsed_module(base.__module__)[base.__name__].members)
     return members
 
@@ -93,12 +93,13 @@ def _attribute_row(attribute: griffe.Attribute, *, has_default: bool) -> tuple[s
     return code(declaration), escaped_prose(meaning)
 
 
-def _call_text(name: str, function: griffe.Function) -> str:
+def _function_markdown(name: str, function: griffe.Function) -> str:
     """Return the Markdown for a function's signature and docstring."""
     return f"{_signature_block(name, function)}\n\n{_description(function)}".rstrip()
 
 
 def _description(definition: griffe.Object) -> str:
+    """Return the docstring of a function or class as Markdown; "" if it has none."""
     return docstring_markdown(definition.docstring.value) if definition.docstring else ""
 
 
@@ -108,7 +109,7 @@ def _signature_block(name: str, function: griffe.Function) -> str:
     opening = f"async {name}(" if "async" in function.labels else f"{name}("
     closing = ")" if function.name == "__init__" else f") -> {function.returns}"
     signature = opening + ", ".join(parameters) + closing
-    if len(signature) > _LINE_WIDTH:
+    if len(signature) > _MAX_SIGNATURE_WIDTH:
         lines = [f"    {parameter}," for parameter in parameters]
         signature = "\n".join([opening, *lines, closing])
     return f"```python\n{signature}\n```"

@@ -79,10 +79,10 @@ def sections() -> Iterator[Section]:
         rows.append((link, codes(path.partition(":")[2] for path in paths.split())))
     yield Section("Overview", f"{_INTRODUCTION}\n\n{table_markdown(('section', 'names'), rows)}")
     for title, paths in SECTIONS.items():
-        yield Section(title, "\n\n".join(map(_entry, paths.split())))
+        yield Section(title, "\n\n".join(map(_entry_markdown, paths.split())))
 
 
-def _entry(path: str) -> str:
+def _entry_markdown(path: str) -> str:
     """Return the Markdown for the class, function or collection of names at MODULE:NAME."""
     from lab.reference.python_entries import class_entry, function_entry  # needs Griffe, from the extra `dev`
 

@@ -34,8 +34,8 @@ from lab.workloads.load_clock import LoadClock
 from nemesis.catalogue import effects_of
 from nemesis.effects import Effect
 
-SERVED: Final = 5  # acknowledgements that show that the cluster serves again
-DAMAGE_BYTES: Final = 12_000  # so much must be stored before a bit of a message can be flipped
+SENDS_PROVING_RECOVERY: Final = 5  # acknowledgements that show that the cluster serves again
+MIN_BYTES_TO_CORRUPT: Final = 12_000  # so much must be stored before a bit of a message can be flipped
 
 
 class _StartCondition(NamedTuple):
@@ -66,7 +66,7 @@ class AdaptiveFaults:
         self._cluster = cluster
         self._scheduler = scheduler
         self._clock = clock
-        self._acknowledged = acknowledged
+        self._count_acknowledged = acknowledged
         self._warm_up_sends = needed_sends(gates, "warm_send_ok", len(cluster.topology.groups))
         seed = cluster.plan.seed or 0
         self._tolerated = envelope_of(cluster.plan)
@@ -190,7 +190,7 @@ class AdaptiveFaults:
         `send_goal` is a total of acknowledged sends, which shows that the cluster works again.
         """
         send_goal = max(earlier.send_goal, self._sends_needed_by(episode.steps[0]))
-        is_goal_waived_or_met = earlier.may_skip_sends or self._acknowledged() >= send_goal
+        is_goal_waived_or_met = earlier.may_skip_sends or self._count_acknowledged() >= send_goal
         return _StartCondition(
             send_goal,
             # Only an episode that needs no working cluster (service) may start without new acknowledged sends.
@@ -201,7 +201,7 @@ class AdaptiveFaults:
     def _sends_needed_by(self, step: Step) -> int:
         """Return how many messages must be stored before a fault. Only a corruption of files needs any."""
         corrupts_files = effects_of(step.word.kind).has(Effect.CORRUPTS_STORE)
-        return DAMAGE_BYTES // self._cluster.plan.load.message_bytes if corrupts_files else 0  # enough data to corrupt
+        return MIN_BYTES_TO_CORRUPT // self._cluster.plan.load.message_bytes if corrupts_files else 0
 
     async def _run_when_ready(self, episode: Episode, condition: _StartCondition) -> _StartCondition | None:
         """Wait until the cluster meets the `condition`, and run a set of related faults (`episode`).
@@ -231,20 +231,23 @@ class AdaptiveFaults:
         )
 
     def _next_send_goal(self) -> int:
-        """Return the total of acknowledged sends that will show that the cluster serves: a few more than now."""
-        return max(self._warm_up_sends, self._acknowledged() + SERVED)
+        """Return how many sends must be acknowledged in total before the next fault.
+
+        That is a few more than now, to show that the cluster works, and at least the number for the warm-up.
+        """
+        return max(self._warm_up_sends, self._count_acknowledged() + SENDS_PROVING_RECOVERY)
 
     async def _run_crash_episodes(self) -> None:
         """Crash nodes again and again until time runs out, each time at a file operation such as an fsync.
 
-        Between two crashes, `SERVED` more sends must be acknowledged. The faults kept for the end of a run follow.
+        Between two crashes, a few more sends must be acknowledged. The faults kept for the end of a run follow.
         """
         plan = self._cluster.plan
         send_goal = self._warm_up_sends
         crashes = CrashEpisodes(plan, self._tolerated, plan.seed or 0)
         while await self._try_next_crash(crashes, send_goal):
             await self._clock.sleep_unless_stopped(COUNT_LAG_S)  # earlier acknowledgements may not be counted yet
-            send_goal = self._acknowledged() + SERVED
+            send_goal = self._count_acknowledged() + SENDS_PROVING_RECOVERY
         await self._run_last_episodes()
 
     async def _try_next_crash(self, crashes: CrashEpisodes, send_goal: int) -> bool:
@@ -297,7 +300,7 @@ class AdaptiveFaults:
         await self._clock.sleep_unless_stopped(COUNT_LAG_S)  # earlier acknowledgements may not be counted yet
         send_goal = self._next_send_goal()
         timeout_s = max(self._runner.recover_s, LEVEL_S)  # at least the time that replicas need to catch up
-        if not await self._runner.poll_until(lambda: self._acknowledged() >= send_goal, timeout_s):
+        if not await self._runner.poll_until(lambda: self._count_acknowledged() >= send_goal, timeout_s):
             return False
         self._state.forget_answers(nodes=())  # only resets the log end that the replicas must reach
         return await self._runner.poll_until(self._state.are_replicas_caught_up, timeout_s)
@@ -316,7 +319,7 @@ class AdaptiveFaults:
         has_had_faults = bool(self._runner.injected)
         if has_had_faults and self._clock.now() >= self._latest_start_ns():
             return True
-        if self._acknowledged() < send_goal:
+        if self._count_acknowledged() < send_goal:
             return False
         return not awaits_replicas or self._state.are_replicas_caught_up()
 

@@ -13,14 +13,14 @@ from typing import Any, Final
 
 import msgspec
 
-BODY_MAX: Final = 1_000_000
-READ_S: Final = 10.0
-POSTS_MAX: Final = 64
+MAX_BODY_BYTES: Final = 1_000_000
+READ_TIMEOUT_S: Final = 10.0
+MAX_CONCURRENT_POSTS: Final = 64
 """How many POST requests are read at the same time. A further one is answered with 503; monitoring programs send it
 again."""
-NOT_FIRING: Final = frozenset({"resolved", "ok", "ended", "inactive", "normal", "pending", "paused"})
-NAMES: Final = ("alertname", "rule", "ruleName", "name", "title")
-TEXTS: Final = ("cause", "summary", "description", "message", "text", "content", "msg")
+NOT_FIRING_STATES: Final = frozenset({"resolved", "ok", "ended", "inactive", "normal", "pending", "paused"})
+NAME_KEYS: Final = ("alertname", "rule", "ruleName", "name", "title")
+TEXT_KEYS: Final = ("cause", "summary", "description", "message", "text", "content", "msg")
 STATE_IN_TITLE: Final = re.compile(
     r"\[(ok|resolved|alerting|firing|no data|pending|paused)(?::\d+)?\] *", re.IGNORECASE
 )
@@ -42,7 +42,7 @@ def alerts_in(body: bytes) -> Iterator[tuple[str, bool, str, str]]:
     if isinstance(value, dict) and isinstance(value.get("alerts"), list):
         value = value["alerts"]
     for item in value if isinstance(value, list) else [value]:
-        if isinstance(item, dict) and (alert := _alert(item)) is not None:
+        if isinstance(item, dict) and (alert := _parse_alert(item)) is not None:
             yield alert
 
 
@@ -54,11 +54,11 @@ def message_in(body: bytes) -> str:
         value = dict(urllib.parse.parse_qsl(body.decode(errors="replace")))
     while isinstance(value, dict):  # chats nest it, for example as {"text": {"content": …}}
         # Descend into the first non-empty field that usually holds the text.
-        value = next((value[key] for key in (*TEXTS, "markdown") if value.get(key)), None)
+        value = next((value[key] for key in (*TEXT_KEYS, "markdown") if value.get(key)), None)
     return value if isinstance(value, str) else ""
 
 
-def _alert(alert: dict[str, Any]) -> tuple[str, bool, str, str] | None:
+def _parse_alert(alert: dict[str, Any]) -> tuple[str, bool, str, str] | None:
     """Parse an alert of Alertmanager, Grafana or a similar tool; return None if the object is no alert.
 
     The result is (title, is firing, text, identity). The identity tells apart alerts with the same title.
@@ -70,14 +70,14 @@ def _alert(alert: dict[str, Any]) -> tuple[str, bool, str, str] | None:
     if not name or not looks_like_alert:
         return None
     if isinstance(state, str):
-        firing = state.lower() not in NOT_FIRING
+        firing = state.lower() not in NOT_FIRING_STATES
     else:  # Alertmanager's API format has no state, only an end time
         firing = not _has_ended(alert.get("endsAt"))
     subject = _first_text(fields, ("subject", "instance"))
     title = f"{name} {subject}" if subject else name
     label_texts = sorted(f"{key}={value}" for key, value in labels.items())
     identity = " ".join([title, *label_texts])
-    return title, firing, _first_text(fields, TEXTS), identity
+    return title, firing, _first_text(fields, TEXT_KEYS), identity
 
 
 def _name_and_state(alert: dict[str, Any], fields: dict[str, Any]) -> tuple[str, object]:
@@ -85,7 +85,7 @@ def _name_and_state(alert: dict[str, Any], fields: dict[str, Any]) -> tuple[str,
 
     `fields` has the alert's own keys, its annotations and its labels.
     """
-    name = _first_text(fields, NAMES)
+    name = _first_text(fields, NAME_KEYS)
     state = alert.get("state") or alert.get("status")
     match = STATE_IN_TITLE.match(str(fields.get("title", "")))
     if match is None:
@@ -122,12 +122,12 @@ def _has_ended(ends_at: object) -> bool:
 async def _read_body(reader: asyncio.StreamReader, fields: dict[str, str]) -> bytes:
     """Read the body of a request with these header fields. Raises ValueError if it is malformed or too large."""
     if fields.get("transfer-encoding", "").lower() != "chunked":
-        return await _read_limited(reader, int(fields.get("content-length", 0)), BODY_MAX)
+        return await _read_limited(reader, int(fields.get("content-length", 0)), MAX_BODY_BYTES)
     body = bytearray()
     while True:
         size_line = await reader.readline()
         chunk_size = int(size_line.split(b";")[0], 16)
-        body += await _read_limited(reader, chunk_size, BODY_MAX - len(body))
+        body += await _read_limited(reader, chunk_size, MAX_BODY_BYTES - len(body))
         await reader.readline()  # the line break after the chunk
         if chunk_size == 0:
             return bytes(body)
@@ -136,7 +136,7 @@ async def _read_body(reader: asyncio.StreamReader, fields: dict[str, str]) -> by
 async def _read_limited(reader: asyncio.StreamReader, size: int, allowed_size: int) -> bytes:
     """Read `size` bytes of a body. Raises ValueError if that is negative or more than allowed."""
     if not 0 <= size <= allowed_size:
-        raise ValueError(f"a body has {BODY_MAX} bytes at most")
+        raise ValueError(f"a body has {MAX_BODY_BYTES} bytes at most")
     return await reader.readexactly(size)
 
 
@@ -144,7 +144,7 @@ async def _read_request(reader: asyncio.StreamReader, take: Callable[[bytes], No
     """Read one HTTP request, pass the body of a POST to `take`, and return the status for the response."""
     status = b"400 Bad Request"
     with contextlib.suppress(OSError, ValueError, asyncio.IncompleteReadError, asyncio.LimitOverrunError):
-        async with asyncio.timeout(READ_S):
+        async with asyncio.timeout(READ_TIMEOUT_S):
             head = (await reader.readuntil(b"\r\n\r\n")).decode("latin-1")
             fields = {}
             for line in head.split("\r\n"):
@@ -166,7 +166,7 @@ async def _respond(writer: asyncio.StreamWriter, status: bytes) -> None:
 
 async def serve_posts(sock: socket.socket, take: Callable[[bytes], None]) -> asyncio.Server:
     """Answer every HTTP POST with 200, and pass its body to `take`."""
-    slots = asyncio.Semaphore(POSTS_MAX)
+    slots = asyncio.Semaphore(MAX_CONCURRENT_POSTS)
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Answer one connection, or refuse it if too many requests are being read."""

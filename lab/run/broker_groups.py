@@ -11,8 +11,8 @@ from lab.run.running_cluster import RunningCluster
 from lab.systems.interface.contract import GroupCalls, View
 from nemesis.world import LeverError
 
-POLL_S: Final = 0.25
-MARGIN_S: Final = 1.0
+POLL_INTERVAL_S: Final = 0.25
+ROUTE_REFRESH_MARGIN_S: Final = 1.0
 
 
 @dataclass(slots=True)
@@ -52,11 +52,11 @@ class GroupOperator:
 
     def nodes(self, group: str) -> Sequence[str]:
         """Return the brokers of a group."""
-        return self._roles.members(self._group(group))
+        return self._roles.members(self._group_named(group))
 
     def is_used(self, group: str) -> bool:
         """Tell whether a group has the load's topic and was not closed."""
-        return self._group(group).name not in self._roles.unused_groups
+        return self._group_named(group).name not in self._roles.unused_groups
 
     async def routes(self, group: str) -> Mapping[str, str]:
         """Return what each name server that answers says about access to a group's queues."""
@@ -73,7 +73,7 @@ class GroupOperator:
         load = self._cluster.plan.load
         deadline = cluster.clock.monotonic() + cluster.system.declaration.start_s + cluster.plan.cluster.ready_within.s
         while True:
-            leader = await self._leader(group)
+            leader = await self._ask_leader_status(group)
             error_text = (
                 await cluster.system.create_topic(leader.node, load.topic, load.queues) if leader else "no leader"
             )
@@ -82,7 +82,7 @@ class GroupOperator:
                 return f"created the topic {load.topic} on {group}"
             if cluster.clock.monotonic() >= deadline:
                 raise LeverError(f"{group} did not get the topic {load.topic}: {error_text}")
-            await asyncio.sleep(POLL_S)
+            await asyncio.sleep(POLL_INTERVAL_S)
 
     async def close(self, group: str) -> str:
         """Have the name servers route no more sends to a group, and return what was done. Raises LeverError for the
@@ -102,7 +102,8 @@ class GroupOperator:
         Return a text with their number. Raises LeverError on a timeout.
         """
         plan = self._cluster.plan
-        quiet_s = plan.load.route_poll.s + MARGIN_S  # within this time, all producers refresh their routes
+        # Within this time, all producers refresh their routes.
+        quiet_s = plan.load.route_poll.s + ROUTE_REFRESH_MARGIN_S
         timeout_s = 2 * quiet_s + plan.drain.consume_within.s  # once to refresh, and once to see that nothing comes
         traffic = await self._poll_traffic(group, quiet_s, timeout_s)
         if reason := traffic.why_still_needed():
@@ -119,19 +120,20 @@ class GroupOperator:
         deadline = clock.monotonic() + timeout_s
         traffic = _Traffic(quiet_s, unchanged_since=clock.monotonic())
         while True:
-            leader = await self._leader(group)
+            leader = await self._ask_leader_status(group)
             stored, backlog = await self._calls.counts(leader) if leader else (None, 0)
             traffic.note_poll(stored, backlog, clock.monotonic())
             if not traffic.why_still_needed() or clock.monotonic() >= deadline:
                 return traffic
-            await asyncio.sleep(POLL_S)
+            await asyncio.sleep(POLL_INTERVAL_S)
 
-    async def _leader(self, group: str) -> View | None:
+    async def _ask_leader_status(self, group: str) -> View | None:
         """Ask all nodes, and return the status of a group's leader; None unless exactly one node says that it leads."""
         leaders = [view for view in (await self._roles.ask_all())[group].values() if view.leads]
         return leaders[0] if len(leaders) == 1 else None
 
-    def _group(self, name: str) -> Group:
+    def _group_named(self, name: str) -> Group:
+        """Return the broker group with this name. Raises LeverError if there is none."""
         if name not in (group.name for group in self._cluster.topology.groups):
             raise LeverError(f"{name} is no group of brokers")
         return self._cluster.topology.group(name)

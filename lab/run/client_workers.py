@@ -53,7 +53,7 @@ class ClientWorkers:
         """Append an end marker (sentinel) to each queue. Return the acknowledged markers, and the queues without
         one."""
         self._pool.send(PlaceSentinels(tuple(queues), deadline_ns, first_counter))
-        answers = await self._collect(SentinelsPlaced, deadline_ns)
+        answers = await self._collect_answers(SentinelsPlaced, deadline_ns)
         placed = tuple(sentinel for answer in answers for sentinel in answer.placed)
         marked_queues = {sentinel.queue for sentinel in placed}
         return placed, tuple(queue for queue in queues if queue not in marked_queues)
@@ -64,7 +64,7 @@ class ClientWorkers:
         """Read each queue up to its end marker (sentinel). Return the queues that were read that far, and the
         others."""
         self._pool.send(DrainQueues(round_number, tuple(sentinels), deadline_ns))
-        answers = await self._collect(Drained, deadline_ns)
+        answers = await self._collect_answers(Drained, deadline_ns)
         complete = tuple(queue for answer in answers for queue in answer.complete)
         return complete, tuple(sentinel.queue for sentinel in sentinels if sentinel.queue not in complete)
 
@@ -72,7 +72,7 @@ class ClientWorkers:
         """Have the keys of a key-value workload read a last time; return how many reads failed, and why. All workers
         answer, but only one reads, so the answer with the most failures is the result."""
         self._pool.send(reads)
-        answers = await self._collect(Unread, reads.deadline_ns)
+        answers = await self._collect_answers(Unread, reads.deadline_ns)
         if len(answers) < len(self._pool.hosts):
             return Unread(len(reads.operations), "a client host is down")
         return max(answers, key=lambda unread: unread.count)
@@ -80,7 +80,7 @@ class ClientWorkers:
     async def suspend_consumers(self, deadline_ns: int) -> bool:
         """Return whether the consumers of all workers have left their group before the deadline."""
         self._pool.send(SuspendConsumers(deadline_ns))
-        return sum(answer.ok for answer in await self._collect(Suspended, deadline_ns)) == len(self._pool.hosts)
+        return sum(answer.ok for answer in await self._collect_answers(Suspended, deadline_ns)) == len(self._pool.hosts)
 
     def resume_consumers(self) -> None:
         """Let the suspended consumers join their group again."""
@@ -90,14 +90,14 @@ class ClientWorkers:
         """Wait until the consumer group has reached these offsets, or the deadline. Return its remaining lag by
         queue."""
         self._pool.send(ConsumeUntil(dict(goal), deadline_ns))
-        answers = await self._collect(Consumed, deadline_ns)
+        answers = await self._collect_answers(Consumed, deadline_ns)
         return {name: lag for answer in answers for name, lag in answer.behind.items()}
 
-    async def _collect(self, kind: type[Kind], deadline_ns: int) -> list[Kind]:
+    async def _collect_answers(self, kind: type[Kind], deadline_ns: int) -> list[Kind]:
         """Return one answer of this kind from every worker. Raises SetupError for a worker that is stuck, because the
         last operations of its clients are then not known."""
         try:
-            return await self._pool.collect(kind, self._timeout(deadline_ns))
+            return await self._pool.collect(kind, self._answer_timeout_s(deadline_ns))
         except TimeoutError as error:
             raise SetupError(
                 f"{error}: the worker hangs, or the machine is overloaded; nothing was judged: run again"
@@ -111,7 +111,7 @@ class ClientWorkers:
             return GRACE_S + request_count * (load.operation_timeout.s + 1)  # + 1: it rounds to whole seconds
         return GRACE_S + 2 * load.operation_timeout.s  # the timeout with a wide margin
 
-    def _timeout(self, deadline_ns: int) -> float:
+    def _answer_timeout_s(self, deadline_ns: int) -> float:
         """Return how many seconds to wait for a worker: until the deadline, plus the time for one last operation."""
         limit = self._operation_max_s()
         return max(0.0, (deadline_ns - self._pool.clock.monotonic_ns()) / 1e9) + limit

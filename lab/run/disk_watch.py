@@ -14,8 +14,8 @@ from nemesis.effects import Need
 from nemesis.world import LeverError
 
 _NO_REQUESTS: Final = DiskUse()
-POLL_S: Final = 0.25
-IDLE_NS: Final = 15_000_000_000
+POLL_INTERVAL_S: Final = 0.25
+FIRST_USE_TIMEOUT_NS: Final = 15_000_000_000
 """A node under load that has not used its disk for so long keeps its messages in memory."""
 MESSAGES_PER_BLOCK: Final = 256
 """After so many messages, even an index with entries of 16 bytes needs another block of 4 KiB."""
@@ -40,7 +40,7 @@ class DiskWatch:
     async def begin(self) -> None:
         """Begin to count the nodes' disk requests, and trigger a checkpoint so that they write now and not in
         minutes."""
-        self._use_at_begin = await self._total_use()
+        self._use_at_begin = await self._total_disk_requests()
         await self._begin_checkpoints()
 
     async def after_healing(self) -> None:
@@ -69,9 +69,9 @@ class DiskWatch:
     async def await_lack_of_room(self, clock: LoadClock, is_disturbed: Callable[[], bool], deadline_ns: int) -> bool:
         """Wait until a full disk disturbs the service, at most until `deadline_ns`; return whether it did.
 
-        Give up early if the nodes do not touch the disk within `IDLE_NS`, or keep serving although their writes fail.
+        Give up early if the nodes do not touch the disk for a long time, or keep serving although their writes fail.
         """
-        first_use_deadline_ns = clock.now() + IDLE_NS
+        first_use_deadline_ns = clock.now() + FIRST_USE_TIMEOUT_NS
         while not is_disturbed():
             if await self._seems_harmless(clock, first_use_deadline_ns):
                 return False
@@ -114,10 +114,10 @@ class DiskWatch:
 
     async def _disk_requests_since_begin(self) -> DiskUse:
         """Return the disk requests since `begin`. A power cut resets the counters; a negative difference is 0."""
-        counts = zip(await self._total_use(), self._use_at_begin, strict=True)
+        counts = zip(await self._total_disk_requests(), self._use_at_begin, strict=True)
         return DiskUse(*(max(0, now - before) for now, before in counts))
 
-    async def _total_use(self) -> DiskUse:
+    async def _total_disk_requests(self) -> DiskUse:
         """Return the disk requests of all watched nodes, summed by kind; zeros if the disks do not count them."""
         disks: object = self._cluster.infrastructure.failing_disks
         if not isinstance(disks, CountingDisks):
@@ -129,4 +129,4 @@ class DiskWatch:
 
 async def _await_next_poll(clock: LoadClock, deadline_ns: int) -> bool:
     """Sleep until the next poll. Return False if the deadline has passed or the load has stopped."""
-    return clock.now() < deadline_ns and await clock.sleep_unless_stopped(POLL_S)
+    return clock.now() < deadline_ns and await clock.sleep_unless_stopped(POLL_INTERVAL_S)

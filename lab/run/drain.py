@@ -29,13 +29,13 @@ from lab.workloads.client_process import Sentinel
 
 _PlacedAndMissing = tuple[Sequence[Sentinel], Sequence[Queue]]
 READY_POLL_S: Final = 0.1
-EVERYTHING: Final = "*"
-LAST_TRY: Final = Duration.seconds(5)
+WHOLE_CLUSTER: Final = "*"
+LAST_TRY_TIMEOUT: Final = Duration.seconds(5)
 """How long the lab still tries to use a group that did not become Ready, or to read a topic that no replica has."""
-LEAST_WAIT_S: Final = 10.0
+MIN_RECOVERY_WAIT_S: Final = 10.0
 """The least time that a group gets to recover without load, even if its limit has expired under load."""
-BRIEF_SHARE: Final = 0.25  # of the usual time for a recovery, which is longer for nodes that start slowly
-_LATE_CONSUMERS: Final = "the consumers still took messages out of the queue after drain.consume_within"
+BRIEF_LIMIT_SHARE: Final = 0.25  # of the usual time for a recovery, which is longer for nodes that start slowly
+_LATE_CONSUMERS_TEXT: Final = "the consumers still took messages out of the queue after drain.consume_within"
 
 
 STEPS: Final[Mapping[str, str]] = {
@@ -75,14 +75,15 @@ def brief_bounds(bounds: Bounds, election_s: float) -> Bounds:
     return msgspec.structs.replace(
         bounds,
         recover_within=min(bounds.recover_within, limit),
-        consume_within=min(bounds.consume_within, LAST_TRY),  # a few seconds; the verdict is certain without consumers
+        # A few seconds; the verdict is certain without consumers.
+        consume_within=min(bounds.consume_within, LAST_TRY_TIMEOUT),
         budget=min(bounds.budget, limit),  # the time for the final read
     )
 
 
 def _brief_limit(usual_limit: Duration, election_s: float) -> Duration:
-    """Return a share of the usual time limit, but at least one election and `LEAST_WAIT_S`, in whole seconds."""
-    return Duration.seconds(math.ceil(max(LEAST_WAIT_S, election_s, BRIEF_SHARE * usual_limit.s)))
+    """Return the shortened time limit for a run that has already failed. It still allows for one election."""
+    return Duration.seconds(math.ceil(max(MIN_RECOVERY_WAIT_S, election_s, BRIEF_LIMIT_SHARE * usual_limit.s)))
 
 
 class DrainPhase:
@@ -158,14 +159,13 @@ class DrainPhase:
         if self._consuming_removes:  # consumers would delete the messages that are to be read
             return await self._read_with_suspended_consumers(is_healed=is_healed)
         outcome = await self._read_back_with_restarts(is_healed=is_healed)
-        await self._finish(outcome, are_consumers_late=False)
+        await self._finish_after_read(outcome, are_consumers_late=False)
         return outcome
 
     async def _stop_load_and_heal(self) -> bool:
-        """Stop the load, heal all faults, and start the stopped nodes, recording the result of each step.
+        """Stop the load, heal all faults, and start the stopped nodes. Record each step; return whether all is healed.
 
-        Return whether the healing succeeded. Whether all nodes also run is kept for the later check for vanished
-        topics.
+        Also set `_is_healed_and_running`, which enables the later check for topics that crashed nodes have lost.
         """
         await self._run_step(DrainRule.LOAD_STOPPED, self._clients.stop_load())
         is_healed = await self._run_step(DrainRule.HEALED, self._cluster.heal_all())
@@ -186,7 +186,7 @@ class DrainPhase:
             return await self._give_up_reading(deadline_ns)
         outcome = await self._read_back_with_restarts(is_healed=is_healed)
         self._clients.resume_consumers()
-        await self._finish(outcome, are_consumers_late=not stopped_in_time)
+        await self._finish_after_read(outcome, are_consumers_late=not stopped_in_time)
         return outcome
 
     async def _give_up_reading(self, deadline_ns: int) -> Outcome:
@@ -195,8 +195,8 @@ class DrainPhase:
         The consumers are still emptying the queues. The final read compares two passes, which would then differ through
         no fault of the system.
         """
-        ready = await self._readiness.wait_until_ready(self._remaining_s())
-        self._record_step(DrainRule.READ_BACK, ok=False, detail=_LATE_CONSUMERS)
+        ready = await self._readiness.wait_until_ready(self._recovery_time_left_s())
+        self._record_step(DrainRule.READ_BACK, ok=False, detail=_LATE_CONSUMERS_TEXT)
         consumer_lags = await self._clients.consume_until({}, deadline_ns)  # there are no end offsets to reach
         return Outcome(ready=ready, behind=dict(consumer_lags))
 
@@ -207,7 +207,7 @@ class DrainPhase:
         the plan sets `restart_all`.
         """
         outcome = Outcome()
-        await self._read_back(outcome, self._remaining_s())
+        await self._read_back(outcome, self._recovery_time_left_s())
         if is_healed and self._recovery is not None:
             await self._restart_if_hung(outcome, self._recovery)
         if self._bounds.restart_all:
@@ -215,21 +215,23 @@ class DrainPhase:
             await self._read_back(outcome, self._limit_for_each_group(self._bounds.recover_within.s))
         return outcome
 
-    async def _finish(self, outcome: Outcome, *, are_consumers_late: bool) -> None:
+    async def _finish_after_read(self, outcome: Outcome, *, are_consumers_late: bool) -> None:
         """Wait for the consumers, if the load has any, and record whether retention has removed messages."""
         if self._consumes:
             await self._await_consumers(outcome, is_late=are_consumers_late)
         self._record_retention(await self._cluster.views())
 
-    def _remaining_s(self) -> dict[str, float]:
+    def _recovery_time_left_s(self) -> dict[str, float]:
         """Return by replica group how many more seconds it gets to recover.
 
-        If `_recovery` tracks the time already waited, a group gets the rest, but at least `LEAST_WAIT_S`. Otherwise it
+        If `_recovery` tracks the time already waited, a group gets the rest, but at least a fixed minimum. Otherwise it
         gets the plan's whole limit.
         """
         if (recovery := self._recovery) is None:
             return self._limit_for_each_group(self._bounds.recover_within.s)
-        return {group.name: max(recovery.remaining_s(group.name), LEAST_WAIT_S) for group in self._topology.groups}
+        return {
+            group.name: max(recovery.remaining_s(group.name), MIN_RECOVERY_WAIT_S) for group in self._topology.groups
+        }
 
     def _limit_for_each_group(self, seconds: float) -> dict[str, float]:
         return {group.name: seconds for group in self._topology.groups}
@@ -239,7 +241,7 @@ class DrainPhase:
 
         There is no restart if a node cannot start or the topic is gone, since it would not help.
         """
-        hangs = self._hangs(outcome, recovery)
+        hangs = self._find_hung_groups(outcome, recovery)
         if not hangs or self._cluster.failed():
             return
         node_statuses = await self._cluster.views()
@@ -250,7 +252,7 @@ class DrainPhase:
         # Before this read, each group gets `joining_s` to become ready again.
         await self._read_back(outcome, limits_s=self._limit_for_each_group(recovery.joining_s))
 
-    def _hangs(self, outcome: Outcome, recovery: Recovery) -> list[Hang]:
+    def _find_hung_groups(self, outcome: Outcome, recovery: Recovery) -> list[Hang]:
         """Return a `Hang` for each group that has not recovered although the system's own timers have expired."""
         hangs = []
         for group in self._topology.groups:
@@ -298,7 +300,7 @@ class DrainPhase:
         if self._read_keys is None:
             await self._read_messages(outcome, read_time_limit, marker_limit_s=max(limits_s.values()))
         else:  # a key-value workload; with no group ready, it gets only a short try
-            await self._read_all_keys(read_time_limit if is_any_ready else min(read_time_limit, LAST_TRY))
+            await self._read_all_keys(read_time_limit if is_any_ready else min(read_time_limit, LAST_TRY_TIMEOUT))
 
     async def _await_recovery(self, limits_s: Mapping[str, float]) -> dict[str, bool]:
         """Wait for the replica groups, each for its time in `limits_s`, and return whether each is ready.
@@ -315,7 +317,7 @@ class DrainPhase:
     async def _read_time_limit(self, *, is_any_ready: bool) -> Duration:
         """Return how long the final read may take: the plan's budget, or a few seconds if the topic is gone."""
         is_topic_gone = not is_any_ready and self._lacks_topic(await self._cluster.views())
-        return min(self._bounds.budget, LAST_TRY) if is_topic_gone else self._bounds.budget
+        return min(self._bounds.budget, LAST_TRY_TIMEOUT) if is_topic_gone else self._bounds.budget
 
     async def _read_all_keys(self, time_limit: Duration) -> None:
         """Carry out and record the final read of a key-value workload."""
@@ -385,7 +387,7 @@ class DrainPhase:
         queues = [queue for queue in unready if queue.group not in self._readiness.without_leader]
         if not queues:
             return (), ()
-        short_deadline_ns = min(self._clock.monotonic_ns() + LAST_TRY.ns, deadline_ns)
+        short_deadline_ns = min(self._clock.monotonic_ns() + LAST_TRY_TIMEOUT.ns, deadline_ns)
         self._waits.note("a last message is not acknowledged", short_deadline_ns)  # shown to the user while waiting
         return await self._clients.place_sentinels(queues, short_deadline_ns, self._marker_counter)
 
@@ -425,7 +427,7 @@ class DrainPhase:
         to_retry = [queue for queue in outcome.sentinels if queue in unread and outcome.ready.get(queue.group)]
         if not to_retry:
             return unread, deadline_ns
-        retry_deadline_ns = self._clock.monotonic_ns() + min(self._bounds.budget, LAST_TRY).ns
+        retry_deadline_ns = self._clock.monotonic_ns() + min(self._bounds.budget, LAST_TRY_TIMEOUT).ns
         read_at_retry = await self._read_to_new_markers(outcome, to_retry, round_number, retry_deadline_ns)
         return unread - read_at_retry, retry_deadline_ns
 
@@ -455,7 +457,7 @@ class DrainPhase:
         while True:
             statuses = await self._cluster.views()
             if not catch_up.lagging_groups(statuses):
-                # Logs may have grown during the wait. Report each only as far as it is indexed.
+                # Records appended during the wait may not be indexed yet, so the reported log ends exclude them.
                 return catch_up.without_unindexed_records(statuses)
             if self._clock.monotonic_ns() >= deadline_ns:
                 return statuses
@@ -513,7 +515,7 @@ class DrainPhase:
         The step fails regardless if the consumers have already missed an earlier deadline (`is_late`).
         """
         settled, description = await self._cluster.settle(goal_offsets, deadline_ns)
-        self._record_step(DrainRule.CONSUMED, settled and not is_late, _LATE_CONSUMERS if is_late else description)
+        self._record_step(DrainRule.CONSUMED, settled and not is_late, _LATE_CONSUMERS_TEXT if is_late else description)
 
     def _record_consumer_lags(self, outcome: Outcome) -> None:
         """Record for each queue whether it has an end marker, and the consumer group has passed that."""
@@ -563,16 +565,16 @@ class DrainPhase:
         self._record_step(rule, ok, detail)
         return ok
 
-    def _record_step(self, rule: str, ok: bool, detail: str, scope: str = EVERYTHING) -> None:
+    def _record_step(self, rule: str, ok: bool, detail: str, scope: str = WHOLE_CLUSTER) -> None:
         """Record whether a step of the drain has succeeded for a queue, a group or the whole cluster (`scope`)."""
         self._record.step(rule, scope, ok, detail, self._cluster.excluded())
 
 
 def render_step(rule: str, scope: str, ok: bool, detail: str) -> str:
     """Return a progress line for one step (`rule`) of a run's last phase. `scope` is a queue, a group or everything."""
-    scope_text = "" if scope == EVERYTHING else f", {scope}"
+    scope_text = "" if scope == WHOLE_CLUSTER else f", {scope}"
     # Only a key-value workload is read back as a whole, and not queue by queue.
-    title = "final reads" if (rule, scope) == (DrainRule.READ_BACK, EVERYTHING) else STEPS[rule]
+    title = "final reads" if (rule, scope) == (DrainRule.READ_BACK, WHOLE_CLUSTER) else STEPS[rule]
     return f"{title}{scope_text}: {'' if ok else 'FAILED: '}{detail}"
 
 

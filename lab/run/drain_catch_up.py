@@ -31,26 +31,26 @@ class ReplicaCatchUp:
         return indexed
 
     def _is_lagging(self, group: Group, answers: Views) -> bool:
-        """Return whether a replica does not answer, or has not indexed its log up to the group's goal."""
+        """Return whether a replica does not answer, or has not yet copied and indexed the group's last records."""
         members = self._cluster.members(group)
         if any(node not in answers for node in members):
             return True
         replicas = [answers[node] for node in members]
-        return _lowest_indexed_end(replicas) < self._goal(group, replicas)
+        return _lowest_indexed_end(replicas) < self._target_position(group, replicas)
 
-    def _goal(self, group: Group, replicas: Sequence[View]) -> int:
+    def _target_position(self, group: Group, replicas: Sequence[View]) -> int:
         """Return the log position that all replicas of a group must reach: their highest end at the first call.
 
         It stays fixed, since logs that keep growing would be a moving target.
         """
-        highest_end = max(map(_final_end, replicas), default=0)
+        highest_end = max(map(_committed_end, replicas), default=0)
         return self._goal_by_group.setdefault(group.name, highest_end)
 
 
 def _lowest_indexed_end(replicas: Sequence[View]) -> int:
     """Return the log position up to which all replicas have final, indexed records."""
     indexed_parts = map(_up_to_index, replicas)
-    return min(map(_final_end, indexed_parts), default=0)
+    return min(map(_committed_end, indexed_parts), default=0)
 
 
 def _up_to_index(view: View) -> View:
@@ -58,6 +58,6 @@ def _up_to_index(view: View) -> View:
     return view if view.indexed_end is None else replace(view, end=min(view.end or 0, view.indexed_end))
 
 
-def _final_end(view: View) -> int:
+def _committed_end(view: View) -> int:
     """Return the end of the part of a replica's log that is final: its commit position, or else the end of the log."""
     return (view.end or 0) if view.commit is None else view.commit

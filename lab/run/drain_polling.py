@@ -91,7 +91,7 @@ class ReadinessPoller:
         # A leaderless group will never be ready, so do not wait for its readiness.
         awaited_reasons = {name: () if name in self.without_leader else reasons[name] for name in reasons}
         lags = self._replication_lags(views)
-        # Do wait while its replicas, or those of any group, still copy: their amounts of stored data show that.
+        # The wait also lasts while replicas still copy data, which shows as a change in their stored amounts.
         wait.note_poll(self.clock.monotonic(), awaited_reasons, self._unsettled_amounts(views), lags)
 
     def _replication_lags(self, views: Mapping[str, Views]) -> dict[str, int | None]:
@@ -124,7 +124,7 @@ class ReadinessPoller:
         The wait ends at once if they only lack nodes that cannot start. Otherwise it ends at its timeout, but not while
         a leader may still publish delayed or uncommitted messages (`held_back`).
         """
-        if self._waits_in_vain(wait.unready_groups(), poll):
+        if self._waits_only_for_failed_nodes(wait.unready_groups(), poll):
             return True
         # Only groups that became healthy by the extended deadline get this extra time.
         if self.held_back is not None and self.held_back.may_release(wait.extended_deadline(), wait.now):
@@ -164,7 +164,7 @@ class ReadinessPoller:
             return text
         return f"{text}; its replicas report the ends {unequal_log_ends}, which alone proves nothing"
 
-    def _waits_in_vain(self, unready_groups: Sequence[str], poll: _Poll) -> bool:
+    def _waits_only_for_failed_nodes(self, unready_groups: Sequence[str], poll: _Poll) -> bool:
         """Return whether some nodes cannot start, and no group waits for anything else."""
         failed = set(self.cluster.failed())
         groups = [group for group in self.topology.groups if group.name in unready_groups]

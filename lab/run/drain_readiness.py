@@ -12,7 +12,7 @@ from lab.plans.plan import Drain as Bounds
 EXTENSION: Final = 2  # how many times the deadline a replica or a consumer gets in addition, while it catches up
 COPYING_S: Final = 5.0
 """Replicas that report unequal amounts are taken to be copying until none of these has changed for so long."""
-STALLED: Final = 0.25  # part of the deadline: a replica that has not caught up at all for so long is stalled
+STALL_SHARE_OF_LIMIT: Final = 0.25  # a replica that has not caught up at all for so long is stalled
 
 
 class ReadinessWait:
@@ -72,7 +72,7 @@ class ReadinessWait:
     def _copying_groups(self) -> set[str]:
         """Return the groups whose replicas seem to be still copying data from each other.
 
-        Copying counts as over once no replica's amount of data has changed for `COPYING_S`, or at the deadline.
+        Copying counts as over once no replica's amount of data has changed for a quiet period, or at the deadline.
         """
         unsettled_groups = set(self.amounts)  # polls report amounts only for groups with unequal replicas or no leader
         copying_until = min(self._amounts_changed_at + COPYING_S, self._deadline())
@@ -85,7 +85,7 @@ class ReadinessWait:
     def is_catching_up(self) -> bool:
         """Return whether a replica has recently reduced its lag, or changed the amount of data that it holds."""
         has_lag_shrunk_recently = not self._is_stalled()
-        recent_s = STALLED * self._limit_s()  # `STALLED` is a fraction of this wait's time limit
+        recent_s = STALL_SHARE_OF_LIMIT * self._limit_s()
         has_amount_changed = bool(self.amounts) and self.now < self._amounts_changed_at + recent_s
         return has_lag_shrunk_recently or has_amount_changed
 
@@ -104,6 +104,7 @@ class ReadinessWait:
         return deadline if self.now < deadline else self.extended_deadline()
 
     def _deadline(self) -> float:
+        """Return when the wait for ready replica groups times out, unless it is extended."""
         return self._began + self._limit_s()
 
     def _limit_s(self) -> float:
@@ -112,5 +113,5 @@ class ReadinessWait:
         return max(self._limits_s[group] for group in groups)
 
     def _is_stalled(self) -> bool:
-        """Return whether no group's replication lag has shrunk for the share `STALLED` of the time limit."""
-        return self.now - self._lag_shrank_at >= STALLED * self._limit_s()
+        """Return whether no replica group has reduced its replication lag for a set share of the time limit."""
+        return self.now - self._lag_shrank_at >= STALL_SHARE_OF_LIMIT * self._limit_s()

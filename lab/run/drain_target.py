@@ -24,7 +24,7 @@ from nemesis.fault import Verified
 from nemesis.world import LeverError, NodeState, PortState
 
 ANSWER_POLL_S: Final = 0.1
-FINAL_EXITS: Final = 3
+CRASH_LOOP_EXITS: Final = 3
 """After so many exits in a row, further starts by a supervisor will not help."""
 STOP_GRACE_S: Final = 10.0
 """How long a node of a cluster that hangs gets to end by itself, as with `docker stop`."""
@@ -278,13 +278,16 @@ class DrainTarget:
         return all(is_settled for is_settled, _ in results), "; ".join(descriptions)
 
     async def _is_in_crash_loop(self, node: str) -> bool:
-        """Return whether a node is in a crash loop: its last `FINAL_EXITS` exits were unexpected, and its present
-        process also exits before it answers. Waits for that until the time limit of a start."""
+        """Return whether an automatically restarted (supervised) node keeps crashing.
+
+        Its last few exits must all be unexpected, and its present process must also exit before its port answers. This
+        waits for that exit for as long as a start may take.
+        """
         cluster = self._cluster
         supervisor = self._cluster.supervisor
-        last_exits = [ended for ended in supervisor.exits if ended.node == node][-FINAL_EXITS:]
+        last_exits = [ended for ended in supervisor.exits if ended.node == node][-CRASH_LOOP_EXITS:]
         crash_count = sum(not ended.expected for ended in last_exits)
-        if not cluster.is_supervised(node) or crash_count < FINAL_EXITS:
+        if not cluster.is_supervised(node) or crash_count < CRASH_LOOP_EXITS:
             return False
         deadline = cluster.clock.monotonic() + cluster.system.declaration.patience.start_s
         while supervisor.state(node) is NodeState.RUNNING and cluster.clock.monotonic() < deadline:
@@ -342,11 +345,13 @@ class DrainTarget:
 
 
 def _healing_summary(fault_count: int) -> str:
+    """Describe how many faults were still active at the end of the load, and had to be healed then."""
     if not fault_count:
         return "no fault was still open"
     return f"{fault_count} {'fault was' if fault_count == 1 else 'faults were'} still open, and healed"
 
 
 def _dump_summary(node: str, dump: ReplicaDump) -> str:
+    """Describe the dump of a replica's log: its record count, its range, and the problem that ended it, if any."""
     summary = f"{node}: {dump.records} records from {dump.begin} to {dump.end}"
     return f"{summary}, then {dump.problem}" if dump.problem else summary

@@ -28,9 +28,9 @@ from nemesis.catalogue import effects_of
 from nemesis.effects import Effect
 from nemesis.fault import Record
 
-POLL_S: Final = 0.05
+POLL_INTERVAL_S: Final = 0.05
 LEVEL_S: Final = 20.0  # the last episodes wait at least so long for restarted replicas to catch up
-PATTERNS_MOST: Final = 200  # for each kind of fault
+MAX_PATTERNS_PER_KIND: Final = 200  # for each kind of fault
 
 
 @dataclass(slots=True)
@@ -96,7 +96,7 @@ class EpisodeRunner:
         self._target_chooser = Aiming(tolerated, rng)
         self._faults_to_heal_at_end: list[tuple[InjectedFault, int]] = []  # with the times of their beginnings
         self._last_trigger = _Trigger(at_ns=0)  # the event from which the next episode's delay counts
-        self._tails: list[tuple[str, LogTails]] = []  # log readers of healed nodes, with the kinds of their faults
+        self._log_readers: list[tuple[str, LogTails]] = []  # of healed nodes, with the kinds of their faults
         self.recover_s = min(cluster.system.declaration.recover_s, LONGEST_S)  # the longest wait for a recovery
         self.injected: list[InjectedFault] = []  # what a replay repeats
         self.log_patterns: dict[str, list[str]] = {}  # by kind of fault: what nodes log while they recover from it
@@ -144,7 +144,7 @@ class EpisodeRunner:
         while not self._cluster.restarts.failed_after_crash():  # further faults would hide the cause of that
             if condition():
                 return True
-            if self._clock.now() >= deadline_ns or not await self._clock.sleep_unless_stopped(POLL_S):
+            if self._clock.now() >= deadline_ns or not await self._clock.sleep_unless_stopped(POLL_INTERVAL_S):
                 break
         return False
 
@@ -283,7 +283,7 @@ class EpisodeRunner:
 
         `due.outlasted` are other faults that must end first.
         """
-        is_load_running = await self._await_end(due.step, due.outlasted, due.group, planned_end_ns)
+        is_load_running = await self._await_healing_time(due.step, due.outlasted, due.group, planned_end_ns)
         if is_load_running:
             injected.lasting_s = (self._clock.now() - begun_ns) / 1e9
             self._follow_logs(due.step.word.kind, due.progress.nodes)  # later faults can strike at these log lines
@@ -347,7 +347,9 @@ class EpisodeRunner:
         if is_overdue or may_have_lost_data:
             injected.election_limit_s = self._failover_limit_s(step)  # a replay waits at most so long
 
-    async def _await_end(self, step: Step, outlasted: Sequence[Course], group: Group, planned_end_ns: int) -> bool:
+    async def _await_healing_time(
+        self, step: Step, outlasted: Sequence[Course], group: Group, planned_end_ns: int
+    ) -> bool:
         """Wait until a fault may be healed; return False if the load has stopped. The waits are, in order:
 
         1. For the end of the other faults that must be over first (`outlasted`).
@@ -405,20 +407,20 @@ class EpisodeRunner:
         lines of its recovery, at which later faults can strike."""
         if len(nodes) == 1 and nodes[0] in self._cluster.topology.brokers:
             files = self._cluster.system.declaration.log_files or USUAL_LOG_FILES
-            self._tails.append((kind, LogTails(self._cluster.folder.node(nodes[0]), files)))
+            self._log_readers.append((kind, LogTails(self._cluster.folder.node(nodes[0]), files)))
 
     def collect_log_patterns(self) -> None:
-        """Add what healed nodes have logged to `log_patterns`, and close the log readers.
+        """Add what healed nodes have logged to `log_patterns`, by kind of fault, and close the log readers.
 
-        Later faults can strike when a node logs such a line. Each kind of fault keeps at most `PATTERNS_MOST` patterns.
+        Later faults can strike when a node logs such a line.
         """
-        for fault_kind, log_reader in self._tails:
+        for fault_kind, log_reader in self._log_readers:
             known_patterns = self.log_patterns.get(fault_kind, ())
             new_patterns = filter(None, map(line_pattern, log_reader.fresh()))
             unique_patterns = dict.fromkeys([*known_patterns, *new_patterns])
-            self.log_patterns[fault_kind] = list(unique_patterns)[:PATTERNS_MOST]
+            self.log_patterns[fault_kind] = list(unique_patterns)[:MAX_PATTERNS_PER_KIND]
             log_reader.close()
-        self._tails.clear()
+        self._log_readers.clear()
 
 
 async def _begins_within(course: Course, seconds: float) -> bool:

@@ -18,20 +18,20 @@ from lab.run.testcluster import TestCluster
 from lab.systems.interface.contract import Extent, TopicUnreadError
 from lab.workloads.values import value_in
 
-NO_TOPIC: Final = Extent(first=0, end=0, count=0)
+EMPTY_EXTENT: Final = Extent(first=0, end=0, count=0)
 """The extent of each queue of a topic that does not exist."""
 READINGS_PER_LIFETIME: Final = 20
 SHORTEST_PAUSE_S: Final = 0.25
-PATIENCE_S: Final = 2.0
+MAX_WAIT_FOR_READING_S: Final = 2.0
 """A command waits for so long for a reading. One that takes longer is still recorded."""
-RUNNING_PAUSES_S: Final = (0.05,) * 10 + (0.25,) * 10 + (1.0,) * 30
+PAUSES_DURING_COMMAND_S: Final = (0.05,) * 10 + (0.25,) * 10 + (1.0,) * 30
 """The pauses between the readings while a command runs. They separate its removal from other steps of that time."""
-LATER_PAUSES_S: Final = (0.25, 0.5, 1.0, 2.0, 4.0, 8.0, 16.0)
+PAUSES_AFTER_COMMAND_S: Final = (0.25, 0.5, 1.0, 2.0, 4.0, 8.0, 16.0)
 """The pauses between further readings after a command, whose removal the brokers may carry out later."""
 LISTED_VALUES: Final = 10_000
 """Of a queue with more messages, only the count is recorded."""
 COUNTINGS: Final = 3
-COUNTING_PAUSE_S: Final = 0.03
+READ_RETRY_PAUSE_S: Final = 0.03
 """A count without positions proves something only if no message is in flight, so it is repeated."""
 
 
@@ -86,7 +86,7 @@ class ExtentWatch:
         since a limit there deletes only unconsumed messages, which count as lost.
         """
         cluster = self._cluster
-        cluster.at_close.append(self._cancel)
+        cluster.at_close.append(self._cancel_readings)
         claims = cluster.system.claims({group.name: group.nodes for group in cluster.topology.groups})
         if not claims.consuming_removes:
             self._start_periodic_readings(claims.limits)
@@ -99,8 +99,8 @@ class ExtentWatch:
             self._start_task(self._read_after(pauses_s=itertools.repeat(pause_s)))
 
     async def stop(self) -> None:
-        """End all readings. Raises the error that has ended one of them before, such as that of a full disk."""
-        await self._cancel()
+        """Cancel the background readings of the topic. If one has failed, as on a full disk, raise its error."""
+        await self._cancel_readings()
         for task in self._tasks:
             if not task.cancelled():
                 task.result()
@@ -109,7 +109,8 @@ class ExtentWatch:
         """Record what the topic holds before a command that may remove messages, and keep recording in the background
         while the command runs."""
         reading = self._start_task(self._read_until_up_to_date())
-        await asyncio.wait([reading], timeout=PATIENCE_S)  # a slow reading goes on, but does not delay the command
+        # A slow reading goes on, but does not delay the command.
+        await asyncio.wait([reading], timeout=MAX_WAIT_FOR_READING_S)
         self._removing_command_count += 1  # until after_removal()
         self._start_task(self._read_while_removing())
 
@@ -120,19 +121,20 @@ class ExtentWatch:
         """
         self._removing_command_count -= 1  # at 0, the polling that before_removal() has started ends
         # A reading that takes longer than the timeout goes on in the background.
-        await asyncio.wait([self._start_task(self._read_until_end_is_known())], timeout=PATIENCE_S)
-        self._start_task(self._read_after(LATER_PAUSES_S))
+        await asyncio.wait([self._start_task(self._read_until_end_is_known())], timeout=MAX_WAIT_FOR_READING_S)
+        self._start_task(self._read_after(PAUSES_AFTER_COMMAND_S))
 
     def note_step(self) -> None:
         """Count an injection or a healing of a fault, which may outdate a reading of the topic that is under way."""
         self._fault_change_count += 1
 
-    async def _cancel(self) -> None:
+    async def _cancel_readings(self) -> None:
         for task in self._tasks:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
 
     def _start_task(self, readings: Coroutine[None, None, None]) -> asyncio.Task[None]:
+        """Run readings of the topic in a background task, which `stop` cancels."""
         task = asyncio.create_task(readings)
         self._tasks.append(task)
         return task
@@ -155,19 +157,22 @@ class ExtentWatch:
 
         Stop when no such command runs any more, or the list of pauses is used up.
         """
-        for pause_s in RUNNING_PAUSES_S:
+        for pause_s in PAUSES_DURING_COMMAND_S:
             await asyncio.sleep(pause_s)
             if not self._removing_command_count:
                 return
             await self._read()
 
     async def _read_until_end_is_known(self) -> None:
-        """Record what the topic holds. Try up to `COUNTINGS` times, until the brokers report a queue's end position."""
+        """Record what the topic holds, and retry a few times if the brokers report no queue's end offset.
+
+        A message count without offsets is reliable only if no message was in flight at that moment.
+        """
         for _ in range(COUNTINGS):
             extents = await self._read()
             if any(extent.end is not None for extent in extents.values()):
                 return
-            await asyncio.sleep(COUNTING_PAUSE_S)
+            await asyncio.sleep(READ_RETRY_PAUSE_S)
 
     async def _read(self) -> Mapping[Queue, Extent]:
         """Ask the brokers what each queue holds (its extent), record that, and return it."""
@@ -202,7 +207,7 @@ class ExtentWatch:
         queues = self._cluster.topology.queues
         topics = dict.fromkeys(queue.topic for queue in queues)
         deleted = [topic for topic in topics if await self._is_deleted(topic)]
-        return {queue: NO_TOPIC for queue in queues if queue.topic in deleted}
+        return {queue: EMPTY_EXTENT for queue in queues if queue.topic in deleted}
 
     def _observe_commands(self) -> None:
         """Update since when the process of each admin command has been idle (asleep), and so has removed no messages.

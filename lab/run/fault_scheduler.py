@@ -18,7 +18,7 @@ from nemesis.fault import CHANGES_MEMBERS, Action, Fault, FaultRun, Record, Veri
 from nemesis.roll import Roll, Surroundings
 from nemesis.world import World
 
-OVERLAP_NS: Final = 1_000_000_000
+INTENDED_OVERLAP_NS: Final = 1_000_000_000
 """Changes of members that are planned less than this apart are meant to overlap."""
 
 MakeFault = Callable[[FaultPlan], Fault]
@@ -50,14 +50,14 @@ class Service(Protocol):
         acknowledged; return what was seen. ``leaders`` has each (group, leader) from before the fault."""
 
     def leader_beside(self, node: str) -> str:
-        """Return the leader of this node's first group; empty if it has none."""
+        """Return the leader of the first replica group that this node belongs to; "" if that group has none."""
 
     async def after_fault(self, record: Record) -> None:
-        """Take note that the fault with this record of its injection is healed."""
+        """React to the healing of a fault. `record` describes the fault's injection."""
 
 
 def restarts_nodes(effects: Effects) -> bool:
-    """Tell whether the healing of a fault may start nodes again on the stores that they had."""
+    """Return whether a fault with these effects may stop nodes, which its healing then restarts with their old data."""
     # A node may exit by itself when its disk fails or hangs.
     ways_to_end = (Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS, Effect.FAILS_DISK, Effect.SLOWS_DISK)
     may_end_nodes = any(effects.has(effect) for effect in ways_to_end)
@@ -184,7 +184,7 @@ class FaultScheduler:
             self.has_begun = True  # a mere pause of the load does not count as a fault
         fault_run = FaultRun(fault.id, self._make(fault), self._world)  # the executable form of the planned `fault`
         if isinstance(fault_run.fault, Roll):
-            return await self._roll(fault_run, fault_run.fault, notes, on_step)
+            return await self._run_rolling_restart(fault_run, fault_run.fault, notes, on_step)
         record = await self._inject_and_print(fault_run, notes, title=f"{fault.id} {fault.spec}")
         if fault_run.fault.permanent and not record.skipped:
             await self._finish_permanent_fault(record)  # it is never healed, so its end hooks run now
@@ -207,7 +207,7 @@ class FaultScheduler:
         if self._after_permanent is not None:
             await self._after_permanent(record)
 
-    async def _roll(
+    async def _run_rolling_restart(
         self, fault_run: FaultRun, roll: Roll, notes: Mapping[str, object] | None, on_step: Callable[[Record], object]
     ) -> Record:
         """Carry out a rolling restart (`roll`, the fault of `fault_run`), and return the record of the whole.
@@ -292,7 +292,7 @@ class FaultScheduler:
         """
         progress = self._progress_by_id[fault.id]
         try:
-            is_due = await self._await_time(fault, load_clock, zero_ns)
+            is_due = await self._await_due_time(fault, load_clock, zero_ns)
             if is_due and await self._await_blocking_faults(fault, load_clock):
                 progress.unblocked.reach(load_clock.now())  # sets an event that postponed faults wait for
                 if self._may_begin is None or await self._may_begin(fault):
@@ -300,7 +300,7 @@ class FaultScheduler:
         finally:
             progress.end(load_clock.now())
 
-    async def _await_time(self, fault: FaultPlan, load_clock: LoadClock, zero_ns: int) -> bool:
+    async def _await_due_time(self, fault: FaultPlan, load_clock: LoadClock, zero_ns: int) -> bool:
         """Wait until a fault is due: after another one, during another one, or at its own time from ``zero_ns``.
 
         Return False if it must be left out, because the load has stopped or its predecessor was abandoned.
@@ -457,7 +457,7 @@ class FaultScheduler:
     async def _heal_when_due(self, fault: FaultPlan, injection: _Injection, load_clock: LoadClock) -> None:
         """Wait for the end of an injected fault and heal it, unless the load stops first."""
         deadline_ns = await self._await_others_and_get_heal_time(fault, injection, load_clock)
-        seen_reaction = await self._await_end(fault, injection, deadline_ns, load_clock)
+        seen_reaction = await self._await_healing_time(fault, injection, deadline_ns, load_clock)
         if load_clock.stopped.is_set():
             return
         self._progress_by_id[fault.id].healing.reach(load_clock.now())  # wakes the faults that wait for this healing
@@ -482,7 +482,7 @@ class FaultScheduler:
         start_ns = load_clock.now() if fault.outlasts else injection.at_ns
         return start_ns + planned_duration_ns
 
-    async def _await_end(
+    async def _await_healing_time(
         self, fault: FaultPlan, injection: _Injection, deadline_ns: int | None, load_clock: LoadClock
     ) -> Mapping[str, object] | None:
         """Wait until a fault is to be healed, at most until the deadline. That depends on `fault.until`:
@@ -524,12 +524,12 @@ async def _await_reaction(
 def _needs_member_change_of(fault: FaultPlan, earlier: FaultPlan) -> bool:
     """Return whether ``fault`` removes a member or a group, and must wait for an ``earlier`` membership change.
 
-    The removal could otherwise leave that change half done. Faults planned less than `OVERLAP_NS` apart do not wait,
-    since they are meant to overlap.
+    The removal could otherwise leave that change half done. Faults planned for nearly the same time do not wait, since
+    they are meant to overlap.
     """
     removes = fault.effects.has(Effect.REMOVES_MEMBER, Effect.REMOVES_GROUP)
     is_lasting_change = not earlier.has_end and earlier.effects.has(*CHANGES_MEMBERS)
-    return removes and is_lasting_change and earlier.at_ns + OVERLAP_NS <= fault.at_ns
+    return removes and is_lasting_change and earlier.at_ns + INTENDED_OVERLAP_NS <= fault.at_ns
 
 
 def _needs_healing_of(fault: FaultPlan, earlier: FaultPlan, *, is_earlier_injected: bool) -> bool:

@@ -18,7 +18,7 @@ def render_foreign_programs(plan: Plan, *, watched: bool = True) -> list[str]:
 
     ``watched`` is False if only the cluster is started. Monitoring and clients do not run then, and are left out.
     """
-    return [visible_line(sentence) for sentence in _sentences(plan, is_full_run=watched)]
+    return [visible_line(sentence) for sentence in _notice_sentences(plan, is_full_run=watched)]
 
 
 def render_before_batch(plan: Plan) -> list[str]:
@@ -33,7 +33,7 @@ def render_before_batch(plan: Plan) -> list[str]:
     return [*render_foreign_programs(plan), *service_sentences]
 
 
-def _sentences(plan: Plan, *, is_full_run: bool) -> Iterator[str]:
+def _notice_sentences(plan: Plan, *, is_full_run: bool) -> Iterator[str]:
     """Yield a sentence for each command, file of code and open port that a plan brings along.
 
     Only a full run has monitoring and clients; a cluster that is merely started has none.
@@ -56,7 +56,7 @@ def _monitor_sentences(plan: Plan) -> Iterator[str]:
     monitor = plan.monitor
     if monitor.command not in ("", OWN_MONITOR):
         frequency = "once, and it stays" if monitor.stays else f"every {monitor.every}"
-        command_text = monitor.command if _has_inner_command(monitor.command) else masked_text(monitor.command)
+        command_text = monitor.command if _has_command_substitution(monitor.command) else masked_text(monitor.command)
         yield f"the plan runs a command of its own, {frequency}: {command_text}"
 
 
@@ -64,7 +64,7 @@ def _step_sentences(plan: Plan) -> Iterator[str]:
     """Yield a sentence for each step that runs a command. Passwords are masked, unless that could hide shell code."""
     for step in plan.fault:
         if step.run is not None:
-            has_shell_code = any(_has_inner_command(argument) for argument in step.run)
+            has_shell_code = any(_has_command_substitution(argument) for argument in step.run)
             command_text = shlex.join(step.run if has_shell_code else masked_program_arguments(step.run))
             yield f"the plan runs a command of its own, as a step: {command_text}"
 
@@ -78,6 +78,6 @@ def _load_sentences(plan: Plan, *, starts_clients: bool) -> Iterator[str]:
         yield f"the plan runs the client in the folder {load.client_version}"
 
 
-def _has_inner_command(text: str) -> bool:
+def _has_command_substitution(text: str) -> bool:
     """Return whether a text has a shell's command substitution, which the masking of passwords must not hide."""
     return "$(" in text or "`" in text

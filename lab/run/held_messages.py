@@ -6,7 +6,7 @@ from typing import Final
 from checkers.facts.held_messages import STILL_HELD
 from lab.systems.interface.contract import View, Views
 
-REPLICATION_S: Final = 2.0
+REPLICATION_GRACE_S: Final = 2.0
 """After each release or check-back, the replicas of a healthy group may differ for so long."""
 
 
@@ -50,13 +50,16 @@ class HeldMessages:
         return tuple(held)
 
     def _track_health(self, group: str, now: float, *, is_healthy: bool) -> None:
-        """Track since when a group is healthy. Interruptions of up to `REPLICATION_S` are ignored."""
+        """Track since when a replica group is healthy.
+
+        Short interruptions are ignored, since the replicas differ briefly whenever the leader publishes a held message.
+        """
         if is_healthy:
             self._healthy_since_by_group.setdefault(group, now)
             self._last_healthy_by_group[group] = now
             return
         unhealthy_s = now - self._last_healthy_by_group.get(group, now)
-        if unhealthy_s > REPLICATION_S:
+        if unhealthy_s > REPLICATION_GRACE_S:
             self._healthy_since_by_group.pop(group, None)
 
     def may_release(self, deadline: float, now: float) -> bool:

@@ -14,7 +14,7 @@ from lab.run.waits import Waits
 from lab.systems.interface.contract import Holdings
 
 POLL_S: Final = 0.5
-CONFIRM_S: Final = 1.0
+CONFIRMATION_DELAY_S: Final = 1.0
 """An absence counts only if the node reports it twice, with so much time between."""
 
 
@@ -29,14 +29,14 @@ class HoldingsWatch:
         self._cluster = cluster
         self._record = record
         self._waits = waits
-        self._before: dict[tuple[str, str], Holdings] = {}  # from before the load, by (node, topic)
+        self._holdings_before_load: dict[tuple[str, str], Holdings] = {}  # by (node, topic)
 
     async def remember(self) -> None:
         """Ask each broker whether it has the topic and the consumer group. Only what it has now can vanish from it
         later."""
         for node, topic in product(self._cluster.topology.brokers, routes_of(self._cluster.plan.load).topic_names):
             if (holdings := await self._ask_holdings(node, topic)) is not None:
-                self._before[node, topic] = holdings
+                self._holdings_before_load[node, topic] = holdings
 
     async def record_vanished(self, deadline_s: float) -> None:
         """Record each topic and consumer group that a crashed broker no longer has.
@@ -47,8 +47,8 @@ class HoldingsWatch:
         vanished = await self._find_vanished()
         if not vanished:
             return
-        deadline_s = max(deadline_s, clock.monotonic() + CONFIRM_S)  # leave time to confirm an absence
-        # Waiting cannot help what was created anew (`is_recreated`); it still counts as vanished.
+        deadline_s = max(deadline_s, clock.monotonic() + CONFIRMATION_DELAY_S)  # leave time to confirm an absence
+        # A topic that was created anew (`is_recreated`) counts as lost for good, so it is not waited for.
         while any(not absence.is_recreated for absence in vanished) and clock.monotonic() < deadline_s:
             self._waits.note(f"{vanished[0].node} does not have {vanished[0].name}", int(deadline_s * 1e9))
             await asyncio.sleep(POLL_S)
@@ -62,7 +62,7 @@ class HoldingsWatch:
         cluster = self._cluster
         members = {node for group in cluster.roles.used_groups() for node in cluster.members(group)}
         vanished: list[Vanished] = []
-        for (node, topic), before in self._before.items():
+        for (node, topic), before in self._holdings_before_load.items():
             has_own_store = not cluster.supervisor.was_emptied(node)  # else it may need minutes to copy the topic
             is_at_risk = node in members and has_own_store and cluster.restarts.has_crashed(node)
             if not is_at_risk:

@@ -79,7 +79,7 @@ class HostCommands:
             executable = self._executable(call.argv[0])
         except PlanError as error:
             raise LeverError(str(error)) from None
-        host = self._host(command, target_node)
+        host = self._host_of_command(command, target_node)
         with OutputPipe(OUTPUT_BYTES) as output:
             spec = self._process_spec(call, executable, host, output.write_fd)
             ended = await self._run_process(spec, step_id, command.timeout_s)
@@ -101,7 +101,7 @@ class HostCommands:
 
     def _masked_result(self, call: Invocation, host: str, ended: NodeExit | None, output: OutputPipe) -> CommandResult:
         """Return a command's result with all secrets masked. ``ended`` is None if it was killed at its time limit."""
-        secrets = self._secrets(call)
+        secrets = self._secrets_to_mask(call)
         return CommandResult(
             argv=tuple(masked_program_arguments(call.argv, secrets)),
             host=host,
@@ -139,7 +139,7 @@ class HostCommands:
             with contextlib.suppress(LeverError):  # it has ended by itself
                 await supervisor.kill(spec.name, step_id)
 
-    def _host(self, command: Command, target_node: str) -> str:
+    def _host_of_command(self, command: Command, target_node: str) -> str:
         """Return the host on which a command runs: the one that it names, its target's, or the first client host.
         Raises LeverError."""
         requested_host = command.host or self._cluster.topology.clients[0]
@@ -158,7 +158,7 @@ class HostCommands:
             raise PlanError(f"no executable program is called {program}{hint}")
         return os.path.abspath(executable)
 
-    def _secrets(self, call: Invocation) -> set[str]:
+    def _secrets_to_mask(self, call: Invocation) -> set[str]:
         """Return the secrets to mask in a command's record: those in its arguments, in its variables, and in the
         plan."""
         return command_secrets(call.argv) | secrets_in(call.variables) | secrets_in(plan_tables(self._cluster.plan))

@@ -14,7 +14,7 @@ from lab.errors import SetupError
 from lab.run.load_phase import LoadPhase
 
 INTERRUPTED_DRAIN_S: Final = 8.0  # a healthy cluster is healed and read back in this time
-SIGNALS: Final = (signal.SIGINT, signal.SIGTERM)
+STOP_SIGNALS: Final = (signal.SIGINT, signal.SIGTERM)
 
 
 class Interruption:
@@ -36,8 +36,8 @@ class Interruption:
         """
         loop = asyncio.get_running_loop()
         self._task = asyncio.current_task()
-        for number in SIGNALS:
-            loop.add_signal_handler(number, self._interrupt)
+        for number in STOP_SIGNALS:
+            loop.add_signal_handler(number, self._handle_signal)
         try:
             yield
         except asyncio.CancelledError:
@@ -47,7 +47,7 @@ class Interruption:
                 raise
         finally:
             self._task = None
-            for number in SIGNALS:
+            for number in STOP_SIGNALS:
                 loop.remove_signal_handler(number)
 
     def fail(self, error: SetupError) -> None:
@@ -56,7 +56,7 @@ class Interruption:
             self._failure = error
             self._task.cancel()
 
-    def _interrupt(self) -> None:
+    def _handle_signal(self) -> None:
         """Handle Ctrl-C or SIGTERM: stop the load, and allow a few seconds for healing and the final read (drain).
 
         A second signal, or one before the load, ends the run at once.

@@ -27,11 +27,11 @@ def judge_run(folder: RunDir, without: Sequence[str] = (), model: Any = None) ->
     history = load_history(folder.history, folder=folder.path)
     verdict = judge(history, folder.path, without=without, model=model, recognize=recognizer_for(history.meta))
     replace_file(folder.verdict, verdict.encode())
-    write_report(verdict, history, folder.report, changed=_changed(folder), model=model)
+    write_report(verdict, history, folder.report, changed=_changed_settings_text(folder), model=model)
     return verdict
 
 
-def _changed(folder: RunDir) -> str | None:
+def _changed_settings_text(folder: RunDir) -> str | None:
     """Return how the run's settings differ from its plan; None if the plan cannot be read."""
     try:
         return settings_text(changed_settings(read_tables(folder)))

@@ -21,16 +21,25 @@ from lab.recording.journal import Journal
 from lab.recording.rundir import RunDir
 from lab.systems.interface.contract import Listing, LogPattern, View
 
-_TRACEBACK: Final = "Traceback (most recent call last):"
+_TRACEBACK_HEADER: Final = "Traceback (most recent call last):"
 SAMPLES_KEPT: Final = 240
 """The largest number of samples of one incarnation of a node in the history."""
-FIGURES: Final = ("private", "files", "unstored", "sockets", "threads", "requests", "cpu_s", "delayed_ns", "turns")
-PATTERN_LINES_MAX: Final = 20  # for one pattern in one node's files; more lines add nothing
+SAMPLED_METRICS: Final = (
+    "private",
+    "files",
+    "unstored",
+    "sockets",
+    "threads",
+    "requests",
+    "cpu_s",
+    "delayed_ns",
+    "turns",
+)
+MAX_LINES_PER_PATTERN: Final = 20  # for one pattern in one node's files; more lines add nothing
 
 
 def started(clock_ns: int, clock: Clock = MACHINE_CLOCK) -> dict[str, Any]:
-    """Return when the run began, by the monotonic clock (which nodes use in their logs, too) and by the calendar, and
-    the command line if `lab` started it."""
+    """Return a run's start time, both monotonic (`clock_ns`) and in UTC, and its command line with secrets masked."""
     now = datetime.fromtimestamp(clock.time(), UTC)
     elapsed = timedelta(microseconds=(clock.monotonic_ns() - clock_ns) // 1000)
     began = now - elapsed
@@ -152,7 +161,7 @@ class LabJournal:
         ``files`` are glob patterns for the logs in a node's folder."""
         secrets = secrets_of_run(folder.path)
         for node in nodes:
-            for pattern, line in _matches(folder.node(node), patterns, files):
+            for pattern, line in _matching_log_lines(folder.node(node), patterns, files):
                 value = {
                     "node": node,
                     "pattern": pattern.name,
@@ -174,14 +183,18 @@ class LabJournal:
             self._before_meta.append((event_name, value))
 
 
-def _matches(folder: Path, patterns: Sequence[LogPattern], files: Sequence[str]) -> Iterator[tuple[LogPattern, str]]:
-    """Yield each line of a node's logs that contains a pattern, with that pattern; at most `PATTERN_LINES_MAX` lines
-    for each. ``files`` are glob patterns for the logs in ``folder``."""
+def _matching_log_lines(
+    folder: Path, patterns: Sequence[LogPattern], files: Sequence[str]
+) -> Iterator[tuple[LogPattern, str]]:
+    """Yield (pattern, line) for the lines of a node's logs that contain a pattern, up to a limit for each pattern.
+
+    ``files`` are glob patterns for the logs in ``folder``.
+    """
     match_counts: Counter[str] = Counter()
     for log in _open_logs(folder, files):
         for line in log:
             for pattern in patterns:
-                if pattern.needle in line and match_counts[pattern.name] < PATTERN_LINES_MAX:
+                if pattern.needle in line and match_counts[pattern.name] < MAX_LINES_PER_PATTERN:
                     match_counts[pattern.name] += 1
                     # If the line begins a traceback, this reads on to its exception, and the loop skips the frames.
                     yield pattern, _with_exception(line.strip(), following_lines=log)
@@ -197,7 +210,7 @@ def _open_logs(folder: Path, file_globs: Sequence[str]) -> Iterator[Iterator[str
 
 def _with_exception(line: str, following_lines: Iterator[str]) -> str:
     """Return a log line. If it begins a Python traceback, read past the indented frames and append the exception."""
-    if not line.endswith(_TRACEBACK):
+    if not line.endswith(_TRACEBACK_HEADER):
         return line
     unindented = (following for following in following_lines if not following.startswith((" ", "\t")))
     exception = next(unindented, "").strip()
@@ -207,25 +220,25 @@ def _with_exception(line: str, following_lines: Iterator[str]) -> str:
 def thinned(path: Path, start_ns: int) -> Iterator[dict[str, Any]]:
     """Read the samples of the nodes' resource use from a file, and yield a ``node-samples`` event for each process.
 
-    An event has one list for each figure, thinned out to `SAMPLES_KEPT` samples, which is enough for a trend. Times
-    count from ``start_ns``. A value that a sample lacks is None; a figure that all samples lack is left out.
+    An event has one list for each metric, thinned out to enough samples for a trend. Times count from ``start_ns``. A
+    value that a sample lacks is None; a metric that all samples lack is left out.
     """
     if not path.exists():
         return
     with path.open(encoding="utf-8") as lines:
-        rows = sorted(map(json.loads, lines), key=_incarnation)
-    for (node, incarnation, pid), incarnation_rows in groupby(rows, _incarnation):
+        rows = sorted(map(json.loads, lines), key=_process_key)
+    for (node, incarnation, pid), incarnation_rows in groupby(rows, _process_key):
         samples = list(incarnation_rows)
         step = math.ceil(len(samples) / SAMPLES_KEPT)
         kept = samples[::-step]  # from the end, so that the newest sample is always kept
         kept.reverse()
         value = {"node": node, "incarnation": incarnation, "pid": pid, "t": [row["t_ns"] - start_ns for row in kept]}
-        for figure in FIGURES:
+        for figure in SAMPLED_METRICS:
             if any(figure in row for row in kept):
                 value[figure] = [row.get(figure) for row in kept]
         yield value
 
 
-def _incarnation(row: dict[str, Any]) -> tuple[str, int, int]:
+def _process_key(row: dict[str, Any]) -> tuple[str, int, int]:
     """Return what identifies the process of a sample: its node, the number of the node's start, and its pid."""
     return str(row["node"]), int(row["incarnation"]), int(row["pid"])

@@ -14,8 +14,8 @@ from lab.plans.plan import Plan
 from lab.plans.synonyms import nearest
 from lab.systems.registry import known_losses_of, product_of
 
-LEAST_RUNS: Final = 2
-LEAST_SHARE: Final = 0.6
+MIN_RUNS_WITH_DEFECT: Final = 2
+MIN_DEFECT_SHARE: Final = 0.6
 """A fault keeps showing a defect that came in at least so many runs, and in this share of the runs with the fault."""
 
 
@@ -92,23 +92,23 @@ def _likely_trigger(defect: str, runs: Sequence[SearchRun]) -> str:
     fewest runs without the defect.
     """
     defect_runs = [run for run in runs if defect in run.outcome.known_losses]
-    if len(defect_runs) < LEAST_RUNS:
+    if len(defect_runs) < MIN_RUNS_WITH_DEFECT:
         return ""
-    run_count_by_suspect = _suspects(defect_runs, runs)
-    return _rarest(run_count_by_suspect, operator_actions=defect_runs[0].operations)  # operator actions win ties
+    run_count_by_suspect = _suspected_faults(defect_runs, runs)
+    return _rarest_fault(run_count_by_suspect, operator_actions=defect_runs[0].operations)  # operator actions win ties
 
 
-def _suspects(defect_runs: Sequence[SearchRun], all_runs: Sequence[SearchRun]) -> dict[str, int]:
+def _suspected_faults(defect_runs: Sequence[SearchRun], all_runs: Sequence[SearchRun]) -> dict[str, int]:
     """Return the faults that occur in every run with a defect, each with its total number of runs.
 
-    The runs with the defect must make up at least `LEAST_SHARE` of that total.
+    The runs with the defect must make up at least `MIN_DEFECT_SHARE` of that total.
     """
     common = set.intersection(*map(_faults_of, defect_runs))
     totals = {fault: sum(fault in _faults_of(run) for run in all_runs) for fault in sorted(common)}
-    return {fault: total for fault, total in totals.items() if len(defect_runs) >= LEAST_SHARE * total}
+    return {fault: total for fault, total in totals.items() if len(defect_runs) >= MIN_DEFECT_SHARE * total}
 
 
-def _rarest(run_counts: dict[str, int], operator_actions: Collection[str]) -> str:
+def _rarest_fault(run_counts: dict[str, int], operator_actions: Collection[str]) -> str:
     """Return the fault with the fewest runs; "" if there is none.
 
     In a tie, an operator action wins, and next a fault that damages a store or a disk (`DAMAGING`).

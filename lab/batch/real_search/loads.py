@@ -30,21 +30,21 @@ from nemesis.targets import CONSUMER
 
 Tables = Mapping[str, Any]
 
-HANDLING: Final = {"handling": "1ms"}
-HOLDING: Final = {"consumer_lag": "500ms"}
+FAST_HANDLING_OPTIONS: Final = {"handling": "1ms"}
+FIXED_LAG_OPTIONS: Final = {"consumer_lag": "500ms"}
 """Such consumers hold messages at any time, and still catch up at once after a fault."""
-REJECTING: Final = {"reconsume_share": 0.3}
-PUSHED: Final = {"consume": "push"}
-SLOW_HANDLING: Final = {"handling": "1s"}
-"""Push consumers work on many messages at once, and so hold them like those of `HOLDING`."""
+REJECTION_OPTIONS: Final = {"reconsume_share": 0.3}
+PUSH_OPTIONS: Final = {"consume": "push"}
+SLOW_HANDLING_OPTIONS: Final = {"handling": "1s"}
+"""Push consumers work on many messages at once, and so hold them like those of `FIXED_LAG_OPTIONS`."""
 _LOAD_OPTIONS_FOR_REJECTING: Final[tuple[Tables, ...]] = (
-    REJECTING,
-    {**REJECTING, **PUSHED, **SLOW_HANDLING},
-    {**REJECTING, **PUSHED},
+    REJECTION_OPTIONS,
+    {**REJECTION_OPTIONS, **PUSH_OPTIONS, **SLOW_HANDLING_OPTIONS},
+    {**REJECTION_OPTIONS, **PUSH_OPTIONS},
 )
 """Keys of [load], the preferred ones first. In some client libraries only push consumers can reject a message."""
-_LAGGING_CONSUMERS: Final = {**HANDLING, **HOLDING}
-BACKLOG_DRAIN: Final = {"consume_within": "120s", "skip_handling": True}
+_LAGGING_CONSUMERS: Final = {**FAST_HANDLING_OPTIONS, **FIXED_LAG_OPTIONS}
+BACKLOG_DRAIN_OPTIONS: Final = {"consume_within": "120s", "skip_handling": True}
 """The backlog grows with the length of the run, so no fixed limit is enough for consumers that stay slow."""
 
 
@@ -96,6 +96,7 @@ class _Draft:
 
     @property
     def claims(self) -> Claims:
+        """The guarantees that the system under test gives with this plan's settings."""
         return product_of(self.checked.plan).claims(self.checked.plan)
 
     def user_has_set_none_of(self, settings: Mapping[str, str]) -> bool:
@@ -204,7 +205,8 @@ class LoadMaker:
         if reason := _why_consumers_unwanted(plain):
             return plain, reason
         try:
-            consuming = self._with_defaults(plain, table="load", keys=HANDLING)  # a handling time turns consumers on
+            # A handling time turns consumers on.
+            consuming = self._with_defaults(plain, table="load", keys=FAST_HANDLING_OPTIONS)
         except PlanError:  # no handling time is allowed here, but the user's own consumers will do
             already_has_consumers = plain.plan.load.consumes
             return plain, "" if already_has_consumers else "this client has none"
@@ -249,10 +251,11 @@ class LoadMaker:
         If consuming deletes messages, they must leave a growing backlog: a fault can lose nothing from an empty queue.
         """
         if not draft.claims.consuming_removes:
-            return self._with_defaults(draft, table="load", keys=HOLDING)  # a small, fixed lag
+            return self._with_defaults(draft, table="load", keys=FIXED_LAG_OPTIONS)  # a small, fixed lag
         load_table = {**draft.tables["load"], **_slow_consumer_options(draft)}
         slowed = _Draft({**draft.tables, "load": load_table}, draft.checked)  # validated by the next call
-        return self._with_defaults(slowed, table="drain", keys=BACKLOG_DRAIN)  # time to consume the backlog at the end
+        # Time to consume the backlog at the end.
+        return self._with_defaults(slowed, table="drain", keys=BACKLOG_DRAIN_OPTIONS)
 
     def _with_defaults(self, draft: _Draft, table: str, keys: Mapping[str, Any]) -> _Draft:
         """Return the load with `keys` as defaults in one table of its plan; existing keys win. Raises PlanError."""

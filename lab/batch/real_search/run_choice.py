@@ -27,10 +27,10 @@ from lab.plan_checks.deployments import why_impossible
 from lab.plans.plan import Load, Plan
 from nemesis.catalogue import kind_of
 
-URGENT_TRIES: Final = 2
+MAX_URGENT_TRIES: Final = 2
 """A situation that has not occurred precedes all else until so many runs have tried it."""
 CYCLE: Final = (Purpose.RANDOM_FAULTS, Purpose.RARE_SITUATIONS, Purpose.RANDOM_FAULTS, Purpose.OTHER_WORKLOAD)
-WITHOUT_RETRIES_EVERY: Final = 3
+NO_RETRIES_EVERY_NTH_SEED: Final = 3
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -63,7 +63,7 @@ class RunChooser:
         self._wants_only_crashes = crash_seeds is CrashSeeds.ALL
         # Unless the user has chosen the faults, the search stops using those that keep triggering a known defect.
         self._may_drop_faults = not self._requested.faults
-        self._refusal_by_situation = {situation.id: self._refusal(situation) for situation in SITUATIONS}
+        self._refusal_by_situation = {situation.id: self._why_left_out(situation) for situation in SITUATIONS}
 
     @property
     def scope(self) -> Scope:
@@ -90,13 +90,13 @@ class RunChooser:
 
     def _plan_within_size_limit(self, load: SearchLoad, choice: Choice, seed: int, runs: Sequence[SearchRun]) -> Plan:
         """Draw a plan. If the cluster refused its message size in earlier `runs`, draw again with smaller messages."""
-        plan = self._plan(load, choice, seed, runs)
-        refused_bytes = _refused_bytes(runs, load.workload)
+        plan = self._draw_plan(load, choice, seed, runs)
+        refused_bytes = _smallest_refused_size(runs, load.workload)
         if _is_size_drawn(load.base) and refused_bytes and plan.load.message_bytes >= refused_bytes:
-            return self._plan(_with_messages_below(load, refused_bytes), choice, seed, runs)
+            return self._draw_plan(_with_messages_below(load, refused_bytes), choice, seed, runs)
         return plan
 
-    def _refusal(self, situation: Situation) -> str:
+    def _why_left_out(self, situation: Situation) -> str:
         """Return why the search leaves out a fault scenario (`situation`); "" if it tests it."""
         return self._why_no_load_fits(situation) or self._why_not_requested(situation)
 
@@ -162,11 +162,15 @@ class RunChooser:
         """
         dropped = dropped_faults(progress.finished) if self._may_drop_faults else {}
         occurred = situation_counts(progress.finished)
-        tries = _tries(progress.choices)
-        wanted = [one for one in SITUATIONS if not self._refusal_by_situation[one.id] and not self._uses(one, dropped)]
+        tries = _try_counts(progress.choices)
+        wanted = [
+            one
+            for one in SITUATIONS
+            if not self._refusal_by_situation[one.id] and not self._uses_any_fault(one, dropped)
+        ]
         return sorted(wanted, key=lambda situation: (tries[situation.id], occurred[situation.id]))
 
-    def _uses(self, situation: Situation, faults: Collection[str]) -> bool:
+    def _uses_any_fault(self, situation: Situation, faults: Collection[str]) -> bool:
         """Return whether a fault scenario (`situation`) uses one of these fault kinds or operator actions."""
         if not faults:
             return False
@@ -208,19 +212,22 @@ class RunChooser:
         if is_early_run and has_large_messages and _all_fit(situations, self._loads.plain):
             return self._loads.plain  # no added consumers or retries
         consumers_only = self._loads.with_consumers
-        if seed % WITHOUT_RETRIES_EVERY == 0 and _all_fit(situations, consumers_only):  # for variety
+        if seed % NO_RETRIES_EVERY_NTH_SEED == 0 and _all_fit(situations, consumers_only):  # for variety
             return consumers_only
         return None
 
     def _load_for(self, situation: Situation, progress: _Progress) -> SearchLoad:
-        """Return a load that can test a fault situation: with rejecting consumers if it needs them, else with retries,
-        and failing that the least used of the other workloads."""
+        """Return a load that can test a fault scenario (`situation`).
+
+        In order of preference: the load whose consumers reject messages, if the scenario needs that; the load with
+        retries; the least used of the other workloads.
+        """
         loads = self._loads
         if LoadNeed.REJECTIONS in situation.needs and _fits(situation, loads.with_rejections):
             return loads.with_rejections
         if _fits(situation, loads.with_retries):
             return loads.with_retries
-        return _least_used([other for other in loads.others if _fits(situation, other)], progress)
+        return _least_used_load([other for other in loads.others if _fits(situation, other)], progress)
 
     def _choose_workload(self, rarest: Sequence[Situation], progress: _Progress) -> tuple[SearchLoad, Choice]:
         """Return the least used workload other than the user's own, and what its next run tests.
@@ -228,7 +235,7 @@ class RunChooser:
         Its runs 0, 2, 4, … get some of the least tried (`rarest`) fault scenarios. The others get no scenarios
         (situations), which means random faults.
         """
-        load = _least_used(self._loads.others, progress)
+        load = _least_used_load(self._loads.others, progress)
         fitting = [situation for situation in rarest if _fits(situation, load)]
         chosen = next_situations(fitting) if fitting and _run_count_of_workload(load, progress) % 2 == 0 else ()
         return load, Choice(purpose=Purpose.OTHER_WORKLOAD, situations=tuple(situation.id for situation in chosen))
@@ -257,7 +264,7 @@ class RunChooser:
         actions_of_run = drawn_operations(tolerated_actions, turn, self._requested.faults)
         return self._crash_seeds.includes(turn) or any(action.has_own_runs for action in actions_of_run)
 
-    def _plan(self, load: SearchLoad, choice: Choice, seed: int, runs: Sequence[SearchRun]) -> Plan:
+    def _draw_plan(self, load: SearchLoad, choice: Choice, seed: int, runs: Sequence[SearchRun]) -> Plan:
         """Return the plan of a run: the chosen fault scenarios (situations), or else random faults.
 
         Unless the user has chosen the faults, random faults also hit consumers where possible, and leave out the kinds
@@ -344,6 +351,7 @@ def _fits(situation: Situation, load: SearchLoad) -> bool:
 
 
 def _all_fit(situations: Sequence[Situation], load: SearchLoad) -> bool:
+    """Return whether this load can test each of these fault scenarios (`situations`)."""
     return all(_fits(situation, load) for situation in situations)
 
 
@@ -366,7 +374,7 @@ def _missing_load_feature(situation: Situation, load: SearchLoad) -> str:
     return ""
 
 
-def _tries(choices: Sequence[Choice]) -> Counter[str]:
+def _try_counts(choices: Sequence[Choice]) -> Counter[str]:
     """Count the runs that have tried each fault scenario (situation), by its id."""
     tries: Counter[str] = Counter()
     for choice in choices:
@@ -379,7 +387,7 @@ def _urgent_situations(situations: Sequence[Situation], progress: _Progress) -> 
 
     Those in which consumers reject messages come last, since each takes a whole run.
     """
-    being_tried = _tries(progress.running)
+    being_tried = _try_counts(progress.running)
     urgent = [situation for situation in _tried_too_rarely(situations, progress) if situation.id not in being_tried]
     return sorted(urgent, key=lambda situation: LoadNeed.REJECTIONS in situation.needs)
 
@@ -387,12 +395,13 @@ def _urgent_situations(situations: Sequence[Situation], progress: _Progress) -> 
 def _tried_too_rarely(situations: Sequence[Situation], progress: _Progress) -> Iterator[Situation]:
     """Yield the fault scenarios (situations) that need another try.
 
-    A try can miss the state that it aims at. So a scenario gets `URGENT_TRIES` until it has occurred, and else one.
+    Every scenario is tried once. A try can miss the cluster state that it aims at, so a scenario that has never
+    occurred gets up to `MAX_URGENT_TRIES`.
     """
     occurrences = situation_counts(progress.finished)
-    tries = _tries(progress.choices)
+    tries = _try_counts(progress.choices)
     for situation in situations:
-        wanted_tries = 1 if occurrences[situation.id] else URGENT_TRIES
+        wanted_tries = 1 if occurrences[situation.id] else MAX_URGENT_TRIES
         if tries[situation.id] < wanted_tries:
             yield situation
 
@@ -402,11 +411,12 @@ def _run_count_of_workload(load: SearchLoad, progress: _Progress) -> int:
     return [choice.workload for choice in progress.choices].count(load.workload)
 
 
-def _least_used(loads: Sequence[SearchLoad], progress: _Progress) -> SearchLoad:
+def _least_used_load(loads: Sequence[SearchLoad], progress: _Progress) -> SearchLoad:
+    """Return the load whose workload has had the fewest runs in this search."""
     return min(loads, key=lambda load: _run_count_of_workload(load, progress))
 
 
-def _refused_bytes(runs: Sequence[SearchRun], workload: str) -> int:
+def _smallest_refused_size(runs: Sequence[SearchRun], workload: str) -> int:
     """Return the smallest message size that the cluster has refused as too large in a workload; 0 if none."""
     refused = (run.choice for run in runs if run.needs_smaller_messages)
     return min((choice.drawn_bytes for choice in refused if choice.workload == workload), default=0)

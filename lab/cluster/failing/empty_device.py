@@ -12,30 +12,31 @@ from typing import Final
 from lab.cluster.kernel.memory_file import memory_file
 
 # linux/loop.h
-GET_FREE: Final = 0x4C82
-CONFIGURE: Final = 0x4C0A
-AUTOCLEAR: Final = 4
-CONFIGURATION: Final = struct.Struct("I56xI240x")  # the backing file and the flags in a struct loop_config
+LOOP_CTL_GET_FREE: Final = 0x4C82
+LOOP_CONFIGURE: Final = 0x4C0A
+LO_FLAGS_AUTOCLEAR: Final = 4
+LOOP_CONFIG_STRUCT: Final = struct.Struct("I56xI240x")  # the backing file and the flags in a struct loop_config
 
-SIZE: Final = 1 << 16
-ATTEMPTS: Final = 50
+DEVICE_BYTES: Final = 1 << 16
+MAX_ATTACH_ATTEMPTS: Final = 50
 
 
 @contextlib.contextmanager
 def empty_device() -> Iterator[str]:
     """Attach a small in-memory file to a free loop device, and yield the device's path. Raises OSError.
 
-    Finding and attaching are two calls, so this retries if another process takes the device in between. With
-    `AUTOCLEAR`, which `losetup` cannot set, the kernel frees the device after its last use, even if the lab is killed.
+    Finding and attaching are two calls, so this retries if another process takes the device in between. With the
+    autoclear flag, which `losetup` cannot set, the kernel frees the device after its last use, even if the lab is
+    killed.
     """
     with memory_file() as backing, open("/dev/loop-control", "rb", 0) as control:
-        backing.truncate(SIZE)
-        for _ in range(ATTEMPTS):
-            path = f"/dev/loop{fcntl.ioctl(control, GET_FREE)}"  # LOOP_CTL_GET_FREE returns a device number
+        backing.truncate(DEVICE_BYTES)
+        for _ in range(MAX_ATTACH_ATTEMPTS):
+            path = f"/dev/loop{fcntl.ioctl(control, LOOP_CTL_GET_FREE)}"  # the ioctl returns a device number
             with contextlib.ExitStack() as opened:
                 try:
                     device = opened.enter_context(open(path, "r+b", 0))  # unbuffered
-                    fcntl.ioctl(device, CONFIGURE, CONFIGURATION.pack(backing.fileno(), AUTOCLEAR))  # LOOP_CONFIGURE
+                    fcntl.ioctl(device, LOOP_CONFIGURE, LOOP_CONFIG_STRUCT.pack(backing.fileno(), LO_FLAGS_AUTOCLEAR))
                 except OSError as error:
                     if error.errno in (errno.EBUSY, errno.ENXIO):  # lost the race
                         continue

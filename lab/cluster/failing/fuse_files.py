@@ -32,6 +32,7 @@ class _Node:
 
     @property
     def path(self) -> str:
+        """A path that reaches the file through its descriptor, and so stays valid after a rename."""
         return f"/proc/self/fd/{self.fd}"
 
 
@@ -69,7 +70,7 @@ class Files:
 
     def __init__(self, root: int) -> None:
         """Serve the folder with the descriptor `root`. `answers` has the handler of each FUSE operation."""
-        self._nodes = {fuse_protocol.ROOT: _Node(root, _identity(os.fstat(root)))}
+        self._nodes = {fuse_protocol.ROOT: _Node(root, _device_and_inode(os.fstat(root)))}
         self._node_id_by_inode = {self._nodes[fuse_protocol.ROOT].identity: fuse_protocol.ROOT}
         self._last_node_id = fuse_protocol.ROOT
         self._listings: dict[int, list[bytes]] = {}  # the records of each open folder, by its handle
@@ -82,8 +83,8 @@ class Files:
     def _handlers(self) -> dict[int, Callable[[int, Body], bytes | None]]:
         """Return the handler of each FUSE operation. It takes a node id and a request's body, and returns the reply."""
         return {
-            Op.LOOKUP: lambda node, body: self._entry(node, _name(body)),
-            Op.GETATTR: lambda node, body: self._attributes(node),
+            Op.LOOKUP: lambda node, body: self._look_up(node, _leading_name(body)),
+            Op.GETATTR: lambda node, body: self._attributes_reply(node),
             Op.SETATTR: self._set_attributes,
             Op.READLINK: lambda node, body: os.fsencode(os.readlink("", dir_fd=self._nodes[node].fd)),
             Op.SYMLINK: self._symlink,
@@ -92,9 +93,9 @@ class Files:
             Op.SETXATTR: self._set_extended,
             Op.GETXATTR: self._get_extended,
             Op.LISTXATTR: self._list_extended,
-            Op.REMOVEXATTR: lambda node, body: os.removexattr(self._nodes[node].path, _name(body)),
-            Op.UNLINK: lambda node, body: self._remove(os.unlink, node, _name(body)),
-            Op.RMDIR: lambda node, body: self._remove(os.rmdir, node, _name(body)),
+            Op.REMOVEXATTR: lambda node, body: os.removexattr(self._nodes[node].path, _leading_name(body)),
+            Op.UNLINK: lambda node, body: self._remove(os.unlink, node, _leading_name(body)),
+            Op.RMDIR: lambda node, body: self._remove(os.rmdir, node, _leading_name(body)),
             Op.RENAME: lambda node, body: self._rename(node, body, names_at=fuse_protocol.NUMBER.size, flags=0),
             Op.RENAME2: self._rename_with_flags,
             Op.LINK: self._link,
@@ -124,14 +125,14 @@ class Files:
             del self._nodes[node], self._node_id_by_inode[entry.identity]
             os.close(entry.fd)
 
-    def _entry(self, folder: int, name: bytes) -> bytes:
+    def _look_up(self, folder: int, name: bytes) -> bytes:
         """Look a name up in a folder, and return the FUSE reply with its node id and attributes.
 
         A file gets its id at the first lookup, and each lookup is counted until the kernel forgets it.
         """
         fd = os.open(name, os.O_PATH | os.O_NOFOLLOW | os.O_CLOEXEC, dir_fd=self._nodes[folder].fd)
         status = os.fstat(fd)
-        identity = _identity(status)
+        identity = _device_and_inode(status)
         node_id = self._node_id_by_inode.get(identity)
         if node_id is None:
             self._last_node_id = node_id = self._last_node_id + 1
@@ -144,13 +145,13 @@ class Files:
         # struct fuse_entry_out; the zeros are the generation and the nanoseconds of both cache times.
         return fuse_protocol.ENTRY.pack(node_id, 0, cache_s, cache_s, 0, 0) + fuse_protocol.attributes(status)
 
-    def _new_entry(self, folder: int, name: bytes) -> bytes:
+    def _register_new_file(self, folder: int, name: bytes) -> bytes:
         """Give a newly created file to the calling user, record its name as unsynced, and return its FUSE lookup
         reply."""
         if self.caller != (0, 0):  # (uid, gid) other than root's
             os.chown(name, *self.caller, dir_fd=self._nodes[folder].fd, follow_symlinks=False)
         self.unsynced.add_name(self._inode(folder), name)
-        return self._entry(folder, name)
+        return self._look_up(folder, name)
 
     def _inode(self, node: int) -> int:
         """Return the inode number of the file with this FUSE node id."""
@@ -164,31 +165,31 @@ class Files:
     def _mkdir(self, node: int, body: Body) -> bytes:
         """Handle FUSE_MKDIR: create a folder in the folder `node`, and return its lookup reply."""
         mode, _ = fuse_protocol.MKDIR.unpack_from(body)
-        name = _name(body[fuse_protocol.MKDIR.size :])
+        name = _leading_name(body[fuse_protocol.MKDIR.size :])
         os.mkdir(name, mode, dir_fd=self._nodes[node].fd)
-        return self._new_entry(node, name)
+        return self._register_new_file(node, name)
 
     def _mknod(self, node: int, body: Body) -> bytes:
         """Create a socket, a FIFO, or the whiteout by which an overlay marks a deleted file."""
         mode, device, _, _ = fuse_protocol.MKNOD.unpack_from(body)
-        name = _name(body[fuse_protocol.MKNOD.size :])
+        name = _leading_name(body[fuse_protocol.MKNOD.size :])
         os.mknod(name, mode, device, dir_fd=self._nodes[node].fd)
-        return self._new_entry(node, name)
+        return self._register_new_file(node, name)
 
     def _symlink(self, node: int, body: Body) -> bytes:
         """Handle FUSE_SYMLINK: create a symbolic link in the folder `node`, and return its lookup reply."""
         name, target, _ = bytes(body).split(b"\0", 2)
         os.symlink(target, name, dir_fd=self._nodes[node].fd)
-        return self._new_entry(node, name)
+        return self._register_new_file(node, name)
 
     def _link(self, node: int, body: Body) -> bytes:
         """Handle FUSE_LINK: make a hard link in the folder `node`, record it as unsynced, and return its lookup
         reply."""
         (existing_node,) = fuse_protocol.NUMBER.unpack_from(body)
-        name = _name(body[fuse_protocol.NUMBER.size :])
+        name = _leading_name(body[fuse_protocol.NUMBER.size :])
         os.link(self._nodes[existing_node].path, name, dst_dir_fd=self._nodes[node].fd, follow_symlinks=True)
         self.unsynced.add_name(self._inode(node), name)
-        return self._entry(node, name)
+        return self._look_up(node, name)
 
     def _rename(self, node: int, body: Body, names_at: int, flags: int) -> bytes:
         """Handle FUSE_RENAME: move a file out of the folder with the id `node`, and record that for a later power cut.
@@ -220,7 +221,7 @@ class Files:
         cached at the first request, so that files created or deleted meanwhile do not shift the indices."""
         handle, begin, size, *_ = fuse_protocol.READ.unpack_from(body)
         if begin == 0 or handle not in self._listings:
-            self._listings[handle] = self._listing(node)
+            self._listings[handle] = self._dirent_records(node)
         records = bytearray()
         for record in self._listings[handle][begin:]:
             if len(records) + len(record) > size:
@@ -228,10 +229,10 @@ class Files:
             records += record
         return bytes(records)
 
-    def _listing(self, node: int) -> list[bytes]:
+    def _dirent_records(self, node: int) -> list[bytes]:
         """Return the entries of the folder with the FUSE id `node` as `fuse_dirent` records, sorted by name."""
         records = []
-        folder_fd = self._opened(node, os.O_RDONLY | os.O_DIRECTORY)
+        folder_fd = self._open_backing_file(node, os.O_RDONLY | os.O_DIRECTORY)
         try:
             for next_offset, entry in enumerate(sorted(os.scandir(folder_fd), key=lambda entry: entry.name), 1):
                 name = os.fsencode(entry.name)
@@ -249,7 +250,7 @@ class Files:
 
     # --- attributes
 
-    def _attributes(self, node: int) -> bytes:
+    def _attributes_reply(self, node: int) -> bytes:
         """Return the reply to FUSE_GETATTR: how long the kernel may cache the attributes, and the attributes."""
         cache_timeout = fuse_protocol.ATTRIBUTES_HOLD.pack(fuse_protocol.HOLDS_S, 0, 0)
         return cache_timeout + fuse_protocol.attributes(os.fstat(self._nodes[node].fd))
@@ -266,7 +267,7 @@ class Files:
             _set_owner(path, request)
         if request.valid & (fuse_protocol.SET_ATIME | fuse_protocol.SET_MTIME):
             _set_times(path, request.valid, request.atime_ns, request.mtime_ns)
-        return self._attributes(node)
+        return self._attributes_reply(node)
 
     def _set_size(self, node: int, request: _SetAttributes) -> None:
         """Resize a file. If it gets shorter, record that as an unsynced truncation."""
@@ -301,7 +302,7 @@ class Files:
 
     # --- contents; a handle is the descriptor itself
 
-    def _opened(self, node: int, flags: int) -> int:
+    def _open_backing_file(self, node: int, flags: int) -> int:
         """Open the underlying file of a FUSE node id, and return the descriptor."""
         return os.open(self._nodes[node].path, flags | os.O_CLOEXEC)
 
@@ -309,7 +310,7 @@ class Files:
         """Handle FUSE_OPEN, and return the reply with the handle. The kernel keeps its cached pages, unless they may
         have the bytes of a refused write."""
         flags, _ = fuse_protocol.OPEN.unpack_from(body)
-        handle = self._opened(node, _backing_flags(flags))
+        handle = self._open_backing_file(node, _backing_flags(flags))
         entry = self._nodes[node]
         caching = 0 if entry.is_cache_wrong else fuse_protocol.KEEP_CACHE
         entry.is_cache_wrong = False
@@ -335,11 +336,11 @@ class Files:
     def _create(self, node: int, body: Body) -> bytes:
         """Handle FUSE_CREATE: create and open a file in the folder `node`, and return its lookup reply and handle."""
         flags, mode, _, _ = fuse_protocol.CREATE.unpack_from(body)
-        name = _name(body[fuse_protocol.CREATE.size :])
+        name = _leading_name(body[fuse_protocol.CREATE.size :])
         flags = _backing_flags(flags) | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC
         handle = os.open(name, flags, mode, dir_fd=self._nodes[node].fd)
         try:
-            return self._new_entry(node, name) + fuse_protocol.OPENED.pack(handle, fuse_protocol.KEEP_CACHE, 0)
+            return self._register_new_file(node, name) + fuse_protocol.OPENED.pack(handle, fuse_protocol.KEEP_CACHE, 0)
         except OSError:
             os.close(handle)
             raise
@@ -374,7 +375,7 @@ class Files:
 
     def _sync_folder(self, node: int) -> bytes:
         """Handle FUSE_FSYNCDIR: sync the folder, and clear the record of its unsynced names."""
-        folder = self._opened(node, os.O_RDONLY | os.O_DIRECTORY)
+        folder = self._open_backing_file(node, os.O_RDONLY | os.O_DIRECTORY)
         try:
             os.fsync(folder)
         finally:
@@ -384,7 +385,7 @@ class Files:
 
     def _sync_all(self) -> None:
         """Handle FUSE_SYNCFS: sync the underlying file system, and clear the record of all unsynced changes."""
-        root = self._opened(fuse_protocol.ROOT, os.O_RDONLY | os.O_DIRECTORY)
+        root = self._open_backing_file(fuse_protocol.ROOT, os.O_RDONLY | os.O_DIRECTORY)
         try:
             if _libc.syncfs(root):
                 raise OSError(ctypes.get_errno(), "syncfs")
@@ -410,7 +411,7 @@ class Files:
         return fuse_protocol.NUMBER.pack(os.lseek(handle, offset, whence))
 
 
-def _identity(status: os.stat_result) -> tuple[int, int]:
+def _device_and_inode(status: os.stat_result) -> tuple[int, int]:
     return status.st_dev, status.st_ino
 
 
@@ -437,14 +438,14 @@ def _set_times(path: str, valid: int, atime_ns: int, mtime_ns: int) -> None:
     os.utime(path, ns=(atime_ns, mtime_ns))
 
 
-def _name(body: Body) -> bytes:
+def _leading_name(body: Body) -> bytes:
     """Return the zero-terminated name at the start of a request's body."""
     return bytes(body).partition(b"\0")[0]
 
 
 def extended_name(body: Body) -> bytes:
     """Return the name of the extended attribute that a request asks for."""
-    return _name(body[fuse_protocol.XATTR.size :])
+    return _leading_name(body[fuse_protocol.XATTR.size :])
 
 
 def _value_or_size(request: Body, value: bytes) -> bytes:

@@ -23,22 +23,22 @@ class UnsyncedChanges:
     written_across_end: set[int] = field(default_factory=set)  # the files that one write has overwritten and extended
 
     def has_name(self, folder: int, name: bytes) -> bool:
-        """Return whether this name was made after the last sync of its folder."""
+        """Return whether a name is unsynced: it was created after the last fsync of its `folder` (an inode number)."""
         return name in self.names.get(folder, ())
 
     def add_name(self, folder: int, name: bytes) -> None:
-        """Record a new file, folder or link."""
+        """Record a new file, folder or link as an unsynced entry of its `folder` (an inode number)."""
         self.names.setdefault(folder, set()).add(name)
 
     def remove_name(self, folder: int, name: bytes) -> None:
-        """Record a deletion."""
+        """Drop a name from the unsynced entries of its `folder` (an inode number), if it is among them."""
         self.names.get(folder, set()).discard(name)
 
     def rename(self, old: Name, new: Name, *, replaces: bool) -> None:
         """Update the set of unsynced names after a rename. `old` and `new` are each (folder, name).
 
-        A crash cannot leave a rename half done. So the new name counts as synced (durable) if the old name was synced,
-        or the name that it `replaces`.
+        A rename is atomic, so a crash must not make a synced file vanish. The new name therefore counts as synced if
+        the old name was synced, or if it overwrites (`replaces`) a synced name.
         """
         is_durable = self._is_synced(old) or (replaces and self._is_synced(new))
         self._note_destination(old, new)  # a crash must keep a folder into which a synced file moves

@@ -18,10 +18,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-GET_GENERATION: Final = 0x80087601  # FS_IOC_GETVERSION: tells two files apart that had the same inode number
-EMPTY_PATH: Final = 0x1000  # AT_EMPTY_PATH
-BIRTH_TIME: Final = 0x800  # STATX_BTIME
-STATX: Final = struct.Struct("I76xqI164x")  # which fields are filled, and the seconds and nanoseconds of the birth
+FS_IOC_GETVERSION: Final = 0x80087601  # reads the generation, which tells two uses of an inode number apart
+AT_EMPTY_PATH: Final = 0x1000
+STATX_BTIME: Final = 0x800
+# Which fields are filled, and the seconds and nanoseconds of the birth.
+STATX_STRUCT: Final = struct.Struct("I76xqI164x")
 
 _libc = ctypes.CDLL(None, use_errno=True)
 
@@ -64,7 +65,7 @@ def entries_of(store: Path) -> list[Entry]:
     entries = []
     pending: list[tuple[Path, Identity | None]] = [(Path(), None)]  # a stack of (relative path, parent folder)
     while pending:
-        entry = _entry(store, *pending.pop())
+        entry = _read_entry(store, *pending.pop())
         entries.append(entry)
         if entry.is_folder:
             with opened(store / entry.path) as folder:
@@ -91,7 +92,7 @@ def opened(path: Path, access: int = os.O_RDONLY) -> Iterator[int]:
         os.close(descriptor)
 
 
-def _entry(store: Path, path: Path, parent: Identity | None) -> Entry:
+def _read_entry(store: Path, path: Path, parent: Identity | None) -> Entry:
     """Describe one file, folder or link in a node's data folder (`store`).
 
     It is identified by (inode number, generation), since a new file may reuse the number of a deleted one.
@@ -101,23 +102,23 @@ def _entry(store: Path, path: Path, parent: Identity | None) -> Entry:
     is_file_or_folder = stat.S_ISDIR(status.st_mode) or stat.S_ISREG(status.st_mode)
     with opened(store / path, os.O_RDONLY if is_file_or_folder else os.O_PATH) as descriptor:
         try:
-            generation = fcntl.ioctl(descriptor, GET_GENERATION, bytes(8))  # returns the filled 8-byte buffer
+            generation = fcntl.ioctl(descriptor, FS_IOC_GETVERSION, bytes(8))  # returns the filled 8-byte buffer
         except OSError:  # unsupported, as for symbolic links and special files
             # A weaker substitute: it detects a reused number only if the file type or link target differs.
             generation = os.fsencode(f"{stat.S_IFMT(status.st_mode)} {link_target}")
-        return Entry(path, (status.st_ino, generation), parent, status, _born_ns(descriptor), link_target)
+        return Entry(path, (status.st_ino, generation), parent, status, _creation_time_ns(descriptor), link_target)
 
 
-def _born_ns(descriptor: int) -> int:
+def _creation_time_ns(descriptor: int) -> int:
     """Return when an open file was created; 0 if that is not known."""
-    answer = ctypes.create_string_buffer(STATX.size)
+    answer = ctypes.create_string_buffer(STATX_STRUCT.size)
     if not hasattr(_libc, "statx"):
         return 0
-    has_failed = _libc.statx(descriptor, b"", EMPTY_PATH, BIRTH_TIME, answer) != 0
+    has_failed = _libc.statx(descriptor, b"", AT_EMPTY_PATH, STATX_BTIME, answer) != 0
     if has_failed:
         return 0
-    filled_fields, seconds, nanoseconds = STATX.unpack(answer.raw)
-    return int(seconds * 10**9 + nanoseconds) if filled_fields & BIRTH_TIME else 0
+    filled_fields, seconds, nanoseconds = STATX_STRUCT.unpack(answer.raw)
+    return int(seconds * 10**9 + nanoseconds) if filled_fields & STATX_BTIME else 0
 
 
 def _natural_order(name: str) -> str:

@@ -78,9 +78,9 @@ class StoreNames:
         for entry in missing:
             path = self._store / entry.path
             if entry.identity in path_by_file:
-                _give_name(path_by_file[entry.identity], path, is_folder=entry.is_folder)
+                _link_or_move(path_by_file[entry.identity], path, is_folder=entry.is_folder)
             else:
-                _make_empty(entry, path)
+                _create_empty_like(entry, path)
                 path_by_file[entry.identity] = path  # for further hard links to the same file
 
     def create(self, entry: Entry) -> bool:
@@ -94,7 +94,7 @@ class StoreNames:
         path = self.paths[folder_id] / entry.path.name
         if os.path.lexists(self._store / path):
             return False
-        _make_empty(entry, self._store / path)
+        _create_empty_like(entry, self._store / path)
         self.paths[entry.identity] = path
         return True
 
@@ -203,7 +203,7 @@ def creation(entry: Entry) -> Change:
     return Change(f"the creation of {entry.path}", earliest_ns=entry.born_ns, latest_ns=latest_ns)
 
 
-def _give_name(source: Path, name: Path, *, is_folder: bool) -> None:
+def _link_or_move(source: Path, name: Path, *, is_folder: bool) -> None:
     """Make a file available under a further name. A folder is moved, since it cannot have hard links."""
     if is_folder:
         source.rename(name)
@@ -218,7 +218,7 @@ def _delete(path: Path, *, is_folder: bool) -> None:
         path.unlink()
 
 
-def _make_empty(entry: Entry, path: Path) -> None:
+def _create_empty_like(entry: Entry, path: Path) -> None:
     """Make a file of the entry's type, with its owner and permissions."""
     if entry.is_folder:
         path.mkdir()

@@ -43,7 +43,7 @@ def selection_of(system: str | None, version: str | None, only: Sequence[str], a
     if version is None:
         return Selection(Build(), defects, ruled_out=(), accepted=accepted)
     build = _checked_build(version, defects)
-    tried = [defect for defect in defects if _may_have(build, defect) or defect.id in only]
+    tried = [defect for defect in defects if _may_have_defect(build, defect) or defect.id in only]
     if not tried:
         raise PlanError(f"{version} is outside the ranges of these defects; to try one, give its id to --only")
     return Selection(build, tried, ruled_out=[defect for defect in defects if defect not in tried], accepted=accepted)
@@ -59,13 +59,13 @@ def _checked_build(version: str, defects: Sequence[KnownLoss]) -> Build:
     return build_named(systems[0], version)
 
 
-def _may_have(build: Build, defect: KnownLoss) -> bool:
+def _may_have_defect(build: Build, defect: KnownLoss) -> bool:
     """Return whether a build may have a defect. A user's own build always may, since a patch can bring one back."""
     return build.is_own or build.version in defect.affects
 
 
 def listing(selection: Selection) -> str:
-    """Return the text of --list: each defect that would be tried, with what happens."""
+    """Return the output of `lab defects --list`: each selected defect with its number of tries and its effect."""
     lines = []
     for defect in selection.defects:
         lines.append(f"{defect.id} ({defect.effective_category}), at most {many(defect.tries, 'try', 'tries')}")

@@ -11,7 +11,7 @@ from lab.errors import ExitCode
 from lab.systems.interface.known_loss_texts import effect_sentence, versions_text
 from lab.systems.interface.known_losses import KnownLoss
 
-_CLASS_NAME = "brokerlab.defects"
+_JUNIT_CLASS_NAME = "brokerlab.defects"
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,8 +24,8 @@ class BuildReport:
 
     @property
     def exit_code(self) -> ExitCode:
-        """1 if a defect has shown and is not accepted; else 3 if one is undecided; else 0."""
-        problems = {self._problem(result) for result in self.results}
+        """1 if a defect was reproduced and --accept does not name it; else 3 if a result is undecided; else 0."""
+        problems = {self._junit_status(result) for result in self.results}
         if Problem.FAILURE in problems:
             return ExitCode.INVALID
         return ExitCode.UNKNOWN if Problem.ERROR in problems else ExitCode.VALID
@@ -35,7 +35,7 @@ class BuildReport:
         width = max(len(result.defect.id) for result in self.results)
         for result in self.results:
             yield f"{result.defect.id:{width}}  {self._result_text(result)}"
-            yield from (f"  {visible_line(detail)}" for detail in _details(result))
+            yield from (f"  {visible_line(detail)}" for detail in _detail_lines(result))
         if self.ruled_out:
             yield f"Not tried, since the release is outside their range: {listed([one.id for one in self.ruled_out])}."
 
@@ -43,11 +43,15 @@ class BuildReport:
         """Return JUnit XML with a test case for each defect."""
         cases = []
         for result in self.results:
-            details = "\n".join(_details(result))
-            cases.append(Case(_CLASS_NAME, result.defect.id, self._problem(result), self._result_text(result), details))
+            details = "\n".join(_detail_lines(result))
+            cases.append(
+                Case(
+                    _JUNIT_CLASS_NAME, result.defect.id, self._junit_status(result), self._result_text(result), details
+                )
+            )
         for defect in self.ruled_out:
             message = f"not tried, since the release is outside its range: {versions_text(defect)}"
-            cases.append(Case(_CLASS_NAME, defect.id, Problem.SKIPPED, message))
+            cases.append(Case(_JUNIT_CLASS_NAME, defect.id, Problem.SKIPPED, message))
         return render_junit(cases)
 
     def _is_accepted(self, defect: KnownLoss) -> bool:
@@ -55,7 +59,7 @@ class BuildReport:
         accepted_ids = {accepted.same_as or accepted.id for accepted in self.accepted}
         return (defect.same_as or defect.id) in accepted_ids
 
-    def _problem(self, result: DefectResult) -> Problem | None:
+    def _junit_status(self, result: DefectResult) -> Problem | None:
         """Return the JUnit status of a tried defect; None, which means passed, if it did not show."""
         if result.presence is Presence.SHOWN:
             return Problem.SKIPPED if self._is_accepted(result.defect) else Problem.FAILURE
@@ -70,7 +74,7 @@ class BuildReport:
         return f"undecided: {result.decided_tries} of {many(result.defect.tries, 'try', 'tries')} counted"
 
 
-def _details(result: DefectResult) -> Iterator[str]:
+def _detail_lines(result: DefectResult) -> Iterator[str]:
     """Yield the report lines about the runs (`tries`) that were to reproduce a known defect.
 
     If one reproduced it (`SHOWN`), yield the defect's effect. If the result is undecided, yield how the last run ended.

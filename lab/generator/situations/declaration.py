@@ -16,7 +16,7 @@ from nemesis.targets import names_clients
 
 COMPACTED_BYTES: Final = 12_000_000
 """After so many bytes, a replication log has usually been compacted or rolled."""
-_ENTRY_BY_KIND: Final = {"destroy": "destroy,rejoin=yes"}
+_FAULT_WITH_OPTIONS_BY_KIND: Final = {"destroy": "destroy,rejoin=yes"}
 
 
 class LoadNeed(Enum):
@@ -108,7 +108,8 @@ def _without_targets(fault: str) -> str:
     kind = kind_of(fault)
     if names_clients(fault) or effects_of(fault).has(Need.PORT_FILTER):
         return fault
-    return _ENTRY_BY_KIND.get(kind, kind)  # the bare kind, except that "destroy" becomes "destroy,rejoin=yes"
+    # The bare kind, except that "destroy" becomes "destroy,rejoin=yes".
+    return _FAULT_WITH_OPTIONS_BY_KIND.get(kind, kind)
 
 
 def _why_not_tolerated(kind: str, envelope: Envelope) -> str:

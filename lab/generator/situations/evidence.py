@@ -44,7 +44,11 @@ def smallest_quorum(timeline: Timeline) -> bool:
 
 def _had_stale_follower(timeline: Timeline, leader: str, crash: ProvenFault) -> bool:
     """Return whether the leader was cut off from a follower until its crash, and acknowledged sends meanwhile."""
-    partitions = [fault for fault in timeline.faults_with(Effect.CUTS_NETWORK) if _separates(timeline, fault, leader)]
+    partitions = [
+        fault
+        for fault in timeline.faults_with(Effect.CUTS_NETWORK)
+        if _cuts_leader_from_replica(timeline, fault, leader)
+    ]
     return any(_has_missed_sends(timeline, partition, crash) for partition in partitions)
 
 
@@ -137,7 +141,7 @@ def partition_after_member_change(timeline: Timeline) -> bool:
     change_times = [change.active for change in timeline.faults_with(Effect.ADDS_MEMBER, Effect.REMOVES_MEMBER)]
     for fault in timeline.faults_with(Effect.CUTS_NETWORK):
         leader = timeline.leader_at(fault.begin)
-        if _separates(timeline, fault, leader) and any(time <= fault.begin for time in change_times):
+        if _cuts_leader_from_replica(timeline, fault, leader) and any(time <= fault.begin for time in change_times):
             return True
     return False
 
@@ -224,7 +228,7 @@ def _failovers(timeline: Timeline, effect: Effect) -> list[tuple[ProvenFault, st
     return [(fault, leader) for fault, leader in faults if timeline.has_successor_acknowledged(fault, leader)]
 
 
-def _separates(timeline: Timeline, partition: ProvenFault, leader: str) -> bool:
+def _cuts_leader_from_replica(timeline: Timeline, partition: ProvenFault, leader: str) -> bool:
     """Return whether a partition drops the leader's packets to at least one replica."""
     return any((leader, node) in partition.cut for node in timeline.replicas)
 

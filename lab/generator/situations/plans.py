@@ -14,13 +14,13 @@ from lab.generator.tolerated_faults import Envelope
 from lab.plans.duration import Duration
 from lab.plans.plan import MIN_TIME_LIMIT, ClusterTable, Load, Nemesis, Plan
 
-MOST_PER_RUN: Final = 4
-CLIENTS: Final = 36
+MAX_SITUATIONS_PER_RUN: Final = 4
+SLOW_LINK_PRODUCER_COUNT: Final = 36
 """So many producers keep up the rate behind a slow link."""
-RETRYING_TIMEOUT: Final = Duration.seconds(8)
+TIMEOUT_WITH_RETRIES: Final = Duration.seconds(8)
 """A send with its retries must outlast a transfer of the leadership, and each attempt a slow link."""
-BUSY_SHARE: Final = 0.95  # of a consumer's time
-_SEPARATE_LOADS: Final = frozenset({LoadNeed.LARGE_MESSAGES, LoadNeed.WAITING_MESSAGES, LoadNeed.REJECTIONS})
+CONSUMER_UTILIZATION: Final = 0.95
+_NEEDS_WITH_OWN_LOAD: Final = frozenset({LoadNeed.LARGE_MESSAGES, LoadNeed.WAITING_MESSAGES, LoadNeed.REJECTIONS})
 
 
 def next_situations(wanted: Sequence[Situation]) -> tuple[Situation, ...]:
@@ -37,16 +37,16 @@ def next_situations(wanted: Sequence[Situation]) -> tuple[Situation, ...]:
 
 def _can_share_load(one: Situation, other: Situation) -> bool:
     """Return whether two situations agree in the needs that call for a separate load, such as large messages."""
-    return one.needs.intersection(_SEPARATE_LOADS) == other.needs.intersection(_SEPARATE_LOADS)
+    return one.needs.intersection(_NEEDS_WITH_OWN_LOAD) == other.needs.intersection(_NEEDS_WITH_OWN_LOAD)
 
 
 def _spread_over_runs(situations: Sequence[Situation]) -> list[list[Situation]]:
-    """Divide fault scenarios (situations) evenly among as few runs as possible, at most `MOST_PER_RUN` each.
+    """Divide fault scenarios (situations) evenly among as few runs as possible, at most `MAX_SITUATIONS_PER_RUN` each.
 
     No run gets two scenarios with `ends_run`. The order within a run is left to the caller.
     """
     runs = [[situation] for situation in situations if situation.ends_run]
-    while len(runs) * MOST_PER_RUN < len(situations):
+    while len(runs) * MAX_SITUATIONS_PER_RUN < len(situations):
         runs.append([])
     for situation in situations:
         if not situation.ends_run:
@@ -134,15 +134,15 @@ def _with_producers_for(load: Load, needs: frozenset[LoadNeed]) -> Load:
     """Return the load with the number of producers and the send timeout that `needs` call for."""
     # Scenarios ask for small messages when they slow a link down. It then takes more producers to keep up the rate.
     if LoadNeed.SMALL_MESSAGES in needs:
-        return _set_where_default(load, clients=CLIENTS, operation_timeout=RETRYING_TIMEOUT)
+        return _set_where_default(load, clients=SLOW_LINK_PRODUCER_COUNT, operation_timeout=TIMEOUT_WITH_RETRIES)
     if LoadNeed.RETRIES in needs:
-        return _set_where_default(load, operation_timeout=RETRYING_TIMEOUT)
+        return _set_where_default(load, operation_timeout=TIMEOUT_WITH_RETRIES)
     return load
 
 
 def _with_busy_consumers(load: Load) -> Load:
-    """Return the load with a handling time per message that keeps each consumer busy for `BUSY_SHARE` of the time."""
-    handling_s = round(BUSY_SHARE * load.consumers / load.rate, 3)
+    """Return the load with a handling time per message that keeps each consumer busy nearly all the time."""
+    handling_s = round(CONSUMER_UTILIZATION * load.consumers / load.rate, 3)
     return _set_where_default(load, handling=Duration.seconds(handling_s))
 
 

@@ -18,20 +18,20 @@ from lab.plans.plan import Load
 
 LAST_STEP_ID: Final = "last"
 DOWNTIME_S: Final = 1.0
-RIGHT_AFTER_S: Final = 0.3
+SHORT_GAP_S: Final = 0.3
 UNANSWERED_SENDS_S: Final = 0.5  # until some sends are stored whose answers were dropped
 DROP_ANSWERS_TO_CLIENTS: Final = "partition:one-way-in:clients"
-LAG_S: Final = 2.0  # long enough for every producer to send
-LONGEST_DELAY_S: Final = 1.2
-DELAY_SHARE: Final = 0.08
+REPLICATION_STALL_S: Final = 2.0  # long enough for every producer to send
+MAX_LINK_DELAY_S: Final = 1.2
+LINK_DELAY_SHARE: Final = 0.08
 """The share of a failover's time by which a link can be delayed without causing an election."""
-SETTLING_DELAYS: Final = 2  # round trips in which TCP adapts to a slow link
+TCP_SETTLING_ROUND_TRIPS: Final = 2  # round trips in which TCP adapts to a slow link
 HEAD_START_SHARE: Final = 0.4
 """Stale replicas run alone for this share of a failover's time, so that they are the first candidates."""
-LONGEST_FILLING_S: Final = 60
-REJOINING_S: Final = 6.0  # until a follower that has caught up counts as in sync again
+MAX_LOG_FILL_TIME_S: Final = 60
+IN_SYNC_REJOIN_S: Final = 6.0  # until a follower that has caught up counts as in sync again
 BACKLOG_BUILD_UP_S: Final = 4.0  # until enough messages wait in the broker or in its consumers
-RELEASE_S: Final = 12.0  # until a broker has released the messages that waited when a lag began
+DELAYED_DELIVERY_S: Final = 12.0  # until a broker has released the messages that waited when a lag began
 
 
 class _QuorumTimes(NamedTuple):
@@ -120,8 +120,8 @@ def _quorum_times(group: InitialGroup) -> _QuorumTimes:
     Confirmations to the leader are delayed by `delay_s`. Some followers are then cut off, so that only the others (the
     holders) get new messages. The holders are killed, and then the leader.
     """
-    delay_s = min(LONGEST_DELAY_S, DELAY_SHARE * group.election_s)  # too short to cause an election
-    cut_at_s = SETTLING_DELAYS * delay_s  # TCP has adapted to the delay by then
+    delay_s = min(MAX_LINK_DELAY_S, LINK_DELAY_SHARE * group.election_s)  # too short to cause an election
+    cut_at_s = TCP_SETTLING_ROUND_TRIPS * delay_s  # TCP has adapted to the delay by then
     return _QuorumTimes(
         link_delay_s=delay_s,
         cut_at_s=cut_at_s,
@@ -134,7 +134,7 @@ def _quorum_times(group: InitialGroup) -> _QuorumTimes:
 
 def _delayed_confirmations(group: InitialGroup, delay_s: float) -> str:
     """Return the fault that delays the packets from the followers to the leader."""
-    return f"line:{group.leader},way=in,to={_joined(*group.followers)},delay={1000 * delay_s:.0f}ms"
+    return f"line:{group.leader},way=in,to={_targets_text(*group.followers)},delay={1000 * delay_s:.0f}ms"
 
 
 def stale_returns_first(group: InitialGroup) -> list[FaultStep]:
@@ -231,7 +231,7 @@ def _crash_after_election(group: InitialGroup) -> str:
 
     The crash is a power cut if the system promises to survive that, and otherwise a kill.
     """
-    followers = _joined(*group.followers)
+    followers = _targets_text(*group.followers)
     kind = "power" if group.tolerates_any_power_cut else "kill"
     timeout_s = math.ceil(_failover_timeout(group).s)
     return f"{kind}:{followers},when=elected,of={followers},within={timeout_s}s"  # `of`: whose election is awaited
@@ -263,13 +263,13 @@ def leader_loses_disk(group: InitialGroup) -> list[FaultStep]:
     """Return fault steps that destroy the leader's store, and later make that node the leader again.
 
     If only an in-sync follower can take over, the destruction first waits for followers to rejoin the in-sync set after
-    earlier faults (`REJOINING_S`), and for sends to succeed (`await_service`).
+    earlier faults (`IN_SYNC_REJOIN_S`), and for sends to succeed (`await_service`).
     """
     destruction = _destruction_of_leader(group)
     has_in_sync_set = group.claims.successor == "in-sync"
     if has_in_sync_set:
         timeout = _failover_timeout(group)
-        destruction = replace(destruction, at=rounded_duration(REJOINING_S), await_service=timeout)
+        destruction = replace(destruction, at=rounded_duration(IN_SYNC_REJOIN_S), await_service=timeout)
     return _then_transfer_to(group, node=group.leader, fault=destruction)
 
 
@@ -313,7 +313,7 @@ def consumers_hold_messages(group: InitialGroup) -> list[FaultStep]:
     """
     kill_consumer = _step(LAST_STEP_ID, "kill:busy-consumer", at_s=BACKLOG_BUILD_UP_S)  # begins first, ends last
     # This `at_s` counts from the consumer's kill.
-    kill_brokers = _step("brokers", "kill:all", at_s=RIGHT_AFTER_S, lasting_s=DOWNTIME_S)
+    kill_brokers = _step("brokers", "kill:all", at_s=SHORT_GAP_S, lasting_s=DOWNTIME_S)
     return _nested(outer=kill_consumer, inner=kill_brokers)
 
 
@@ -334,7 +334,7 @@ def _retry_across_transfer(group: InitialGroup) -> list[FaultStep]:
 
     1. Drop the answers to clients.
     2. `UNANSWERED_SENDS_S` later, transfer the leadership, and then stop dropping.
-    3. `RIGHT_AFTER_S` later, kill the old leader, since some clients retry only when their connection breaks.
+    3. `SHORT_GAP_S` later, kill the old leader, since some clients retry only when their connection breaks.
     """
     drop_answers = _step("answers", DROP_ANSWERS_TO_CLIENTS)
     transfer = _step("transfer", f"transfer:{group.followers[0]}", at_s=UNANSWERED_SENDS_S)
@@ -342,7 +342,7 @@ def _retry_across_transfer(group: InitialGroup) -> list[FaultStep]:
         LAST_STEP_ID,
         _kill(group.leader),
         after_start_of=transfer.id,
-        at_s=RIGHT_AFTER_S,
+        at_s=SHORT_GAP_S,
         lasting_s=DOWNTIME_S,
         healed_after=(drop_answers.id,),
     )
@@ -352,7 +352,9 @@ def _retry_across_transfer(group: InitialGroup) -> list[FaultStep]:
 def promotion_during_lag(group: InitialGroup) -> list[FaultStep]:
     """Stop the replication for longer than a client waits, kill the leader, and promote a follower."""
     stop_replication = _cut_between(group.leader, group.followers)
-    return _lagging_failover_steps(group, stop_replication, kill_after_s=LAG_S + group.load.operation_timeout.s)
+    return _lagging_failover_steps(
+        group, stop_replication, kill_after_s=REPLICATION_STALL_S + group.load.operation_timeout.s
+    )
 
 
 def pending_at_failover(group: InitialGroup) -> list[FaultStep]:
@@ -365,7 +367,7 @@ def pending_at_failover(group: InitialGroup) -> list[FaultStep]:
     if periodic_copy is None:
         return _lagging_failover_steps(group, _cut_between(group.leader, group.followers), kill_after_s=DOWNTIME_S)
     # Long enough for the delivery and one copy, unless the followers would fall out of sync.
-    lag_s = _lag_within_sync(group, wanted_s=periodic_copy.period_s + RELEASE_S)
+    lag_s = _lag_within_sync(group, wanted_s=periodic_copy.period_s + DELAYED_DELIVERY_S)
     return _lagging_failover_steps(group, f"block:brokers,port={periodic_copy.log_port}", kill_after_s=lag_s)
 
 
@@ -379,12 +381,12 @@ def _lag_within_sync(group: InitialGroup, wanted_s: float) -> float:
 
 def rejected_at_failover(group: InitialGroup) -> list[FaultStep]:
     """Stop the replication while consumers reject messages, and fail over before the leader has redelivered those."""
-    return _lagging_failover_steps(group, _cut_between(group.leader, group.followers), kill_after_s=LAG_S)
+    return _lagging_failover_steps(group, _cut_between(group.leader, group.followers), kill_after_s=REPLICATION_STALL_S)
 
 
 def sends_until_compaction(load: Load) -> int:
-    """Return how many sends fill `COMPACTED_BYTES`, or as many as the load makes in `LONGEST_FILLING_S`."""
-    return min(math.ceil(COMPACTED_BYTES / load.message_bytes), LONGEST_FILLING_S * load.rate)
+    """Return how many sends usually make a broker compact its log, capped so that they fit into a limited time."""
+    return min(math.ceil(COMPACTED_BYTES / load.message_bytes), MAX_LOG_FILL_TIME_S * load.rate)
 
 
 def _lagging_failover_steps(group: InitialGroup, stop_replication: str, kill_after_s: float) -> list[FaultStep]:
@@ -499,21 +501,24 @@ def _nested(outer: FaultStep, inner: FaultStep) -> list[FaultStep]:
 
 def _power_cut_in_fsync(*nodes: str) -> str:
     """Return the fault that first blocks these nodes' fsyncs and then cuts their power."""
-    return f"power:{_joined(*nodes)},window=fsync"
+    return f"power:{_targets_text(*nodes)},window=fsync"
 
 
 def _cut_between(leader: str, followers: tuple[str, ...]) -> str:
+    """Return the text of a fault that partitions the leader from these followers."""
     return f"partition:[[{leader}],[{','.join(followers)}]]"
 
 
 def _isolation(*nodes: str) -> str:
     """Return the fault that cuts these nodes off from the other nodes, while clients still reach them."""
-    return f"partition:isolate:{_joined(*nodes)},clients=free"
+    return f"partition:isolate:{_targets_text(*nodes)},clients=free"
 
 
 def _kill(*nodes: str) -> str:
-    return f"kill:{_joined(*nodes)}"
+    """Return the text of a fault that kills these nodes, such as ``kill:a+b``."""
+    return f"kill:{_targets_text(*nodes)}"
 
 
-def _joined(*nodes: str) -> str:
+def _targets_text(*nodes: str) -> str:
+    """Join node names as the text of a fault lists its targets: ``a+b``."""
     return "+".join(nodes)

@@ -65,6 +65,7 @@ class Timeline:
         return next((takeover.node for takeover in reversed(self.takeovers) if takeover.time <= time), "")
 
     def takeovers_in(self, begin: int, end: int) -> list[Takeover]:
+        """Return the leader changes between these two times, inclusive."""
         return [takeover for takeover in self.takeovers if begin <= takeover.time <= end]
 
     def acknowledged_in(self, begin: int, end: int) -> int:
