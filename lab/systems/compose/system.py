@@ -68,10 +68,10 @@ class SystemOfServices(SystemOfFile):
         self._services: RunningServices | None = None
         self._watches: list[asyncio.Future[None]] = []
 
-    def brokers(self) -> tuple[Node, ...]:
+    def _brokers_and_spares(self) -> list[Node]:
         """Return the brokers, each with a link as its store. A client may need what a container has written there, such
         as the cookie of RabbitMQ. The clients' processes begin before it is known where the lab sees that disk."""
-        return tuple(replace(node, store=self._store_link(node.name)) for node in super().brokers())
+        return [replace(node, store=self._store_link(node.name)) for node in super()._brokers_and_spares()]
 
     def prepare(self, node: str) -> NodeSpec:
         """See `System`."""
