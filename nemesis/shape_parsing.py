@@ -50,6 +50,8 @@ def parse_shape(text: str, asked: str) -> tuple[Shape, str, tuple[tuple[str, ...
     if name in TARGETED_SHAPES:
         return TARGETED_SHAPES[name], target or "master", ()
     if name.startswith("isolate-"):
+        if target:
+            raise CatalogueError(f"{text}: {name} takes no target; to name one, write isolate:{target}")
         return Shape.ISOLATE, _isolated_target(text, name), ()
     _reject_target_as_shape(text, name)
     raise _unknown_shape_error(text, name)

@@ -60,6 +60,7 @@ def test_valid_specs(text: str) -> None:
         ("partition", "unknown partition"),
         ("partition:isolate-mastr", "did you mean isolate-master?"),
         ("partition:halves:master", "takes no target"),
+        ("partition:isolate-leader:broker-b", "takes no target"),
         ("partition:halves,clients=with", "needs a partition around a target"),
         ("partition:isolate-master,clients=splt", "did you mean split?"),
         ("partition:isolate-master,client=split", "did you mean clients?"),
