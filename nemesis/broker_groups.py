@@ -114,12 +114,13 @@ class RemoveGroup(_GroupChange):
         """Return the nodes of the broker group that is to be removed.
 
         Raises FaultError if the group does not serve the topic, if its nodes cannot be sent SIGTERM (`world.endings`),
-        or if another membership change is half done. The first two cases share one message.
+        or if another membership change is half done.
         """
         groups = self._broker_groups(world)
-        can_shut_down = world.endings is not None
-        if not (groups.is_used(self._group_name) and can_shut_down):
+        if not groups.is_used(self._group_name):
             raise FaultError(f"{self._group_name} is not in use")
+        if world.endings is None:
+            raise FaultError(f"the lab cannot send SIGTERM to the nodes of {self._group_name}")
         nodes = groups.nodes(self._group_name)
         check_removal_allowed(world, *nodes)
         return nodes

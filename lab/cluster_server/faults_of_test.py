@@ -40,7 +40,7 @@ class FaultsOfTest:
             return self._hit_cluster(spec)
         action, hosts = client_fault  # such as "kill" and ["client-1"]
         hosted = self._programs_on(hosts, action)  # raises PlanError if a host has none
-        return self._hit_programs(action, hosted) if hosted else self._hit_cluster(action)
+        return self._hit_programs(action, hosted)
 
     def _only_load_runs(self) -> bool:
         """Return whether the lab's own load is running, and none of the user's programs."""
