@@ -122,7 +122,7 @@ class Effects:
 
     def has(self, *members: Effect | Need) -> bool:
         """Tell whether the fault has at least one of these effects or needs."""
-        return any(member in self.does or member in self.needs for member in members)
+        return not (self.does.isdisjoint(members) and self.needs.isdisjoint(members))
 
     @property
     def changes_members(self) -> bool:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import importlib
 from collections.abc import Mapping
 from dataclasses import replace
-from functools import cache
+from functools import cache, lru_cache
 from typing import Final
 
 from nemesis.effects import Effect, Effects, Need
@@ -114,6 +114,7 @@ def kinds_with(*members: Effect | Need) -> tuple[str, ...]:
     return tuple(kind.word for kind in all_kinds() if kind.effects.has(*members))
 
 
+@lru_cache(maxsize=1024)
 def effects_of(text: str) -> Effects:
     """Return what a fault such as ``disk:leader,how=slow`` does, and what it requires of the cluster (`needs`).
 

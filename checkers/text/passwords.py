@@ -11,6 +11,7 @@ import json
 import re
 import shlex
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from functools import lru_cache
 from typing import Any, Final
 from urllib.parse import quote, unquote
 
@@ -61,8 +62,11 @@ def is_secret(name: str) -> bool:
     """Return whether a setting, an option or a variable with this name holds a secret, and not the name or the path of
     one. It does if it was declared so, or if it has a word such as ``password``. All of the lab decides that here."""
     name = name.strip()[-200:]
-    if _bare_name(name) in _declared_names:
-        return True
+    return _bare_name(name) in _declared_names or _has_secret_word(name)
+
+
+@lru_cache(maxsize=4096)
+def _has_secret_word(name: str) -> bool:
     return bool(_SECRET_WORD.search(name)) and not _ABOUT_A_SECRET.search(name)
 
 

@@ -8,7 +8,8 @@ import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass
 from enum import StrEnum
-from typing import Any, TypeAlias
+from functools import lru_cache
+from typing import Any, Final, TypeAlias
 
 from checkers.text.passwords import declare_secrets
 from lab.settings.assignments import Assignment, Slot, assignments_in, role_and_key
@@ -125,6 +126,9 @@ class TopicKind:
     has_positions: bool = True
 
 
+_SCOPE_OF_PREFIX: Final = {f"{scope}.": scope for scope in (Scope.TOPIC, Scope.CLIENT)}
+
+
 class Declarations:
     """The declared settings of one system. Raises ValueError if they contradict each other.
 
@@ -149,6 +153,7 @@ class Declarations:
         self._settings = settings
         self._by_key: dict[str, Setting] = {}
         self._overriding: dict[str, Setting] = {}
+        self._undeclared = lru_cache(maxsize=4096)(self._new_undeclared)  # an audit asks for each key many times
         for setting in settings:
             self._add(setting)
 
@@ -176,6 +181,10 @@ class Declarations:
             key = self.usual_key(key)
         if key in self._by_key:
             return self._by_key[key]
+        return self._undeclared(key)
+
+    def _new_undeclared(self, key: str) -> Setting:
+        """Return a setting for a key that is not declared."""
         if (supplied := self._supplied_by(key)) is not None:
             return Setting(key, deciding=supplied.deciding, meaning=supplied.meaning, note=supplied.note)
         return Setting(key, deciding=False)
@@ -191,8 +200,8 @@ class Declarations:
     def scope_of(self, key: str) -> Scope:
         """Return what the setting with this key configures."""
         setting = self[key]
-        prefixed = (scope for scope in (Scope.TOPIC, Scope.CLIENT) if setting.name.startswith(f"{scope}."))
-        return setting.scope or next(prefixed, Scope.SERVER)
+        prefix, dot, _ = setting.name.partition(".")
+        return setting.scope or _SCOPE_OF_PREFIX.get(prefix + dot, Scope.SERVER)
 
     def most_specific(self, key: str) -> Setting:
         """Return the last of the settings that override this one, directly or not; the setting itself if none does."""

@@ -14,6 +14,7 @@ import stat
 import subprocess
 import tempfile
 from collections.abc import Mapping, Sequence
+from functools import lru_cache
 from pathlib import Path
 from typing import Final
 
@@ -120,10 +121,17 @@ def _maps(pid: int, path: Path) -> bool:
 def is_go_program(path: Path) -> bool:
     """Return whether the Go compiler made this program."""
     try:
-        with path.open("rb") as file, mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ) as content:
-            return content[:4] == b"\x7fELF" and content.find(GO_MARK) >= 0
+        status = path.stat()
+        return _has_go_mark(path, (status.st_dev, status.st_ino, status.st_size, status.st_ctime_ns))
     except (OSError, ValueError):
         return False
+
+
+@lru_cache(maxsize=64)
+def _has_go_mark(path: Path, _revision: tuple[int, ...]) -> bool:
+    """Search a whole program for Go's mark, once for each revision of the file: every check of a plan asks."""
+    with path.open("rb") as file, mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ) as content:
+        return content[:4] == ELF and content.find(GO_MARK) >= 0
 
 
 def static_program(argv: Sequence[str]) -> str | None:
@@ -132,7 +140,8 @@ def static_program(argv: Sequence[str]) -> str | None:
     path = shutil.which(argv[0])
     if path is None:
         return None
-    data = Path(path).read_bytes()[:4096]
+    with Path(path).open("rb") as file:
+        data = file.read(4096)
     if data[:2] == b"#!":
         interpreter = data[2:].split(b"\n", 1)[0].decode(errors="replace").split()
         return static_program(
