@@ -5,6 +5,7 @@ its upper end must reach the longest one that it has certainly caused. Idle time
 send or a message waited in it.
 """
 
+from itertools import islice
 from math import inf
 
 from tests.model.broker import STEP_S
@@ -186,4 +187,7 @@ def longest_outage_s(truth):
 def longest_standstill_s(truth):
     """Return the longest time of the load in which messages waited, and the group handled none."""
     periods = _standstills(truth.record, truth.record.down.keys()) if truth.scenario.shape.consumers else ()
-    return _longest(truth.record, [period for period in periods if not _is_backlog(truth, period)])
+    last_s = _last_send_s(truth.record)
+    longest_first = sorted(periods, key=lambda period: -_longest(truth.record, [period], last_s))
+    standstills = (period for period in longest_first if not _is_backlog(truth, period))  # each reads all messages
+    return _longest(truth.record, islice(standstills, 1), last_s)

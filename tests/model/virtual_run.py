@@ -25,6 +25,7 @@ from tests.model.system import BROKER, SCENARIO, system_file_text
 
 USERS_OF_THREADS = ("node_calls", "connection", "consumers", "transactors", "calls.connection")
 SHORTCUTS = {
+    "lab.recording.phases.own_cpu_s": lambda: 0.0,
     "lab.run.planned_run.log_workers": lambda *_, **__: None,
     "lab.systems.system_files.system_file.SystemFile.method_mistakes": lambda *_: [],
     "lab.systems.system_files.system_file.SystemFile.error_text": lambda _, error, *__, **___: type(error).__name__,
@@ -34,7 +35,7 @@ SHORTCUTS = {
     "lab.workers.worker.PROGRESS_S": 1.0,
 }
 """These save processor time in parts of the lab that no check depends on: logs, the wording of errors, the review of
-the system file, and the counts for the status line."""
+the system file, the CPU time of phases, and the counts for the status line."""
 
 
 def write_system_file(scenario, folder):

@@ -76,6 +76,7 @@ def test_nothing_is_left_unfinished() -> None:
     assert found == []
 
 
+@pytest.mark.slow
 def test_every_module_says_what_it_is() -> None:
     """The docstring of a module is the first thing that its next owner reads."""
     silent = [

@@ -39,6 +39,7 @@ def kinds_found(verdict):
     return {one.type for one in anomalies if one.severity is Severity.VIOLATION or one.type == "repeated"}
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     "load", [{"workload": "timers"}, {"workload": "timers", "delay_by": "timer"}, {"workload": "transactions"}]
 )
@@ -48,6 +49,7 @@ def test_our_nodes_keep_held_messages_in_a_failover_after_a_lag(tmp_path, load):
     assert verdict.record("held-messages-released").counts["released"] > 50
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workload", ["timers", "transactions"])
 def test_a_wait_inside_the_broker_is_no_stall_and_the_next_leader_may_end_it(tmp_path, workload):
     load = {"workload": workload, "consume": "push", "handling": "1ms"}
@@ -57,6 +59,7 @@ def test_a_wait_inside_the_broker_is_no_stall_and_the_next_leader_may_end_it(tmp
     assert verdict.valid is Validity.VALID, verdict.why
 
 
+@pytest.mark.slow
 def test_without_terms_in_the_answers_a_held_message_has_that_of_its_first_record(tmp_path, monkeypatch):
     def without_term(result, *others):  # as with Apache's brokers
         return classify.sent(result._replace(epoch=None), *others)
@@ -74,6 +77,7 @@ def test_an_orderly_consumer_keeps_the_order_while_it_retries(tmp_path):
     assert verdict.record("handled-in-order").counts["readers compared"] > 100
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("load", "flaws", "kinds"),
     [
