@@ -16,7 +16,7 @@ IN_PARALLEL := --no-print-directory --jobs=3 --output-sync=target
 # an expression of markers that narrows test-clusters and test-others
 MARKED :=
 
-.PHONY: mutants model test-headlines coverage docs pictures pins help tools bytecode install demo test test-slow test-clusters test-others test-compiled unit lint test-partition test-all soak soak-dledger killed flaws bench bench-rocketmq bench-checkers bench-search compared brokers libraries forecasts track-record reference rocketmq nats valkey kafka rabbitmq test-interop wheels clean
+.PHONY: mutants model test-headlines coverage docs pictures pins help tools bytecode install demo test test-slow test-rest test-wheel rest-in-turn rest-in-background test-clusters test-others test-compiled unit lint test-partition test-all soak soak-dledger killed flaws bench bench-rocketmq bench-checkers bench-search compared brokers libraries forecasts track-record reference rocketmq nats valkey kafka rabbitmq test-interop wheels clean
 
 help: ## this list
 	@grep -hE '^[a-z -]+:.*##' $(MAKEFILE_LIST) | awk -F':.*## ' '{gsub(" ", "|", $$1); printf "  make %-16s %s\n", $$1, $$2}'
@@ -42,6 +42,24 @@ test: tools ## lint, the quick unit and simulated tests, and a sample of real ru
 
 test-slow: tools ## the tests marked slow: most real runs, other projects' clients, the browser and long simulations
 	@$(MAKE) $(IN_PARALLEL) MARKED=slow test-clusters test-others
+
+# Real runs, downloads and installations leave a core idle for minutes, and the slow tests without clusters use that time.
+test-rest: bytecode ## what CI runs after `make test`: test-slow, docs, test-compiled, test-headlines and test-wheel
+	@$(MAKE) $(IN_PARALLEL) rest-in-turn rest-in-background
+
+rest-in-turn:
+	@$(MAKE) MARKED=slow test-clusters
+	@nice -n 12 $(MAKE) install # below this priority the tests would delay it, and above it they would stall
+	@$(MAKE) test-headlines
+	@$(MAKE) test-compiled
+	@$(MAKE) docs test-wheel
+
+# the nodes get compiled meanwhile, and a test must not start some processes with the sources and some without
+rest-in-background:
+	@BROKERLAB_NODES=sources $(MAKE) MARKED=slow test-others
+
+test-wheel: ## install a wheel into the newest supported Python, and use it outside of the clone
+	sh bin/try-wheel
 
 # collecting writes the bytecode of the tests and of their libraries, which each process would otherwise make for itself
 bytecode: tools
