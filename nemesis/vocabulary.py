@@ -114,13 +114,17 @@ def kinds_with(*members: Effect | Need) -> tuple[str, ...]:
     return tuple(kind.word for kind in all_kinds() if kind.effects.has(*members))
 
 
-@lru_cache(maxsize=1024)
 def effects_of(text: str) -> Effects:
     """Return what a fault such as ``disk:leader,how=slow`` does, and what it requires of the cluster (`needs`).
 
     The text is not validated, and an unknown kind of fault has no effects. A fault that is triggered by a file
     operation also requires that the nodes' files are watched.
     """
+    return _cached_effects(text)
+
+
+@lru_cache(maxsize=1024)
+def _cached_effects(text: str) -> Effects:
     if kind_of(text) not in MODULES:
         return Effects()
     options = _options_of(text)

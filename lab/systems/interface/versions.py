@@ -5,9 +5,13 @@ from collections.abc import Sequence
 from functools import lru_cache
 
 
-@lru_cache(maxsize=1024)
 def version_numbers(version: str) -> tuple[int, ...]:
     """Return all numbers in a version, so that "2.9.25" sorts before "2.10.1"; none for an empty text."""
+    return _cached_numbers(version)
+
+
+@lru_cache(maxsize=1024)
+def _cached_numbers(version: str) -> tuple[int, ...]:
     return tuple(map(int, re.findall(r"\d+", version)))
 
 
