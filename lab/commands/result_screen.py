@@ -139,6 +139,8 @@ def render_screen(
     # Among the reasons, the causes of a loss would leave no room to say that the cluster is still down.
     outage = texts_of(summary.sentences_of(SentenceKind.NOT_RECOVERED))[:1] if summary.lost else ()
     why = [sentence for sentence in why if sentence not in (*defects, *outage)]
+    if verdict.valid is Validity.UNKNOWN:
+        why = _circumstances_last(why, summary)
     evidence = [*(screen.wrapped(" ".join(defects)) if defects else ()), *_quoted_lines(summary, screen)]
     evidence += example
     evidence += _crash_lines(summary, screen)
@@ -156,6 +158,14 @@ def render_screen(
     fault_rows = [_fault_line(fault, with_losses, verdict.words) for fault in verdict.fault_rows]
     faults = _fault_table(fault_rows, screen, "lost" if verdict.has_messages else "")
     return "\n\n".join("\n".join(part) for part in (head, reasons, evidence, advice, faults, footer) if part)
+
+
+def _circumstances_last(why: Sequence[str], summary: Summary) -> list[str]:
+    """Return the sentences with those about the machine and the system at the end, where they cannot push the reason
+    for an unknown verdict off the screen."""
+    kinds = (SentenceKind.OVERLOAD, SentenceKind.CPU_WAIT, SentenceKind.CAVEAT)
+    circumstances = [text for kind in kinds for text in texts_of(summary.sentences_of(kind)) if text in why]
+    return [text for text in why if text not in circumstances] + circumstances
 
 
 def _are_logs_quoted(summary: Summary) -> bool:

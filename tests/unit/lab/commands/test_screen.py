@@ -12,6 +12,7 @@ import pytest
 from click import unstyle
 from click.testing import CliRunner
 
+from checkers.reasons import Sentence, SentenceKind
 from checkers.summary import Cause, LoggedKind, Summary
 from checkers.verdict import Validity, Verdict
 from lab.commands.cli import main
@@ -67,6 +68,14 @@ def test_all_but_the_faults_fits_one_screen(faults: int, sentences: int, text: s
 def test_a_result_of_our_own_nodes_says_so(system: str) -> None:
     shown = render_screen(replace(verdict(Validity.VALID), system=system), summary(Validity.VALID, "Fine."), Screen())
     assert ("own nodes, not Apache" in shown) == (system == "python")
+
+
+def test_a_full_screen_still_says_why_a_run_is_unknown():
+    kinds = (SentenceKind.CAVEAT, SentenceKind.OVERLOAD, SentenceKind.CPU_WAIT)
+    circumstances = tuple(Sentence(kind, f"{kind} " * 40) for kind in kinds)
+    found = summary(Validity.UNKNOWN, "It proves nothing.", *(one.text for one in circumstances), "Too few sends.")
+    shown = render_screen(verdict(Validity.UNKNOWN, fault(1)), replace(found, sentences=circumstances), Screen())
+    assert shown.index("Too few sends.") < shown.index("overload")
 
 
 def test_a_full_screen_still_names_the_setting_behind_a_loss() -> None:
