@@ -57,7 +57,7 @@ def _run_maven(project: str, arguments: Sequence[str], scratch: Path) -> None:
     """Run Maven on a project's XML. Raises ToolFailed, and SetupError if there is no Maven."""
     (scratch / "pom.xml").write_text(project, encoding="utf-8")
     has_maven = bool(shutil.which("mvn") and machines_program("java"))
-    maven, variables = (["mvn"], {}) if has_maven else _fetched_maven(scratch)
+    maven, variables = (["mvn"], _jvm_variables()) if has_maven else _fetched_maven(scratch)
     has_users_settings = Path.home().joinpath(".m2/settings.xml").exists()
     if (proxy := proxy_settings()) and not (has_maven and has_users_settings):  # no file of the user is replaced
         (scratch / "proxy.xml").write_text(proxy, encoding="utf-8")
@@ -87,14 +87,20 @@ def _variable(name: str) -> str:
     return os.environ.get(name) or os.environ.get(name.upper(), "")
 
 
+def _jvm_variables(*options: str) -> dict[str, str]:
+    """Return MAVEN_OPTS with these options and the user's. A download is too short for the JVM's optimising compiler
+    to repay its CPU time."""
+    return {"MAVEN_OPTS": " ".join(["-XX:TieredStopAtLevel=1", *options, os.environ.get("MAVEN_OPTS", "")])}
+
+
 def _fetched_maven(scratch: Path) -> tuple[list[str], dict[str, str]]:
     """Return the command and the variables of the lab's Maven. conda-forge's Java has its own certificates, so it gets
     a trust store with the machine's."""
     folder = fetched_jdk()
-    options = ["-XX:TieredStopAtLevel=1"]
+    options = []
     named_bundle = network_variables(conda_settings()).get("SSL_CERT_FILE", "")
     if bundles := [*filter(os.path.isfile, (named_bundle, *SYSTEM_BUNDLES))]:
         run_tool([str(folder / HOME / "bin/java"), str(TRUST_STORE_WRITER), "trusted.jks", *bundles], "Java", scratch)
         options.append("-Djavax.net.ssl.trustStore=trusted.jks")
-    variables = {"JAVA_HOME": str(folder / HOME), "MAVEN_OPTS": " ".join([*options, os.environ.get("MAVEN_OPTS", "")])}
+    variables = {"JAVA_HOME": str(folder / HOME), **_jvm_variables(*options)}
     return [str(folder / "bin/mvn"), f"-Dmaven.repo.local={tool_folder('maven-repository')}"], variables
