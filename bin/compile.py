@@ -26,6 +26,9 @@ from nodes.compiled import FOLDER, MODULES, ON_REQUEST, SETTING, STAMP, digest  
 FAILED = FOLDER / "failed"
 FOR_WHEELS = ROOT / "build" / f"nodes{EXTENSION_SUFFIXES[0]}"
 """Apart from the clone's own, which may be for another Python."""
+OPT_LEVEL = os.environ.get("MYPYC_OPT_LEVEL", "2")
+"""The C compiler's -O. With 0 the modules compile several times faster, and run slower."""
+LEVEL_FILE = "opt-level"
 TRIED = f"""
 import sys, {", ".join(MODULES)}
 assert all(sys.modules[name].__file__.endswith(".so") for name in {MODULES!r})
@@ -51,7 +54,7 @@ def build(folder: Path) -> Path:
     target.mkdir()
     # modules that are only imported may need libraries that a wheel's build lacks, so their errors are ignored
     arguments = ["--follow-imports=silent", *sources()]
-    modules = mypycify(arguments, opt_level="2", debug_level="0", multi_file=True, target_dir=str(target))
+    modules = mypycify(arguments, opt_level=OPT_LEVEL, debug_level="0", multi_file=True, target_dir=str(target))
     command: Any = build_ext(Distribution({"name": "brokerlab-nodes", "ext_modules": modules}))
     command.build_lib = str(folder / "lib")
     command.build_temp = str(folder / "objects")
@@ -80,13 +83,14 @@ def fill(folder: Path) -> None:
         built = build(Path(scratch))
         for path in built.rglob("*.so"):
             shutil.copyfile(path, folder / ".".join(path.relative_to(built).parts))  # named as the modules are
+    (folder / LEVEL_FILE).write_text(OPT_LEVEL)
     (folder / STAMP.name).write_text(wanted)
 
 
 def fits(folder: Path) -> bool:
-    """Whether this folder has compiled modules, of these sources and for this Python."""
-    stamp = folder / STAMP.name
-    return stamp.exists() and stamp.read_text() == digest()
+    """Whether this folder has compiled modules, of these sources, for this Python and with `OPT_LEVEL`."""
+    wanted = {folder / STAMP.name: digest(), folder / LEVEL_FILE: OPT_LEVEL}
+    return all(path.exists() and path.read_text() == text for path, text in wanted.items())
 
 
 def are_needed() -> bool:

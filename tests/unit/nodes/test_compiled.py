@@ -71,6 +71,15 @@ def test_nodes_are_compiled_again_after_an_interruption(compiling: ModuleType, m
     assert not compiling.has_failed()
 
 
+def test_modules_without_optimisation_are_not_kept_for_a_usual_installation(compiling, monkeypatch, tmp_path):
+    monkeypatch.setattr(compiling, "build", lambda scratch: scratch)
+    monkeypatch.setattr(compiling, "OPT_LEVEL", "0")
+    compiling.fill(tmp_path)
+    assert compiling.fits(tmp_path)
+    monkeypatch.setattr(compiling, "OPT_LEVEL", "2")
+    assert not compiling.fits(tmp_path)
+
+
 def test_nodes_that_cannot_be_compiled_are_tried_once(compiling: ModuleType, monkeypatch: pytest.MonkeyPatch) -> None:
     tries: list[Path] = []
 
