@@ -13,6 +13,7 @@ from lab.plans.planfile import build_plan
 from tests.simulated import SMALL
 
 
+@pytest.mark.slow
 def test_a_finding_shows_the_node_that_lost_power(open_page, tmp_path):
     tables = {**SMALL, "cluster": {"replicas": 1}, "fault": [{"kind": "power:all", "at": "3s", "for": "1s"}]}
     outcome = examine(run_once(build_plan({**tables, "simulated": True}, ""), tmp_path))

@@ -12,6 +12,7 @@ from tests.model.scenario import STANDSTILL, Defect
 
 @pytest.mark.slow_after_first
 @pytest.mark.parametrize(("later_defects", "verdict"), [((), "valid"), ((Defect(STANDSTILL, 1.0, 12.0),), "invalid")])
+@pytest.mark.slow
 def test_a_stall_that_only_a_later_sample_has_exceeds_the_limit(tmp_path, later_defects, verdict):
     order = Order(SOUND, ("kill-leader",), downtime_s=8.0, later_defects=later_defects)
     assessment, runs = assessed(order, tmp_path)

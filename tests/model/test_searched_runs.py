@@ -59,6 +59,7 @@ def test_a_long_backlog_is_decided_if_the_drain_skips_the_handling(tmp_path, ski
     assert examined(judged_folder(scenario, tmp_path, skips_handling=skips_handling)).verdict == verdict
 
 
+@pytest.mark.slow
 def test_drawn_deployments_are_carried_out_and_can_be_repeated(tmp_path):
     steps = tuple(f"deploy:{change}" for change in ConsumerChange)
     scenario = replace(SYNCED, shape=replace(SYNCED.shape, consumers=2), faults=(), adaptive=steps)
