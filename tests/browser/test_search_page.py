@@ -2,6 +2,8 @@
 
 from pathlib import Path
 
+import pytest
+
 from lab.batch.process import run_once
 from lab.batch.real_search.examined_run import examine
 from lab.batch.real_search.findings import group_of
