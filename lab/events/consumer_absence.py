@@ -155,7 +155,8 @@ CONSUMER_AWAY: Final = Event(
 
         A limit of the age, and NATS' `inactive_threshold`, become 8 s; Kafka also gets segments of one second.
         RabbitMQ's `x-expires` becomes 20 s, and RocketMQ's `fileReservedTime` 0 hours, with small files. Kafka's
-        `offsets.retention.minutes` is not scaled down.
+        `offsets.retention.minutes` is not scaled down. With `inactive_threshold`, `ack_wait` becomes 8 s, too,
+        since an unacknowledged message delays the consumer's deletion by twice that time.
 
         A limit of the length becomes 100 messages, and one of the size 30,000 bytes. Valkey's `maxmemory` becomes 8
         MiB, with larger messages.

@@ -93,13 +93,26 @@ def _shortened(seconds: float, *keys: str) -> ScaledLimit:
     return ScaledLimit(dict.fromkeys(keys, duration_text(round(seconds * SECOND))), seconds, delay_s=2.0)
 
 
+def _scaled_idle_limit(values: Resolved, key: str) -> ScaledLimit:
+    """Return how a short run exceeds the inactive threshold.
+
+    If a killed consumer leaves a message unacknowledged, the server counts the threshold only after twice the ack_wait:
+    the message's time starts again when it is queued for redelivery.
+    """
+    limit = _shortened(nanoseconds(values[key]) / SECOND, key)
+    if values.has("client.ack_policy", "none"):
+        return limit
+    ack_wait = _shortened(nanoseconds(values["client.ack_wait"]) / SECOND, "client.ack_wait")
+    return ScaledLimit(limit.settings | ack_wait.settings, limit.amount, limit.delay_s + 2 * ack_wait.amount)
+
+
 def _of_consumer(values: Resolved) -> Iterator[Hazard]:
     """The server deletes an idle consumer. An interest stream then drops its messages, and a new consumer that does not
     begin with the first message skips them."""
     if idle_ns := nanoseconds(values.get(key := "client.inactive_threshold", "0")):
         loses = values.has("topic.retention", "interest") or not values.has("client.deliver_policy", "all")
         kind = HazardKind.IDLE_LIMIT if loses else HazardKind.PROGRESS_EXPIRES
-        yield Hazard(kind, key, Remedy({key: "0"}), idle_ns / SECOND, scaled=_shortened(idle_ns / SECOND, key))
+        yield Hazard(kind, key, Remedy({key: "0"}), idle_ns / SECOND, scaled=_scaled_idle_limit(values, key))
     if (deliveries := int(values[key := "client.max_deliver"])) > 0:
         yield Hazard(HazardKind.DELIVERY_LIMIT, key, Remedy({key: "-1"}), deliveries)
     if values.has(key := "client.mem_storage", "true"):

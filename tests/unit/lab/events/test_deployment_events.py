@@ -170,3 +170,18 @@ def test_a_loss_beyond_a_limit_counts_only_for_an_error_or_a_named_event(system,
     fitted = Fitted("consumer-away", None, system=system, settings=settings)
     assert gate_after_loss(fitted.event) == ("invalid" if is_error else "valid")
     assert gate_after_loss(fitted.event.as_named()) == "invalid"
+
+
+@pytest.mark.parametrize(
+    ("setting", "absence", "scaled_ack_wait"),
+    [
+        ("client.ack_wait=5s", "24s", "5s"),
+        ("client.ack_wait=1h", "30s", "8s"),
+        ("client.ack_policy=none", "14s", None),
+    ],
+)
+def test_a_consumer_of_nats_stays_away_for_the_ack_wait_of_its_last_message_too(setting, absence, scaled_ack_wait):
+    settings = ["topic.retention=interest", "client.inactive_threshold=1m", setting]
+    fitted = Fitted("consumer-away", None, system="nats", settings=settings)
+    (step,) = fitted.event.faults(fitted.target)
+    assert (step["for"], fitted.event.settings(fitted.target).get("client.ack_wait")) == (absence, scaled_ack_wait)
