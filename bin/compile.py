@@ -27,7 +27,7 @@ FAILED = FOLDER / "failed"
 FOR_WHEELS = ROOT / "build" / f"nodes{EXTENSION_SUFFIXES[0]}"
 """Apart from the clone's own, which may be for another Python."""
 OPT_LEVEL = os.environ.get("MYPYC_OPT_LEVEL", "2")
-"""The C compiler's -O. With 0 the modules compile several times faster, and run slower."""
+"""The C compiler's -O. With 0 the modules compile about twice as fast, and run slower."""
 LEVEL_FILE = "opt-level"
 TRIED = f"""
 import sys, {", ".join(MODULES)}

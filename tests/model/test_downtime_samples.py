@@ -10,7 +10,6 @@ from tests.model.assessment_truth import wrong_statements_of_assessment
 from tests.model.scenario import STANDSTILL, Defect
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("later_defects", "verdict"), [((), "valid"), ((Defect(STANDSTILL, 1.0, 12.0),), "invalid")])
 @pytest.mark.slow
 def test_a_stall_that_only_a_later_sample_has_exceeds_the_limit(tmp_path, later_defects, verdict):
