@@ -79,7 +79,8 @@ class Block:
     async def prove_healed(self, world: World) -> Proof:
         """Verify that the port is unblocked: poll until every connection attempt is accepted or refused.
 
-        Pairs of hosts that another fault disconnects are not tested.
+        Pairs of hosts that another fault disconnects are not tested. A filter rule that is left between them fails
+        the healing of the last partition.
         """
         silent: list[Pair] = []
 

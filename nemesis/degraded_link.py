@@ -21,7 +21,7 @@ from nemesis.kind import Drawn, Kind, Option
 from nemesis.option_values import CatalogueError, render_nearest
 from nemesis.request import FaultSpec, Request, names_in
 from nemesis.targets import selected_hosts
-from nemesis.waiting import RepeatUntilTimeout, await_election_target, roles_for
+from nemesis.waiting import await_election_target, network_measurements, roles_for
 from nemesis.world import Links, Pair, RoleReport, World
 
 DEFAULT_IMPAIRMENT: Final = Impairment(delay_s=0.1)
@@ -265,31 +265,23 @@ async def prove_links(
     With `may_defer`, links that are all cut by partitions pass for now, and `prove_deferred_links` checks them later.
     """
     begin_ns = world.now_ns()
-    measurement = await _probe_until_as_intended(world, _LinkFault(fault_id, pairs, impairment), may_defer=may_defer)
-    if measurement is None:
-        return Proof.of(False, reason="other faults changed the links during every measurement")
+    fault = _LinkFault(fault_id, pairs, impairment)
+    measurements = await network_measurements(
+        world,
+        measure=lambda: _probe_or_postpone(world, fault, may_defer=may_defer),
+        is_as_intended=lambda measurement: not measurement.deviations,
+        timeout_s=world.patience.line_s,
+    )
     took_ms = round((world.now_ns() - begin_ns) / 1e6, 1)
-    deviations, evidence = measurement
+    deviations, evidence = measurements[-1]
     return Proof.of(not deviations, **evidence, proof_ms=took_ms, mismatches=deviations)
 
 
-async def _probe_until_as_intended(world: World, fault: _LinkFault, *, may_defer: bool) -> _Measurement | None:
-    """Probe a fault's links until they show the expected delay, loss etc., or until a timeout.
-
-    Return the last measurement during which no network fault began or ended; None if there was none. With `may_defer`,
-    the check is postponed if partitions cut all these links.
-    """
-    last_valid: _Measurement | None = None
-    async for _ in RepeatUntilTimeout(world, timeout_s=world.patience.line_s):
-        if may_defer and fault.links and world.ledger.cut_links().issuperset(fault.links):
-            return _postpone_until_reconnected(world, fault)  # a placeholder without deviations
-        network_version = world.ledger.generation
-        measurement = await _probe_once(world, fault)
-        if world.ledger.generation == network_version:  # no fault began or ended meanwhile
-            last_valid = measurement
-            if not measurement.deviations:
-                break
-    return last_valid
+async def _probe_or_postpone(world: World, fault: _LinkFault, *, may_defer: bool) -> _Measurement:
+    """Probe a fault's links once. With `may_defer`, that is postponed if partitions cut all these links."""
+    if may_defer and fault.links and world.ledger.cut_links().issuperset(fault.links):
+        return _postpone_until_reconnected(world, fault)  # a placeholder without deviations
+    return await _probe_once(world, fault)
 
 
 def _postpone_until_reconnected(world: World, fault: _LinkFault) -> _Measurement:

@@ -20,7 +20,7 @@ from nemesis.shape_parsing import parse_shape
 from nemesis.shapes import Shape as Shape
 from nemesis.shapes import Stand as Stand
 from nemesis.targets import BROKER_ROLES, in_each_group, names_clients, resolve
-from nemesis.waiting import RepeatUntilTimeout, await_election_target, roles_for
+from nemesis.waiting import await_election_target, network_measurements, roles_for
 from nemesis.world import Matrix, Pair, Role, RoleReport, World
 
 MAX_LISTED_MISMATCHES = 20
@@ -408,12 +408,15 @@ async def prove_matrix(world: World) -> Proof:
     All pairs of hosts are probed until that is so, or until a timeout. The last measurement is the evidence.
     """
     begin_ns = world.now_ns()
-    holds, measurements = await _await_intended_cuts(world)
-    if not measurements:
-        return Proof.of(False, reason="the intended cuts changed during every measurement")
+    measurements = await network_measurements(
+        world,
+        measure=lambda: _measure_reachability(world),
+        is_as_intended=lambda measurement: not measurement.mismatches,
+        timeout_s=world.patience.matrix_s,
+    )
     matrix, mismatches = measurements[-1]
     return Proof.of(
-        holds,
+        not mismatches,
         looks=len(measurements),
         pairs_probed=len(matrix.pairs),
         proof_ms=round((world.now_ns() - begin_ns) / 1e6, 1),
@@ -432,31 +435,13 @@ class _Measurement(NamedTuple):
     mismatches: tuple[str, ...]
 
 
-async def _await_intended_cuts(world: World) -> tuple[bool, list[_Measurement]]:
-    """Probe all links until exactly the intended ones are cut. Return whether they are, and the measurements."""
-    measurements: list[_Measurement] = []
-    async for _ in RepeatUntilTimeout(world, timeout_s=world.patience.matrix_s):
-        generation_before = world.ledger.generation  # grows when a network fault begins or ends
-        measurement = await _measure_reachability(world)
-        if measurement is None:  # a network fault began or ended during it
-            continue
-        measurements.append(measurement)
-        if not measurement.mismatches and world.ledger.generation == generation_before:
-            return True, measurements
-    return False, measurements
-
-
-async def _measure_reachability(world: World) -> _Measurement | None:
+async def _measure_reachability(world: World) -> _Measurement:
     """Probe all pairs of hosts once, and list the mismatches with the links that the active faults should cut.
 
-    Return None if a network fault began or ended meanwhile. If no link should be cut, leftover packet filter rules
-    count as mismatches, too.
+    If no link should be cut, leftover packet filter rules count as mismatches, too.
     """
-    generation_before = world.ledger.generation
     intended_cuts = world.ledger.cut_links()
     reachability = await world.network.matrix(intended_cuts)
-    if world.ledger.generation != generation_before:
-        return None
     mismatches = reachability.mismatches(intended_cuts)
     if mismatches or intended_cuts:
         return _Measurement(reachability, mismatches)

@@ -109,8 +109,9 @@ class Power(Kill):
 
     async def prove_injected(self, world: World) -> Proof:
         """Return the proof that the targets' hosts are unreachable, and that their processes and disks lost power."""
+        nodes_proof = await super().prove_injected(world)  # first, since another fault may soon destroy their disks
         network_proof = await prove_matrix(world)
-        return await super().prove_injected(world) if network_proof.verified is Verified.TRUE else network_proof
+        return nodes_proof if network_proof.verified is Verified.TRUE else network_proof
 
     async def prove_healed(self, world: World) -> Proof:
         """Verify that the hosts are reachable again, and if so, that their restarted nodes answer."""

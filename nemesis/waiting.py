@@ -44,6 +44,34 @@ class RepeatUntilTimeout:
             await asyncio.sleep(self._pause_s)
 
 
+async def network_measurements(
+    world: World,
+    measure: Callable[[], Awaitable[Seen]],
+    is_as_intended: Callable[[Seen], bool],
+    timeout_s: float,
+) -> list[Seen]:
+    """Measure the network until it is as intended, or until a timeout. Return the measurements, at least one.
+
+    A measurement is discarded if a network fault began or ended during it. If the time runs out after such changes, the
+    other faults must wait for one last measurement.
+    """
+    active_faults = world.ledger
+    first_generation = active_faults.generation  # grows when a network fault begins or ends
+    measurements = []
+    async for _ in RepeatUntilTimeout(world, timeout_s):
+        generation_before = active_faults.generation
+        measurement = await measure()
+        if active_faults.generation != generation_before:
+            continue
+        measurements.append(measurement)
+        if is_as_intended(measurement):
+            return measurements
+    if active_faults.generation != first_generation:
+        async with active_faults.network_lock:
+            measurements.append(await measure())
+    return measurements
+
+
 async def roles_for(word: str, world: World) -> Mapping[str, RoleReport]:
     """Return the current role of each node, for resolving the fault target `word`.
 

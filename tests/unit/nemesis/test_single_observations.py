@@ -9,7 +9,7 @@ import pytest
 
 from nemesis.broker_groups import ABSENT, READ_ONLY, WRITABLE
 from nemesis.catalogue import parse
-from nemesis.fault import FaultRun, Verified
+from nemesis.fault import FaultError, FaultRun, Verified
 from nemesis.hold import ALL_CUT, NOT_ABANDONED
 from nemesis.restart import Restart
 from nemesis.restarting import Change, Reported
@@ -300,6 +300,14 @@ def test_every_name_server_that_answers_must_show_the_change_of_a_group(kind, wa
         groups.routes.return_value = dict(enumerate(routes))
         assert holds(fault.prove_injected(world)) is is_proven
     assert holds(fault.prove_healed(world))
+
+
+def test_a_group_that_cannot_be_shut_down_keeps_its_write_permission():
+    groups = mock.AsyncMock(nodes=lambda group: [LAST], is_used=lambda group: True)
+    world = replace(FakeWorld().world, broker_groups=groups, endings=None)
+    with pytest.raises(FaultError, match="SIGTERM"):
+        asyncio.run(parse("remove-group:broker-b").fault().inject(world, "f1"))
+    groups.close.assert_not_called()
 
 
 @ONE_TARGET
