@@ -171,9 +171,9 @@ REPORTED_DEFECTS: Final = (
     KnownLoss(
         "the backlog of a work queue, when a consumer with another filter gets a new leader",
         "nats-filtered-work-queue",
-        seen_in=("2.10.17",),
-        affects=Versions("2.10.17", "2.10.17"),
-        remedies=(Remedy(version="2.10.18"),),
+        seen_in=("2.10.17", "2.10.18"),
+        affects=Versions("2.10.17", "2.10.18"),  # the fix in 2.10.18 spares only the messages above the ack floor
+        remedies=(Remedy(version="2.10.19"),),
         reports=("#5612",),
         mechanism="The new leader removes all messages up to its consumer's position, whatever their subjects.",
         breaks=Promise.STORED,

@@ -180,7 +180,9 @@ ELECTED = "{} [INF] JetStream cluster new consumer leader for '$G > lab > {}'"
 def test_a_backlog_that_the_leader_of_another_consumer_removed(elected, removes, faults, is_named):
     trace = replace(loss(logs=logs(a=[ELECTED.format(1, "print"), elected])), faults=faults)
     trace = replace(trace, claims=structs.replace(trace.claims, consuming_removes=removes))
-    assert ("nats-filtered-work-queue" in named(trace, "nats 2.10.17", "")) == is_named
+    for version in ("2.10.17", "2.10.18"):
+        assert ("nats-filtered-work-queue" in named(trace, f"nats {version}", "")) == is_named
+    assert "nats-filtered-work-queue" not in named(trace, "nats 2.10.19", "")
 
 
 @pytest.mark.parametrize("is_between_filters", [True, False])
