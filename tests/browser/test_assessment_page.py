@@ -38,6 +38,7 @@ def test_losses_and_advice_can_be_read_without_scrolling_sideways(open_page, tmp
     assert page.evaluate("document.documentElement.scrollWidth") <= width
 
 
+@pytest.mark.slow
 def test_names_in_the_files_stay_text_and_passwords_reach_no_page(open_page, tmp_path):
     folder = tmp_path / "conf"
     folder.mkdir()

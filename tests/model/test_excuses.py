@@ -76,6 +76,7 @@ def test_the_recorded_evidence_keeps_a_sound_run_valid(seed):
     assert pair_of(seed).counts()["sound valid"] == 1
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("scenario", "addition"), HIDDEN_HARM.values(), ids=HIDDEN_HARM)
 def test_an_addition_hides_no_harm_and_a_planted_valid_is_noticed(scenario, addition):
     pair = Pair(judged_run(scenario), judged_run(replace(scenario, **addition)))

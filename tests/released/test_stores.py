@@ -199,6 +199,7 @@ def test_a_slave_that_was_killed_goes_on(today):
     assert lost(today, "slave", EXPECTED["pair"]) == []
 
 
+@pytest.mark.slow
 def test_a_group_that_elects_opens_its_stores(today):
     """Messages and offsets are there, and terms go on from where they were."""
     today.ready(*MEMBERS)

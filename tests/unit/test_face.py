@@ -43,6 +43,7 @@ def test_a_folder_in_the_way_is_named_without_our_source(pytester, monkeypatch):
     found.stdout.no_fnmatch_line("*raise ImportError*")
 
 
+@pytest.mark.slow
 def test_the_commands_work_beside_an_application_on_the_import_path(tmp_path):
     for name in ("lab", "nodes"):
         (tmp_path / name).mkdir()
@@ -66,6 +67,7 @@ def test_pytest_imports_the_lab_as_it_is():
     assert not isinstance(importlib.import_module(__name__).__loader__, SourceFileLoader), "it would tell"
 
 
+@pytest.mark.slow
 def test_a_comparison_says_what_was_lost(pytester):
     pytester.makepyfile(
         """
@@ -139,6 +141,7 @@ def test_a_cluster_of_a_fixture_tells_its_story_when_a_test_fails(pytester, monk
     assert str(found.stdout).count("f1 kill:leader, while orders were sent") == 1
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("filters", "outcomes"),
     [
@@ -179,6 +182,7 @@ def test_a_difference_from_apaches_is_a_warning_of_its_test_and_an_error_only_by
     assert "test_without_difference" not in str(found.stdout)
 
 
+@pytest.mark.slow
 def test_a_setting_that_no_cluster_had_is_no_success(pytester, monkeypatch):
     """Green with ASYNC_MASTER would mean that it is safe; groups that elect have no such setting."""
     monkeypatch.setattr(cluster_pool, "Cluster", StandIn)
@@ -234,6 +238,7 @@ def test_a_loss_is_explained_however_the_test_asks(pytester, monkeypatch):
     assert [line for line in found.lines if line.startswith("1 of 2")] == []
 
 
+@pytest.mark.slow
 def test_a_test_whose_service_is_dead_does_not_pass(pytester, monkeypatch):
     """Whoever holds the cluster: the test or a fixture."""
 
@@ -316,6 +321,7 @@ def test_what_a_machine_lacks_skips_by_name_or_fails(pytester, monkeypatch):
     pytester.runpytest_inprocess("--brokerlab-no-skip").assert_outcomes(errors=1)
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("script", "outcome"),
     [

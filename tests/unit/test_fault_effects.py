@@ -100,12 +100,14 @@ def results(history, recording):
     }
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("recording", RECORDINGS, ids=lambda path: f"{path.parent.name}/{path.name}")
 def test_a_fault_of_an_unknown_kind_is_judged_by_its_recorded_effects(recording, tmp_path):
     renamed = renamed_recording(recording, tmp_path / "history.jsonl", with_effects=True)
     assert results(renamed, recording) == results(recording, recording)
 
 
+@pytest.mark.slow
 def test_without_its_effects_a_fault_of_an_unknown_kind_is_judged_differently(tmp_path):
     recording = ROOT / "tests/unit/checkers/recorded/two-empty-disks.jsonl.zst"
     renamed = renamed_recording(recording, tmp_path / "history.jsonl", with_effects=False)

@@ -2,6 +2,8 @@
 
 from pathlib import Path
 
+import pytest
+
 from benches.checks import MESSAGES, judge_run, write_run
 from checkers.judgement import REQUIRED
 
@@ -13,6 +15,7 @@ def test_the_run_of_a_master_is_valid(tmp_path: Path) -> None:
     assert judged.events > 10_000
 
 
+@pytest.mark.slow
 def test_the_run_of_a_group_that_elects_is_valid(tmp_path: Path) -> None:
     write_run(tmp_path, 5000, is_dledger=True)
     judged = judge_run(tmp_path, 5000, everything=True)

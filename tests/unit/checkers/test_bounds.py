@@ -20,6 +20,7 @@ def bounded(synchronous: bool, **bounds: Any) -> dict[str, Validity]:
     return {record.checker: record.valid for record in judge(events).records}
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("bound", "expected"), [(7.5, Validity.INVALID), (8.0, Validity.UNKNOWN), (9.0, Validity.VALID)]
 )

@@ -148,6 +148,7 @@ def stories(draw: st.DrawFn) -> Story:
     return story.drain("[" + ",".join(content) + "]", rules={"D4": draw(st.booleans())})
 
 
+@pytest.mark.slow
 @CALM
 @given(stories())
 def test_c1_counts_add_up(story: Story) -> None:
@@ -214,6 +215,7 @@ def test_names_of_processes_and_values_do_not_matter(synchronous: bool) -> None:
         assert (left.checker, left.valid, left.counts) == (right.checker, right.valid, right.counts)
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("synchronous", [True, False])
 def test_later_by_a_constant_is_the_same_run(synchronous: bool) -> None:
     events = simulate_run(SimulatedRun(synchronous=synchronous, seconds=20))

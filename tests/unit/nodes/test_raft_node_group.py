@@ -129,6 +129,7 @@ def test_everything_is_there_after_all_members_were_killed(tmp_path: Path) -> No
     run(story())
 
 
+@pytest.mark.slow
 def test_topics_groups_and_offsets_are_there_at_once_after_a_failover(tmp_path: Path) -> None:
     async def story() -> None:
         async with group(tmp_path) as cluster:

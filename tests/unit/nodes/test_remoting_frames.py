@@ -72,6 +72,7 @@ def test_garbage_is_refused_or_awaited_and_nothing_else(garbage: bytes, more: by
         assert refusal(decoder, encode(request(34))) == reasons[-1]
 
 
+@pytest.mark.slow
 @settings(max_examples=examples(60, 300), deadline=None, derandomize=True)
 @given(COMMANDS, st.data())
 def test_a_damaged_frame_never_raises_anything_but_a_frame_error(command: Command, data: st.DataObject) -> None:

@@ -73,6 +73,7 @@ LOGS = {
 }
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("name", LOGS)
 def test_the_command_and_the_page_agree(name, tmp_path):
     events, meta, final_read, verdict = LOGS[name]

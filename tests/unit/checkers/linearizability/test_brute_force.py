@@ -80,6 +80,7 @@ def test_the_engine_agrees_with_brute_force(name: str) -> None:
     assert_classes(CLASSES[name], hits)
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.random
 @pytest.mark.parametrize("values", [None, 3], ids=["unique", "repeated"])
 @pytest.mark.parametrize("level", LEVELS)

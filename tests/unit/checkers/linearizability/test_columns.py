@@ -47,6 +47,7 @@ def test_values_leave_in_any_order(model: str, apart: int) -> None:
     assert (by_core.counts.get("order", 0) > 0) == (apart > 0 and model == "fifo-queue")
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.random
 @pytest.mark.parametrize("name", ["fifo", "bag", "log", "register-unique", "kv-unique"])
 def test_what_may_be_changed_without_changing_the_verdict(name: str) -> None:
@@ -128,6 +129,7 @@ def test_metamorphic(name: str) -> None:
     assert bad > examples(1, 5)
 
 
+@pytest.mark.slow
 @pytest.mark.random
 def test_ranks_of_both_implementations() -> None:
     """Narrow, wide, tied, shuffled and recorded times: the compiled order is numpy's, up to ties of a kind."""

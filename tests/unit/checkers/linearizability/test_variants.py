@@ -166,6 +166,7 @@ def blind(spec: Spec) -> Spec:
     return step
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.random
 @pytest.mark.parametrize("name", ["register", "register-unique", "cas-register", "kv", "kv-unique", "multi-register"])
 def test_a_read_of_null_may_have_seen_nothing(name: str) -> None:
@@ -239,6 +240,7 @@ FAST: list[tuple[str, type[Own]]] = [
 ]  # fmt: skip
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.random
 @pytest.mark.parametrize(("name", "own"), FAST, ids=[one[0] for one in FAST])
 def test_what_is_counted_says_what_a_search_says(name: str, own: type[Own]) -> None:
@@ -265,6 +267,7 @@ def seen_all_the_same(spec: Spec) -> Spec:
     return lambda state, op, unknown: spec(state, op, unknown and op.result is None)
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.random
 @pytest.mark.parametrize("name", ["fifo", "bag", "log"])
 def test_a_result_that_came_with_an_unknown_outcome_was_seen(name: str) -> None:

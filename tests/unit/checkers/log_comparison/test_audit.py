@@ -229,6 +229,7 @@ def test_a_message_that_was_sent_again_is_one_message(tmp_path, sent, seen, opti
     assert judged(tmp_path, table("id,status", sent), table("id", seen), **options).validity.word == verdict
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("options", "verdict"),
     [({"ids": "alike"}, "valid"), ({"ids": "exact", "drained": True}, "invalid"), ({}, "unknown")],
@@ -238,6 +239,7 @@ def test_each_reading_of_ids_has_its_verdict(tmp_path, options, verdict):
     assert result.validity.word == verdict
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("sent", "seen", "told"),
     [

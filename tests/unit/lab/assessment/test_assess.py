@@ -156,6 +156,7 @@ def test_the_exit_code(runs, options, code):
     assert exit_code(*options.split()) == code
 
 
+@pytest.mark.slow
 def test_sends_that_only_the_healing_brings_back_exceed_every_downtime(runs):
     stalled = FAULT | {"producers": "after heal", "reaction": {"failover": True, "producers": False}}
     runs.outcome_of = lambda plan: replace(SURVIVED, examined={"faults": {"leader": stalled}})

@@ -92,6 +92,7 @@ def test_one_sample_for_all_sentinels_that_monitors_the_loopback(more, is_error,
     assert not sound.omissions
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("block", "options", "is_refused"),
     [

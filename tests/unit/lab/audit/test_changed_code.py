@@ -96,6 +96,7 @@ def test_confirms_that_no_code_reads_lose_messages(more, loses, tmp_path):
     assert audited(new, "--baseline", old)[0] == 0
 
 
+@pytest.mark.slow
 def test_a_status_that_cannot_fail_is_only_a_note(tmp_path):
     broker = "brokerName=a\nbrokerRole=ASYNC_MASTER\nflushDiskType=%s"
     for flush, level in (("ASYNC_FLUSH", "note"), ("SYNC_FLUSH", "warning")):
@@ -103,6 +104,7 @@ def test_a_status_that_cannot_fail_is_only_a_note(tmp_path):
         assert of_clients(audit_of(written(tmp_path / flush, files)))[IGNORED].level == level
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("system", "library", "declaration", "weak", "sound"),
     [

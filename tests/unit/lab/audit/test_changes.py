@@ -79,6 +79,7 @@ def test_a_master_and_its_slave(changes: str, expected: str, tmp_path: Path) -> 
     assert kinds_after(PAIR, changes, tmp_path) == expected
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("changes", "expected"),
     [

@@ -31,6 +31,7 @@ def forecast(result, event):
     return next(one for one in result["groups"][0]["forecast"] if one["event"] == event)
 
 
+@pytest.mark.slow
 def test_all_topics_are_grouped_and_the_worst_come_first(tmp_path):
     folder = edited(tmp_path / "new", "kafka", topics(7, 120))
     code, result = audited(folder)

@@ -111,6 +111,7 @@ ELECTS = "enableDLegerCommitLog=true;brokerName=d;dLegerSelfId=n0;dLegerPeers=n0
 APPOINTED = "enableControllerMode=true;brokerName=a;controllerAddr=c1:1;c2:1;c3:1;allAckInSyncStateSet=true"
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("settings", "replicas", "command", "claim", "expected"),
     [

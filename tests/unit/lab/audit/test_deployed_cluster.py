@@ -98,6 +98,7 @@ def test_a_master_behind_published_ports_must_tell_its_slaves_the_host(files, is
     assert ("announces-container" in errors_in(audit_of_text(tmp_path, files))) is is_error
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("name", "line", "is_error"),
     [
@@ -114,6 +115,7 @@ def test_the_address_of_a_client_is_an_error_only_with_proof(name, line, is_erro
     assert finding.is_error is is_error
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("name", "beside", "exit_code"),
     [
@@ -145,6 +147,7 @@ def test_the_definition_of_a_kind_is_no_topic(tmp_path):
     assert audit_source(tmp_path, AuditOptions()).worst.exit_code == 0
 
 
+@pytest.mark.slow
 def test_each_evident_error_has_one_line_with_its_place(tmp_path):
     written(tmp_path, lone(f"{ROCKETMQ}, command: 'sh mqbroker -n n:9876'", "/home/rocketmq/store", "rw"))
     _, *lines, summary = screen(tmp_path).partition("\n\n")[0].splitlines()

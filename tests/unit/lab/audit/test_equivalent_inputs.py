@@ -73,6 +73,7 @@ def test_an_override_file_and_variables_are_part_of_the_compose_file(system, tmp
     assert without_volume in ({"ephemeral-store"}, {"messages-outside-volume"})
 
 
+@pytest.mark.slow
 def test_a_severity_does_not_depend_on_other_findings(tmp_path):
     assert errors(edited(tmp_path / "a", "rocketmq", TEMPORARY, SYNC_FLUSH)) == {"temporary-store"}
     assert errors(edited(tmp_path / "b", "rocketmq", TEMPORARY)) == {"temporary-store", "async-flush"}

@@ -113,6 +113,7 @@ def test_rabbitmqs_status_as_text_shows_a_stopped_node(tmp_path):
     assert added_by(status(tmp_path / "new", "ab"), status(tmp_path / "old", "abc")) == {("degraded", E)}
 
 
+@pytest.mark.slow
 def test_a_broker_of_rocketmq_that_has_not_registered_is_missed(tmp_path):
     def cluster(folder, registered):
         brokers = "".join(
@@ -129,6 +130,7 @@ def test_a_broker_of_rocketmq_that_has_not_registered_is_missed(tmp_path):
 # --- NATS
 
 
+@pytest.mark.slow
 def test_the_zones_of_a_streams_servers_count(tmp_path):
     def cluster(folder, members):
         varz, jsz = (json.loads((DUMPS / "nats" / name).read_text()) for name in ("varz.json", "jsz.json"))
@@ -155,12 +157,14 @@ def test_an_interest_stream_without_a_consumer_loses_everything(tmp_path):
     assert not audit_of_folder(dump(tmp_path / "log", "nats", "jsz.json", '"messages"', '"consumer_count"')).exit_code
 
 
+@pytest.mark.slow
 def test_removing_the_last_consumer_of_an_interest_stream_promises_less(tmp_path):
     new, old = (edited(tmp_path / name, "nats", ("ord*", "limits", "interest")) for name in ("new", "old"))
     (new / "billing.json").unlink()
     assert added_by(new, old) == set()
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("subjects", "filters", "options", "found"),
     [
@@ -259,6 +263,7 @@ def listed(folder, asked, *sizes, vhosts="/"):
     return written(dump(folder, "rabbitmq"), {"definitions.json": json.dumps({"queues": queues})} | files)
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("asked", "sizes", "vhosts", "place"),
     [

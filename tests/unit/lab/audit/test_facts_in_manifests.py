@@ -205,6 +205,7 @@ def test_a_looser_budget_or_none_promises_less(tmp_path, options, findings):
     assert added_by(budgeted(tmp_path / "new", **options), budgeted(tmp_path / "old", minAvailable="51%")) == findings
 
 
+@pytest.mark.slow
 def test_strimzi_has_a_budget_of_its_own(tmp_path):
     new = manifest(tmp_path / "new", *kafka_of(template={"podDisruptionBudget": {"maxUnavailable": 3}}))
     assert added_by(new, manifest(tmp_path / "old", *kafka_of())) == {("disruption-budget", W)}

@@ -41,6 +41,7 @@ def test_rocketmq_does_not_hide_a_chart(tmp_path):
     assert "not-read" in kinds_in(written(tmp_path, {"kafka/Chart.yaml": chart}))
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("service", "volume", "kind"),
     [

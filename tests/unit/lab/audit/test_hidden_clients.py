@@ -95,6 +95,7 @@ IN_TOML = '[[package]]\nname = "kafka_python"\nversion = "%s"\n'
 OF_GRADLE = "org.apache.kafka:kafka-clients:%s=compileClasspath,runtimeClasspath\n"
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("build", "lock", "text"),
     [

@@ -142,6 +142,7 @@ def test_the_defects_of_a_release_are_named_with_their_fixes(version, has_them):
     assert audit.exit_code == 0
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("version", "snapshot_fix", "key_fix"),
     [

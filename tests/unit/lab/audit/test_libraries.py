@@ -120,6 +120,7 @@ WITH_BOOT = BOOT_PLUGIN + IN_MAP % f"'{SPRING_KAFKA}'"
 BY_EXPRESSION = '"org.apache.kafka:kafka-clients:${versions.kafka}"'
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("files", "is_known"),
     [
@@ -240,6 +241,7 @@ def test_a_dead_letter_exchange_keeps_what_spring_rejects(tmp_path):
     )
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("system", "setting", "kind"),
     [

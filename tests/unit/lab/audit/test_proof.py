@@ -71,6 +71,7 @@ def test_what_could_not_run_says_so_and_is_tried_again(tmp_path: Path, monkeypat
         assert all(Path(row.command.split()[-1]).exists() for row in rows)
 
 
+@pytest.mark.slow
 def test_a_proof_without_results_does_not_pass(tmp_path: Path, monkeypatch) -> None:
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("lab.commands.audit.enter_namespace", lambda: None)

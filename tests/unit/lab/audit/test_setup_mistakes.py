@@ -56,6 +56,7 @@ def test_an_assessment_builds_the_mistake_or_refuses_to_repair_it(name, tmp_path
         assert "hunter22" not in str(tables)
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("files", "event", "service", "is_error"),
     [

@@ -101,6 +101,7 @@ def test_acks_are_found_in_a_literal_map(code, is_found, tmp_path):
     assert (NONE in of_clients(audit_of(folder))) is is_found
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("kind", "language", "code"),
     [

@@ -150,6 +150,7 @@ def test_runs_of_one_defect_become_one_finding_and_few_folders(played, search, t
     assert not list(tmp_path.glob("runs/seed-20-*"))
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("comes_again", "code"), [(True, ExitCode.INVALID), (False, ExitCode.VALID)])
 def test_a_stall_is_listed_apart_and_counts_if_it_comes_again(played, search, comes_again, code):
     played.rule = lambda plan: STALL if plan.seed == 1 and (comes_again or not played.seeds) else "valid"
@@ -158,6 +159,7 @@ def test_a_stall_is_listed_apart_and_counts_if_it_comes_again(played, search, co
     assert (called.exit_code, played.seeds, result["findings"], len(result["stalls"])) == (code, [1, 2, 3], [], 1)
 
 
+@pytest.mark.slow
 def test_a_stall_that_never_ended_counts_although_it_does_not_come_again(played, search):
     played.rule = lambda plan: "valid" if played.seeds else STALL
     outcome = played.outcome
@@ -187,6 +189,7 @@ def test_the_first_line_says_that_the_leader_is_spared(played, search, monkeypat
     assert all("no fault hits a leader" in text.splitlines()[0] for text in (called.stdout, called.stderr))
 
 
+@pytest.mark.slow
 def test_a_plan_is_not_called_shrunk_because_its_run_recorded_more_faults(played, search, monkeypatch):
     outcome_of_plan = played.outcome
 
@@ -200,6 +203,7 @@ def test_a_plan_is_not_called_shrunk_because_its_run_recorded_more_faults(played
     assert (finding["faults"], finding["faults_at_first"]) == (6, 6)
 
 
+@pytest.mark.slow
 def test_a_loss_while_a_stall_is_repeated_is_a_finding_of_its_own(played, search):
     played.rule = lambda plan: STALL if not played.seeds else LOSS if len(played.repeated) == 1 else "valid"
     called = search("--seeds 1 --no-shrink --json")
@@ -225,12 +229,14 @@ def test_a_continued_search_keeps_the_loss_of_a_repetition(played, search):
     assert (called.exit_code, played.seeds, len(json.loads(called.stdout)["findings"])) == (ExitCode.INVALID, [1], 1)
 
 
+@pytest.mark.slow
 def test_a_stall_counts_if_its_plan_then_keeps_the_cluster_from_recovering(played, search):
     worse = replace(STALL, anomaly="never-recovered")
     played.rule = lambda plan: worse if played.seeds else STALL
     assert search("--seeds 1 --no-shrink").exit_code == ExitCode.INVALID
 
 
+@pytest.mark.slow
 def test_a_loss_that_does_not_come_again_stays_a_finding(played, search):
     played.rule = lambda plan: "valid" if played.seeds else LOSS
     called = search("--no-shrink")
@@ -238,6 +244,7 @@ def test_a_loss_that_does_not_come_again_stays_a_finding(played, search):
     assert "The plan (6 faults; fewer may be enough) failed in 0 of 4 runs" in called.stdout
 
 
+@pytest.mark.slow
 def test_an_interrupted_search_goes_on_with_the_time_that_is_left(played, search):
     def interrupted(plan):
         if plan.seed == 3:
@@ -252,6 +259,7 @@ def test_an_interrupted_search_goes_on_with_the_time_that_is_left(played, search
     assert (search("--within 4m").exit_code, played.seeds) == (ExitCode.VALID, [1, 2, 3, 4])
 
 
+@pytest.mark.slow
 def test_clusters_that_do_not_start_end_the_search(played, search):
     played.rule = lambda plan: "refused"
     with pytest.raises(SetupError, match="no room"):
@@ -260,6 +268,7 @@ def test_clusters_that_do_not_start_end_the_search(played, search):
     assert search("").exit_code == ExitCode.UNKNOWN
 
 
+@pytest.mark.slow
 def test_named_kinds_of_faults_narrow_the_search(played, search):
     drawn = set()
     submit = played.submit
@@ -268,6 +277,7 @@ def test_named_kinds_of_faults_narrow_the_search(played, search):
     assert drawn == {"partition", "kill"}
 
 
+@pytest.mark.slow
 def test_faults_that_the_machine_cannot_make_are_left_out_and_named(played, search, monkeypatch):
     def refuse_power(plan):
         if "power" in plan.nemesis.faults:
@@ -357,6 +367,7 @@ def defects(monkeypatch):
     monkeypatch.setattr(known_defects, "known_losses_of", lambda _: known)
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("beside", "found"),
     [
@@ -381,6 +392,7 @@ def test_only_a_known_defect_can_be_accepted(search, defects):
         search("--accept lost-tale")
 
 
+@pytest.mark.slow
 def test_a_seed_whose_messages_are_refused_runs_again_with_smaller_ones(played, search):
     outcome = played.outcome
     refused = dataclasses.replace(not_run("too large"), acknowledged=0)
@@ -391,6 +403,7 @@ def test_a_seed_whose_messages_are_refused_runs_again_with_smaller_ones(played, 
     assert 6 < len(played.seeds) <= 9
 
 
+@pytest.mark.slow
 def test_the_first_finding_interrupts_the_other_runs(played, search):
     endless = Future()
     submit = played.submit

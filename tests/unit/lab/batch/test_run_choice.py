@@ -113,6 +113,7 @@ def test_a_situation_that_did_not_occur_is_tried_again_but_does_not_block_the_se
     assert chooser.next_run(3, [*runs, finished(again)], []).choice.situations == ()
 
 
+@pytest.mark.slow
 def test_later_runs_have_random_faults_file_moments_consumers_and_every_workload(chooser):
     drawn = side_by_side(chooser, 34)
     plans = [check_plan(run.plan).plan for run in drawn]

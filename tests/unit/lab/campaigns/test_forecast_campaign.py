@@ -157,6 +157,7 @@ def test_half_of_the_draws_hit_the_leader_and_half_are_safe(system, tmp_path):
     assert {path.name: path.read_text() for path in drawn[0].folder.iterdir()} == drawn[0].deployment.files
 
 
+@pytest.mark.slow
 def test_an_audit_that_forecasts_harm_everywhere_fails(tmp_path, monkeypatch):
     monkeypatch.setattr(draws, "_forecasts", lambda *_: [LOSSY, STOPPING])
     with pytest.raises(PlanError, match="none of 100 deployments"):

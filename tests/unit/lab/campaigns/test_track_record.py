@@ -316,6 +316,7 @@ def test_options_that_would_not_test_the_build_are_refused(system, version, only
         selection_of(system, version, only, accept)
 
 
+@pytest.mark.slow
 def test_the_build_takes_the_place_of_the_defective_release_in_every_plan():
     for defect in defects.selected_defects(()):
         prepared = run_on_build(defect, Build("9.9.9"))

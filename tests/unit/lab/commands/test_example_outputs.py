@@ -144,6 +144,7 @@ def test_each_output_of_an_assessment_has_its_rows(example, stand_in_runs):
         apply(patch)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("example", ["audit/nats"], indirect=True)
 def test_each_list_of_topics_has_a_stream_and_its_consumer(example, stand_in_runs):
     audit = json.loads(printed("audit", "conf", "--json")[1])

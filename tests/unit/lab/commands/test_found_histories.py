@@ -47,6 +47,7 @@ def test_a_history(row, tmp_path):
     assert_verdict([path, *options.split()], verdict, *texts)
 
 
+@pytest.mark.slow
 def test_a_log_whose_lines_begin_with_a_bracket(tmp_path):
     """It is refused with a command that extracts its ids, and by these nothing is lost."""
 

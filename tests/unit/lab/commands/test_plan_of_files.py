@@ -194,6 +194,7 @@ def test_without_sentinels_an_operator_promotes():
     assert lab("run", str(PLAN), "--dry-run").exit_code == 0
 
 
+@pytest.mark.slow
 def test_of_several_clusters_the_refusal_gives_commands_that_work():
     example("nats", "conf/prod")
     append(example("nats", "conf/staging") / "nats.conf", "max_payload: 4MB")

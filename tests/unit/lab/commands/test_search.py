@@ -131,6 +131,7 @@ def test_the_first_failure_is_shrunk_and_tried_in_the_real_lab(search, monkeypat
     assert f"real lab: {words}" in render_text(result)
 
 
+@pytest.mark.slow
 def test_an_interrupted_search_goes_on_where_it_was(search, monkeypatch):
     runs = PlayedRuns("none")
     monkeypatch.setattr(seed_search, "run_trials", runs)

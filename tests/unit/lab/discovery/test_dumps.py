@@ -77,6 +77,7 @@ def test_a_dump_gives_nodes_version_and_settings_with_their_lines(system, read):
     assert found.files == [*dump_of(system)]
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("system", EXPECTED)
 def test_names_and_the_noise_of_a_terminal_change_nothing(system, read):
     texts = dump_of(system).values()

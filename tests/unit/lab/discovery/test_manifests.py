@@ -118,6 +118,7 @@ def test_relative_stores_and_folders_of_the_host_are_audited(read, store, volume
     assert {one.kind for one in findings if one.kind.endswith("-store")} == kinds
 
 
+@pytest.mark.slow
 def test_an_ephemeral_store_in_the_baseline_excuses_no_further_one(read):
     empty = {"emptyDir": {}}
     old, new = (audit_cluster(read(nats(name="a", data=empty), nats(name="b", data=data))) for data in (CLAIM, empty))

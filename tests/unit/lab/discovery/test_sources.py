@@ -68,6 +68,7 @@ def dry_run(*arguments, stdin=None):
     return json.loads(result.stdout)["candidates"][0]
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     "names",
     [
@@ -132,6 +133,7 @@ def test_a_cluster_for_development_does_not_stand_in_for_a_chart():
     assert refused({".devcontainer/rabbitmq.conf": "", "chart/Chart.yaml": CHART}).unread[0].form is UnreadForm.CHART
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("files", "form", "command"),
     [
@@ -232,6 +234,7 @@ def test_the_version_is_that_of_the_files_or_a_current_one(files, version):
     assert read(files).tables["cluster"]["version"] == version
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("named", "here", "runs"),
     [

@@ -208,6 +208,7 @@ def test_commands_that_are_told_can_be_copied(runs: Path) -> None:
     assert f"lab replay {path}" in lab("check", str(folder.path)).output
 
 
+@pytest.mark.slow
 def test_the_page_of_a_run_stands_for_it(runs: Path) -> None:
     """It is what people have open, and copy the path of."""
     folder = stored(runs, "demo")

@@ -142,6 +142,7 @@ def test_the_option_chooses_the_seeds(crashing, search, option, seeds):  # noqa:
     assert (f"crashed at {len(seeds)} of 5 kinds of file operation" in text) is bool(seeds)
 
 
+@pytest.mark.slow
 def test_a_machine_without_the_filter_searches_without_it(crashing, search, monkeypatch):  # noqa: F811
     def refuse(plan):
         if plan.cluster.file_moments:

@@ -26,6 +26,7 @@ def with_fault(text: str, **tables: Any) -> dict[str, Any]:
     return {"fault": [{"kind": text, "at": "4s"}], **tables}
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("tables", "words"),
     [

@@ -306,6 +306,7 @@ def test_no_further_fault_can_wake_up_a_program_that_hangs(tried, target, second
     assert cluster.hit == [("pause:leader",)]
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("fault", "consumers", "hit"),
     [
@@ -415,6 +416,7 @@ def test_consumers_are_not_waited_for_with_keys_that_the_cluster_has_lost(tried)
     assert cluster.clock.now < HANDLE_MIN_S
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("is_passed", "redelivery_s", "verdict"), [(True, 0, "invalid"), (True, 120, "valid"), (False, 0, "valid")]
 )
@@ -439,6 +441,7 @@ EVEN = range(0, NEVER, 2)
 ODD = range(1, NEVER, 2)
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("first", "second", "is_passed", "verdict", "kinds", "stuck"),
     [
@@ -567,6 +570,7 @@ def pending(count, *ranges):
     return {"groups": [{"group": "billing", "held": count, "unacknowledged": count, "ranges": spans}]}
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("answer", "verdict", "skipped", "waiting"),
     [

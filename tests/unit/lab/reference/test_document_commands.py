@@ -100,6 +100,7 @@ def test_a_page_shows_what_its_commands_without_a_cluster_print(page, command, t
     assert [excerpt for excerpt in excerpts.split("…\n") if excerpt not in output] == []
 
 
+@pytest.mark.slow
 def test_a_wrong_plan_fault_or_folder_is_found(readers_folder):
     wrong = ["lab run nats-powr", "lab run --nemesis kill:nobody", "lab assess nowhere/"]
     assert len(failures([*wrong, "lab run demo"])) == len(wrong)

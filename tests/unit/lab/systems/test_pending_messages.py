@@ -53,6 +53,7 @@ def test_a_system_file_is_asked_through_the_next_broker_after_a_failure(tmp_path
     ]
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     "result",
     [

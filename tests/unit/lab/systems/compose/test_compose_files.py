@@ -57,6 +57,7 @@ def write(path_variable, tmp_path, monkeypatch):
     return written
 
 
+@pytest.mark.slow
 def test_services_are_what_an_engine_would_run(write):
     write("TAG=7\nPRICE='5$ each'\n", ".env")
     write("services: {store: {hostname: vault}}", "compose.override.yml")

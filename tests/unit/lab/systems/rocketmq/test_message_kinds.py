@@ -71,6 +71,7 @@ def test_without_terms_in_the_answers_a_held_message_has_that_of_its_first_recor
     assert record.valid is Validity.VALID, record.reasons
 
 
+@pytest.mark.slow
 def test_an_orderly_consumer_keeps_the_order_while_it_retries(tmp_path):
     verdict = simulate(tables({**RETRYING_IN_ORDER, "queues": 2, "consumers": 2}), tmp_path).verdict
     assert verdict.valid is Validity.VALID, verdict.why
