@@ -21,6 +21,7 @@ _SHORT_CAUSES: Final = {
     "gap-after-power-cut": "are still on a replica, but out of the readers' reach since the power cut",
     "past-the-index": "are in the log, but the index of their queue skips them",
     "position-reused": "were skipped by consumers, which had read discarded messages at the same offsets",
+    "known-defect": "were lost by the broker",
     "unknown": "were lost for no known cause",
 }
 """By the name of a cause. For any other cause, the row has the sentences of its run's verdict."""

@@ -23,6 +23,7 @@ from lab.assessment.rendering.privacy import redact
 from lab.assessment.rendering.risk_change_cost import three_lines
 from lab.assessment.result import Advice, AdviceStep, Goal, OtherRun
 from lab.assessment.trials.latency_cost import LatencyCost
+from lab.commands.defect_runs.defects import selected_defects
 from lab.discovery.reading import read_configuration
 from lab.events import Victim
 from lab.finished_runs.spread import Difference, Spread
@@ -162,6 +163,16 @@ def test_each_form_has_the_three_lines_and_the_advice_before_the_table():
     assert page.index("<dt>Cost") < page.index("<h2>What to change") < page.index('<table class="cards events')
     assert markdown.index("**Cost:**") < markdown.index("## What to change") < markdown.index("| event |")
     assert screen.index("What to change") < screen.index("producers down") < screen.index("Risk:")
+
+
+def test_a_known_defect_is_named_with_its_remedy_and_explained_only_on_request():
+    (defect,) = selected_defects(["full-ext4"])
+    row = replace(UNSYNCED, causes=(Cause("known-defect", "lost", 1630),), known_losses=(defect.id,))
+    brief = cause_line(row, defects=[defect])
+    assert defect.id in brief
+    assert defect.mitigation in brief
+    assert defect.mechanism not in brief
+    assert cause_line(row) == row.reason
 
 
 def test_the_cause_names_the_setting_and_falls_back_to_the_verdict():
