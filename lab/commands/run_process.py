@@ -12,14 +12,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from checkers.verdict import Verdict
-from lab.commands.console import enter_namespace
-from lab.commands.run_and_judge import carry_out_checked, tables_of
-from lab.errors import LabError
-from lab.plan_checks.checked_plan import check_tables
-from lab.plan_checks.options import RunOptions
 from lab.recording.phases import ENDED_PHASES, Phase
-from lab.workers.worker import PR_SET_PDEATHSIG
 
 
 def main() -> None:
@@ -28,7 +21,17 @@ def main() -> None:
     The arguments are the plan's file, the folder of runs, the result file, and the id of the parent process, which
     waits for the result; ``--simulated`` may follow.
     """
+    gc.disable()  # collections would take a fifth of the time of these imports
+    from checkers.verdict import Verdict
+    from lab.commands.console import enter_namespace
+    from lab.commands.run_and_judge import carry_out_checked, tables_of
+    from lab.errors import LabError
+    from lab.plan_checks.checked_plan import check_tables
+    from lab.plan_checks.options import RunOptions
+    from lab.workers.worker import PR_SET_PDEATHSIG
+
     gc.freeze()  # the imported modules stay, so no collection here or in a forked worker needs to search them
+    gc.enable()
     atexit.register(gc.freeze)
     plan, out, result, caller, *flags = sys.argv[1:]
     report_phase = partial(_report_phase, Path(result).with_name(ENDED_PHASES))

@@ -123,7 +123,7 @@ def _settings_with_defaults(tables: Mapping[str, Any]) -> Settings:
 @cache
 def _reference_tables(name: str, system: str, mode: str) -> dict[str, Any]:
     """Return the tables of the shipped plan of this name, or of an empty plan of this mode, with all defaults."""
-    if shipped := _shipped_tables().get((name, system)):
+    if shipped := _shipped_tables(name, system):
         return plan_tables(plan_from_tables(shipped)[0])
     tables = plan_tables(plan_from_tables({"cluster": {"system": system, "mode": mode}})[0])
     default_mode = plan_from_tables({"cluster": {"system": system}})[0].cluster.mode
@@ -131,14 +131,18 @@ def _reference_tables(name: str, system: str, mode: str) -> dict[str, Any]:
     return tables
 
 
-@cache
-def _shipped_tables() -> dict[tuple[str, str], dict[str, Any]]:
-    """Return the tables of the shipped plans by name and system, since plans of two systems may have the same name."""
-    shipped = {}
-    for path in shipped_files():
-        tables = tomllib.loads(path.read_text(encoding="utf-8"))
-        shipped[str(tables.get("name")), str(tables.get("cluster", {}).get("system", ClusterTable().system))] = tables
-    return shipped
+def _shipped_tables(name: str, system: str) -> dict[str, Any] | None:
+    """Return the tables of the shipped plan with this name and system, since plans of two systems may have the same
+    name. Return None if there is none."""
+    for path in reversed(shipped_files()):
+        text = path.read_text(encoding="utf-8")
+        if f'name = "{name}"' not in text:  # parsing all plans would take longer than judging a short run
+            continue
+        tables = tomllib.loads(text)
+        plans_system = tables.get("cluster", {}).get("system", ClusterTable().system)
+        if tables.get("name") == name and plans_system == system:
+            return tables
+    return None
 
 
 def shipped_files() -> list[Path]:

@@ -11,7 +11,7 @@ from lab.commands.run_and_judge import plan_of
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import refuse_mistakes
 from lab.plan_checks.options import RunOptions
-from lab.plans.shipped_plans import SHIPPED, find_plan, shipped_plans
+from lab.plans.shipped_plans import SHIPPED, find_plan, shipped_plans, shipped_text
 
 ROOT = Path(__file__).resolve().parents[4]
 
@@ -76,3 +76,8 @@ def test_an_installed_package_has_every_folder_of_plans() -> None:
     packed = {name for name, files in project["package-data"].items() if "*.toml" in files}
     folders = {path.parent.relative_to(SHIPPED).parts for path in SHIPPED.rglob("*.toml")}
     assert packed == {".".join(("lab.plans.library", *parts)) for parts in folders}
+
+
+def test_every_shipped_plan_writes_its_name_as_the_comparison_of_settings_looks_for_it():
+    for text in map(shipped_text, shipped_plans()):
+        assert f'name = "{tomllib.loads(text)["name"]}"' in text
