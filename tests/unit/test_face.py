@@ -203,6 +203,7 @@ def test_a_setting_that_no_cluster_had_is_no_success(pytester, monkeypatch):
     found.stdout.fnmatch_lines(["*brokerRole: these settings have an effect in mode master-slave only*"])
 
 
+@pytest.mark.slow
 def test_a_loss_that_no_assert_looks_at_is_no_success(pytester, monkeypatch):
     monkeypatch.setattr(cluster_pool, "Cluster", StandIn)
     pytester.makepyfile(
@@ -222,6 +223,7 @@ def test_a_loss_that_no_assert_looks_at_is_no_success(pytester, monkeypatch):
     found.stdout.fnmatch_lines(["*does not check what lost() returned*", "1 of 2 keys is lost"])
 
 
+@pytest.mark.slow
 def test_a_loss_is_explained_however_the_test_asks(pytester, monkeypatch):
     """And once: the story of its cluster goes on from there."""
     monkeypatch.setattr(cluster_pool, "Cluster", StandIn)
@@ -282,6 +284,7 @@ def test_an_error_with_a_remedy_ends_at_the_line_of_the_test(pytester):
     assert "asked_plan" not in found
 
 
+@pytest.mark.slow
 def test_usual_mistakes_are_told_with_the_remedy(pytester):
     pytester.makepyfile(
         """
@@ -312,6 +315,7 @@ def test_usual_mistakes_are_told_with_the_remedy(pytester):
     )
 
 
+@pytest.mark.slow
 def test_what_a_machine_lacks_skips_by_name_or_fails(pytester, monkeypatch):
     monkeypatch.setattr(pytest_plugin, "_lacking", lambda config, names: f"{names[0]}: no right to it")
     pytester.makepyfile("import pytest\n@pytest.mark.needs_power\ndef test_power(): pass")

@@ -41,6 +41,7 @@ def test_the_checkers_know_every_effect():
     assert {one.name: one.value for one in fault_effects.Effect} == {one.name: one.value for one in Effect}
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("kind", KINDS, ids=lambda kind: kind.word)
 def test_every_kind_declares_effects_for_options_that_it_has(kind):
     assert kind.effects.does
@@ -49,6 +50,7 @@ def test_every_kind_declares_effects_for_options_that_it_has(kind):
     assert {word.partition("=")[0] for word in written} <= {option.word for option in kind.options}
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("text", EXAMPLES)
 def test_the_event_and_the_fault_agree_with_the_declaration(text):
     fault = parse(text).fault()
@@ -58,6 +60,7 @@ def test_the_event_and_the_fault_agree_with_the_declaration(text):
     assert fault.permanent == declared.permanent
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("text", [text for text in EXAMPLES if parse(text).kind in RELEASED_KINDS])
 def test_the_translation_of_earlier_recordings_agrees_with_the_declaration(text):
     fault = parse(text).fault()

@@ -44,6 +44,7 @@ def test_users_programs_inherit_the_environment_as_it_is(tmp_path):
     assert done.stdout == "['PYTHONPATH']\n", done.stderr
 
 
+@pytest.mark.slow
 def test_every_python_that_the_lab_starts_is_started_safely():
     """By this function, or isolated (-I, -P): a new place that calls the interpreter by itself is found here."""
     unsafe_calls = [

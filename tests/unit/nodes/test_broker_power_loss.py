@@ -69,12 +69,14 @@ def count_losses(flaws: frozenset[Flaw], seed: int) -> int:
     return asyncio.run(story())
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.random
 @pytest.mark.parametrize("seed", range(examples(2, 6)))
 def test_what_was_acknowledged_survives_power_loss(seed: int) -> None:
     assert count_losses(frozenset(), seed) == 0
 
 
+@pytest.mark.slow
 @pytest.mark.flaws
 def test_planted_reply_before_fsync_loses_messages() -> None:
     assert count_losses(frozenset({Flaw.REPLY_BEFORE_FSYNC}), 1) > 0

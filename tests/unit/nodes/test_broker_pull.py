@@ -204,6 +204,7 @@ def test_a_group_that_names_no_epoch_is_sent_back_until_it_has_resumed_in_the_ne
     asyncio.run(story())
 
 
+@pytest.mark.slow
 def test_a_replica_lets_readers_wait_and_serves_reads(tmp_path: Path) -> None:
     async def story() -> None:
         async with pair(tmp_path, SYNC) as (master, slave):
@@ -477,6 +478,7 @@ def test_raw_log_and_index_can_be_read(tmp_path: Path) -> None:
     asyncio.run(story())
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.flaws
 @pytest.mark.parametrize("flaw", [Flaw.DELIVER_TWICE, Flaw.SKIP_DELIVERY, Flaw.DROP_ACKED])
 def test_planted_delivery_flaws_are_visible(tmp_path: Path, flaw: Flaw) -> None:

@@ -77,6 +77,7 @@ def test_the_old_master_follows_whoever_was_promoted_while_it_was_away(tmp_path:
     asyncio.run(story())
 
 
+@pytest.mark.slow
 def test_a_master_that_hears_late_gives_way_at_once_and_keeps_what_only_it_has(tmp_path: Path) -> None:
     """The name server has no data and the old master registers first, so it accepts messages for a while."""
     file_a, file_b = files(tmp_path)

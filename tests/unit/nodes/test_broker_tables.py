@@ -96,6 +96,7 @@ def test_good_names_pass() -> None:
     assert sendable_problem("BenchmarkTest") is None
 
 
+@pytest.mark.slow
 def test_groups_are_created_on_demand_only_if_allowed() -> None:
     groups = GroupTable()
     assert groups.find("g", create=False, now_ms=1) is None

@@ -233,6 +233,7 @@ async def test_a_name_server_that_forgot_everything_costs_no_route(cluster: Clus
     await send_all(client, "T", 1)
 
 
+@pytest.mark.slow
 @with_cluster()
 async def test_a_subscription_can_be_changed_while_it_is_read(cluster: Cluster) -> None:
     client = await cluster.client()

@@ -37,6 +37,7 @@ def test_sources_run_when_they_have_changed(tmp_path: Path, monkeypatch: pytest.
     assert "changed since" in compiled.describe_modules()
 
 
+@pytest.mark.slow
 def test_a_setting_leaves_compiled_modules_out() -> None:
     output = state_of_a_new_process(BROKERLAB_NODES="sources")
     assert output.split()[0].endswith("nodes/remoting/frame.py")

@@ -177,6 +177,7 @@ PROPERTY_TEXTS = st.text(
 )
 
 
+@pytest.mark.slow
 @settings(max_examples=examples(30, 150), deadline=None)
 @given(
     body=st.binary(max_size=400),

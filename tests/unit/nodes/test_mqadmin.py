@@ -78,6 +78,7 @@ def cluster_thread(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster
         thread.loop.close()
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("line", "words"),
     [
@@ -180,6 +181,7 @@ def test_a_message_cannot_steer_the_terminal_that_shows_it(cluster_thread: Clust
     assert "BODY: \x1b[2Jbody" in CliRunner().invoke(mqadmin, ["consumeMessage", *address], color=True).output
 
 
+@pytest.mark.slow
 def test_name_servers_are_asked_in_turn_and_the_ignorant_one_is_named(cluster_thread: ClusterThread) -> None:
     both = f"{cluster_thread.empty};{cluster_thread.cluster.address}"
     for line, what in (("topicRoute -n NS -t steady", "the topic steady"), ("clusterList -n NS", "any broker")):

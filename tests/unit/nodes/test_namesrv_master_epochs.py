@@ -107,6 +107,7 @@ def test_two_brokers_with_one_id_are_told(broker_id: int) -> None:
 RANKS = st.tuples(st.integers(0, 2), st.integers(1, 3))
 
 
+@pytest.mark.slow
 @settings(max_examples=examples(60, 300), deadline=None, derandomize=True)
 @given(st.lists(RANKS, min_size=2, max_size=4), st.integers(0, 2**32), st.lists(st.booleans(), max_size=8))
 def test_whatever_the_order_all_name_servers_end_with_the_same_master(

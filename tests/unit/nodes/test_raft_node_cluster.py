@@ -67,6 +67,7 @@ def test_every_name_server_and_client_learns_of_a_new_master_at_once(tmp_path: P
     run(story())
 
 
+@pytest.mark.slow
 def test_a_client_goes_to_the_master_that_a_follower_names(tmp_path: Path) -> None:
     async def story() -> None:
         async with cluster_with_names(tmp_path, 1) as (cluster, names, addresses):
@@ -92,6 +93,7 @@ def test_a_client_goes_to_the_master_that_a_follower_names(tmp_path: Path) -> No
     run(story())
 
 
+@pytest.mark.slow
 def test_registrations_carry_the_term_and_a_deposed_master_withdraws(tmp_path: Path) -> None:
     async def story() -> None:
         names = await FakeNameServer().start()
@@ -265,6 +267,7 @@ def test_a_group_made_anew_takes_the_place_of_a_stopped_one_of_its_name(tmp_path
     run(story())
 
 
+@pytest.mark.slow
 def test_a_second_group_of_one_name_is_told_of_the_first(tmp_path: Path) -> None:
     async def story() -> None:
         async with cluster_with_names(tmp_path, 1) as (first, names, addresses):

@@ -55,6 +55,7 @@ def test_a_small_message_size_does_not_keep_the_tables_out_of_the_log(tmp_path: 
     run(story())
 
 
+@pytest.mark.slow
 def test_a_killed_master_is_replaced_and_nothing_acknowledged_is_lost(tmp_path: Path) -> None:
     async def story() -> None:
         async with group(tmp_path) as cluster:
@@ -194,6 +195,7 @@ def test_what_no_majority_has_is_neither_acknowledged_nor_read_and_goes_away(tmp
     run(story())
 
 
+@pytest.mark.slow
 def test_what_a_deposed_master_had_not_committed_is_taken_back(tmp_path: Path) -> None:
     async def story() -> None:
         async with group(tmp_path) as cluster:

@@ -62,6 +62,7 @@ def test_a_group_grows_to_five_and_shrinks_to_three_while_it_serves(tmp_path: Pa
     run(story())
 
 
+@pytest.mark.slow
 def test_changes_that_make_no_sense_are_refused(tmp_path: Path) -> None:
     async def story() -> None:
         async with group(tmp_path) as cluster:
@@ -83,6 +84,7 @@ def test_changes_that_make_no_sense_are_refused(tmp_path: Path) -> None:
     run(story())
 
 
+@pytest.mark.slow
 def test_the_leadership_goes_to_whom_it_is_handed(tmp_path: Path) -> None:
     async def story() -> None:
         async with group(tmp_path) as cluster:
@@ -199,6 +201,7 @@ def test_a_master_that_cannot_read_what_is_committed_hands_over(tmp_path: Path) 
     run(story())
 
 
+@pytest.mark.slow
 def test_a_member_that_meets_the_impossible_stops_and_says_so(tmp_path: Path) -> None:
     async def story() -> None:
         async with group(tmp_path) as cluster:
@@ -367,6 +370,7 @@ class CrowdedDisk(RealDisk):
         return self.ratio
 
 
+@pytest.mark.slow
 def test_a_master_whose_disk_is_nearly_full_lets_another_one_lead(tmp_path: Path) -> None:
     async def story() -> None:
         async with group(tmp_path, started=False) as cluster:

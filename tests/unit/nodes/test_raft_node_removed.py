@@ -113,6 +113,7 @@ def test_a_member_that_was_removed_while_nobody_reached_it_is_told(tmp_path: Pat
     run(story())
 
 
+@pytest.mark.slow
 def test_a_leader_that_is_removed_serves_nobody_when_another_one_leads(tmp_path: Path) -> None:
     async def story() -> None:
         async with cluster_with_names(tmp_path, 1) as (cluster, names, _):

@@ -110,6 +110,7 @@ def test_a_storm_passes(name: str) -> None:
     assert agreed > 200 * seeds, "nothing has happened"
 
 
+@pytest.mark.slow
 @pytest.mark.random
 def test_lost_power_under_async_flush_takes_what_was_committed_but_never_elects_two() -> None:
     """Votes and terms are synced all the same: one vote and one leader a term, no term twice, whatever is lost."""

@@ -49,6 +49,7 @@ def test_what_is_encoded_decodes_to_itself(command: Command) -> None:
     assert decode(encode(command)) == command
 
 
+@pytest.mark.slow
 @settings(max_examples=examples(30, 150), deadline=None, derandomize=True)
 @given(st.lists(COMMANDS, max_size=6), st.data())
 def test_a_stream_cut_anywhere_gives_the_same_commands(commands: list[Command], data: st.DataObject) -> None:

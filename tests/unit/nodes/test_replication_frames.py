@@ -56,6 +56,7 @@ def test_a_frame_survives_the_wire(frame: Frame) -> None:
     assert Decoder().feed(encode(frame)) == [frame]
 
 
+@pytest.mark.slow
 @settings(max_examples=examples(40, 200), deadline=None, derandomize=True)
 @given(st.permutations(FRAMES), st.lists(st.integers(1, 40), min_size=1, max_size=200))
 def test_frames_arrive_in_any_pieces(frames: list[Frame], cuts: list[int]) -> None:

@@ -2,6 +2,7 @@
 
 from random import Random
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -30,6 +31,7 @@ def test_a_number_holds_the_promotion_count_above_the_start() -> None:
     assert number < 2**63, "it travels as RocketMQ's stateVersion"
 
 
+@pytest.mark.slow
 @given(NUMBERS, st.lists(NUMBERS, max_size=5), st.integers(0, 30))
 def test_a_promotion_supersedes_every_restart_of_those_before_it(last: int, heard: list[int], restarts: int) -> None:
     """However often the old master starts, and whatever it has heard of meanwhile."""

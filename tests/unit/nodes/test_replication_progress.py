@@ -53,6 +53,7 @@ def test_marks_survive_on_disk_and_changes_tell_when_to_save() -> None:
             Marks.decode(damaged)
 
 
+@pytest.mark.slow
 def test_marks_are_bounded() -> None:
     marks = Marks({KEY: dict.fromkeys(range(MARKS_MAX), 1)})
     assert not marks.commit(KEY, MARKS_MAX, 1)
@@ -138,6 +139,7 @@ def undone(seed: int) -> str | None:
     return None if on_a >= life.best_on_b else f"{life.best_on_b} was committed on the slave, {on_a} is left"
 
 
+@pytest.mark.slow
 @pytest.mark.random
 def test_progress_on_the_replica_is_never_undone() -> None:
     assert {seed: wrong for seed in range(examples(80, 400)) if (wrong := undone(seed))} == {}

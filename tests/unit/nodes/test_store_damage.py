@@ -35,6 +35,7 @@ READERS = {
 }
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("reader", READERS)
 def test_a_flipped_bit_is_a_damaged_disk_and_no_defect(reader):
     disk = ForgetfulDisk()

@@ -164,6 +164,7 @@ DAMAGE = {
 }
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("release", [False, True])
 @pytest.mark.parametrize("damage", DAMAGE)
 def test_a_damaged_journal_refuses_the_start(files, damage, release):
@@ -320,6 +321,7 @@ def test_a_slave_keeps_its_table_if_a_restarted_master_has_lost_topics(tmp_path)
     asyncio.run(story())
 
 
+@pytest.mark.slow
 def test_a_deleted_topic_stays_deleted_on_the_master_and_on_a_promoted_slave(tmp_path):
     async def has_topics(name):
         async with running(settings(tmp_path, name)) as node:
@@ -343,6 +345,7 @@ def test_a_deleted_topic_stays_deleted_on_the_master_and_on_a_promoted_slave(tmp
     asyncio.run(story())
 
 
+@pytest.mark.slow
 def test_a_promoted_slave_without_its_table_restores_the_topics_of_its_log(tmp_path):
     async def story():
         async with pair(tmp_path) as (master, _):

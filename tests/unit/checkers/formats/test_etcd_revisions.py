@@ -55,6 +55,7 @@ CASES = {
 }
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("name", CASES)
 def test_revisions(name, tmp_path, monkeypatch):
     later, anomaly = CASES[name]

@@ -110,6 +110,7 @@ BROKEN: list[tuple[str, str | bytes, str]] = [
 ]
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("text", "says"), [case[1:] for case in BROKEN], ids=[case[0] for case in BROKEN])
 @pytest.mark.parametrize("piece", [16, 1 << 18])
 def test_broken_json_lines(text: str | bytes, says: str, piece: int) -> None:
@@ -150,6 +151,7 @@ SHAPES: list[tuple[str, str, Any, Any, str]] = [
 ]
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("model", "f", "asked", "answer", "says"), SHAPES)
 def test_values_of_a_wrong_shape(model: str, f: str, asked: Any, answer: Any, says: str) -> None:
     """A value that the model cannot mean is refused, not guessed at."""
@@ -196,6 +198,7 @@ BROKEN_EDN: list[tuple[str | bytes, str]] = [
 ]
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("text", "says"), BROKEN_EDN)
 @pytest.mark.parametrize("piece", [5, 1 << 18])
 def test_broken_edn(text: str | bytes, says: str, piece: int) -> None:

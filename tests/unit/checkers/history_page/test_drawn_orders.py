@@ -77,6 +77,7 @@ def test_orders_are_legal_and_end_where_the_history_stops_being_legal(name: str,
     assert {"valid", "invalid"} <= verdicts
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("model", ["list-append", "rw-register"])
 @pytest.mark.parametrize("level", ["strict-serializable", "serializable", "snapshot-isolation"])
 def test_transactions_get_an_order_only_where_their_level_has_one(model: str, level: str, seeds: Iterator[int]) -> None:

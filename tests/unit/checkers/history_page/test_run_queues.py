@@ -21,6 +21,7 @@ def facts_of(name: str) -> Facts:
     return gather(load_history(GOLDEN / f"{name}.jsonl.zst"), None)
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("name", "headline"),
     [
@@ -38,6 +39,7 @@ def test_a_view_of_some_offsets_has_the_anomaly_of_its_queue(
     assert all("those at offsets" in queue.scope and "offsets 0 to" not in queue.scope for queue in queues)
 
 
+@pytest.mark.slow
 def test_offsets_with_gaps_are_no_anomaly() -> None:
     facts = facts_of("valid/raft-failovers")
     history = facts.history

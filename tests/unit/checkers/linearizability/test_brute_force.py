@@ -119,6 +119,7 @@ ALLOWED = {
 """Anomalies that a level allows, so that none may be the reason of an invalid verdict there."""
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.random
 @pytest.mark.parametrize("stated", [True, False], ids=["with first balances", "without"])
 def test_banks(stated: bool) -> None:

@@ -86,6 +86,7 @@ def written(tmp_path, events):
     return path
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("level", LEVELS)
 @pytest.mark.parametrize("keys", [["x"], [1], [["a", 1]], [{"a": 1}], range(12)], ids=str)
 def test_a_value_that_comes_back(tmp_path, level, keys):

@@ -150,6 +150,7 @@ def test_groups_and_topics_that_come_late_in_a_log_count(tmp_path):
     assert (result.validity.word, result.comparison.lost) == ("unknown", 0)
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("first", "second"), ["ab", "ba"])
 def test_a_message_is_due_where_it_was_acknowledged(tmp_path, first, second):
     """A client tries another queue after one that did not answer; that one may lag."""
@@ -157,6 +158,7 @@ def test_a_message_is_due_where_it_was_acknowledged(tmp_path, first, second):
     assert short(judged(tmp_path, sent, table("id", "1 3")))[:3] == ("unknown", 0, {"in-flight": 1})
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("first", "second"), ["ab", "ba"])
 def test_a_message_that_two_queues_may_hold_shows_of_neither_how_far_it_was_read(tmp_path, first, second):
     """Seen was 2 as the queue held it that did not answer, in time; 1 and 3 wait in the other one."""
@@ -312,6 +314,7 @@ def test_a_status_counts_also_if_it_is_a_failure_for_thousands_of_lines(tmp_path
     assert (result.validity.word, result.comparison.acknowledged) == ("valid", 500)
 
 
+@pytest.mark.slow
 def test_one_log_for_both_is_refused(tmp_path):
     """A slip of the pen that would always be valid; a table that holds both is meant so."""
     (tmp_path / "both.csv").write_text("sent,seen\n1,1\n2,3\n3,\n")
@@ -372,6 +375,7 @@ def test_ids_get_out_of_lines_that_tell_of_several_messages(tmp_path):
     assert ((tmp_path / made).read_text(), ran.stderr) == ("trace-id\n7F01\na:b=\n7F03\n", "")
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     "line",
     [

@@ -89,6 +89,7 @@ def test_a_change_whose_run_is_undecided_is_not_confirmed(runs):
     assert (advice.is_confirmed, advice.is_unavoidable) == (False, False)
 
 
+@pytest.mark.slow
 def test_a_loss_against_the_promise_is_called_a_defect(runs):
     runs.outcome_of = lambda plan: losing(50, {})
     assert "defect" in assess(only="kill-leader", settings=TO_COPY).rows[0].advice.text

@@ -43,6 +43,7 @@ def test_the_timer_wheel_is_switched_off_and_the_result_says_so(candidate):
     assert "--set timerWheelEnable=true" in runs.configuration.assumed[-1]
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     "reason",
     [
@@ -66,11 +67,13 @@ def test_timers_may_fire_late_in_the_runs_of_events_and_never_in_those_that_meas
     assert runs.baseline.latency_plan(1).cluster.timer_slack is None
 
 
+@pytest.mark.slow
 def test_consumers_poll_in_batches_unless_the_plan_has_its_own_pace(candidate):
     assert candidate().baseline.plan.load.poll_batch == 32
     assert candidate(load={"poll_batch": 2}).baseline.plan.load.poll_batch == 2
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("is_thorough", [False, True])
 def test_a_start_of_all_jvms_runs_alone_and_with_the_advice_only_if_thorough(candidate, is_thorough):
     runs = candidate()
@@ -86,6 +89,7 @@ def test_only_a_broker_with_a_timer_wheel_gets_the_second_compiler():
         assert compiler_options(*node) == ("-XX:TieredStopAtLevel=1",)
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("mode", ["dledger", "controller"])
 def test_only_dledger_is_called_deprecated(candidate, mode):
     result = candidate_result(candidate(mode=mode), SimpleNamespace(of=lambda cell: []))
@@ -113,6 +117,7 @@ def first_advice(name, users):
     return AdviceSearch(event_named(name), users, Outcome()).next_variant().plan.broker
 
 
+@pytest.mark.slow
 def test_with_controllers_only_waiting_for_every_replica_promises_to_outlast_a_lag(candidate):
     users = candidate(mode="controller", broker=ALL_IN_SYNC).baseline
     lag = event_named("lag-then-lose-leader")
@@ -124,6 +129,7 @@ def test_with_controllers_only_waiting_for_every_replica_promises_to_outlast_a_l
     assert lag.is_promised(users.changed(every_replica).claims)
 
 
+@pytest.mark.slow
 def test_other_events_keep_the_advice_that_survives_a_failed_broker(candidate):
     advice = first_advice("isolate-leader", candidate(mode="controller").baseline)
     assert advice["allAckInSyncStateSet"] == "true"

@@ -107,6 +107,7 @@ def test_every_form_of_an_assessment_of_apache_recommends_a_mode_once(assessed, 
     assert len(re.findall(r"\.(?: |$)", candidate.to_json()["mode_choice"])) == 2
 
 
+@pytest.mark.slow
 def test_our_own_nodes_get_no_recommendation_that_rests_on_apaches_defects(assessed):
     assert assessed("dledger", version="", system="python").mode_choice is None
 

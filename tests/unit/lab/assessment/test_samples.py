@@ -103,6 +103,7 @@ def test_the_consumers_have_their_own_longest_sample(runs):
     assert (kill.producers_down_s[0], kill.consumers_down_s, kill.result) == (5.0, (5.9, 6.5), Result.UNDECIDED)
 
 
+@pytest.mark.slow
 def test_a_loss_in_a_further_sample_counts(runs):
     left = answer_with(runs, 4.0, 4.0, losing(3, {}), 4.0, 4.0)
     assert (assessed(6).rows[0].lost, left) == (3, [])
@@ -116,6 +117,7 @@ def test_a_fault_without_a_result_is_no_sample(runs, further, code, taken):
     assert (result.exit_code, result.rows[0].downtime_samples, left) == (code, taken, [])
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("first", [losing(3, {}), down(9.0, producers="after heal", reaction={})])
 def test_a_row_that_no_sample_could_pass_gets_no_further_one(runs, first):
     answer_with(runs, first)
@@ -175,6 +177,7 @@ def test_a_wait_explains_only_the_outage_of_its_own_fault():
     assert subtract_cpu_waits(replace(down(12.0), examined={"faults": faults})).rto_s == (11.0, 11.0)
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("for_cpu_s", "code"), [(9.0, 3), (1.5, 1)])
 def test_a_limit_that_only_waits_for_a_cpu_exceed_is_undecided(runs, for_cpu_s, code):
     answer_with(runs, waiting(12.0, for_cpu_s), *[4.0] * 4)

@@ -137,6 +137,7 @@ def test_a_group_that_stops_only_with_the_advice_is_a_cost():
     assert not advice_cost(candidate(stopped), [step]).new_stops
 
 
+@pytest.mark.slow
 def test_only_rows_with_nothing_to_read_are_folded():
     disputed = replace(CLEAN, event="disputed", other_runs=(OtherRun("unknown"),))
     rows = [*PASSED, SAFE, STOPPED, LUCKY, disputed, UNTRIED]

@@ -39,6 +39,7 @@ def test_a_repetition_replaces_only_a_run_that_has_shown_nothing(runs, first, co
     assert len(result.rows[0].other_runs) == len(runs.plans) - 1 > 0
 
 
+@pytest.mark.slow
 def test_a_loss_within_the_bound_of_a_plan_is_a_loss_everywhere(runs):
     runs.outcome_of = lambda plan: replace(SURVIVED, never_handled=10)
     result = assess(only="pause-leader", advice=False)

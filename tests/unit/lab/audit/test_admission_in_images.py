@@ -56,6 +56,7 @@ def test_a_whole_file_makes_the_image_ignore_the_role(name, is_ignored, tmp_path
     assert [finding.is_error for finding in audit.findings if finding.rule == "not-admitted"] == [True] * is_ignored
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("files", "weight"),
     [

@@ -30,6 +30,7 @@ def kinds(cluster: DeployedCluster) -> set[str]:
     return {finding.kind for finding in findings(cluster)}
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("name", "expected"),
     [
@@ -67,6 +68,7 @@ def test_every_mistake_is_found_with_its_line(tmp_path: Path) -> None:
     assert read_cluster(_saved(tmp_path / "saved.toml", cluster)) == cluster
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("told", "change"),
     [
@@ -96,6 +98,7 @@ def test_a_group_is_built_with_its_one_master_only(tmp_path: Path) -> None:
     assert lab_clusters(cluster) == ([], ["x is not built: it has 2 masters", "y is not built: it has no master"])
 
 
+@pytest.mark.slow
 def test_localhost_is_another_machine_to_each_host(tmp_path: Path) -> None:
     """That matters for the name server of brokers on several hosts, and for the address that a broker announces."""
     cluster = written(
@@ -151,6 +154,7 @@ def _saved(path: Path, cluster: DeployedCluster) -> Path:
     return path
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("name", ["lone-master", "one-room", "three-rooms"])
 def test_each_thing_is_taken_away_by_a_plan_that_runs(name: str) -> None:
     """The plan's cluster gives the same guarantees as the owner's settings."""
@@ -173,6 +177,7 @@ def test_each_thing_is_taken_away_by_a_plan_that_runs(name: str) -> None:
         assert [step.kind for step in plans["disk of broker-a/0"].fault] == ["destroy", "promote"]
 
 
+@pytest.mark.slow
 def test_names_stay_text(tmp_path: Path) -> None:
     cluster = written(tmp_path, a=f"brokerName=x;;brokerRole=ASYNC_MASTER;;brokerIP1={HOSTILE};;namesrvAddr=n:1")
     all_findings = findings(cluster)
@@ -180,6 +185,7 @@ def test_names_stay_text(tmp_path: Path) -> None:
     assert "<script>" not in render_markdown_page(cluster, all_findings, (), (HOSTILE,)).replace("\\<", "")
 
 
+@pytest.mark.slow
 def test_files_as_they_are_shipped_need_no_address(tmp_path: Path) -> None:
     """Each file is a broker of its own, whatever other files the folder has."""
     (tmp_path / "notes.bin").write_bytes(b"\x00brokerName=x")

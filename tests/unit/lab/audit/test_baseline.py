@@ -128,6 +128,7 @@ def test_an_old_error_excuses_no_new_topic_that_has_it(answer):
     assert answer(old, added("c.json", {"stream_name": "ORDERS", "config": {"durable_name": "c"}})(old))[0] == "no-less"
 
 
+@pytest.mark.slow
 def test_an_error_of_the_servers_fails_no_new_topic(answer):
     old = replaced("nats.conf", "/var/lib", "/tmp")(NATS)
     assert answer(old, added("b.json", {"name": "B", "num_replicas": 3})(old))[0] == "no-less"

@@ -67,6 +67,7 @@ def test_a_changed_line_gives_the_exit_code(name, tmp_path):
     assert audited(new, "--baseline", old)[0] == code
 
 
+@pytest.mark.slow
 def test_a_moved_file_is_no_change(tmp_path):
     old, new = (beside_cluster(tmp_path / name, "kafka", {f"{name}.py": PRODUCER % "acks=x"}) for name in "ab")
     assert audited(new, "--baseline", old)[0] == 0

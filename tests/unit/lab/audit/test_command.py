@@ -61,6 +61,7 @@ def test_a_policy_is_judged_without_a_queue(tmp_path):
     assert [one["id"] for one in audited(folder)[1]["findings"] if one["severity"] == "error"] == ["age-limit"]
 
 
+@pytest.mark.slow
 def test_a_forecast_has_its_bound_and_its_condition():
     bounded = forecast(audited(EXAMPLES / "valkey")[1], "isolate-leader")
     assert (bounded["loss"], bounded["bound_s"], bounded["measured"]) == ("bounded", 10, False)
@@ -145,12 +146,14 @@ def test_a_finding_takes_the_promise_from_its_rows_only(event, kind, edits, tmp_
     assert row_of(edited(tmp_path / "sound", "nats", ALWAYS), event).is_promised
 
 
+@pytest.mark.slow
 def test_a_consumer_that_the_lab_leaves_out_takes_the_promise_too(tmp_path):
     folder = edited(tmp_path / "conf", "nats")
     (folder / "mail.json").write_text('{"durable_name": "mail", "ack_policy": "none"}')
     assert [one.kind for one in row_of(folder, "kill-consumer").contradicted_by] == ["early-acknowledgement"]
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("event", "measured", "contradicts"),
     [
@@ -195,6 +198,7 @@ def test_rocketmq_is_not_audited_in_place_of_the_named_system():
     assert CliRunner().invoke(main, ["audit", str(EXAMPLES / "rocketmq"), "--system", "kafka"]).exit_code == 2
 
 
+@pytest.mark.slow
 def test_a_topic_that_cannot_be_judged_fails_in_a_folder_that_the_revision_lacks(tmp_path):
     folder = edited(tmp_path / "conf", "nats")
     subprocess.run(["git", "init"], cwd=tmp_path, check=True, capture_output=True)

@@ -112,6 +112,7 @@ def test_members_that_reach_each_other_on_the_loopback_share_a_host(tmp_path: Pa
     assert "one-host" in kinds(folder(tmp_path, **files))
 
 
+@pytest.mark.slow
 def test_rocketmq_separates_name_servers_by_semicolons_only(tmp_path: Path) -> None:
     """Our own nodes also accept commas and blanks. RocketMQ only removes blanks at the end, since 5.2."""
     cluster = folder(
@@ -136,6 +137,7 @@ def test_a_slave_without_an_id_is_no_master(tmp_path: Path) -> None:
     assert "two-masters" not in kinds(cluster)
 
 
+@pytest.mark.slow
 def test_the_promise_of_5_x_may_shrink_and_4_9_does_not_know_it(tmp_path: Path) -> None:
     cluster = folder(
         tmp_path,

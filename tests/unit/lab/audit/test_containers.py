@@ -145,6 +145,7 @@ def test_one_file_for_several_processes(
 RUN = "docker run -d --name {0} -v /srv/{0}.conf:/b.conf {1} apache/rocketmq:5.3.3 \\\n  sh mqbroker -c /b.conf\n"
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("volume", "expected"), [("-v /srv/store:/home/rocketmq/store", ""), ("", "messages-outside-volume")]
 )

@@ -86,6 +86,7 @@ def test_each_server_of_jetstream_needs_routes(tmp_path):
     assert sorted(audit.configuration.tables["cluster"]["node_values"]["no-routes"]) == [0, 0, 1]
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("files", "is_error"),
     [
@@ -186,6 +187,7 @@ def test_only_the_listed_pods_vote(voters, is_fragile, tmp_path):
     assert ("fragile-failover" in errors_in(audit)) is is_fragile
 
 
+@pytest.mark.slow
 def test_an_empty_dir_is_not_called_a_missing_volume(tmp_path):
     files = pods(f"{ROCKETMQ}, command: [sh, mqbroker]", mount="mountPath: /home/rocketmq/store")
     finding = entries_in(written(tmp_path, files.replace("replicas: 3", "replicas: 1")))[

@@ -61,6 +61,7 @@ def test_swarm_pins_a_broker_to_its_host(tmp_path, host, is_shared):
     assert ("one-host" in errors_in(written(tmp_path, PAIR | {"compose.yml": compose}))) is is_shared
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("selector", "is_spread"), [("app: mq", True), ("app: other", False), ("pod: NAME", False)])
 def test_the_anti_affinity_of_a_single_pod_must_select_another_broker(tmp_path, selector, is_spread):
     manifest = f"""\
@@ -89,6 +90,7 @@ def test_samples_in_mounted_folders_are_no_clusters(tmp_path):
     assert [*audit_of_folder(written(tmp_path, files)).nodes.groups] == ["a"]
 
 
+@pytest.mark.slow
 def test_copies_of_a_whole_cluster_are_not_merged(tmp_path):
     files = {f"node{copy}/{name}.conf": f"brokerName={name}\nbrokerId=0\n" for copy in "12" for name in "abc"}
     assert "two-masters" not in kinds_in(written(tmp_path, files))

@@ -141,11 +141,13 @@ def test_a_finding_keeps_its_line_in_a_file_with_a_comma(tmp_path):
     assert (finding["file"], finding["line"]) == (str(tmp_path / "conf/a, old.conf"), 4)
 
 
+@pytest.mark.slow
 def test_a_saved_topology_gets_the_findings_of_its_files(tmp_path):
     folder = edited(tmp_path / "conf", "rocketmq", TEMPORARY, ASYNC_MASTER)
     assert answer(folder, "--save", tmp_path / "saved.toml") == answer(tmp_path / "saved.toml")
 
 
+@pytest.mark.slow
 def test_the_pattern_of_a_stream_covers_its_consumers(tmp_path):
     folder = edited(tmp_path / "conf", "nats", ("ord*", ": 3", ": 1"))
     (folder / "mail.json").write_text((EXAMPLES / "nats/billing.json").read_text().replace("billing", "mail"))

@@ -41,6 +41,7 @@ def test_partitions_in_three_racks_and_in_sync_pass(tmp_path, partition):
     assert audit_of_folder(kafka(tmp_path, "1,3,5", partition)).exit_code == 0
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("origin", "entities"),
     [
@@ -90,6 +91,7 @@ def test_a_dump_with_a_node_that_is_away_is_degraded(tmp_path, edit):
     assert added_by(dump(tmp_path / "new", *edit), dump(tmp_path / "old", edit[0])) == {("degraded", E)}
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("replicas", [[{"name": "bus-2"}, {"name": "bus-3", "offline": True}], [{"name": "bus-2"}]])
 def test_the_information_about_a_stream_shows_a_missing_replica_beside_native_files(tmp_path, replicas):
     def described(folder, peers):

@@ -62,6 +62,7 @@ def test_a_store_of_compose_is_durable_only_in_a_durable_volume(tmp_path, servic
     assert kinds_in(tmp_path) & {"ephemeral-store", "temporary-store"} == {kind} - {None}
 
 
+@pytest.mark.slow
 def test_a_second_temporary_store_is_a_regression(tmp_path):
     one, two = (
         audit_source(
@@ -106,6 +107,7 @@ def test_topics_that_kustomize_patches_must_be_rendered(tmp_path):
     assert audited(written(folder, {"app/kustomization.yaml": patch + "{kind: Stream}"}))[0] == 3
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("system", "mode", "event", "loss", "service"),
     [

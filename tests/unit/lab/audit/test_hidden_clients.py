@@ -63,6 +63,7 @@ def in_go(library, **codes):
     return {f"{name.replace('_', '/')}.go": FRAMES["go"].format(library, code) for name, code in codes.items()}
 
 
+@pytest.mark.slow
 def test_a_client_may_be_made_and_used_in_two_files_of_a_folder(tmp_path, monkeypatch):
     monkeypatch.setattr(finder, "has_parser", lambda: False)
     _, _, makes, safe, uses = CASES["sarama"]
@@ -72,6 +73,7 @@ def test_a_client_may_be_made_and_used_in_two_files_of_a_folder(tmp_path, monkey
     assert WEAK not in of_clients(audit_of(written(tmp_path / "shared", files)))
 
 
+@pytest.mark.slow
 def test_the_weakest_sign_of_all_files_counts(tmp_path):
     code = "n(kgo.RequiredAcks(kgo.%s())).Produce(r)"
     files = in_go("github.com/twmb/franz-go/pkg/kgo", a_main=code % "AllISRAcks", b_main=code % "LeaderAck")
@@ -141,6 +143,7 @@ def test_a_client_that_is_not_judged_is_named(system, name, text, line, tmp_path
     assert audit.exit_code is audit_of(beside_cluster(tmp_path / "without", system, {})).exit_code
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     "files",
     [

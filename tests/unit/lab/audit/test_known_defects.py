@@ -39,6 +39,7 @@ def finding_of(audit, kind):
     return finding
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("system", "version", "kind", "promising", "not_promising"),
     [
@@ -67,6 +68,7 @@ def test_a_broken_promise_keeps_the_exit_code_and_withholds_the_all_clear():
     assert ["no single point" in audit_text(audit) for audit in (unsound, sound)] == [False, True]
 
 
+@pytest.mark.slow
 def test_the_promise_to_a_topic_counts_although_another_is_worse(tmp_path):
     folder = edited(tmp_path / "conf", "nats")
     (folder / "logs.json").write_text('{"name": "logs", "subjects": ["logs.>"], "storage": "file", "num_replicas": 1}')
@@ -75,6 +77,7 @@ def test_the_promise_to_a_topic_counts_although_another_is_worse(tmp_path):
     assert finding_of(audit, BIT_FLIP).level == "warning"
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("version", "waits_for_all", "is_broken"),
     [("5.5.1", "true", True), ("5.3.4", "true", False), ("5.5.1", "false", False)],
@@ -84,6 +87,7 @@ def test_the_controllers_regression_needs_its_versions_and_its_setting(tmp_path,
     assert ("controller-unconfirmed-read" in broken(audit)) is is_broken
 
 
+@pytest.mark.slow
 def test_safer_settings_with_another_version_do_not_promise_less(tmp_path):
     old = audit_of_folder(edited(tmp_path / "old", "nats", ONE_REPLICA), "2.12.1")
     new = audit_of_folder(EXAMPLES / "nats", "2.12.2")
@@ -104,6 +108,7 @@ def test_the_advice_to_leave_a_deprecated_mode_names_the_defects_of_the_others(t
     assert SHRINK in finding_of(audit_of_folder(three_brokers(tmp_path, DLEDGER), "5.5.1"), "deprecated-mode").change
 
 
+@pytest.mark.slow
 def test_the_advice_of_a_version_names_the_defects_that_only_that_version_has(monkeypatch):
     nats = product_named("nats")
     kind = "known-defect-nats-catch-up"
@@ -166,6 +171,7 @@ def test_only_the_defects_of_the_mode_are_named_and_each_of_them_once(tmp_path):
     assert named.keys().isdisjoint({"dledger-late-registration", "controller-woken-master", "slave-refuses-reads"})
 
 
+@pytest.mark.slow
 def test_a_defect_that_needs_tiny_files_is_no_finding(tmp_path):
     audit = audit_of_folder(three_brokers(tmp_path, f"{CONTROLLERS}flushDiskType=SYNC_FLUSH\n"), "5.5.1")
     assert "unsynced-queue-file" in listed_defects(audit)

@@ -147,6 +147,7 @@ def test_an_unknown_version_does_not_get_the_safe_default(files, is_known, tmp_p
     assert any(omission.kind is Omitted.SOURCE for omission in audit.omissions) is not is_known
 
 
+@pytest.mark.slow
 def test_a_version_that_becomes_unknown_is_not_compared(tmp_path):
     before, after = (
         beside_cluster(tmp_path / name, "kafka", {"build.gradle": IN_MAP % f'"org.apache.kafka:kafka-clients:{text}"'})
@@ -155,6 +156,7 @@ def test_a_version_that_becomes_unknown_is_not_compared(tmp_path):
     assert CliRunner().invoke(main, ["audit", str(after), "--baseline", str(before)]).exit_code == ExitCode.UNKNOWN
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("argument", "attempts"), [("", "10"), ("-1", ""), ("recoverer", "")])
 def test_the_seeking_error_handler_gives_up_without_a_recoverer(argument, attempts, tmp_path):
     code = f"class A {{ @KafkaListener Object h = new SeekToCurrentErrorHandler({argument}); }}"
@@ -170,6 +172,7 @@ def test_franz_gos_first_offset_is_known_only_as_a_literal(offset, is_known, tmp
     assert any(value.evidence is Evidence.UNKNOWN for value in use.values[Side.CONSUMER]) is not is_known
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("is_orderly", [True, False])
 def test_a_broadcasting_binding_retries_only_if_it_is_orderly(is_orderly, tmp_path):
     consumer = "spring.cloud.stream.rocketmq.bindings.bill-in-0.consumer"
@@ -206,6 +209,7 @@ def test_a_default_has_its_line_its_basis_and_the_librarys_own_fix(tmp_path):
     assert WEAK not in of_clients(audit_of(folder, settings=["acks=all"]))
 
 
+@pytest.mark.slow
 def test_a_weak_library_hides_no_error_of_the_cluster(tmp_path):
     audit = audit_of(beside_cluster(tmp_path, "kafka", SARAMA), settings=["unclean.leader.election.enable=true"])
     levels = {finding.basis: finding.level for finding in audit.findings if finding.kind == WEAK}
@@ -227,6 +231,7 @@ def test_an_assessment_names_the_defaults_that_its_clients_lack(tmp_path):
     assert any("sarama 1.62.0" in sentence and "acks=1" in sentence for sentence in configuration.conditions)
 
 
+@pytest.mark.slow
 def test_a_properties_file_has_the_client_of_the_servers_version(tmp_path):
     servers = "zookeeper.connect=a:1,b:1,c:1\ndefault.replication.factor=3\nmin.insync.replicas=2"
     folder = written(tmp_path, {"cluster/server.properties": servers, "producer.properties": "linger.ms=5"})
@@ -234,6 +239,7 @@ def test_a_properties_file_has_the_client_of_the_servers_version(tmp_path):
     assert WEAK not in of_clients(audit_of(folder, version="3.9.1"))
 
 
+@pytest.mark.slow
 def test_a_dead_letter_exchange_keeps_what_spring_rejects(tmp_path):
     settings = ["topic.x-dead-letter-exchange=failed"]
     assert DROPS not in of_clients(
@@ -268,6 +274,7 @@ def test_a_variable_overrules_springs_file(in_file, in_variable, is_error, tmp_p
     assert (audit.exit_code, audit.omissions) == (ExitCode.INVALID if is_error else ExitCode.VALID, ())
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     "more",
     [
@@ -286,6 +293,7 @@ def test_an_unclear_variable_is_named_and_hides_nothing(more, tmp_path):
     assert "k8s/shop.yaml" in {omission.place.name for omission in audit.omissions}
 
 
+@pytest.mark.slow
 def test_rocketmq_springs_retries_reach_the_lab(tmp_path):
     text = "rocketmq:\n  producer:\n    retry-times-when-send-failed: 0\n    retry-next-server: true\n"
     folder = beside_cluster(tmp_path, "rocketmq", {"application.yml": text})

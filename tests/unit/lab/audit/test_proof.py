@@ -81,6 +81,7 @@ def test_a_proof_without_results_does_not_pass(tmp_path: Path, monkeypatch) -> N
         assert CliRunner().invoke(main, arguments).exit_code == code
 
 
+@pytest.mark.slow
 def test_a_proof_says_if_it_did_not_run_on_apaches_servers(tmp_path: Path, monkeypatch) -> None:
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("lab.commands.audit.enter_namespace", lambda: None)
@@ -145,6 +146,7 @@ def domains_of(version: str, role: str = "ASYNC_MASTER", size: int = 2, **more) 
     return {domain.title: domain for domain in failure_domains(cluster, lab_cluster)}
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("domains", "title", "advice"),
     [

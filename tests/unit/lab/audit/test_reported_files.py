@@ -23,6 +23,7 @@ def test_the_first_finding_is_the_real_problem(folder, first_problem):
     assert first_problem in first.problem
 
 
+@pytest.mark.slow
 def test_a_volume_under_the_commit_log_alone_loses_the_progress():
     problems = [finding.problem for finding in findings(nodes_in(INPUTS / "audit/progress-outside-the-volume"))]
     assert any("cloud-a/0 keeps consumer progress and topics in" in text for text in problems)

@@ -77,6 +77,7 @@ def test_a_stronger_or_equal_setting_passes(case, recommended, tmp_path):
     assert regressions(new, recommended[system]) == ()
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("kind", "fact", "good", "bad"), DEPLOYED)
 def test_the_deployment_is_judged(kind, fact, good, bad, tmp_path):
     configuration = read_configuration(EXAMPLES / "rabbitmq", with_server=False)
@@ -92,6 +93,7 @@ def test_the_deployment_is_judged(kind, fact, good, bad, tmp_path):
     assert regressions(sound, unsound) == ()
 
 
+@pytest.mark.slow
 def test_a_defect_is_found_in_its_versions_only():
     old, new = (audit(EXAMPLES / "nats", version=version) for version in ("2.12.1", "2.15.3"))
     assert [one.kind for one in regressions(new, old)] == ["known-defect-nats-catch-up"]

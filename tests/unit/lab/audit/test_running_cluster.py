@@ -30,6 +30,7 @@ async def audit_when(address: str, brokers: int) -> DeployedCluster:
             return cluster
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("copies", "sent", "expected"),
     [(True, 1, set()), (True, 0, set()), (False, 1, {"copies-nothing"}), (False, 0, {"replicas-not-connected"})],
@@ -59,6 +60,7 @@ def test_a_slave_counts_if_it_copies(
     assert "in-sync-replicas" not in found, "brokerlab's own SYNC_MASTER waits for a slave, unlike that of 5.x"
 
 
+@pytest.mark.slow
 def test_a_group_has_the_members_of_today(tmp_path: Path) -> None:
     """The files of its first members name three, and that of the fourth four."""
 

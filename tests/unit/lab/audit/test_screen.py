@@ -36,6 +36,7 @@ def marked_in(text):
     return [line[below.index("^") : len(below)] for line, below in pairs]
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("system", SYSTEMS)
 def test_the_audit_of_each_example_fits_30_lines_of_80_columns(system, monkeypatch):
     monkeypatch.chdir(EXAMPLES)
@@ -68,6 +69,7 @@ def test_a_default_that_only_harms_with_the_owners_choice_is_shown(tmp_path):
     )
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("interval", "is_shown"), [('"1m"', False), ('"10m"', True), ("1m", True)])
 def test_only_an_fsync_later_than_the_default_is_shown(tmp_path, interval, is_shown):
     folder = edited(tmp_path / "conf", "nats", ("*.conf", "store_dir", f"sync_interval: {interval}\nstore_dir"))
@@ -90,6 +92,7 @@ def test_an_assumed_error_keeps_its_assumption_and_the_option_that_excuses_it(tm
     assert [audited(folder, *options)[0] for options in ([], ["--accept", entry.ids])] == [1, 0]
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("name", "options", "is_cache"), [("redis", EVICTS, True), ("page-cache", "", True), ("redis", "", False)]
 )
@@ -130,6 +133,7 @@ def test_a_piped_chart_is_shown_with_its_template():
     assert marked_in(text) == ["ephemeral"]
 
 
+@pytest.mark.slow
 def test_a_compose_file_gets_fixes_in_its_own_terms(tmp_path):
     variables = "KAFKA_PROCESS_ROLES: 'broker,controller', KAFKA_DEFAULT_REPLICATION_FACTOR: 3, KAFKA_LOG_DIRS: /kafka"
     variables += ", KAFKA_CONTROLLER_QUORUM_VOTERS: '0@k0:9093,1@k1:9093,2@k2:9093'"
@@ -165,6 +169,7 @@ def test_a_slave_with_another_name_is_one_entry_at_that_line(tmp_path):
     assert ".conf:10911" not in screen(tmp_path, "--all")
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("line", "fold"), [("deletewhen=04", Fold.GENERAL), ("flushdiskType=SYNC_FLUSH", Fold.NONE)])
 def test_a_misspelt_key_that_decides_nothing_says_so(tmp_path, line, fold):
     entry = entries_in(edited(tmp_path / "conf", "rocketmq", ("broker-a-0.conf", "", line)))["doubtful-line"]
@@ -189,6 +194,7 @@ def test_a_cluster_that_is_cut_below_its_replicas_fails_and_is_not_refused(tmp_p
     assert CliRunner().invoke(main, ["assess", str(new), "--dry-run"]).exit_code == 2
 
 
+@pytest.mark.slow
 def test_accepted_findings_are_not_in_sarif(tmp_path):
     for options, is_listed in (([], True), (["--accept", "failover-loses"], False)):
         screen(EXAMPLES / "valkey", "--sarif", tmp_path / "out.sarif", *options)
@@ -241,6 +247,7 @@ def test_no_password_reaches_the_screen(tmp_path):
     assert ("hunter2" in text, "no" in marked_in(text)) == (False, True)
 
 
+@pytest.mark.slow
 def test_the_lines_of_passwords_that_differ_are_not_quoted(tmp_path):
     folder = edited(tmp_path / "conf", "valkey", ("valkey.conf", "", "requirepass 123\nmasterauth 456"))
     entry = entries_in(folder)["not-admitted"]

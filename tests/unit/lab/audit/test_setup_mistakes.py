@@ -43,6 +43,7 @@ def test_a_mistake_is_found_and_its_neighbour_passes(name, tmp_path):
     assert "node_values" not in other.configuration.tables["cluster"]
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("name", CASES)
 def test_an_assessment_builds_the_mistake_or_refuses_to_repair_it(name, tmp_path):
     _, mistaken, _, node_values = CASES[name]
@@ -81,6 +82,7 @@ def test_a_script_may_give_ids_and_passwords(tmp_path):
     assert not mistakes_in(audit_of_text(tmp_path, valkey("requirepass hunter22", None, AUTH_PASS) + script))
 
 
+@pytest.mark.slow
 def test_a_missing_file_of_variables_may_give_the_password(tmp_path):
     files = bitnami("redis", "MASTER", of_replicas="PORT_NUMBER: 6379")
     assert mistakes_in(audit_of_text(tmp_path / "a", files)) == {"not-admitted"}
@@ -92,6 +94,7 @@ NAMED = (
 )
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("files", "is_assumed"),
     [
@@ -146,6 +149,7 @@ KAFKA_START = "kafka-server-start.sh /data/k.properties"
 FIXED_ID = kafka_pods("value: '0'")
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("container", "script"),
     [
@@ -194,6 +198,7 @@ def test_pods_without_replication_are_single_servers(arguments, servers, tmp_pat
     assert audit.configuration.tables["cluster"]["replicas"] == servers
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("ports", "is_elsewhere"), [("'19876:9876'", False), ("'9876:9876'", True)])
 def test_a_published_port_is_another_address_of_a_name_server(ports, is_elsewhere, tmp_path):
     image = "image: 'apache/rocketmq:5.3.3'"

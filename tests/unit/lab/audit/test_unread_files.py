@@ -136,6 +136,7 @@ def test_an_operator_is_read_with_its_storage(tmp_path: Path) -> None:
     assert audit.omissions == ()
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("name", "text"),
     [

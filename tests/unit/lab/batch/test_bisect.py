@@ -51,6 +51,7 @@ def drawn_search(seed, first_bad, rate, jobs=1):
         tallies[index] = replace(tally, fails=tally.fails + fails, passes=tally.passes + (not fails))
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("jobs", [1, 3])
 def test_a_loss_in_half_of_the_runs_is_traced_to_its_release_in_95_of_100_tries(jobs):
     first_bad = [1 + seed % 7 for seed in range(100)]
@@ -184,6 +185,7 @@ def test_the_command_finds_the_release_with_the_seed_of_the_run(machine, jobs):
     assert bisect().stdout.startswith("nats 2.9.0 is the first release that fails in this way (9")
 
 
+@pytest.mark.slow
 def test_an_interrupted_search_continues_and_repeats_no_run(machine):
     answer()
     whole = machine.plans

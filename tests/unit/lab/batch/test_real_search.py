@@ -98,6 +98,7 @@ def test_a_known_defect_is_a_finding_of_its_own_with_its_lines(played, search):
         assert "a at 3 s, 7 × WARN queue cut" in Path(path).read_text()
 
 
+@pytest.mark.slow
 def test_a_bug_report_stands_alone_and_only_its_plan_has_the_password(played, search, tmp_path):
     source = f"{first_system_file(None)}\nSystem.other_settings = True\n"
     (system := tmp_path / "own.py").write_text(source)
@@ -121,6 +122,7 @@ def test_shrinking_begins_with_the_faults_beside_which_messages_were_lost(played
     assert [step.id for step in played.repeated[0].fault] == ["f24", "f25", "f26", "f27", "f28"]
 
 
+@pytest.mark.slow
 def test_without_a_finding_the_result_says_what_was_tried(played, search):
     played.rule = lambda plan: "unknown" if plan.seed == 2 else "valid"
     called = search("--within 5m")
@@ -131,6 +133,7 @@ def test_without_a_finding_the_result_says_what_was_tried(played, search):
     assert "safe" not in called.output
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("unknown", "code"), [(2, ExitCode.VALID), (3, ExitCode.UNKNOWN)])
 def test_half_of_the_runs_must_reach_a_verdict(played, search, unknown, code):
     played.rule = lambda plan: "unknown" if plan.seed <= unknown else "valid"
@@ -182,6 +185,7 @@ def test_what_the_assumptions_spare_is_named(claims, spared):
     assert spared_by(envelope_for(Claims(**usual | claims))) == spared
 
 
+@pytest.mark.slow
 def test_the_first_line_says_that_the_leader_is_spared(played, search, monkeypatch):
     envelope = envelope_for(Claims(replicas=3, written=True, successor="any"))
     monkeypatch.setattr(real_search_run, "envelope_of", lambda plan: envelope)
@@ -387,6 +391,7 @@ def test_an_accepted_defect_is_passed_over_and_hides_nothing(played, search, def
     assert called.exit_code == len(played.repeated) == len(found)
 
 
+@pytest.mark.slow
 def test_only_a_known_defect_can_be_accepted(search, defects):
     with pytest.raises(PlanError, match="lost-tail"):
         search("--accept lost-tale")
@@ -415,6 +420,7 @@ def test_the_first_finding_interrupts_the_other_runs(played, search):
     assert result["tried"]["verdicts"] == {"invalid": 1}
 
 
+@pytest.mark.slow
 def test_a_situation_counts_only_in_a_run_with_a_verdict(played, search):
     occurred = {1: ("all-killed",), 2: ("all-killed", "leader-cut-off")}
     outcome = played.outcome

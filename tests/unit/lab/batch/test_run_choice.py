@@ -125,6 +125,7 @@ def test_later_runs_have_random_faults_file_moments_consumers_and_every_workload
     assert {plan.load.workload for plan in plans} == {name for name, why in chooser.scope.workloads.items() if not why}
 
 
+@pytest.mark.slow
 def test_a_workload_without_messages_meets_a_failure_of_all_nodes(tmp_path):
     system = tmp_path / "own.py"
     system.write_text(first_system_file(None))
@@ -144,6 +145,7 @@ def test_clients_that_read_by_position_get_messages_of_which_many_fit_into_an_an
     assert max(plan.load.message_bytes for plan in plans) <= 4000
 
 
+@pytest.mark.slow
 def test_sends_wait_for_a_restarted_pair_in_every_kind_of_run():
     chooser = RunChooser(loads_of({"master": {"brokerRole": "SYNC_MASTER"}}), CrashSeeds.SOME, first=1)
     restarting = []
@@ -155,6 +157,7 @@ def test_sends_wait_for_a_restarted_pair_in_every_kind_of_run():
     assert all(plan.load.operation_timeout.s > 5 for plan in restarting)  # syncFlushTimeout
 
 
+@pytest.mark.slow
 def test_a_new_workload_is_drawn_unless_the_plan_names_one(monkeypatch):
     monkeypatch.setitem(WORKLOADS, "later", replace(WORKLOADS["queue"], name="later"))
     assert "later" in [load.workload for load in loads_of(RAFT).others]
@@ -201,6 +204,7 @@ def test_only_a_fault_that_keeps_showing_a_defect_is_dropped(runs, dropped):
     assert dropped_faults(runs) == dropped
 
 
+@pytest.mark.slow
 def test_a_dropped_fault_is_in_no_later_plan(chooser):
     paused = finished(proven={"pause": 3}, known_losses=("stale-leader",))
     for earlier, is_drawn in (([], True), ([paused, paused], False)):

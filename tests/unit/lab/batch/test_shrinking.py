@@ -84,6 +84,7 @@ def test_six_faults_come_down_to_the_two_that_matter(parallel_runs):
     assert sum(plan.time_limit.s for plan, _ in runs.made) < 5 * 60 * parallel_runs
 
 
+@pytest.mark.slow
 def test_faults_that_must_be_far_apart_stay_so():
     """The failure takes a quarter of a minute between two faults, so only what lies around them goes."""
     faults = [
@@ -259,6 +260,7 @@ def test_an_interrupted_search_goes_on(failed_run, monkeypatch):
     assert Played.made == whole
 
 
+@pytest.mark.slow
 def test_a_run_that_lost_messages_is_not_repeated_by_one_that_only_mixes_them_up(failed_run):
     """Losing a message breaks its order, too; broken order alone is another failure."""
     failed_run.verdict.write_bytes(verdict(True, "C1", "C3").encode())

@@ -243,6 +243,7 @@ def test_a_fingerprint_is_that_of_the_plan_and_its_release():
     assert [fingerprint == first for fingerprint in others] == [True, False, False]
 
 
+@pytest.mark.slow
 def test_a_plan_that_is_refused_is_a_run_that_cannot_start():
     with pytest.raises(PlanError, match="no-such-plan"):
         _ = prepared_run("no-such-plan", saves_cpu=True).plan

@@ -39,6 +39,7 @@ def called(tmp_path, sudo, *options):
     return subprocess.run([sys.executable, "-c", PROGRAM, *options], env=env, capture_output=True, text=True)
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("options", "printed"), [(["--sudo"], "bus:1 yes\n"), ([], "bus:1 None\n")])
 def test_sudo_is_called_only_on_request_and_the_variables_stay(tmp_path, options, printed):
     done = called(tmp_path, 'shift; case "$*" in *bus:1*) exit 9;; esac; exec env -i SUDO_COMMAND=yes "$@"', *options)
@@ -53,6 +54,7 @@ def test_each_command_for_a_running_cluster_takes_sudo_and_is_advised_with_it(na
     assert with_sudo(["lab", name]) == ["lab", name, "--sudo"]
 
 
+@pytest.mark.slow
 def test_a_refusal_of_sudo_is_no_verdict(tmp_path):
     assert "SetupError: sudo has not started the lab" in called(tmp_path, "exit 1", "--sudo").stderr
     assert os.listdir(tmp_path) == ["sudo"]

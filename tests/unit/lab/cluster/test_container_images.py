@@ -129,6 +129,7 @@ def test_layers_are_merged_with_their_whiteouts(folder, name):
     assert cache_folder().stat().st_mode & 0o777 == 0o700
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("compress", [bytes, gzip.compress, zstandard.compress])
 @pytest.mark.parametrize("form", ["tar", "tar.gz", "TAR.ZST", "folder"])
 def test_the_oci_layout_gives_the_image_of_this_machine(folder, compress, form):
@@ -157,6 +158,7 @@ def test_an_image_is_unpacked_once_and_a_new_one_of_the_same_name_replaces_it(fo
         load_image("bus:1")
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     "attempt",
     [
@@ -192,6 +194,7 @@ def test_an_archive_reaches_nothing_outside_of_its_folder(folder, tmp_path, atte
     ]
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("files", "reason"),
     [
@@ -260,6 +263,7 @@ def test_a_missing_image_is_told_with_what_the_folder_has(folder):
         loaded(folder, docker_files(LOWER, name="2.12.1"), "bus")
 
 
+@pytest.mark.slow
 def test_podman_runs_outside_of_the_process_that_has_left_a_relay(tmp_path):
     """The variable stands for the user namespace, in which Podman would not find the user's images."""
     (tmp_path / "podman").write_text('#!/bin/sh\necho "${INSIDE:-outside}" "$2"; echo warning >&2; exit "$1"\n')

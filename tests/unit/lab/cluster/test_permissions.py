@@ -45,6 +45,7 @@ def test_the_folder_of_a_run_can_be_read_and_not_changed(tmp_path):
     assert (run.path.stat().st_mode & 0o777, run.plan.stat().st_mode & 0o777) == (0o755, 0o644)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("careless")
 @pytest.mark.skipif(shutil.which("gcc") is None, reason="no C compiler builds the clock")
 def test_the_library_that_nodes_preload_is_closed_to_others(tmp_path):
@@ -56,6 +57,7 @@ def test_the_library_that_nodes_preload_is_closed_to_others(tmp_path):
         Clocks(SimpleNamespace(), tmp_path / "clocks")
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("careless")
 def test_releases_and_compiled_programs_in_the_cache_cannot_be_changed(tmp_path, monkeypatch):
     """Nodes and clients execute them."""

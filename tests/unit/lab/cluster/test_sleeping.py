@@ -44,12 +44,14 @@ def test_the_state_changes_when_any_process_has_run(script):
     assert sleep_state(process.pid) is None
 
 
+@pytest.mark.slow
 def test_a_program_with_a_socket_has_no_state():
     with socket.socket(socket.AF_UNIX) as held, program("exec cat", pass_fds=[held.fileno()]) as process:
         echo(process)
         assert {sleep_state(process.pid) for _ in range(20)} == {None}
 
 
+@pytest.mark.slow
 def test_a_busy_program_has_no_state():
     with program("read line; echo $line; while :; do :; done") as process:
         echo(process)

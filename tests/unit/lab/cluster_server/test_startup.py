@@ -33,6 +33,7 @@ def test_a_wait_that_ends_early_takes_the_cluster_down(reason: BaseException) ->
     assert process.returncode is not None
 
 
+@pytest.mark.slow
 def test_the_background_process_is_this_lab_wherever_it_is_started(tmp_path: Path) -> None:
     """A folder with a module of the same name, another checkout say, ran that one's code."""
     (tmp_path / "lab.py").write_text("print('another lab')")

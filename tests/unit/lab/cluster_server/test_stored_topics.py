@@ -144,6 +144,7 @@ def test_a_read_that_may_be_incomplete_proves_no_loss(monkeypatch, damage, reaso
         cluster.lost()
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("second", [2, 20])
 def test_a_key_that_becomes_visible_later_is_waited_for(monkeypatch, second):
     """After 2 s although all nodes agree, and after 20 s while a follower is down."""
@@ -170,6 +171,7 @@ def test_neither_a_destroyed_broker_nor_one_without_a_replica_is_waited_for(monk
     assert cluster.lost() == ["order-3"]
 
 
+@pytest.mark.slow
 def test_a_topic_that_all_brokers_deny_is_lost_only_if_the_lab_created_it(monkeypatch):
     cluster = Cluster(monkeypatch)
     cluster.lacks_topic = True
@@ -205,6 +207,7 @@ def test_handled_keys_are_not_lost_on_a_system_that_cannot_tell_what_was_consume
     assert cluster.lost() == []
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("kind", "visible", "queues", "words"),
     [
@@ -225,6 +228,7 @@ def test_keys_that_a_program_sent_past_the_topic_or_removed_are_not_lost(monkeyp
     assert cluster.lost() == ([] if words else ["order-3"])
 
 
+@pytest.mark.slow
 def test_faults_go_by_a_programs_topic_once_a_broker_has_it_and_its_end_is_a_loss(monkeypatch):
     cluster = Cluster(monkeypatch)
     cluster.lacks_topic, cluster.topology.groups, cluster.roles.ask_all = True, (), mock.AsyncMock()
@@ -241,6 +245,7 @@ def test_a_handled_message_is_lost_from_a_log_all_the_same(monkeypatch):
     assert cluster.lost() == ["order-3"]
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("visible", "queues", "words"),
     [
@@ -321,6 +326,7 @@ def test_the_status_has_partitions_and_roles_in_the_words_of_the_system():
     ]
 
 
+@pytest.mark.slow
 def test_nobody_waits_for_the_recovery_of_a_topic_that_is_never_complete(tmp_path):
     async def story(cluster):
         return await read_topic(cluster, (), cluster.plan.load.topic)

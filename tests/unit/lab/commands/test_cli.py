@@ -58,6 +58,7 @@ def test_the_package_exports_what_its_module_had_in_the_first_release(name: str)
     assert getattr(lab.commands, name)
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("name", VISIBLE)
 def test_every_command_explains_itself(name: str) -> None:
     """In one sentence at least."""
@@ -172,6 +173,7 @@ def test_every_group_of_commands_takes_both_words_for_help(help_option: str) -> 
         assert (found.exit_code, found.output.startswith("Usage:")) == (0, True), arguments
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("arguments", "says"),
     [
@@ -279,6 +281,7 @@ def test_a_verdict_stays_what_it_is_when_nobody_reads_it(
     assert says in found.output
 
 
+@pytest.mark.slow
 def test_help_that_nobody_reads_is_no_verdict() -> None:
     """`lab --help | true` exited with 1, which means invalid."""
     reading, writing = os.pipe()

@@ -126,6 +126,7 @@ for system in {SYSTEMS}:
         assert int(kill["for"].removesuffix("s")) >= 30
 
 
+@pytest.mark.slow
 def test_the_comments_have_the_sentences_of_the_assessment_and_the_origins():
     configuration = read_configuration(example("kafka"))
     written()
@@ -155,6 +156,7 @@ def test_no_secret_of_the_files_is_written(system, file, lines):
     assert lab("run", str(PLAN), "--dry-run").exit_code == 0
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("setting", ["ssl.key.password=MARK-1", "my.url=https://app:MARK-1@example.org/"])
 def test_a_setting_with_a_secret_is_named_and_left_out(setting):
     example("kafka")

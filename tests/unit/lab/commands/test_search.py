@@ -76,6 +76,7 @@ def test_consumers_are_killed_where_each_one_gets_messages(load, is_drawn):
     assert {bool(plan.fault) for plan in plans} == ({True, False} if is_drawn else set())
 
 
+@pytest.mark.slow
 def test_some_seeds_leave_redeliveries_unacknowledged():
     loads = [plan.load for plan in drawn_plans({"load": {"consume": "pop"}})]
     assert {(load.reconsume_share > 0, load.reconsume_times) for load in loads} == {(False, 1), (True, 1), (True, 3)}
@@ -143,6 +144,7 @@ def test_an_interrupted_search_goes_on_where_it_was(search, monkeypatch):
     assert (runs.seeds, result.verdicts, result.exit_code) == ([1, 2, 3, 4, 5, 6], {"valid": 6}, ExitCode.VALID)
 
 
+@pytest.mark.slow
 def test_a_search_starts_over_with_other_checkers(search, monkeypatch, tmp_path, capsys):
     runs = PlayedRuns("none")
     checker = tmp_path / "checkers" / "check.py"

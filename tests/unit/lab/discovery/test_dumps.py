@@ -110,6 +110,7 @@ def test_no_password_is_shown(system, old, added, read):
     assert SECRET not in str((found.assumed, found.conditions, found.replaced, found.left_out, found.deployment))
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("system", "without", "commands"),
     [
@@ -171,6 +172,7 @@ def test_output_that_a_document_quotes_is_no_dump(read):
     assert read({"README": dump_of("valkey")["config.txt"], "redis.conf": "appendonly no\n"}).files == ["redis.conf"]
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("form", CLI_FORMS)
 def test_each_form_of_redis_cli(form, read):
     files = dump_of("valkey")

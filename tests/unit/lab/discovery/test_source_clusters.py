@@ -75,6 +75,7 @@ def test_the_template_of_another_broker_leaves_rocketmqs_files_a_cluster():
     assert [(one.place.name, one.weight) for one in cluster.inventory.omissions] == [("b.conf.j2", Weight.DECIDING)]
 
 
+@pytest.mark.slow
 def test_layouts_side_by_side_are_clusters_and_the_folders_of_hosts_are_one():
     layouts = {"": 1, "2m-2s/": 2, "2m-2s-async/": 2, "2m-2s-sync/": 2, "2m-noslave/": 1, "controller/quick-start/": 2}
     files = {f"{folder}{at}.conf": broker(number=at) for folder, size in layouts.items() for at in range(size)}
@@ -83,6 +84,7 @@ def test_layouts_side_by_side_are_clusters_and_the_folders_of_hosts_are_one():
     assert len(read_clusters(Named(written(hosts) / "x"), None)) == 1
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     "beside",
     [

@@ -86,12 +86,14 @@ def test_several_clusters_are_listed_with_a_command_that_reads_each_alone(names)
     assert [dry_run(*shlex.split(command)[1:])["files"] for command in commands] == [[name] for name in names]
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("folders", [("node1", "node2"), ("master/conf", "replica-a/conf"), ("10.0.0.1", "10.0.0.2")])
 def test_the_folders_of_nodes_are_one_cluster(folders):
     files = {f"{folder}/redis.conf": SYNCED for folder in folders} | {"sentinel/sentinel.conf": SENTINEL}
     assert read(files).files == sorted(files)
 
 
+@pytest.mark.slow
 def test_folders_with_any_names_are_one_cluster_if_they_name_the_same_peers_or_the_user_says_so():
     assert len(read({"ash/server.properties": BROKER, "oak/server.properties": BROKER}).files) == 2
     files = {"ash/redis.conf": SYNCED, "oak/sentinel.conf": SENTINEL}
@@ -124,6 +126,7 @@ def test_each_environment_gets_the_shared_servers_and_its_own_topics():
     assert read({}, cluster="prod").files == ["nats.conf", "prod/s.json"]
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("name", [".devcontainer/redis.conf", "src/test/redis.conf", "deploy/redis-dev.conf"])
 def test_a_cluster_for_development_gives_way(name):
     assert read({name: UNSYNCED, "deploy/redis.conf": SYNCED}).files == ["deploy/redis.conf"]
@@ -198,6 +201,7 @@ def test_standard_input_is_a_source_and_a_pipe_can_be_read_twice():
     os.close(out)
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     "files",
     [
@@ -220,6 +224,7 @@ def test_a_large_cluster_is_scaled_down_to_what_its_topic_needs_but_audited_whol
     assert read({}, with_server=False).tables["cluster"]["replicas"] == 12
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("files", "version"),
     [
@@ -262,6 +267,7 @@ def test_an_assumed_version_is_in_the_first_lines_if_it_decides(role, decides):
     assert bool(read(files).conditions) == decides
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("fetched", "named", "options", "runs"),
     [
@@ -298,6 +304,7 @@ def test_a_value_is_assumed_if_no_file_gives_it_or_a_script_may_change_it():
     assert assumed({"start.sh": "redis-server redis.conf --appendonly no\n"}) & watched == watched - {"appendfsync"}
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("line", "client"),
     [

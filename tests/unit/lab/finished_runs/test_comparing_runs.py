@@ -71,6 +71,7 @@ def test_a_run_beside_itself_differs_in_nothing(runs: Path) -> None:
     assert "the same settings and the same seed" in text
 
 
+@pytest.mark.slow
 def test_what_a_run_lacks_is_told_and_hides_nothing_of_the_other(runs: Path) -> None:
     (runs / "unknown" / "verdict.json").write_text("{")
     (runs / "valid" / "plan.toml").unlink()
@@ -124,6 +125,7 @@ def test_without_names_the_latest_run_is_beside_the_one_before_it(runs: Path) ->
     assert "only one run" in alone.output
 
 
+@pytest.mark.slow
 def test_a_time_away_that_a_release_told_too_short_is_corrected(runs: Path) -> None:
     """It took FLUSH_SLAVE_TIMEOUT for service. Lists say what is proven, and a comparison judges again."""
     events = history_of(*CUT_THEN_LOST)

@@ -128,6 +128,7 @@ def test_later_runs_leave_out_what_was_tried_and_the_result_lists_the_rest(crash
     }
 
 
+@pytest.mark.slow
 def test_a_kind_is_given_up_after_two_runs_without_a_verdict_and_is_told_apart(crashing, search):  # noqa: F811
     coverage = json.loads(search("--first 11 --seeds 3 --file-moments all --json").stdout)["tried"]["file_operations"]
     assert [len(plan.nemesis.crashed_at) for plan in crashing.values()] == [0, 0, 1]
@@ -135,6 +136,7 @@ def test_a_kind_is_given_up_after_two_runs_without_a_verdict_and_is_told_apart(c
     assert len(coverage["untried"]) == 3
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("option", "seeds"), [("all", [1, 2, 3]), ("some", [3]), ("none", [])])
 def test_the_option_chooses_the_seeds(crashing, search, option, seeds):  # noqa: F811
     text = search(f"--seeds 3 --file-moments {option}").stdout

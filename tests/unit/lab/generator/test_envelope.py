@@ -103,6 +103,7 @@ def test_a_system_file_is_not_asked_for_what_it_cannot_do(tmp_path):
     assert any("has no method hand_over()" in sentence for sentence in envelope.assumptions)
 
 
+@pytest.mark.slow
 def test_consecutive_seeds_try_every_family_and_each_has_few():
     base = build_plan(DLEDGER, "test")
     envelope = envelope_of(base)

@@ -104,6 +104,7 @@ def test_the_shown_line_for_nats_stands_in_its_block():
     assert hunks == [Hunk("conf/nats.conf, below line 2", "", "  sync_interval: always")]
 
 
+@pytest.mark.slow
 def test_the_numbers_are_those_of_the_users_file_after_an_earlier_line_is_added():
     Path("nats.conf").write_text("jetstream {\n}\nmax_payload: 5\n")
     _, replaced = shown_hunks(Path("nats.conf"), "sync_interval=always max_payload=7")
@@ -140,6 +141,7 @@ def test_the_fix_of_an_audit_can_be_pasted():
     assert not {"unsynced", "refused-at-start"} & {finding.kind for finding in audit(folder).findings}
 
 
+@pytest.mark.slow
 def test_what_clients_need_has_a_heading_of_its_own():
     changes = (
         Change("--mode", "sentinel", kind=ChangeKind.TOPOLOGY, needs_of_clients="Ask the Sentinels."),
@@ -194,6 +196,7 @@ def test_the_limit_of_free_space_fits_the_volume(manifest, size, limit):
     assert "disk-limit-above-volume" in {finding.kind for finding in audit(file).findings if finding.is_error}
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("vhosts", [["/"], ["a/b", "/"]])
 def test_the_command_that_grows_a_queue_matches_only_that_queue(vhosts):
     arguments = {"x-queue-type": "quorum", "x-quorum-initial-group-size": 1}
@@ -205,6 +208,7 @@ def test_the_command_that_grows_a_queue_matches_only_that_queue(vhosts):
     assert sorted(words[-4:] for words in commands if "grow" in words) == sorted(expected)
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("prevents", [True, False])
 def test_a_stream_that_nack_does_not_update_gets_a_command(prevents):
     spec = f"{{name: s, storage: file, replicas: 1, preventUpdate: {str(prevents).lower()}}}"

@@ -119,6 +119,7 @@ def lab_run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
     return run
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("tables", "words"),
     [

@@ -17,6 +17,7 @@ def three_rooms(*settings, **options):
     return plan_of(Path("three-rooms"), RunOptions(settings=settings, **options))
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("key", "text", "value"),
     [

@@ -51,6 +51,7 @@ def test_every_key_can_be_had() -> None:
     assert left == {"role", "master", "slave", "namesrv", "proxy", "versions"}
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("key", plan_keys(), ids=lambda key: key.path)
 def test_the_example_of_a_key_is_a_value_of_it(key: Key) -> None:
     """It also differs from the default, since it would show nothing otherwise."""
@@ -84,6 +85,7 @@ def test_the_name_of_the_file_names_the_runs(stem: str, name: str) -> None:
     assert tomllib.loads(new_plan("p", stem))["name"] == name
 
 
+@pytest.mark.slow
 def test_shipped_plans_are_listed() -> None:
     result = CliRunner().invoke(main, ["new", "--list"])
     assert result.exit_code == 0

@@ -107,6 +107,7 @@ def test_a_new_plan_is_one_for_the_named_system(system, tmp_path):
     assert tomllib.loads((tmp_path / "k.toml").read_text())["name"] == "k"
 
 
+@pytest.mark.slow
 def test_the_shipped_plans_are_listed_by_system_and_not_in_the_help():
     listed = lab("new", "--list").output
     assert listed.index("# Plans for nats") < listed.index("\nnats-kill\n") < listed.index("# Plans for valkey")
@@ -118,6 +119,7 @@ def test_a_version_after_the_tested_ones_is_named():
     assert [untested_text(*pair) for pair in (("rabbitmq", "3.10.8"), ("nats", ""), ("mine.py", "9.0"))] == [""] * 3
 
 
+@pytest.mark.slow
 def test_a_call_that_an_untested_version_refuses_is_noticed_before_the_load(tmp_path, monkeypatch):
     async def caveats(cluster):
         return cluster.system.claims({group.name: group.nodes for group in cluster.topology.groups}).caveats

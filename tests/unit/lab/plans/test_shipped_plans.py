@@ -23,6 +23,7 @@ def test_every_shipped_plan_says_what_it_shows_and_is_possible(name: str, text: 
     refuse_mistakes(plan)
 
 
+@pytest.mark.slow
 def test_tables_that_are_no_plans_are_not_listed() -> None:
     assert {"demo", "rocketmq/controller"} <= set(shipped_plans())
     assert {"scenarios", "flaws", "partition-matrix", "compared/cells"}.isdisjoint(shipped_plans())
@@ -64,6 +65,7 @@ def test_what_is_no_plan_is_refused(asked: str, words: str, tmp_path: Path, monk
     assert words in str(caught.value)
 
 
+@pytest.mark.slow
 def test_the_list_names_them() -> None:
     lines = CliRunner().invoke(main, ["new", "--list"]).output.splitlines()
     assert [name for name in shipped_plans() if name not in lines] == []

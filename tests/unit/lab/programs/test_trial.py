@@ -269,6 +269,7 @@ def tried(monkeypatch, tmp_path):
     return run
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("producer", "others", "beginning"),
     [
@@ -297,6 +298,7 @@ def test_a_later_fault_that_wakes_a_program_up_excuses_no_standstill(tried, resu
     assert tried(Cluster(Program([0, 1, 2, *range(resumes, NEVER)])), second_at=60).startswith(beginning)
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("second", [RESTART, "kill:{}"])
 @pytest.mark.parametrize("target", ["producer", "consumer"])
 def test_no_further_fault_can_wake_up_a_program_that_hangs(tried, target, second):
@@ -329,6 +331,7 @@ def test_faults_of_clients_hit_the_programs(tried, fault, consumers, hit):
 WITHOUT_5 = [second for second in range(NEVER) if second != 5]
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("consumer", "others", "once", "beginning"),
     [
@@ -355,6 +358,7 @@ def test_consumers_must_handle_every_key(tried, consumer, others, once, beginnin
     assert (cluster.failed, cluster.keeps_folder) == (not beginning.startswith("valid"), True)
 
 
+@pytest.mark.slow
 def test_keys_from_before_the_consumers_start_are_named_apart_and_not_waited_for(tried):
     cluster = Cluster(Program(), Program(range(2, NEVER)))
     assert tried(cluster).startswith("invalid: 2 of 18 acknowledged keys were never handled")
@@ -389,6 +393,7 @@ def test_a_key_that_was_skipped_at_the_start_is_no_work_for_a_killed_consumer(tr
     assert cluster.result.figures.gaps["f2"] is RiskGap.IDLE_CONSUMER
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("programs", "stuck"),
     [
@@ -551,6 +556,7 @@ def test_a_folder_gives_the_cluster(monkeypatch):
     assert found == [("everysec", "failover")], result.output
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("subjects", "given"), [(["orders.>"], ["orders.>", "ORDERS"]), (["*"], ["*"]), (["ORDERS"], None), ([], None)]
 )
@@ -615,6 +621,7 @@ def test_options_that_cannot_work_are_refused(monkeypatch, options, words):
     assert (result.exit_code, words in result.output, calls) == (2, True, [])
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("removes", "late", "verdict", "named"),
     [

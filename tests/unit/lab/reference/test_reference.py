@@ -53,6 +53,7 @@ def test_the_reference_has_generated_tables_only():
         assert [line for line in lines if line not in ("", MARK) and line[0] not in "#|"] == []
 
 
+@pytest.mark.slow
 def test_a_constant_without_a_docstring_stops_its_table():
     assert value_meanings(DrainRule)["D7"] == "The log of every replica is read."
     with pytest.raises(KeyError, match="VALID"):

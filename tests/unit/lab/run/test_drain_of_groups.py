@@ -90,6 +90,7 @@ def test_a_group_without_members_is_neither_read_nor_restarted():
     assert drained.hangs == []
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("follower", "second", "is_ready"),
     [
@@ -131,6 +132,7 @@ def test_nobody_waits_for_nodes_that_cannot_start(silent_nodes, failed, second):
     assert groups(dict.fromkeys(silent_nodes, silent), failed_nodes=failed).run().seconds["D4"] == second
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("changes", "fields", "signs"),
     [

@@ -89,6 +89,7 @@ def test_what_was_not_synced_is_lost_with_the_power_and_c10_says_that_it_was_pro
     assert "no disk of the group was lost" in record.anomalies[0].text
 
 
+@pytest.mark.slow
 @pytest.mark.flaws
 def test_kill_takes_nothing_of_it() -> None:
     record = judged("kill", Flaw.ACK_BEFORE_FSYNC)

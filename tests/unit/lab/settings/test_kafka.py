@@ -171,6 +171,7 @@ def test_an_option_also_replaces_an_alias_and_the_value_of_one_side(option, key)
     assert clients.load_settings(node(plan).settings) == {"acks": "all", option.removeprefix("client."): "1000"}
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("version", "options", "copies", "file"),
     [
@@ -212,6 +213,7 @@ def test_the_settings_of_a_run_have_the_number_of_replicas_that_the_lab_has_chos
     assert node(plan_of(cluster={"replicas": 2})).settings[FACTOR] == "2"
 
 
+@pytest.mark.slow
 def test_without_a_file_of_the_controllers_their_value_is_assumed_and_advice_names_no_file():
     configuration = read_configuration(SEPARATE / "broker.properties")
     promised = promise(plan_of(**configuration.tables))
@@ -221,6 +223,7 @@ def test_without_a_file_of_the_controllers_their_value_is_assumed_and_advice_nam
     assert f"{MIN_IN_SYNC}=1" in condition
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("version", "options", "faults", "copies"),
     [

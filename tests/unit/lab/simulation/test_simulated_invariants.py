@@ -194,6 +194,7 @@ def test_a_message_must_come_again_after_a_redelivery(monkeypatch, forgets, time
     assert ("not-redelivered" in {anomaly.type for anomaly in record.anomalies}) is (word == "invalid")
 
 
+@pytest.mark.slow
 def test_a_search_draws_every_load_and_faults_that_wait_for_a_vote():
     tables = {"cluster": {"mode": "dledger"}}
     plans = [build_plan(variant(tables, build_plan(tables, ""), seed), "") for seed in range(1, 60)]

@@ -38,6 +38,7 @@ def test_a_java_that_makes_no_archive_is_not_asked_again(archived):
     assert archived("exit 1").options() == ()
 
 
+@pytest.mark.slow
 def test_an_equal_store_is_copied_with_a_new_id_and_another_one_is_formatted(tmp_path):
     def store(name, cache=tmp_path, **settings):
         logs = tmp_path / name

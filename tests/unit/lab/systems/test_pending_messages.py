@@ -133,6 +133,7 @@ def test_entries_of_a_stream_are_pending_by_their_rank(monkeypatch):
     assert (pending.held, pending.unacknowledged, pending.ranges, pending.is_exact) == (3, 5, None, False)
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("others", "stashed", "only_pops", "held", "unacknowledged"),
     [

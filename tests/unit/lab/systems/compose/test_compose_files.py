@@ -267,6 +267,7 @@ def test_a_mistake_in_a_password_is_named_without_it(write, variables, value, pl
     assert "s3cret" not in str(refused.value).partition("refuses")[2]
 
 
+@pytest.mark.slow
 def test_a_service_without_its_image_is_left_out_unless_another_one_needs_it(write):
     project = read_project(write("services: {a: {image: x}, ui: {image: absent, depends_on: [a]}}"))
     assert list(project.services) == ["a"]
@@ -485,6 +486,7 @@ def test_the_default_plan_cuts_the_power_if_it_can(monkeypatch, is_root, kinds):
     assert [fault["kind"].partition(":")[0] for fault in tables["fault"]] == kinds.split()
 
 
+@pytest.mark.slow
 def test_a_dry_run_starts_nothing_to_learn_the_roles(write):
     path = write("services: {a: {image: x}}")
     text = checked_preview(*tables_of(path, RunOptions()))

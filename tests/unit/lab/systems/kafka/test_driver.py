@@ -110,6 +110,7 @@ def test_ids_and_settings_are_those_that_the_brokers_report(ports):
     assert (promise.copies, promise.synced, promise.needs) == (2, True, {"replica": 2, "broker": 2})
 
 
+@pytest.mark.slow
 def test_the_labs_topic_has_as_few_replicas_as_the_default_or_as_a_topic_of_the_user(ports):
     single = COMBINED | {"default.replication.factor": "1", "min.insync.replicas": "2"}
     survey, services = surveyed(DRIVER, *brokers(ports, single))
@@ -193,6 +194,7 @@ def test_zookeeper_is_found_where_the_brokers_say(ports):
     assert promise_of(DRIVER, survey, services).needs == {"replica": 2, "zookeeper": 1}
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     "environment",
     [

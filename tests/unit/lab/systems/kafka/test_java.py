@@ -68,6 +68,7 @@ def test_only_the_version_of_the_servers_can_be_had():
     assert len([*PRODUCT.mistakes(plan_with(load=JAVA | {"client_version": "3.9.1"}))]) == 1
 
 
+@pytest.mark.slow
 def test_the_clients_of_a_host_share_a_jvm_that_outlives_their_failures():
     producer = JavaProducer(COMMAND, ["a:1"], {}, "t")
     member = JavaMember(COMMAND, ["a:1"], {}, "t", "g", "one")

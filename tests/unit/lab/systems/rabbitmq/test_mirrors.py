@@ -137,6 +137,7 @@ def test_a_queue_that_runs_without_its_mirrors_is_noticed(running, wrong):
     assert [one.key for one in differences(values, reported)] == wrong
 
 
+@pytest.mark.slow
 def test_the_advice_is_a_quorum_queue_on_three_nodes(tmp_path):
     source = written(tmp_path, CONF | definitions(ALL, arguments={"x-queue-mode": "lazy"}))
     assert built(source, replicas=2)[1].to_copy == {"topic.x-queue-type": "quorum", "--replicas": "3"}
@@ -147,6 +148,7 @@ def test_the_advice_is_a_quorum_queue_on_three_nodes(tmp_path):
     assert "x-queue-mode" not in arguments_of(file.resolved(plan))
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("keys", "found"),
     [
@@ -161,6 +163,7 @@ def test_the_audit_judges_the_policy(keys, found, tmp_path):
     assert (code, {one["kind"] for one in audit["findings"]}) == (1, always | found)
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("limit", "is_late"), [("50000000", True), ('"4GB"', False), ("{mem_relative,1.5}", False)])
 def test_the_audit_of_a_dump_knows_the_disk_limit(limit, is_late, tmp_path):
     _, audit = audited(written(tmp_path, dump(limit) | definitions(ALL)))

@@ -43,6 +43,7 @@ def test_each_form_of_an_import_is_found(source):
     assert imports_of_own_nodes(source)
 
 
+@pytest.mark.slow
 def test_neither_apaches_modules_nor_the_base_import_the_adapter_of_our_nodes():
     files = [*APACHE_FILES, Path(node_calls.__file__)]
     found = {file.name: imports_of_own_nodes(file.read_text()) for file in files}

@@ -9,6 +9,8 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from lab.plans.topology import Queue
 from lab.recording.event import Event
 from lab.recording.merge import read_journal
@@ -97,6 +99,7 @@ def test_an_unknown_outcome_retires_the_process_and_keeps_the_client(tmp_path: P
     assert [line.split()[0] for line in heard] == ["open", "send", "send"]
 
 
+@pytest.mark.slow
 def test_a_fresh_process_gets_a_new_client_after_any_failure(tmp_path: Path) -> None:
     """The drain must not depend on an old route."""
 
@@ -109,6 +112,7 @@ def test_a_fresh_process_gets_a_new_client_after_any_failure(tmp_path: Path) -> 
     assert sorted(line.split()[0] for line in heard) == ["close", "close", "open", "open", "send", "send"]
 
 
+@pytest.mark.slow
 def test_with_retries_the_client_chooses_the_queue_and_every_operation_says_how_many(tmp_path: Path) -> None:
     """Each attempt may have gone to another queue; but a sentinel belongs to one, and is one attempt."""
 
@@ -129,6 +133,7 @@ def test_with_retries_the_client_chooses_the_queue_and_every_operation_says_how_
     ]
 
 
+@pytest.mark.slow
 def test_with_retries_an_unknown_send_names_no_queue(tmp_path: Path) -> None:
     """Whatever was answered last, it may be anywhere, as often as there were attempts."""
 
@@ -139,6 +144,7 @@ def test_with_retries_an_unknown_send_names_no_queue(tmp_path: Path) -> None:
     assert (lost["type"], "queue" in lost, lost["attempts"]) == ("info", False, 3)
 
 
+@pytest.mark.slow
 def test_a_program_that_is_gone_leaves_the_outcome_unknown(tmp_path: Path) -> None:
     """Nobody can say what it did last."""
 

@@ -77,6 +77,7 @@ def test_whoever_gives_up_waiting_harms_nobody(tmp_path: Path) -> None:
     assert talk(tmp_path, story, "mute=pull") == []
 
 
+@pytest.mark.slow
 def test_a_program_that_does_not_start_is_a_failure_of_set_up(tmp_path: Path) -> None:
     """With its own words."""
 

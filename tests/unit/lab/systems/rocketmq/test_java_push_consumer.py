@@ -126,6 +126,7 @@ def test_what_the_program_tells_is_journalled(tmp_path: Path) -> None:
     assert (committed["value"], committed["node"]) == (2, MASTER)
 
 
+@pytest.mark.slow
 def test_a_commit_counts_only_if_it_was_answered(tmp_path: Path) -> None:
     """One that left and was not answered is unknown, one that never left did not happen, whatever the client threw."""
     late = {"error": {"class": "RemotingTimeoutException", "code": 0, "text": "wait response"}}
@@ -179,6 +180,7 @@ def test_a_consumer_that_does_not_start_is_named(tmp_path: Path) -> None:
         run_member(tmp_path, [], only_wait, f"join={error}")
 
 
+@pytest.mark.slow
 def test_the_flaw_and_the_choice_are_passed_on(tmp_path: Path) -> None:
     """One seed, one choice of what is consumed later."""
     lines = [event_line("assigned", queues=[QUEUE_ROW]), commit(2, {"ok": {}}, call(MASTER, COMMIT, 0))]

@@ -190,6 +190,7 @@ def odd_settings(folder, reported):
     return with_cluster(folder, story, {"def leads": method}, "[topic]\nttl = 7")
 
 
+@pytest.mark.slow
 def test_the_settings_of_the_plan_are_read_back(tmp_path):
     assert odd_settings(tmp_path, {"topic.ttl": 7, "coding": "not given by the plan"}) == []
     assert odd_settings(tmp_path, {"topic.ttl": 1}) == ["server-1 runs with topic.ttl=1, not 7"]
@@ -310,6 +311,7 @@ async def close(process):
     process.context.journal.close()
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("old", "new", "kind"),
     [

@@ -163,6 +163,7 @@ def test_the_downloaded_libraries_are_those_of_the_extras():
     assert {name: [SERVERS[name].requirement] for name in SHIPPED_SYSTEMS} == {name: extras[name] for name in SERVERS}
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("old", "new", "words"),
     [
@@ -246,6 +247,7 @@ def test_blocking_and_asynchronous_methods_and_positions_with_gaps(tmp_path):
     assert entries == [(0, b"0"), (3, b"1"), (6, b"2"), (9, b"3"), (12, b"4")]
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("old", "new", "words", "is_mistake"),
     [
