@@ -37,7 +37,7 @@ lint: tools ## ruff on everything, mypy strict on the source, import contracts
 unit: install ## the tests that need no namespaces and no Java
 	$(PYTEST) -n 4 -m "not live and not interop" --ignore=tests/compiled
 
-test: tools ## lint, the quick unit and simulated tests, and a sample of real runs; four to seven minutes on two cores
+test: tools ## lint, the quick unit and simulated tests, and a sample of real runs; about five minutes on two cores
 	@$(MAKE) $(IN_PARALLEL) MARKED='not slow' CLUSTER_JOBS=2 test-clusters lint test-others
 
 test-slow: tools ## the tests marked slow: most real runs, other projects' clients, the browser and long simulations
