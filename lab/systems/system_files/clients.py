@@ -178,6 +178,8 @@ class FileProcess(ClientProcess):
             self.drop_client()
         # read() need not stop at an open transaction, so a message that it leaves out may be committed later
         extras: dict[str, object] = {"filtered": True} if self.context.plan.load.traits.in_transactions else {}
+        if position >= end:  # an empty read() below the end may have timed out, and says nothing about the log
+            extras["positions"] = {str(queue): end}
         return Batch(self._values(entries), entries[-1][0] + 1 if entries else min(offset, end), end, extras)
 
     async def end(self, queue: Queue) -> int:

@@ -39,11 +39,11 @@ def sent(result: SendResult, guarantees: Mapping[str, Guarantee], topic: str) ->
         "id": result.offset_message_id,
     }
     if len(result.attempts) > 1:
-        extras["tries"] = [attempt_words(attempt) for attempt in result.attempts]
+        extras["tries"] = [attempt_words(attempt, topic) for attempt in result.attempts]
     return Completion("ok", extras)
 
 
-def not_sent(failure: SendFailed, flaws: Collection[str] = ()) -> Completion:
+def not_sent(failure: SendFailed, flaws: Collection[str] = (), topic: str = "") -> Completion:
     """Return the completion for a send without a successful answer: fail only if every attempt certainly did not
     happen.
 
@@ -59,8 +59,8 @@ def not_sent(failure: SendFailed, flaws: Collection[str] = ()) -> Completion:
         extras["node"] = last.address
     if failure.told is not None:
         extras["status"] = failure.told
-    if len(failure.attempts) > 1:
-        extras["tries"] = [attempt_words(attempt) for attempt in failure.attempts]
+    if len(failure.attempts) > 1 or not failure.certain:  # only an attempt names the queue that the library chose
+        extras["tries"] = [attempt_words(attempt, topic) for attempt in failure.attempts]
     is_certain = failure.certain
     if ClientFlaw.TIMEOUT_AS_FAILURE in flaws and failure.code == LocalCode.TIMEOUT:
         is_certain = True  # planted: TIMEOUT_AS_FAILURE
@@ -102,9 +102,11 @@ def refused(failure: CommandFailed, *, reads_only: bool) -> Completion:
     return Completion("fail" if is_certain else "info", extras)
 
 
-def attempt_words(attempt: Attempt) -> dict[str, Any]:
-    """Return one attempt of a send with retries, as it is written to the history."""
+def attempt_words(attempt: Attempt, topic: str = "") -> dict[str, Any]:
+    """Return one attempt of a send as it is written to the history. Its queue is None unless the library tells it."""
+    has_queue = topic and attempt.broker_name and attempt.queue_id >= 0
     return {
+        "queue": f"{topic}/{attempt.broker_name}/{attempt.queue_id}" if has_queue else None,
         "node": attempt.address,
         "outcome": attempt.outcome.value,
         "code": code_name(attempt.code),

@@ -239,7 +239,7 @@ class RocketMQProcess(ClientProcess):
 
     def _completion(self, queue: Queue, answer: SendResult | SendFailed) -> Completion:
         if isinstance(answer, SendFailed):
-            return not_sent(answer, self.context.plan.client_flaws)
+            return not_sent(answer, self.context.plan.client_flaws, queue.topic)
         return sent(answer, self.context.guarantees, queue.topic)
 
     async def read(self, queue: Queue, offset: int, group: str | None = None, broker: BrokerChoice = "master") -> Batch:
@@ -252,7 +252,9 @@ class RocketMQProcess(ClientProcess):
         )  # fmt: skip
         role = "master" if result.broker_id == 0 else "slave"
         extras: dict[str, object] = {"node": result.address, "role": role, "epoch": result.epoch}
-        extras["positions"] = {str(queue): result.next_offset}
+        is_at_end = result.status is PullStatus.NO_NEW_MSG and result.next_offset == offset >= result.min_offset
+        if result.messages or is_at_end or _is_moved(result, offset):  # any other answer says nothing about the log
+            extras["positions"] = {str(queue): result.next_offset}
         if labels:
             extras["filtered"] = True
         if _is_moved(result, offset):

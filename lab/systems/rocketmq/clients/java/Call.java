@@ -2,9 +2,13 @@ import org.apache.rocketmq.remoting.protocol.RemotingCommand;
 
 /** One request that the client passed to its transport. */
 final class Call {
+    private static final int SEND_MESSAGE_V2 = 310;
+
     final String address;
     final int request;
     final int opaque;
+    final Object broker;
+    final Object queue;
     final long began = System.nanoTime();
     volatile long ended;
     volatile Integer code;
@@ -14,6 +18,21 @@ final class Call {
         this.address = address;
         this.request = request.getCode();
         this.opaque = request.getOpaque();
+        this.broker = fieldOfSend(request, "getN");
+        this.queue = fieldOfSend(request, "getE");
+    }
+
+    /** A field of a send's header, or null. The header's package and fields depend on the client's release. */
+    private static Object fieldOfSend(RemotingCommand request, String getter) {
+        Object header = request.readCustomHeader();
+        if (request.getCode() != SEND_MESSAGE_V2 || header == null) {
+            return null;
+        }
+        try {
+            return header.getClass().getMethod(getter).invoke(header);
+        } catch (ReflectiveOperationException absent) {
+            return null;
+        }
     }
 
     void answered(RemotingCommand response) {
@@ -25,6 +44,7 @@ final class Call {
     String json() {
         long until = ended == 0 ? System.nanoTime() : ended;
         return "{\"address\":" + Lines.quoted(address) + ",\"request\":" + request + ",\"code\":" + code + ",\"ms\":"
-            + (until - began) / 1_000_000 + ",\"epoch\":" + (epoch == null ? "null" : Lines.quoted(epoch)) + "}";
+            + (until - began) / 1_000_000 + ",\"epoch\":" + (epoch == null ? "null" : Lines.quoted(epoch))
+            + ",\"broker\":" + (broker == null ? "null" : Lines.quoted(broker.toString())) + ",\"queue\":" + queue + "}";
     }
 }

@@ -193,6 +193,8 @@ def _attempt(answer: Answer, call: Mapping[str, Any], broker: str, queue_id: int
         code = _connection_error(answer)
         outcome = Outcome.INFO
     reason = _error_text(answer) if outcome is not Outcome.OK else code_name(code)
+    if not broker and call.get("broker") and call.get("queue") is not None:  # the library has chosen the queue
+        broker, queue_id = str(call["broker"]), int(call["queue"])
     return Attempt(
         str(call["address"]), broker, queue_id, outcome, code, reason or code_name(code),
         now_s - call["ms"] / 1000, now_s,

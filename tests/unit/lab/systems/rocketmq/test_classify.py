@@ -72,7 +72,7 @@ def test_a_send_without_an_answer_is_fail_only_if_every_attempt_is(attempts: lis
     assert completion.kind == kind
     assert completion.unknown == (kind == "info")
     assert completion.extras["attempts"] == len(attempts)
-    assert len(completion.extras.get("tries", ())) == (len(attempts) if len(attempts) > 1 else 0)
+    assert len(completion.extras.get("tries", ())) == (len(attempts) if len(attempts) > 1 or kind == "info" else 0)
     assert set(completion.extras["error"]) == {"code", "phase", "text"}
 
 

@@ -133,6 +133,12 @@ def test_of_several_attempts_one_unknown_is_enough() -> None:
     assert not_sent(refused).kind == "fail"
 
 
+def test_each_attempt_has_the_queue_of_its_request_if_the_client_tells_it() -> None:
+    calls = [call(SEND, None) | {"broker": "broker-b", "queue": 0}, call(SEND, 0) | {"broker": None, "queue": 2}]
+    done = sent(answers.sent({"calls": calls, **stored()}, None, 1.0), {}, "lab")
+    assert [attempt["queue"] for attempt in done.extras["tries"]] == ["lab/broker-b/0", None]
+
+
 def test_a_pull_shows_offsets_heads_and_who_answered() -> None:
     """A slave is whoever is not the master that the client knew."""
     result_fields = {"status": "FOUND", "next": 9, "min": 0, "max": 9, "master": MASTER}
