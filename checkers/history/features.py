@@ -27,8 +27,8 @@ Condition = Callable[[Mapping[str, Any]], bool]
 class Feature:
     """A history has the feature `name` if it has one of the `events` (by their `f`) for which `when` is true.
 
-    With `after`, only events count that follow one of that name. With `claim`, they count only if the meta event has
-    that claim. Several entries may have the same `name`.
+    With `after`, only events count that follow one of that name. With `claim`, they count only if the meta event makes
+    the claim with that dotted path. Several entries may have the same `name`.
     """
 
     name: str
@@ -127,6 +127,13 @@ FEATURES: Final = (
     # Messages that a healthy broker never releases are a violation, and so are early or unordered ones without POP.
     Feature(name="message-kinds", events=("still-held",)),
     Feature(name="message-kinds", events=("meta",), when=_requires_check_of_message_kind),
+    # A message must not come again after its confirmed acknowledgement. Those of POP, which name no queue, are older.
+    Feature(
+        name="confirmed-acknowledgements",
+        events=("ack",),
+        when=lambda ack: "queue" in ack,
+        claim="abilities.keeps_consumer_offsets",
+    ),
     # The workload's traits decide which checks apply, and do not follow from its name.
     Feature(name="workload-traits", events=("meta",), when=_has_new_traits),
 )
@@ -179,4 +186,4 @@ class FeatureFinder:
         """
         if feature.after and feature.after not in self._seen_events:
             return False
-        return not feature.claim or value_at(self._meta, "claims", feature.claim) is not None
+        return not feature.claim or value_at(self._meta, "claims", *feature.claim.split(".")) not in (None, False)

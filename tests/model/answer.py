@@ -19,6 +19,7 @@ from lab.batch.real_search.result import Subject, result_of
 from lab.batch.real_search.search_runs import SearchRun
 from lab.finished_runs.outcome import read_outcome
 from lab.recording.merge import merge_journals
+from tests.released.findings import assert_no_release_overlooks
 
 NO_CAUSE = "unknown"
 ROUNDING_S = 0.001
@@ -68,6 +69,7 @@ def answer_about(run):
     facts = gather(history, folder.path)
     with mock.patch("checkers.judgement.gather", return_value=facts):  # they are needed below, too
         verdict = judge(history, folder.path)
+    assert_no_release_overlooks(verdict.records, history.meta.features)
     folder.verdict.write_bytes(verdict.encode())
     delivery = verdict.record("delivery")
     return Answer(

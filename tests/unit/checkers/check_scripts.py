@@ -6,13 +6,17 @@ import json
 from pathlib import Path
 from typing import Any
 
+import msgspec
+
 from checkers.check_names import code_of
 from checkers.explanation.loss_faults import explained_losses
 from checkers.facts.facts import Facts, gather
 from checkers.history.event import Event
+from checkers.history.features import FeatureFinder
 from checkers.judgement import CHECKERS, judge
 from checkers.reasons import texts_of
-from checkers.verdict import Anomaly, Record, Severity
+from checkers.verdict import Anomaly, Record, Severity, Verdict
+from tests.released.findings import assert_no_release_overlooks
 from tests.unit.checkers.call_phrases import CallTeller
 from tests.unit.checkers.phrases import split_fields, split_outside_quotes
 from tests.unit.checkers.raft import THREE, RaftStory, declared_story
@@ -94,8 +98,21 @@ class Script:
         self.events()
         return gather(self.teller.story.history(), self.folder)
 
+    def features(self) -> set[str]:
+        """Return the features that the lab would list in the present history."""
+        finder = FeatureFinder()
+        for event in self.events():
+            finder.add(msgspec.to_builtins(event))
+        return finder.found
+
+    def verdict(self, options: str) -> Verdict:
+        verdict = judge(self.events(), self.folder, **split_fields(options)[1])
+        assert_no_release_overlooks(verdict.records, self.features())
+        return verdict
+
     def do_check(self, name: str) -> list[str]:
         self.record = CHECKS[code_of(name or self.usual_check)](self.facts())
+        assert_no_release_overlooks([self.record], self.features())
         return render_record(self.record, self.events())
 
     def do_show(self, name: str) -> list[str]:
@@ -111,11 +128,11 @@ class Script:
         return [f"  {name}: {json.dumps(rounded(row), ensure_ascii=False)}" for row in rows]
 
     def do_verdict(self, options: str) -> list[str]:
-        verdict = judge(self.events(), self.folder, **split_fields(options)[1])
+        verdict = self.verdict(options)
         return [verdict.valid.word, *(f"  {reason}" for reason in verdict.why if not verdict.valid)]
 
     def do_judge(self, options: str) -> list[str]:
-        verdict = judge(self.events(), self.folder, **split_fields(options)[1])
+        verdict = self.verdict(options)
         lines = [verdict.valid.word, *(f"  {sentence}" for sentence in verdict.summary.why)]
         return [*lines, *(f"  advice: {command}" for command in verdict.summary.advice)]
 

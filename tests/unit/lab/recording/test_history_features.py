@@ -31,7 +31,12 @@ def written(folder, events, **meta):
 
 
 CLEANUP = {"claims": {"cleanup": {"age_s": 60}}}
+KEEPS_PROGRESS = {"claims": {"abilities": {"keeps_consumer_offsets": True}}}
+ACK = {**noted("ack"), "queue": "lab/broker-a/0"}
 CASES = [
+    ([ACK], KEEPS_PROGRESS, ["confirmed-acknowledgements"]),
+    ([ACK], {"claims": {"abilities": {"keeps_consumer_offsets": False}}}, []),
+    ([noted("ack")], KEEPS_PROGRESS, []),
     ([fault("kill"), noted(CRASH, node="a")], {}, []),
     ([fault("command"), fault("idle"), fault("command")], {}, ["commands", "idle-load"]),
     ([fault("alter", "limit")], {}, ["topic-changes"]),
