@@ -1,3 +1,5 @@
+import java.lang.reflect.Field;
+
 import org.apache.rocketmq.remoting.protocol.RemotingCommand;
 
 /** One request that the client passed to its transport. */
@@ -18,18 +20,20 @@ final class Call {
         this.address = address;
         this.request = request.getCode();
         this.opaque = request.getOpaque();
-        this.broker = fieldOfSend(request, "getN");
-        this.queue = fieldOfSend(request, "getE");
+        this.broker = fieldOfSend(request, "n");
+        this.queue = fieldOfSend(request, "e");
     }
 
     /** A field of a send's header, or null. The header's package and fields depend on the client's release. */
-    private static Object fieldOfSend(RemotingCommand request, String getter) {
+    private static Object fieldOfSend(RemotingCommand request, String name) {
         Object header = request.readCustomHeader();
         if (request.getCode() != SEND_MESSAGE_V2 || header == null) {
             return null;
         }
         try {
-            return header.getClass().getMethod(getter).invoke(header);
+            Field field = header.getClass().getDeclaredField(name);
+            field.setAccessible(true); // the broker's name has no getter
+            return field.get(header);
         } catch (ReflectiveOperationException absent) {
             return null;
         }
