@@ -12,7 +12,9 @@ from checkers.text.tables import render_markdown
 from lab.batch.junit import JUNIT, Case, Problem, render_junit
 from lab.batch.repeated_runs import render_rate, run_series
 from lab.errors import ExitCode, PlanError, SetupError
+from lab.finished_runs.expectation import are_expected, is_expected
 from lab.finished_runs.outcome import Outcome
+from lab.plans.judge_table import expectation_text, expected_verdict
 from lab.plans.plan import Plan
 from lab.show import Show
 
@@ -31,22 +33,30 @@ class Result:
 
     @property
     def expected(self) -> str:
-        """The verdict that the plan expects."""
+        """The verdict or the finding that the plan expects."""
         return self.plan.judge.expect or "valid"
 
     @property
     def passed(self) -> bool:
-        """Whether every run has the expected verdict.
+        """Whether the runs have ended as expected.
 
         A plan that expects unknown never passes: it would prove nothing.
         """
-        return self.expected != "unknown" and all(outcome.verdict == self.expected for outcome in self.outcomes)
+        return self.expected != "unknown" and are_expected(self.outcomes, self.expected)
+
+    @property
+    def unexpected(self) -> list[Outcome]:
+        """The runs because of which the plan has not passed."""
+        if self.passed:
+            return []
+        return [one for one in self.outcomes if one.verdict == "unknown" or not is_expected(one, self.expected)]
 
     @property
     def shown(self) -> Outcome:
-        """The run whose report is kept: the first one with an unexpected verdict, else the last one."""
-        unexpected = (outcome for outcome in self.outcomes if outcome.verdict != self.expected and outcome.ran)
-        return next(unexpected, self.outcomes[-1])
+        """The run whose report is kept: the last expected one if the plan has passed, else the first unexpected one."""
+        if self.passed:
+            return next(outcome for outcome in reversed(self.outcomes) if is_expected(outcome, self.expected))
+        return next((outcome for outcome in self.unexpected if outcome.ran), self.outcomes[-1])
 
     @property
     def report(self) -> str | None:
@@ -60,14 +70,11 @@ class Result:
 
         It has the rate if there were several runs.
         """
-        unexpected = next(
-            (outcome for outcome in self.outcomes if outcome.verdict != self.expected or outcome.verdict == "unknown"),
-            None,
-        )
-        if unexpected is None:
+        if self.passed:
             return ""
+        unexpected = self.unexpected[0]
         verdict_text = render_rate(self.outcomes) if len(self.outcomes) > 1 else unexpected.verdict
-        return visible(f"{verdict_text}, expected {self.expected}: {unexpected.reason}")
+        return visible(f"{verdict_text}, expected {expectation_text(self.expected)}: {unexpected.reason}")
 
 
 def run_ci(
@@ -167,13 +174,18 @@ def summary(results: Sequence[Result]) -> str:
 
 
 def _cells(result: Result) -> list[str]:
-    cells = (result.plan.name, render_rate(result.outcomes), result.expected, result.why or result.plan.text)
+    cells = (
+        result.plan.name,
+        render_rate(result.outcomes),
+        expectation_text(result.expected),
+        result.why or result.plan.text,
+    )
     return ["✅" if result.passed else "❌", *map(markdown_cell, cells)]
 
 
 def _has_wrong_verdict(result: Result) -> bool:
     """Whether some run has a wrong verdict; an unknown or missing one does not count."""
-    return any(outcome.ran and outcome.verdict not in (result.expected, "unknown") for outcome in result.outcomes)
+    return any(outcome.ran and outcome.verdict != "unknown" for outcome in result.unexpected)
 
 
 def _render_details(result: Result) -> str:
@@ -181,7 +193,7 @@ def _render_details(result: Result) -> str:
     lines = [result.why, *([f"report: {result.report}"] if result.report else [])]
     for number, outcome in enumerate(result.outcomes, 1):
         lines.append(f"run {number}: {outcome.verdict} {outcome.folder or outcome.reason}")
-        if outcome.ran and outcome.verdict != result.expected:
+        if outcome.ran and not is_expected(outcome, result.expected):
             lines += [f"  {sentence}" for sentence in (*outcome.why, *outcome.edits, *outcome.advice)]
     return "\n".join(lines)
 
@@ -210,7 +222,7 @@ def _render_results(results: Sequence[Result]) -> str:
 
 def _defect_remark(result: Result) -> str:
     """Return a remark for a plan that has passed because it expects a known defect; otherwise nothing."""
-    if not (result.passed and result.expected == "invalid" and result.shown.known_losses):
+    if not (result.passed and expected_verdict(result.expected) == "invalid" and result.shown.known_losses):
         return ""
     return f", as expected: the server has {', '.join(result.shown.known_losses)}; `lab defects` fails for that"
 

@@ -5,10 +5,12 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from lab.batch.process import run_once
 from lab.errors import VERDICT_EXIT, ExitCode
 from lab.finished_runs.outcome import NOT_RUN, Outcome
-from lab.plans.plan import Plan
+from lab.plans.plan import SEED_COUNT, Plan
 from lab.run.foreign_programs import render_before_batch
 from lab.show import Show
 
@@ -26,7 +28,10 @@ def run_series(plan: Plan, times: int, out: Path, show: Show) -> list[Outcome]:
     for number in range(1, times + 1):
         outcomes.append(run_once(plan, out))
         if times > 1:
-            show.line(f"run {number} of {times}: {_verdict_text(outcomes[-1])}")
+            seed = f" (seed {outcomes[-1].seed})" if outcomes[-1].simulated else ""
+            show.line(f"run {number} of {times}{seed}: {_verdict_text(outcomes[-1])}")
+        if plan.simulated and plan.seed is not None:  # the same seed would give exactly the same run
+            plan = replace(plan, seed=(plan.seed + 1) % SEED_COUNT)
     return outcomes
 
 
@@ -59,6 +64,7 @@ def replay(plan: Plan, times: int, out: Path, show: Show, *, as_json: bool) -> t
         runs = [
             {
                 "verdict": outcome.verdict,
+                "seed": outcome.seed,
                 "folder": outcome.folder,
                 "refusal": None if outcome.ran else outcome.reason,
             }

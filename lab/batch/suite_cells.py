@@ -11,7 +11,9 @@ import msgspec
 from checkers.reasons import SentenceKind
 from checkers.verdict import Validity
 from lab.batch.admission import Demand
+from lab.finished_runs.expectation import are_expected
 from lab.finished_runs.outcome import Outcome
+from lab.plans.judge_table import LOST
 from lab.recording.phases import Phase
 
 VALID: Final = Validity.VALID.word
@@ -48,6 +50,8 @@ class Cell:
     is_alone: bool = False
     """No other run goes on beside its runs, up to the end of the phase `alone_through`."""
     alone_through: Phase = Phase.RECOVERY
+    finding: str = LOST
+    """Why a run must be invalid, if that is expected; a value of judge.expect."""
 
     @property
     def key(self) -> tuple[str, str]:
@@ -95,8 +99,8 @@ class State(Enum):
 def state(cell: Cell, runs: Sequence[CellRun]) -> State:
     """Return the result of a cell.
 
-    Where valid is expected, no run may be invalid, and at least half of them must be valid. Where a loss is expected,
-    one run with a loss is enough; without one the result stays open, since no number of runs excludes a loss.
+    Where valid is expected, no run may be invalid, and at least half of them must be valid. Where a finding is
+    expected, one run with it is enough; without one the result stays open, since no number of runs excludes it.
     Where nothing is expected, one invalid run decides, and so does a half of valid runs. Valid runs never outweigh
     one that `suggests_failure`.
     """
@@ -104,9 +108,9 @@ def state(cell: Cell, runs: Sequence[CellRun]) -> State:
         return State.NOT_TRIED
     outcomes = [run.outcome for run in runs]
     verdicts = [outcome.verdict for outcome in outcomes]
-    if cell.expected == INVALID and any(outcome.verdict == INVALID and outcome.lost for outcome in outcomes):
+    if cell.expected == INVALID and are_expected(outcomes, cell.finding):
         return State.EXPECTED
-    if INVALID in verdicts:  # even where a loss was expected: here another promise was broken
+    if INVALID in verdicts:  # even where that was expected: here another promise was broken
         return State.DECIDED if cell.expected is None else State.OTHERWISE
     if cell.expected == INVALID or not _mostly_valid(runs) or any(map(suggests_failure, outcomes)):
         return State.OPEN

@@ -17,6 +17,7 @@ from lab.finished_runs.formatting import cell as render_figure
 from lab.finished_runs.formatting import count, recovery
 from lab.finished_runs.html_pages import render_page
 from lab.finished_runs.outcome import Outcome
+from lab.plans.judge_table import LOST
 
 MARKS: Final = {State.EXPECTED: "✓", State.OTHERWISE: "✗", State.OPEN: "?", State.DECIDED: "·", State.NOT_TRIED: "–"}
 PAGE: Final = "suite.html"
@@ -172,5 +173,5 @@ def render_cell(cell: Cell, runs: Sequence[CellRun], render: Callable[[Outcome],
     if len(runs) > 1 and (outcome.verdict == INVALID or equal_verdicts < len(runs)):
         parts.append(f"{equal_verdicts} of {len(runs)}")
     if cell.expected == INVALID and state(cell, runs) is State.OPEN and outcome.verdict == VALID:
-        parts.append("a loss was expected: inconclusive")
+        parts.append(f"{'a loss' if cell.finding == LOST else cell.finding} was expected: inconclusive")
     return "; ".join(parts)

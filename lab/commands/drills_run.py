@@ -14,7 +14,7 @@ from lab.batch.drills.catalogue import ENGLISH, Drill, drills_named
 from lab.batch.drills.figures import FILE, Column, figures_of, store_column
 from lab.batch.drills.rendering import column_title, render_figures, render_table
 from lab.batch.suite import Execution, Suite, TableRuns
-from lab.batch.suite_cells import VALID, Cell, CellRun, worst_run
+from lab.batch.suite_cells import Cell, CellRun, worst_run
 from lab.batch.suite_table import Labels, Table, build_table, render_outcome, write_page
 from lab.commands.run_and_judge import carry_out, plan_of
 from lab.commands.suite_run import option_words, render_result, table_exit_code
@@ -22,6 +22,7 @@ from lab.errors import ExitCode, PlanError, SetupError
 from lab.finished_runs.outcome import Outcome
 from lab.plan_checks.checked_plan import check_plan
 from lab.plan_checks.options import RunOptions
+from lab.plans.judge_table import expected_finding, expected_verdict
 from lab.plans.plan import Plan
 from lab.plans.planfile import write_plan
 from lab.show import progress_display
@@ -180,7 +181,8 @@ def _drill_cell(drill: Drill, plan: Plan, system: str, execution: Execution) -> 
         scenario=drill.name,
         text=drill.texts[ENGLISH].question,
         configuration=system,
-        expected=plan.judge.expect or VALID,
+        expected=expected_verdict(plan.judge.expect),
+        finding=expected_finding(plan.judge.expect),
         seed=plan.seed or 1,
         rate=plan.load.rate,
         fingerprint=hashlib.sha256(write_plan(plan).encode()).hexdigest(),

@@ -20,7 +20,7 @@ times_option = click.option(
     type=click.IntRange(1, 1000),
     default=1,
     show_default=True,
-    help="Number of runs; prints the rate of failures.",
+    help="Number of runs; prints the rate of failures. Simulated runs get consecutive seeds.",
 )
 
 
@@ -175,8 +175,8 @@ def ci(
 ) -> None:
     """Run plans as tests of a pipeline: JUnit XML, a summary in Markdown, annotations on GitHub.
 
-    A plan fails if its verdict is not the expected one (valid by default); unknown never passes.
-    `lab scenario` and `lab suite` do the same with the shipped plans for RocketMQ, in each configuration.
+    A plan passes if all runs have the verdict in its judge.expect (valid by default); unknown never passes. If that key
+    names a finding, such as lost, one run must have it, as for `lab scenario` and `lab suite`.
     """
     import os
 

@@ -40,6 +40,8 @@ from checkers.text.formatting import many
 from checkers.text.tables import column_widths
 from checkers.verdict import Validity, Verdict
 from checkers.words import Words
+from lab.finished_runs.expectation import is_expected_verdict
+from lab.plans.judge_table import expectation_text
 from lab.recording.rundir import RunDir
 from lab.run.judging import summary_of
 from lab.show import colours
@@ -350,7 +352,8 @@ def _footer(verdict: Verdict, summary: Summary, screen: Screen, expected: str, *
     """Yield the last lines: the promise, some measurements, and where to find everything else."""
     rows: dict[str, str | None] = {}
     if expected:
-        rows["expect"] = "as expected" if verdict.valid.word == expected else f"{expected} was expected"
+        is_met = is_expected_verdict(verdict, expected)
+        rows["expect"] = "as expected" if is_met else f"{expectation_text(expected)} was expected"
     if verdict.valid and verdict.promise:  # a valid verdict states what exactly was promised and kept
         first, *more_lines = screen.wrapped(verdict.promise, " " * NAME_COLUMNS, None if complete else PROMISE_ROWS)
         yield screen.styled("promise:", dim=True) + " " + first.lstrip()

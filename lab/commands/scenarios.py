@@ -11,7 +11,9 @@ from lab.batch.suite_cells import Cell
 from lab.commands.result_screen import result_text
 from lab.commands.run_and_judge import carry_out, json_text, plan_of, planted
 from lab.errors import ExitCode, PlanError
+from lab.finished_runs.expectation import is_expected_verdict
 from lab.plan_checks.options import RunOptions, apply_options
+from lab.plans.judge_table import expected_finding, expected_verdict
 from lab.plans.plan import DLEDGER, MASTER_SLAVE, ROCKETMQ, Plan
 from lab.plans.planfile import build_plan, nearest, read_plan
 from lab.plans.shipped_plans import SHIPPED
@@ -71,7 +73,7 @@ class Scenarios:
         raise PlanError(f"unknown scenario {name!r}{nearest(name, [scenario.name for scenario in self.all])}")
 
     def expected(self, scenario: Scenario, configuration: str, options: RunOptions = AS_PLANNED) -> str:
-        """The verdict that a cell must reach."""
+        """The verdict or the finding that the scenarios file has for a cell."""
         return scenario.expected_of(options.system)[configuration]
 
     def plan(
@@ -159,7 +161,7 @@ def run_scenario(
     configuration = configuration or scenario.default
     plan = scenarios.plan(scenario, configuration, seed, options)
     result = carry_out(plan, out, show=progress_display())
-    expected = scenarios.expected(scenario, configuration, options)
+    expected = _expectation(scenarios.expected(scenario, configuration, options), plan)
     code = match(result.verdict, expected)
     if as_json:
         return code, json_text(result.verdict, result.folder, planted(plan))
@@ -190,17 +192,29 @@ def select_cells(scenarios: Scenarios, only: Sequence[str] = (), options: RunOpt
                 not wanted_configurations or configuration in wanted_configurations
             ):
                 plan = scenarios.plan(scenario, configuration, options=options)
-                expected = scenarios.expected(scenario, configuration, options)
-                cells.append(
-                    Cell(scenario.name, scenario.text, configuration, expected, plan.seed or 1, plan.load.rate)
+                expected = _expectation(scenarios.expected(scenario, configuration, options), plan)
+                cell = Cell(
+                    scenario.name,
+                    scenario.text,
+                    configuration,
+                    expected=expected_verdict(expected),
+                    finding=expected_finding(expected),
+                    seed=plan.seed or 1,
+                    rate=plan.load.rate,
                 )
+                cells.append(cell)
     if not cells:
         raise PlanError(f"--only {' '.join(only)} leaves no cell; `lab scenario list` names them")
     return tuple(cells)
 
 
-def match(verdict: Verdict, expected: str) -> ExitCode:
-    """Compare a verdict with the expected one. Where invalid is expected, messages must have been lost."""
-    if verdict.valid.word != expected:
-        return ExitCode.UNKNOWN if verdict.valid is Validity.UNKNOWN else ExitCode.INVALID
-    return ExitCode.INVALID if verdict.valid is Validity.INVALID and not verdict.summary.lost else ExitCode.VALID
+def _expectation(listed: str, plan: Plan) -> str:
+    """Return an entry of the scenarios file as a value of judge.expect. Its `invalid` means the plan's finding."""
+    return expected_finding(plan.judge.expect) if listed == "invalid" else listed
+
+
+def match(verdict: Verdict, expect: str) -> ExitCode:
+    """Return the exit code of a scenario's run: 0 if it has the expected verdict or finding."""
+    if is_expected_verdict(verdict, expect):
+        return ExitCode.VALID
+    return ExitCode.UNKNOWN if verdict.valid is Validity.UNKNOWN else ExitCode.INVALID

@@ -7,13 +7,14 @@ from collections.abc import Iterator
 from lab.generator.faults import wanted_and_possible
 from lab.plan_checks.transactions import transaction_mistakes
 from lab.plans.duration import Duration
+from lab.plans.judge_table import LOST, VERDICTS
 from lab.plans.mistakes import SYSTEM, Mistake
 from lab.plans.plan import NOISE, PLAN_NAME, Plan
 from lab.plans.plan_keys import plan_keys
 from lab.plans.synonyms import nearest
 from lab.plans.system_names import ENTRIES, is_system
 from lab.recording.rundir import LATEST
-from lab.systems.registry import product_of
+from lab.systems.registry import known_losses_of, product_of
 from lab.workloads.flaws import ClientFlaw
 from nemesis.flaws import LeverFlaw
 from nodes.flaws import Flaw
@@ -44,6 +45,7 @@ def unknown_words(plan: Plan) -> Iterator[Mistake]:
             yield from _unknown(key.path, value, key.words, (key.table, key.name))
     if plan.cluster.services and product_of(plan).survey is None:
         yield Mistake("cluster.services is for compose files; leave it out", ("cluster", "services"))
+    yield from _unknown_expectation(plan.judge.expect)
     check_names = _checkers() if plan.judge.add or plan.judge.remove else ()
     for place, values, known in (
         (("flaws",), plan.flaws, tuple(flaw.value for flaw in Flaw)),
@@ -59,6 +61,28 @@ def unknown_words(plan: Plan) -> Iterator[Mistake]:
 def _unknown(name: str, value: str, known: tuple[str, ...], place: tuple[str | int, ...]) -> Iterator[Mistake]:
     if value not in known:
         yield Mistake(f"{name}: unknown word {value!r}{nearest(value, [word for word in known if word])}", place)
+
+
+def _unknown_expectation(expect: str) -> Iterator[Mistake]:
+    """Yield a mistake unless judge.expect names a verdict, or something that can make a run invalid."""
+    if expect in ("", LOST, *VERDICTS):
+        return
+    from checkers.check_catalogue import CHECKERS  # imported late, since it loads numpy
+
+    findings = [
+        finding
+        for checker in CHECKERS
+        for finding, meaning in checker.findings.items()
+        if not meaning.startswith(("Note", "Undecided"))
+    ]
+    known = (*VERDICTS, *_checkers(), *findings)
+    if expect not in known:
+        defects = [loss.id for system in ENTRIES for loss in known_losses_of(system) if loss.evidence]
+        if expect not in defects:
+            hint = nearest(
+                expect, [*known, *defects], "valid, unknown, invalid, and the violations in `lab docs checks`"
+            )
+            yield Mistake(f"judge.expect: unknown word {expect!r}{hint}", ("judge", "expect"))
 
 
 def _checkers() -> tuple[str, ...]:

@@ -1,10 +1,14 @@
 """The table [judge] of a plan."""
 
-from typing import Annotated
+from typing import Annotated, Final
 
 from msgspec import Struct
 
 from lab.plans.key_doc import key_doc
+
+VERDICTS: Final = ("valid", "unknown", "invalid")
+LOST: Final = "lost"
+"""As the value of judge.expect, this stands for any loss of acknowledged messages."""
 
 
 class Judge(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -32,8 +36,25 @@ class Judge(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     expect: Annotated[
         str,
         key_doc(
-            "the verdict that you expect; it is shown beside the actual one",
-            "invalid",
-            words=("", "valid", "unknown", "invalid"),
+            "the verdict that you expect (valid, unknown or invalid), or why the run must be invalid: a finding such "
+            "as lost, a check, or a known defect",
+            LOST,
         ),
     ] = ""
+
+
+def expected_verdict(expect: str) -> str:
+    """Return the verdict that a value of judge.expect demands."""
+    if expect in VERDICTS:
+        return expect
+    return "invalid" if expect else "valid"
+
+
+def expected_finding(expect: str) -> str:
+    """Return why a run of a scenario or a drill must be invalid, if it must: a loss, unless `expect` names a reason."""
+    return expect if expect and expect not in VERDICTS else LOST
+
+
+def expectation_text(expect: str) -> str:
+    """Return a value of judge.expect for a sentence: `valid`, or `invalid (lost)`."""
+    return expect if expect in VERDICTS else f"invalid ({expect})"

@@ -50,6 +50,7 @@ from lab.plans.system_names import OWN_NODES, is_compose_file, is_system_file, n
 from lab.plans.system_names import SHIPPED_SYSTEMS as SHIPPED_SYSTEMS
 
 PLAN_NAME = re.compile(r"[^\W_][\w.-]{0,99}")  # it becomes the name of a folder
+SEED_COUNT = 2**63
 MIN_TIME_LIMIT = Duration.seconds(10)
 MAX_TIME_LIMIT = Duration.seconds(24 * 3600)
 ROCKETMQ = "rocketmq"
@@ -345,7 +346,7 @@ class Plan(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     name: Annotated[str, key_doc("of the run's folder: letters, digits, -, _ and .", "failover")] = "run"
     text: Annotated[str, key_doc("what the plan shows, in a sentence or two", "The leader is killed under load.")] = ""
     seed: Annotated[
-        Annotated[int, Meta(ge=0, le=2**63 - 1)] | None,
+        Annotated[int, Meta(ge=0, le=SEED_COUNT - 1)] | None,
         key_doc(
             "the seed of all random choices: the same seed makes the same choices",
             7,

@@ -140,8 +140,10 @@ def test_a_replay_goes_on_after_a_run_that_the_machine_refused(monkeypatch, tmp_
     assert replay(Plan(), 2, tmp_path, Silent(), as_json=False) == (ExitCode.SETUP_FAILED, "not run 2 of 2")
     value = json.loads(replay(Plan(), 1, tmp_path, Silent(), as_json=True)[1])
     assert value == {
-        "times": 1, "rate": {"not run": 1}, "runs": [{"verdict": "not run", "folder": None, "refusal": "no room"}]
-    }  # fmt: skip
+        "times": 1,
+        "rate": {"not run": 1},
+        "runs": [{"verdict": "not run", "seed": None, "folder": None, "refusal": "no room"}],
+    }
 
 
 @pytest.mark.parametrize(
@@ -174,3 +176,10 @@ def test_version_and_settings_reach_every_plan_and_an_empty_version_is_refused(t
     called = CliRunner().invoke(pipeline_commands.ci, [*arguments, "--version", "2.14.0"], catch_exceptions=False)
     assert started == [("2.14.0", "7s")] * 2
     assert "the server has nats-hidden-stream" in called.output
+
+
+@pytest.mark.parametrize(("simulated", "seeds"), [(True, [7, 8, 9]), (False, [7, 7, 7])])
+def test_only_simulated_repetitions_get_other_seeds(monkeypatch, tmp_path, simulated, seeds):
+    monkeypatch.setattr(repeated_runs, "run_once", lambda plan, _: Outcome(verdict="valid", seed=plan.seed))
+    outcomes = repeated_runs.run_series(Plan(seed=7, simulated=simulated), 3, tmp_path, Silent())
+    assert [outcome.seed for outcome in outcomes] == seeds

@@ -15,6 +15,7 @@ from lab.commands.run_and_judge import carry_out, plan_of
 from lab.errors import PlanError
 from lab.finished_runs.outcome import Check, Fault, Outcome, read_outcome
 from lab.plan_checks.options import RunOptions
+from lab.plans.judge_table import expected_verdict
 from lab.plans.shipped_plans import shipped_plans
 
 DRILLS = {drill.name: drill for drill in catalogue().drills}
@@ -73,7 +74,7 @@ def test_a_drill_is_accepted_for_apaches_servers_with_the_defaults_of_its_produc
 def test_a_simulated_drill_gives_its_answer(name, tmp_path):
     plan = plan_of(DRILLS[name].plan, QUICKER)
     figures = figures_of(read_outcome(carry_out(plan, tmp_path).folder.verdict))
-    assert figures.verdict == (plan.judge.expect or "valid")
+    assert figures.verdict == expected_verdict(plan.judge.expect)
     assert ANSWERS[name](figures), figures
 
 

@@ -59,10 +59,10 @@ def test_a_single_run_of_a_scenario_is_held_to_the_same():
     """`lab scenario run` in a pipeline: a broken promise of another kind does not stand for the loss that must come."""
     survival = Record("C1", "", Validity.INVALID, counts={"attempted": 9, "SEND_OK": 9, "lost": 3})
     lost = Verdict(Validity.INVALID, (), (survival,), "", (), 7, "", "invalid")
-    assert match(lost, "invalid") is ExitCode.VALID
-    assert match(replace(lost, records=()), "invalid") is ExitCode.INVALID
-    assert match(replace(lost, valid=Validity.UNKNOWN), "invalid") is ExitCode.UNKNOWN
-    assert match(replace(lost, valid=Validity.VALID), "invalid") is ExitCode.INVALID
+    assert match(lost, "lost") is ExitCode.VALID
+    assert match(replace(lost, records=()), "lost") is ExitCode.INVALID
+    assert match(replace(lost, valid=Validity.UNKNOWN), "lost") is ExitCode.UNKNOWN
+    assert match(replace(lost, valid=Validity.VALID), "lost") is ExitCode.INVALID
 
 
 def test_what_proves_nothing_is_tried_again_with_the_same_load():

@@ -1,0 +1,60 @@
+"""A plan that names a finding passes only with that finding, in a pipeline as in a suite."""
+
+import tomllib
+from dataclasses import replace
+
+import pytest
+
+from checkers.check_names import CheckCode
+from lab.batch.ci import Result
+from lab.batch.suite_cells import Cell, CellRun, State, state
+from lab.finished_runs.outcome import Check, Outcome
+from lab.plan_checks.values import unknown_words
+from lab.plans.plan import Judge, Plan
+from lab.plans.shipped_plans import SHIPPED
+
+VALID = Outcome(verdict="valid")
+LOSS = Outcome(verdict="invalid", lost=3, records=(Check(CheckCode.ACKNOWLEDGED_SURVIVE, False, {"vanished": 3}),))
+SKIPPED_FAULT = Check(CheckCode.FAULTS_PROVEN, True, {"skipped": 1})
+SLOW = Outcome(verdict="invalid", records=(Check(CheckCode.RECOVERY_TIME, False, {"rto-exceeded": 1}), SKIPPED_FAULT))
+
+
+@pytest.mark.parametrize(
+    ("expect", "outcomes", "passes"),
+    [
+        ("lost", [LOSS], True),
+        ("lost", [VALID, LOSS, VALID], True),
+        ("lost", [VALID, SLOW], False),
+        ("lost", [replace(LOSS, verdict="unknown")], False),
+        ("rto-exceeded", [SLOW], True),
+        ("rto-exceeded", [LOSS], False),
+        ("recovery-time", [SLOW], True),
+        ("faults-proven", [SLOW], False),
+        ("skipped", [SLOW], False),
+        ("nats-catch-up", [replace(LOSS, known_losses=("nats-catch-up",))], True),
+        ("nats-catch-up", [LOSS], False),
+    ],
+)
+def test_a_pipeline_and_a_suite_agree(expect, outcomes, passes):
+    result = Result(Plan(judge=Judge(expect=expect)), "plan.toml", outcomes, 1.0)
+    assert result.passed is passes
+    assert bool(result.why) is not passes
+    assert result.shown.verdict == "invalid" or not passes
+    runs = [CellRun(scenario="S", configuration="c", seed=1, rate=1, outcome=outcome) for outcome in outcomes]
+    assert (state(Cell("S", "", "c", "invalid", 1, 1, finding=expect), runs) is State.EXPECTED) is passes
+
+
+def mistakes(expect):
+    return list(unknown_words(Plan(judge=Judge(expect=expect))))
+
+
+@pytest.mark.parametrize("expect", ["losst", "supervised-exit", "unproven-injection"])
+def test_what_makes_no_run_invalid_cannot_be_expected(expect):
+    assert mistakes(expect)
+
+
+def test_shipped_plans_say_why_they_are_invalid():
+    for path in SHIPPED.rglob("*.toml"):
+        expect = tomllib.loads(path.read_text()).get("judge", {}).get("expect", "")
+        assert expect != "invalid", path
+        assert not mistakes(expect), path
