@@ -1,6 +1,7 @@
 """How much a test tries: few examples and cases by default, all of them in `make test-all`."""
 
 import os
+from collections.abc import Iterable
 
 import pytest
 
@@ -16,3 +17,9 @@ def examples(usual: int, thorough: int) -> int:
 def thorough(*arguments: object, **options: str) -> object:
     """Return a case of `parametrize` that only `make test-all` runs."""
     return pytest.param(*arguments, marks=pytest.mark.thorough, **options)
+
+
+def sampled(seeds: Iterable[object], quick: int) -> list[object]:
+    """Return seeds as cases of `parametrize`: the first `quick` for `make test`, and the others for `make test-slow`.
+    This is only for random draws, where one is as good as another. A table of chosen cases is never split."""
+    return [seed if at < quick else pytest.param(seed, marks=pytest.mark.slow) for at, seed in enumerate(seeds)]

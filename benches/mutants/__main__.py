@@ -12,7 +12,6 @@ from benches.mutants.draw import Draw, render_outcomes
 from benches.mutants.sources import PATTERNS
 
 TESTS = (
-    "tests/drawn",
     "tests/model",
     "tests/released/test_recordings.py",
     "tests/unit/checkers",
@@ -29,7 +28,7 @@ TESTS = (
     "--ignore=tests/unit/checkers/linearizability",
     "--ignore=tests/unit/checkers/log_comparison",
 )
-"""The tests without clusters that are about the mutated code."""
+"""The tests without clusters that are about the mutated code. `tests/drawn` knows no right answers, and is left out."""
 
 
 @click.command(context_settings={"show_default": True})

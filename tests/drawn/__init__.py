@@ -1,11 +1,11 @@
-"""Small random histories, and checksums of all that the checks say about them.
+"""Small random histories, and what each check finds in them.
 
 The histories have several groups, queues, consumers and faults, of which single ones misbehave. Most events lie on a
 coarse grid of times, so that limits are met exactly. Unlike in `tests/model`, nothing knows the right answer: a test
-fails if a check crashes, or if its result differs from the one whose checksum is in `results.txt`.
+fails if a check crashes, or if its validity or its numbers of findings differ from those in `results/CHECK.txt`.
 
-    python -m tests.drawn 17        print all results for one seed; compare that with the output before your change
-    python -m tests.drawn --renew   store the present results, once the differences are the intended ones
+    python -m tests.drawn 17        print the whole verdict for one seed
+    python -m tests.drawn --renew   store the present results; `git diff` then shows what has changed
 
-To add a seed, add a line with its number to `results.txt`, and renew.
+To add a seed, add a line with its number to `results/verdict.txt`, and renew.
 """

@@ -1,40 +1,31 @@
-"""Prints the results for one drawn history, or stores the checksums of all."""
+"""Prints the verdict on one drawn history, or stores the results of all."""
 
+import json
 import tempfile
-from collections import Counter
 from pathlib import Path
 
 import click
-import msgspec
 
-from tests.drawn.results import STORED, checksums_of, results_of, stored_checksums
+from tests.drawn.results import facts_of, results_of, store_results, stored_results, verdict_of
 
 
-def renew(folder):
-    lines = []
-    changes = Counter()
-    for seed, stored in stored_checksums().items():
-        checksums = checksums_of(results_of(seed, folder))
-        changes.update({checksum.partition("=")[0] for checksum in checksums ^ stored})
-        lines.append(f"{seed} {' '.join(sorted(checksums))}\n")
-    STORED.write_text("".join(lines))
-    for name, count in sorted(changes.items()):
-        click.echo(f"{name} has changed in {count} of {len(lines)} histories")
+def verdict_of_seed(seed):
+    with tempfile.TemporaryDirectory() as name:
+        folder = Path(name)
+        return verdict_of(facts_of(seed, folder), folder)
 
 
 @click.command()
 @click.argument("seeds", nargs=-1, type=int)
-@click.option("--renew", "renews", is_flag=True, help="Store the checksums of the present results.")
+@click.option("--renew", "renews", is_flag=True, help="Store the present results.")
 def main(seeds, renews):
-    """Print all results for the histories of SEEDS."""
+    """Print the verdicts on the histories of SEEDS."""
     if not seeds and not renews:
         raise click.UsageError("give a seed, or --renew")
-    with tempfile.TemporaryDirectory() as folder:
-        for seed in seeds:
-            for name, result in results_of(seed, Path(folder)).items():
-                click.echo(f"{seed} {name} {msgspec.json.format(result).decode()}")
-        if renews:
-            renew(Path(folder))
+    for seed in seeds:
+        click.echo(json.dumps(verdict_of_seed(seed).to_json(with_cost=False), indent=2))
+    if renews:
+        store_results({seed: results_of(verdict_of_seed(seed)) for seed in stored_results()})
 
 
 if __name__ == "__main__":

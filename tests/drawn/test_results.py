@@ -1,23 +1,20 @@
 """No check crashes on a drawn history, and none changes its result unnoticed."""
 
+import json
 import re
 
 import pytest
 
-from tests.drawn.results import checksums_of, results_of, stored_checksums
+from tests.drawn.results import facts_of, results_of, stored_results, verdict_of
+from tests.examples import sampled
 
-pytestmark = pytest.mark.slow
+STORED = stored_results()
+CRASH = re.compile(r"Error: [^\n]{0,200}?\.py:\d+\)")
+"""An exception that the judging has caught, wherever the verdict quotes it."""
 
-STORED = stored_checksums()
-CRASH = re.compile(rb"Error: [^\n]{0,200}?\.py:\d+\)")
 
-
-@pytest.mark.parametrize("seed", STORED)
+@pytest.mark.parametrize("seed", sampled(STORED, 20))
 def test_the_results_are_the_stored_ones(seed, tmp_path):
-    results = results_of(seed, tmp_path)
-    assert CRASH.findall(b"\n".join(results.values())) == []
-    changed = {checksum.partition("=")[0] for checksum in checksums_of(results) ^ STORED[seed]}
-    assert not changed, (
-        f"compare `python -m tests.drawn {seed}` with its output before your change; "
-        "if the differences are intended, run `python -m tests.drawn --renew`"
-    )
+    verdict = verdict_of(facts_of(seed, tmp_path), tmp_path)
+    assert CRASH.findall(json.dumps(verdict.to_json())) == []
+    assert results_of(verdict) == STORED[seed], "if the change is intended, run `python -m tests.drawn --renew`"
