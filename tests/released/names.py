@@ -12,7 +12,7 @@ import inspect
 import sys
 
 OURS = ("checkers", "nodes", "nemesis", "lab", "brokerlab")
-STABLE = ("checkers", "brokerlab", "brokerlab.system", "nemesis")  # docs/design.md: the names of their __all__
+STABLE = ("checkers", "brokerlab", "brokerlab.system", "brokerlab.workload", "nemesis")  # by their __all__
 NAMED = {  # README.md, docs/*.md: imported in an example, or named as what to build on
     "checkers.compose": ("judge", "Checker", "CHECKERS", "REQUIRED"),  # how to add a check, as the next ones
     "checkers.facts": ("Facts",),

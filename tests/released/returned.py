@@ -2,16 +2,13 @@
 
 A line has the path by which a program reaches an object, such as ``checkers.facts:Facts.history.sends``, and the public
 members of that object. Paths follow the type annotations, so a class may be renamed or moved, but not lose a member.
-``python tests/released/returned.py CHECKOUT NAMES`` writes the lines of a release, from its lines of names.txt.
+The list ends with 0.7.0. A later member is promised only if the manual lists it.
 """
 
 import importlib
 import inspect
-import re
-import sys
 import typing
 from functools import cache
-from pathlib import Path
 
 OURS = ("checkers", "nodes", "nemesis", "lab", "brokerlab")
 
@@ -57,26 +54,9 @@ def classes_at(path):
     return kinds
 
 
-def listing(names):
-    """A line for each class that can be reached from the lines of names.txt, with a shortest path to it."""
-    starts = sorted(set(re.findall(r"(?m)^(?:class|function|protocol) ([\w.]+:\w+)", names)))
-    waiting, seen = [(path, kind) for path in starts for kind in classes_at(path)], set()
-    for path, kind in waiting:
-        if kind not in seen and members(kind):
-            seen.add(kind)
-            if "." in path.partition(":")[2] or kind.__name__ != path.partition(":")[2]:  # else names.txt has it
-                yield f"{path} {' '.join(sorted(members(kind)))}"
-            waiting += [(f"{path}.{name}", found) for name, hint in members(kind).items() for found in classes_in(hint)]
-
-
 def lost(listed):
     """The members of the lines that no object at their path has any more."""
     for line in listed:
         path, *names = line.split()
         present = {name for kind in classes_at(path) for name in members(kind)}
         yield from (f"{path}.{name}" for name in names if name not in present)
-
-
-if __name__ == "__main__":
-    sys.path[0] = sys.argv[1]
-    sys.stdout.write("".join(f"{line}\n" for line in listing(Path(sys.argv[2]).read_text())))
