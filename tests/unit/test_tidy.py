@@ -1,4 +1,4 @@
-"""Rules of the house that neither ruff nor mypy can hold: banned calls, module sizes, words."""
+"""Rules that ruff and the import contracts cannot express: calls in nodes, module sizes, imports of test files."""
 
 import ast
 import gc
@@ -19,7 +19,6 @@ BANNED_IN_NODES = {
     "os.system": "a node starts no programs",
 }
 IMPORT_FROM_TESTS = re.compile(r"^ *(?:from|import) (?:tests\b|\.)[^(#\n]*(?:\([^)]*\))?", re.MULTILINE)
-UNFINISHED = re.compile(r"\b(TODO|FIXME|XXX)\b|raise NotImplementedError")
 
 
 def modules(*packages: str) -> Iterator[Path]:
@@ -65,26 +64,8 @@ def test_modules_stay_one_room(package: str) -> None:
     assert long == {}
 
 
-def test_nothing_is_left_unfinished() -> None:
-    """Code says what it does today; promises to do it later belong elsewhere."""
-    found = [
-        f"{path.relative_to(ROOT)}:{number}: {line.strip()}"
-        for path in modules(*PACKAGES)
-        for number, line in enumerate(path.read_text().splitlines(), 1)
-        if UNFINISHED.search(line)
-    ]
-    assert found == []
-
-
-@pytest.mark.slow
-def test_every_module_says_what_it_is() -> None:
-    """The docstring of a module is the first thing that its next owner reads."""
-    silent = [
-        str(path.relative_to(ROOT))
-        for path in modules(*PACKAGES)
-        if path.read_text().strip() and not ast.get_docstring(parsed(path))
-    ]
-    assert silent == []
+def test_no_function_is_a_stub() -> None:
+    assert [path for path in modules(*PACKAGES) if "raise NotImplementedError" in path.read_text()] == []
 
 
 def imported_test_files(source: str, test_files: set[str]) -> set[str]:

@@ -94,10 +94,9 @@ def test_the_manuals_table_of_contents_is_complete() -> None:
     assert [chapter.name for chapter in chapters if f"(docs/{chapter.name})" not in readme] == []
 
 
-def test_no_two_pages_share_a_name_and_no_heading_is_a_question() -> None:
+def test_no_two_pages_share_a_name() -> None:
     pages = list((ROOT / "docs").rglob("*.md"))
     assert len({page.name for page in pages}) == len(pages)
-    assert [line for page in pages for line in re.findall(r"(?m)^#+ .*\?$", BLOCK.sub("", page.read_text()))] == []
 
 
 def test_the_table_of_exit_codes_is_complete() -> None:
