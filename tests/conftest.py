@@ -17,6 +17,7 @@ from xdist.dsession import LoadScopeScheduling
 
 from tests.examples import THOROUGH, examples
 from tests.live.repeated_runs import made_again
+from tests.skipped_headlines import pytest_runtest_makereport  # noqa: F401 - a hook
 
 pytest.register_assert_rewrite(  # so that failed assertions in these helpers show their values
     "tests.live.assessments",
@@ -190,6 +191,6 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
     told = [(report.nodeid, *one) for report in reports for one in getattr(report, "user_properties", ())]
     again = dict.fromkeys(f"{test}: {why}" for test, name, why in told if name == AGAIN)
     if again:
-        terminalreporter.section("runs of labs that were made once more, alone")
+        terminalreporter.section(f"runs that lacked CPU time, and were repeated alone: {len(again)}")
         for line in again:
             terminalreporter.write_line(line)

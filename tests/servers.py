@@ -1,10 +1,9 @@
 """Gets the server of a shipped system for a test, which is skipped by the name of what this machine cannot have."""
 
-import pytest
-
 from lab.errors import SetupError
 from lab.systems.registry import product_named
 from lab.systems.servers import download
+from tests.skipped_headlines import ServerMissing
 
 
 def server_or_skip(system, version=""):
@@ -14,4 +13,4 @@ def server_or_skip(system, version=""):
         else:
             download(system, version)
     except SetupError as error:
-        pytest.skip(f"this machine lacks the server {system} {version}: {error}")
+        raise ServerMissing(system, f"this machine lacks the server {system} {version}: {error}") from None

@@ -1,7 +1,7 @@
 """Interoperability with Apache RocketMQ itself: what it takes is Java, Maven and a registry, each skipped by its name.
 
-A machine that runs CI has Java and Maven, so there a missing one is a failure. A registry out of reach is nobody's
-fault; the tests that wanted something from it say so and count as skipped, never as passed.
+A machine that runs CI has Java and Maven, so there a missing one is a failure. If the registry is out of reach,
+only the headline tests fail there, and the others are skipped.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from lab.systems.rocketmq.apache.release import Release, ReleaseMissing, resolve
 from tests.examples import thorough
 from tests.interop.apache import ApacheCluster
 from tests.interop.cluster import OurCluster
+from tests.skipped_headlines import ServerMissing
 
 EXCUSED_ON_CI = ("registry",)
 
@@ -27,7 +28,7 @@ def release_or_skip(version: str, part: str) -> Release:
     except ReleaseMissing as missing:
         if os.environ.get("CI") and missing.ability not in EXCUSED_ON_CI:
             pytest.fail(f"nothing was proven: {missing}")
-        pytest.skip(f"this machine lacks {missing}")
+        raise ServerMissing("rocketmq", f"this machine lacks {missing}") from None
 
 
 SERVER_VERSIONS = ("4.9.7", "5.3.3")

@@ -1,10 +1,8 @@
 """Runs the lab's command as a user would, and returns its output and its run folder.
 
-On a machine that tests share, a run may be too slow for a verdict: it ends as unknown, and recommends a faster machine.
-Such a run is repeated once, alone: it waits until other labs have ended, and those of other tests wait for it. The same
-is done for a run with a planted slow node that was overloaded, because the slow node is then not visible in its times.
-The end of the test run lists repeated runs (`tests/conftest.py`), because a defect that occurs only sometimes looks the
-same.
+On a machine that tests share, a run may be too slow for a verdict, or for showing a planted slow node. If its recording
+shows a shortage of CPU time, it is repeated once, alone: it waits until other labs have ended, and those of other tests
+wait for it. The end of the test run lists repeated runs with that measurement (`tests/conftest.py`).
 """
 
 import contextlib
@@ -26,6 +24,7 @@ import zstandard
 from checkers.reasons import ReasonKind, SentenceKind
 from lab.plans.planfile import build_plan, read_plan, write_plan
 from lab.plans.shipped_plans import shipped_text
+from tests.live.cpu_shortage import histories_below, shortage_of_runs
 from tests.live.repeated_runs import made_again
 from tests.released.programs import typed
 from tests.simulated import SMALL
@@ -86,15 +85,22 @@ def lab(folder: Path, *arguments: str, shall_be_unknown: bool = False) -> Judged
     """Run `lab ARGUMENTS --out FOLDER` to its end."""
     if "--simulated" in arguments:  # its result does not depend on the machine
         return lab_in_this_process(folder, *_with_small_load(folder, arguments))
+    earlier_histories = histories_below(folder)
     with with_others():
         judged = _run(folder, arguments)
-    hidden = "slow-group" in arguments and "Overloaded:" in judged.out
+    is_slow_node_hidden = "slow-group" in arguments and _is_overloaded(judged)
     shall_be_unknown |= "--lever-flaw" in arguments
-    if hidden or (judged.code == UNKNOWN and not shall_be_unknown):
-        made_again.append("an overload hid the slow node" if hidden else _why(judged))
-        with alone():
-            judged = _run(folder, arguments)
+    if is_slow_node_hidden or (judged.code == UNKNOWN and not shall_be_unknown):
+        why = "an overload hid the slow node" if is_slow_node_hidden else _why(judged)
+        if shortage := shortage_of_runs(histories_below(folder) - earlier_histories):
+            made_again.append(f"{shortage}; {why}")
+            with alone():
+                judged = _run(folder, arguments)
     return judged
+
+
+def _is_overloaded(judged: Judged) -> bool:
+    return any(sentence["kind"] == SentenceKind.OVERLOAD for sentence in judged.verdict["sentences"])
 
 
 def with_few_polls(folder: Path, plan: str | None = None) -> str:

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from lab.errors import ExitCode
+from tests.live.cpu_shortage import histories_below, shortage_of_runs
 from tests.live.judged import ROOT, alone, with_others
 from tests.live.repeated_runs import made_again
 from tests.servers import server_or_skip
@@ -68,12 +69,15 @@ def differences(page, sections, folder):
 
 
 def follow(page, folder, *sections):
-    """Assert that a reader sees what the page shows. After an unknown run, start again with no other lab."""
+    """Assert that a reader sees what the page shows. After an unknown run that lacked CPU time, start again alone."""
     try:
         with with_others():
             found = differences(page, sections, folder / "first")
     except NoVerdictError as error:
-        made_again.append(str(error)[:300])
+        shortage = shortage_of_runs(histories_below(folder / "first"))
+        if not shortage:
+            raise
+        made_again.append(f"{shortage}; {str(error)[:300]}")
         with alone():
             found = differences(page, sections, folder / "second")
     assert not found, "\n\n".join(found)
