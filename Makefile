@@ -4,6 +4,8 @@ SHELL := /bin/sh
 BIN := .venv/bin
 # each of the processes that run tests would compile all of them anew, were they not kept
 PYTEST := PYTHONDONTWRITEBYTECODE= MAKEFLAGS= $(BIN)/python -m pytest
+# without root, this runs the tests that need hosts in a user namespace
+PYTEST_WITH_HOSTS := PYTHONDONTWRITEBYTECODE= MAKEFLAGS= $(BIN)/python -m tests.with_hosts
 CLUSTERS := tests/live tests/interop
 CLUSTER_JOBS := 4
 OTHERS := $(addprefix --ignore=,$(CLUSTERS) tests/compiled)
@@ -66,13 +68,13 @@ bytecode: tools
 	@[ .venv/.collected -nt .venv/.installed ] || { $(PYTEST) --collect-only -qqq >/dev/null; touch .venv/.collected; }
 
 test-clusters: bytecode
-	$(PYTEST) -n $(CLUSTER_JOBS) -m '$(MARKED)' $(CLUSTERS)
+	$(PYTEST_WITH_HOSTS) -n $(CLUSTER_JOBS) -m '$(MARKED)' $(CLUSTERS)
 
 test-others: bytecode
 	$(LOW_PRIORITY) env $(PYTEST) -n 4 -m '$(MARKED)' $(OTHERS)
 
 test-headlines: tools ## one real run each of NATS, Kafka, RabbitMQ, Apache RocketMQ, gRPC load, a Go program, the partition matrix and a power cut; four draws of make forecasts, and one pair of make track-record
-	BROKERLAB_THOROUGH=1 $(PYTEST) -n 2 -m headline $(CLUSTERS)
+	BROKERLAB_THOROUGH=1 $(PYTEST_WITH_HOSTS) -n 2 -m headline $(CLUSTERS)
 
 coverage: tools ## the lines and branches that the tests without clusters reach, in build/coverage/index.html; TESTS=… picks others
 	$(BIN)/coverage erase
@@ -88,7 +90,7 @@ test-all: install ## all tests, with more examples, seeds and runs for each beha
 	@BROKERLAB_THOROUGH=1 $(MAKE) --no-print-directory --jobs=1 --keep-going CLUSTER_JOBS=2 lint test-others test-clusters test-compiled
 
 test-partition: tools ## tests of partitions, then a run for each shape and configuration, with failovers, and their matrix; SHAPES=ring picks rows
-	BROKERLAB_THOROUGH=1 $(PYTEST) -n 2 -m partition $(PARTITION_TESTS); tests=$$?; \
+	BROKERLAB_THOROUGH=1 $(PYTEST_WITH_HOSTS) -n 2 -m partition $(PARTITION_TESTS); tests=$$?; \
 	$(BIN)/python -m tests.partition_matrix_run $(addprefix --shape=,$(SHAPES)) && exit $$tests
 
 test-interop: install ## Apache RocketMQ's own clients on our cluster, and our client on Apache's brokers (needs Java, Maven)

@@ -76,6 +76,9 @@ def _command_that_shows(report: Path, environment: Mapping[str, str]) -> tuple[s
         if _has_display(environment):
             return "as the user of the desktop", f"xdg-open {path}"
     address, port = connection[2:] if len(connection) == 4 else (socket.gethostname(), "22")
-    user = environment.get("SUDO_USER") or getpass.getuser()
-    ssh = ["ssh", *([] if port == "22" else ["-p", port]), f"{user}@{address}", f"cat {path}"]
+    try:
+        login = f"{environment.get('SUDO_USER') or getpass.getuser()}@{address}"
+    except (KeyError, OSError):  # the user has no entry in /etc/passwd
+        login = address
+    ssh = ["ssh", *([] if port == "22" else ["-p", port]), login, f"cat {path}"]
     return "on your own computer", f"{shlex.join(ssh)} >{COPY} && {OPEN_COPY}"

@@ -41,7 +41,7 @@ def test_the_fault_is_proven_only_if_its_levers_work(monkeypatch):
 
 
 def test_the_check_finds_a_slow_healing_and_doubts_a_missing_one(monkeypatch):
-    monkeypatch.setattr(CheckCode, "HEALINGS_ARE_QUICK", "C27", raising=False)
+    monkeypatch.setattr(CheckCode, "HEALINGS_ARE_QUICK", "C99", raising=False)
     checker = example_module("A check").CHECKER
 
     def result(story):

@@ -276,8 +276,9 @@ def test_who_may_not_starts_again_inside_a_user_namespace(monkeypatch: pytest.Mo
     monkeypatch.setattr(userns, "refusal", lambda: None)
     monkeypatch.setattr(os, "geteuid", lambda: 1000)
     monkeypatch.setattr(os, "execvp", lambda _, argv: executed.append(argv))
+    monkeypatch.setattr(userns, "leave_relay_outside", lambda: executed.append(["relay"]))
     ensure(["lab", "run"])
-    assert executed == [["unshare", "--user", "--map-root-user", "--net", "--mount", "--", "lab", "run"]]
+    assert executed == [["relay"], ["unshare", "--user", "--map-root-user", "--net", "--mount", "--", "lab", "run"]]
 
 
 @pytest.mark.parametrize(

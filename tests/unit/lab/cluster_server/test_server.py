@@ -143,9 +143,10 @@ def test_a_cluster_of_another_user_is_not_obeyed_either(tmp_path, monkeypatch):
         monkeypatch.setattr("lab.control.control_socket.peer_uid", lambda link: 54321)
         with pytest.raises(PlanError, match="no cluster is up"):
             newest_cluster(tmp_path)
-        uid = os.geteuid()
+        users = {os.geteuid(): pwd.struct_passwd(("ada", "", os.geteuid(), 0, "", "/", ""))}
+        monkeypatch.setattr(pwd, "getpwuid", users.__getitem__)
         monkeypatch.setattr(os, "geteuid", lambda: 54321)
-        with pytest.raises(PlanError, match=f"belongs to the user {pwd.getpwuid(uid).pw_name}"):
+        with pytest.raises(PlanError, match="belongs to the user ada"):
             newest_cluster(tmp_path)
         with pytest.raises(SetupError, match="belongs to another user"):
             ask(folder, GetStatus())

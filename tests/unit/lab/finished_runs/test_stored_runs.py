@@ -378,6 +378,13 @@ def test_a_browser_is_started_only_where_its_window_can_be_seen(
         browser.show_report(folder)
 
 
+def test_a_user_without_a_name_gets_a_command_for_ssh(tmp_path, monkeypatch):
+    folder = stored(tmp_path, "demo")
+    monkeypatch.setattr("pwd.getpwuid", {}.__getitem__)
+    monkeypatch.setattr(browser.os, "environ", {"SSH_CONNECTION": "192.0.2.1 50000 192.0.2.7 22"})
+    assert browser.show_report(folder).splitlines()[-1].split()[:2] == ["ssh", "192.0.2.7"]
+
+
 def test_over_ssh_the_printed_command_shows_the_page(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The command is run, with scripts in the place of ssh and the browser."""
     folder = stored(tmp_path / "Bob's $runs; here", "demo")
