@@ -17,6 +17,10 @@ LOW_PRIORITY := nice -n 19
 IN_PARALLEL := --no-print-directory --jobs=3 --output-sync=target
 # an expression of markers that narrows test-clusters and test-others
 MARKED :=
+# an area is a folder with tests, named by the end of its path
+AREA :=
+TEST_FOLDERS = $(sort $(patsubst %/,%,$(dir $(shell find tests -name 'test_*.py'))))
+AREA_FOLDERS = $(filter %/$(AREA),$(TEST_FOLDERS))
 
 .PHONY: mutants model test-headlines coverage docs pictures pins help tools bytecode install demo test test-slow test-rest test-wheel rest-in-turn rest-in-background test-clusters test-others test-compiled unit lint test-partition test-all soak soak-dledger killed flaws bench bench-rocketmq bench-checkers bench-search compared brokers libraries forecasts track-record reference rocketmq nats valkey kafka rabbitmq test-interop wheels clean
 
@@ -39,10 +43,15 @@ lint: tools ## ruff on everything, mypy strict on the source, import contracts
 unit: install ## the tests that need no namespaces and no Java
 	$(PYTEST) -n 4 -m "not live and not interop" --ignore=tests/compiled
 
-test: tools ## lint, the quick unit and simulated tests, and a sample of real runs; about five minutes on two cores
+test: tools ## lint, all that specifies a verdict, the main cases of the rest, and a sample of real runs; AREA=audit runs all tests of one area
+ifdef AREA
+	$(if $(AREA_FOLDERS),,$(error there is no area $(AREA); choose from $(sort $(notdir $(TEST_FOLDERS)))))
+	$(if $(filter $(CLUSTERS),$(AREA_FOLDERS)),$(PYTEST_WITH_HOSTS),$(PYTEST)) -n 2 $(AREA_FOLDERS)
+else
 	@$(MAKE) $(IN_PARALLEL) MARKED='not slow' CLUSTER_JOBS=2 test-clusters lint test-others
+endif
 
-test-slow: tools ## the tests marked slow: most real runs, other projects' clients, the browser and long simulations
+test-slow: tools ## the tests marked slow: exhaustive tables, most real runs, other projects' clients, the browser and long simulations
 	@$(MAKE) $(IN_PARALLEL) MARKED=slow test-clusters test-others
 
 # Real runs, downloads and installations leave a core idle for minutes, and the slow tests without clusters use that time.

@@ -87,7 +87,6 @@ LAST = (
 """The same of short groups. Those of the checkers never wait, so they keep all cores busy to the end."""
 CLUSTERS = ("tests/live/", "tests/interop/")
 """The folders whose tests are slow unless they are marked `sample`."""
-WITH_QUICK_CASE = pytest.StashKey[set[str]]()
 AGAIN = "made once more"
 SLOWEST = 10
 
@@ -138,17 +137,9 @@ def pytest_sessionstart() -> None:
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
-    """Mark tests with clusters as slow, so that a new one does not lengthen `make test`, and likewise the further
-    cases of a test that is marked `slow_after_first`."""
+    """Mark tests with clusters as slow, so that a new one does not lengthen `make test`."""
     if item.nodeid.startswith(CLUSTERS) and not item.get_closest_marker("sample"):
         item.add_marker("slow")
-    is_quick = not (item.get_closest_marker("slow") or item.get_closest_marker("thorough"))
-    if is_quick and item.get_closest_marker("slow_after_first"):
-        with_quick_case = item.config.stash.setdefault(WITH_QUICK_CASE, set())
-        test = item.nodeid.partition("[")[0]
-        if test in with_quick_case:
-            item.add_marker("slow")
-        with_quick_case.add(test)
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:

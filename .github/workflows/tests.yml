@@ -14,7 +14,7 @@ jobs:
   tests:
     name: ${{ matrix.part }} on Python ${{ matrix.python }}
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ matrix.part == 'all' && 330 || 30 }}
+    timeout-minutes: ${{ matrix.part == 'all' && 330 || 50 }}
     strategy:
       fail-fast: false
       matrix:

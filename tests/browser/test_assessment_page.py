@@ -13,7 +13,6 @@ MARKUP = "<img src=x onerror=alert(1)>"
 SECRET = "hunter2"
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("width", "media"), [(1280, "screen"), (400, "screen"), (720, "print")])
 def test_losses_and_advice_can_be_read_without_scrolling_sideways(open_page, tmp_path, width, media):
     one = advised()

@@ -41,7 +41,6 @@ def test_an_assessment_is_right(seed, verdict):
     assert (trial.verdict, trial.wrong) == (verdict, ())
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("seed", "verdict"), TRIES.values(), ids=TRIES)
 def test_lab_try_is_right(seed, verdict):
     trial = try_of(seed)
@@ -53,7 +52,6 @@ def test_the_record_contradicts_no_statement_of_lab_try():
     assert {seed: trial.wrong[0] for seed in range(40) if (trial := try_of(seed)).wrong} == {}
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("seed", INVALID_RUNS.values(), ids=INVALID_RUNS)
 def test_a_run_with_broken_transactions_is_invalid(seed):
     trial = trial_of(seed)

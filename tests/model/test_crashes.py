@@ -41,7 +41,6 @@ def length_s(folder):
     return load_history(folder.history).events.time[-1] / 1e9
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("defect", "replicas", "finding"),
     [
@@ -49,8 +48,8 @@ def length_s(folder):
         (NO_START, 3, "failed-start"),
         (HIDE_TOPIC, 1, "vanished-topic"),
         (FORGET_GROUP, 1, "vanished-group"),
-        pytest.param(HIDE_TOPIC, 3, "vanished-topic", marks=pytest.mark.slow),
-        pytest.param(HIDE_GROUP, 3, "vanished-group", marks=pytest.mark.slow),
+        (HIDE_TOPIC, 3, "vanished-topic"),
+        (HIDE_GROUP, 3, "vanished-group"),
     ],
 )
 def test_the_damage_by_a_kill_is_a_finding(defect, replicas, finding, tmp_path):

@@ -55,7 +55,6 @@ HIDDEN_HARM = {
 }
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("first", range(0, SEEDS, SEEDS_OF_A_TEST))
 def test_the_property_holds_for_the_first_seeds(first):
     wrong = {seed: pair_of(seed).wrong for seed in range(first, first + SEEDS_OF_A_TEST)}
@@ -76,7 +75,6 @@ def test_the_recorded_evidence_keeps_a_sound_run_valid(seed):
     assert pair_of(seed).counts()["sound valid"] == 1
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("scenario", "addition"), HIDDEN_HARM.values(), ids=HIDDEN_HARM)
 def test_an_addition_hides_no_harm_and_a_planted_valid_is_noticed(scenario, addition):
     pair = Pair(judged_run(scenario), judged_run(replace(scenario, **addition)))
@@ -92,7 +90,6 @@ def test_a_sound_run_stays_valid_and_a_planted_invalid_is_noticed():
     assert kinds_with_verdict(pair, "invalid") == {"false invalid", "sound run made invalid"}
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("defect", "lasting_s", "verdict"), [(STANDSTILL, 6, "unknown"), (STANDSTILL, 12, "invalid"), (STALL, 6, "invalid")]
 )

@@ -13,14 +13,12 @@ from tests.model.trial import trial_with
 EMPTY_TOPIC = replace(POWER_CUT, faults=(Fault("kill:leader", 1.0, 2.0),), idle=(Fault("idle", 0.0, 5.0),))
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("defects", "verdict"), [((), "valid"), ((Defect(HANG, 0.0, float("inf")),), "invalid")])
 def test_a_broker_must_take_sends_after_a_fault_on_an_empty_topic(defects, verdict):
     trial = trial_with(replace(EMPTY_TOPIC, time_limit_s=20, defects=defects))
     assert (trial.answer.summary.verdict, trial.wrong) == (verdict, ())
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("change", "kind"),
     [

@@ -36,7 +36,6 @@ def answer_with(holder, workload, folder):
     return answer
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("workload", "behaviour"),
     [("timers", {}), ("timers", {"releases": 2, "delay_error_s": -0.5}), ("ordered", {})],
@@ -46,7 +45,6 @@ def test_a_correct_broker_is_valid(tmp_path, workload, behaviour):
     assert summary.verdict == "valid", summary.why
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("workload", "flaw", "check", "kind"),
     [

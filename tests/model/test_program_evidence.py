@@ -75,13 +75,13 @@ def test_the_kill_in_a_users_own_plan_is_not_repeated(tmp_path):
     assert [fault.spec for fault in tried(tmp_path, flaw=WORKS_AT_ONCE).faults] == ["kill:true-1"]
 
 
-@pytest.mark.parametrize("has_positions", [True, pytest.param(False, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("has_positions", [True, False])
 @pytest.mark.parametrize(
     ("flaw", "resume_s", "verdict", "kinds"),
     [
         ("", 8.0, "unknown", {"still-pending"}),
-        pytest.param("", 40.0, "valid", set(), marks=pytest.mark.slow),
-        pytest.param(ACKNOWLEDGES_FIRST, 8.0, "invalid", {"never-handled"}, marks=pytest.mark.slow),
+        ("", 40.0, "valid", set()),
+        (ACKNOWLEDGES_FIRST, 8.0, "invalid", {"never-handled"}),
     ],
 )
 def test_a_message_that_awaits_its_redelivery_is_not_skipped(tmp_path, has_positions, flaw, resume_s, verdict, kinds):

@@ -40,7 +40,7 @@ def test_careful_programs_on_a_sound_broker_pass(tmp_path, event):
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("event", "flaw"),
-    [("kill-leader", REPORTS_FAILED_SENDS), pytest.param("kill-consumer", DROPS_AT_START, marks=pytest.mark.slow)],
+    [("kill-leader", REPORTS_FAILED_SENDS), ("kill-consumer", DROPS_AT_START)],
 )
 def test_a_flaw_of_the_programs_loses_messages_only_in_their_column(tmp_path, event, flaw):
     assessment, missed = assessed_with(tmp_path, (event,), flaw)

@@ -35,7 +35,6 @@ def register_run(folder, fault, member="pass", settings=SAFE):
     return run.folder, record
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("fault", [ISOLATION, Fault("kill:all", 3.0, 2.0)], ids=["election", "all-killed"])
 def test_a_correct_register_is_valid_with_its_true_downtime(fault, tmp_path):
     folder, record = register_run(tmp_path, fault)
@@ -66,7 +65,6 @@ def test_writes_that_a_power_cut_loses_are_found(tmp_path):
     assert judge(folder.history).record("operations-linearizable").counts["not-linearizable"] == 1
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("is_stale", "expected"), [(False, ExitCode.VALID), (True, ExitCode.INVALID)])
 def test_a_users_model_must_be_named_again(is_stale, expected, tmp_path):
     folder, _ = register_run(tmp_path, ISOLATION, f"model = OwnModel; reads_locally = {is_stale}")

@@ -20,7 +20,6 @@ REPLICATED = replace(
 )
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("system", "verdict"), [("ForgetfulSystem", "invalid"), ("SystemWithRetries", "valid")])
 def test_the_situation_shows_whether_retries_survive_a_failover(tmp_path, system, verdict):
     system_file = write_system_file(REPLICATED, tmp_path)

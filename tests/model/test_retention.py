@@ -14,7 +14,7 @@ CALM = replace(POWER_CUT, faults=(), shape=replace(POWER_CUT.shape, consumers=1,
 TRIMMING = (Defect(TRIM, 5.0, 2.0),)
 
 
-@pytest.fixture(autouse=True, params=["asked", pytest.param("silent", marks=pytest.mark.slow)])
+@pytest.fixture(autouse=True, params=["asked", "silent"])
 def nodes_at_the_end(request, monkeypatch):
     """Silent nodes do not tell the drain where their logs begin, which is no reason to suspect retention."""
     if request.param == "silent":

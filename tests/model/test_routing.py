@@ -42,7 +42,6 @@ def violations(answer):
     return {finding.kind for finding in answer.violations}
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("scenario", "sharing", "system", "groups_by_topic"),
     [
@@ -73,7 +72,6 @@ def test_the_slow_handling_of_an_idle_topics_message_is_no_stall(tmp_path):
     assert answer.faults[0]["consumer rto"]["rto"][0] == 0
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("topic", [SECOND_TOPIC, IDLE_TOPIC])
 def test_a_loss_in_a_further_topic_is_invalid_and_not_blamed_on_the_first_leader(tmp_path, topic):
     answer, record = answer_and_record(tmp_path, replace(SOUND, defects=(Defect(DROP, 0.0, 3.0, 4, topic),)))
@@ -94,7 +92,6 @@ def test_a_takeover_in_the_second_topic_is_the_cause_of_its_loss(tmp_path):
     assert {faults for _, faults in answer.lost.values()} == {("f1",)}
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("system", ["SystemWithFilters", "SystemWithTopics"])
 def test_messages_that_only_the_second_group_misses_are_invalid(tmp_path, system):
     router = Router(skipping="readers-shipping")
@@ -125,7 +122,6 @@ def test_a_stall_of_the_second_topic_is_not_hidden_by_the_first(tmp_path):
     assert {finding.check for finding in answer.violations} == {"progress-with-quorum"}
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("at_s", [4.9, 2.0])
 def test_the_pauses_of_the_idle_topic_are_no_downtime(tmp_path, at_s):
     """Its second and last send is due after 5 s."""
@@ -137,7 +133,6 @@ def test_the_pauses_of_the_idle_topic_are_no_downtime(tmp_path, at_s):
 NEW_FILTER = Fault("deploy:roll,filter=paid+packed", 4.0, 0.0)
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("on_new_filter", "expected"), [("", set()), ("reset", {"skipped"}), ("ignore", {"misrouted"})]
 )
@@ -201,7 +196,6 @@ def answer_of_exchange(folder, scenario, **flaws):
     return answer_and_record(folder, scenario, router, "SystemWithExchange", "exchange_system")[0]
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("options", "on_new_filter", "expected"),
     [

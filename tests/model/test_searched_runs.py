@@ -34,7 +34,6 @@ def examined(folder):
     return examine(replace(read_outcome(folder.verdict), folder=str(folder.path)))
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("defects", [(), (Defect(UNREADABLE, 0.0, float("inf")),)])
 def test_a_reused_position_ends_the_run_and_is_a_loss_even_without_a_final_read(tmp_path, defects):
     scenario = replace(POWER_CUT, time_limit_s=100, sends=1000, defects=defects)
@@ -49,7 +48,6 @@ def test_a_sound_broker_gets_its_whole_run(tmp_path):
     assert examined(folder).verdict == "valid"
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("skips_handling", "loses", "verdict"), [(False, False, "unknown"), (True, False, "valid"), (True, True, "invalid")]
 )
@@ -79,7 +77,6 @@ def test_a_consumer_that_a_drawn_fault_kills_starts_again(tmp_path):
     assert run.proven["kill"] > 1
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("defects", "unexplained"),
     [

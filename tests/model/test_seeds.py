@@ -6,12 +6,12 @@ from dataclasses import replace
 import pytest
 
 from checkers.reasons import SentenceKind
+from tests.examples import sampled
 from tests.model.scenario import scenario_of
 from tests.model.trial import trial_of, trial_with
 
 SEEDS = 300
 SEEDS_OF_A_TEST = 20
-LATER_SEEDS = [pytest.param(first, marks=pytest.mark.slow) for first in range(SEEDS_OF_A_TEST, SEEDS, SEEDS_OF_A_TEST)]
 
 RARE_SEEDS = {
     "unanswered sends before an early fault": 2582,
@@ -37,13 +37,12 @@ RARE_SEEDS = {
 }
 
 
-@pytest.mark.parametrize("first", [0, *LATER_SEEDS])
+@pytest.mark.parametrize("first", sampled(range(0, SEEDS, SEEDS_OF_A_TEST), 1))
 def test_the_record_contradicts_no_statement_of_the_lab(first):
     wrong = {seed: trial_of(seed).wrong for seed in range(first, first + SEEDS_OF_A_TEST)}
     assert {seed: statements[0] for seed, statements in wrong.items() if statements} == {}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("case", RARE_SEEDS)
 def test_the_lab_is_right_in_a_rare_case(case):
     assert trial_of(RARE_SEEDS[case]).wrong == ()

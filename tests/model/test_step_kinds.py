@@ -19,7 +19,6 @@ SAFE = CALM.with_settings({"sync": "true", "copies": "majority"})
 CONSUMED = replace(SAFE, shape=replace(SAFE.shape, consumers=2))
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("step", supported_steps())
 def test_the_model_carries_out_the_step_and_records_a_fault_only_if_it_disturbs(step):
     """A run is valid only if the lab has proven its step. `step_kinds.py` says what to do if a new kind fails here."""

@@ -30,7 +30,6 @@ def kinds_in(trial):
     return {finding.kind for finding in trial.answer.violations if finding.check == CHECK}
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("workload", "defect", "kind"),
     [

@@ -112,7 +112,7 @@ def test_a_module_that_was_renamed_or_moved_with_its_folder_is_loaded_once(old_p
     assert module.__spec__.name == path
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("package", "module"),
     [("lab.background", "program"), ("lab.background", "cluster"), ("lab.systems.described", "contract")],

@@ -141,7 +141,7 @@ def test_a_cluster_of_a_fixture_tells_its_story_when_a_test_fails(pytester, monk
     assert str(found.stdout).count("f1 kill:leader, while orders were sent") == 1
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("filters", "outcomes"),
     [
@@ -325,7 +325,7 @@ def test_what_a_machine_lacks_skips_by_name_or_fails(pytester, monkeypatch):
     pytester.runpytest_inprocess("--brokerlab-no-skip").assert_outcomes(errors=1)
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("script", "outcome"),
     [

@@ -41,7 +41,6 @@ def test_the_checkers_know_every_effect():
     assert {one.name: one.value for one in fault_effects.Effect} == {one.name: one.value for one in Effect}
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("kind", KINDS, ids=lambda kind: kind.word)
 def test_every_kind_declares_effects_for_options_that_it_has(kind):
     assert kind.effects.does
@@ -50,7 +49,6 @@ def test_every_kind_declares_effects_for_options_that_it_has(kind):
     assert {word.partition("=")[0] for word in written} <= {option.word for option in kind.options}
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("text", EXAMPLES)
 def test_the_event_and_the_fault_agree_with_the_declaration(text):
     fault = parse(text).fault()
@@ -60,7 +58,6 @@ def test_the_event_and_the_fault_agree_with_the_declaration(text):
     assert fault.permanent == declared.permanent
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("text", [text for text in EXAMPLES if parse(text).kind in RELEASED_KINDS])
 def test_the_translation_of_earlier_recordings_agrees_with_the_declaration(text):
     fault = parse(text).fault()
@@ -103,14 +100,12 @@ def results(history, recording):
     }
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("recording", RECORDINGS, ids=lambda path: f"{path.parent.name}/{path.name}")
 def test_a_fault_of_an_unknown_kind_is_judged_by_its_recorded_effects(recording, tmp_path):
     renamed = renamed_recording(recording, tmp_path / "history.jsonl", with_effects=True)
     assert results(renamed, recording) == results(recording, recording)
 
 
-@pytest.mark.slow
 def test_without_its_effects_a_fault_of_an_unknown_kind_is_judged_differently(tmp_path):
     recording = ROOT / "tests/unit/checkers/recorded/two-empty-disks.jsonl.zst"
     renamed = renamed_recording(recording, tmp_path / "history.jsonl", with_effects=False)
@@ -152,7 +147,6 @@ def test_the_search_for_names_finds_sets_tables_and_comparisons():
 
 
 @pytest.mark.parametrize("package", ["lab", "nemesis", "checkers"])
-@pytest.mark.slow
 def test_no_module_keeps_a_set_of_fault_names(package):
     """Ask `nemesis.effects_of` or `Window.has` instead. The checkers do not ask for a single name either."""
     paths = [path.relative_to(ROOT) for path in sorted((ROOT / package).rglob("*.py"))]

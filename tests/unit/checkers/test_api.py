@@ -37,7 +37,6 @@ def test_the_examples_of_the_documentation_run(name: str, tmp_path: Path, monkey
     assert results.failed == 0
 
 
-@pytest.mark.slow
 def test_importing_the_package_is_light() -> None:
     """Neither numpy nor msgspec until a name is used; every promised name is there."""
     code = (

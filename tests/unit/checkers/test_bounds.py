@@ -20,7 +20,6 @@ def bounded(synchronous: bool, **bounds: Any) -> dict[str, Validity]:
     return {record.checker: record.valid for record in judge(events).records}
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("bound", "expected"), [(7.5, Validity.INVALID), (8.0, Validity.UNKNOWN), (9.0, Validity.VALID)]
 )
@@ -28,7 +27,6 @@ def test_a_bound_on_recovery_is_broken_undecided_or_kept(bound: float, expected:
     assert bounded(True, rto_s=bound)["C14"] is expected
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("synchronous", "bounds", "expected"),
     [

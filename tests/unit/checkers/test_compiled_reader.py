@@ -89,7 +89,6 @@ def test_runs_are_read_the_same(name: str, tmp_path: Path) -> None:
     assert len(history["entries"]["value"][1]) > 50
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.random
 @pytest.mark.parametrize("seed", range(examples(6, 60)))
 def test_damaged_histories_are_read_the_same(seed: int, tmp_path: Path) -> None:

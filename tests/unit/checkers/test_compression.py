@@ -51,7 +51,6 @@ def test_what_came_before_garbage_is_given_first(pack: Pack) -> None:
     assert b"".join(read_pieces).startswith(b"a\nb\n")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("pack", PACKS)
 def test_a_history_is_read_whatever_its_name(pack: Pack, tmp_path: Path) -> None:
     """By its first bytes; where it ends too early the events before that count."""
@@ -66,7 +65,6 @@ def test_a_history_is_read_whatever_its_name(pack: Pack, tmp_path: Path) -> None
     assert caught.value.events_read > 1000
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("pack", PACKS)
 def test_a_bomb_is_not_unfolded(pack: Pack, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """128 MiB of one line with a limit of 1 MiB, from some kilobytes."""

@@ -54,7 +54,6 @@ def places(shown: list[list[Entry]]) -> dict[str, set[int]]:
 # ---- C1 and C12: what is there in the end
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("seed", ROUNDS)
 def test_c1_and_c12_say_what_their_definitions_say(seed: int) -> None:
     rng = random.Random(seed)

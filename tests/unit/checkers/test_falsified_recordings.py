@@ -641,7 +641,6 @@ def test_a_run_that_is_told_truly_is_valid(seed: int, tmp_path: Path) -> None:
     assert verdict.valid is Validity.VALID, verdict.why
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("truth", HARMLESS_CHANGES, ids=[truth.__name__ for truth in HARMLESS_CHANGES])
 def test_another_truth_about_it_is_valid(truth: Callable[[Recording], None], tmp_path: Path) -> None:
     run = copy_of_recording(SEEDS[len(truth.__name__) % len(SEEDS)])

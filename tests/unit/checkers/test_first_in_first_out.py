@@ -224,7 +224,6 @@ def redelivering(state: tuple[tuple[Any, ...], frozenset[Any]], op: Operation, u
     return [(inside[1:], given | {op.result})] if inside and inside[0] == op.result else []
 
 
-@pytest.mark.slow
 @pytest.mark.random
 def test_redeliveries_say_what_trying_all_orders_says() -> None:
     """Empty polls say nothing, and the first delivery may be any that was not over before another began."""

@@ -58,7 +58,6 @@ def test_unknown_keys_are_ignored_and_null_is_no_value(tmp_path: Path) -> None:
     assert load_history(path).meta.run == "r"
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("name", ["h.jsonl", "h.jsonl.zst"])
 @pytest.mark.parametrize("keep", [0.5, 0.9, 0.99])
 def test_a_truncated_history_is_unknown_and_says_where(tmp_path: Path, name: str, keep: float) -> None:

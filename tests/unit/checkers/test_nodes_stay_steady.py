@@ -159,7 +159,6 @@ FURTHER_SLOPES = (0, 9)
 """Rows of GROWING that show a steeper growth of what another row shows."""
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "grows", "text_part"),
     [(thorough if at in FURTHER_SLOPES else pytest.param)(*one, id=f"{one[0]}-{at}") for at, one in enumerate(GROWING)],
@@ -170,7 +169,6 @@ def test_growth_with_the_operations_is_found_with_its_slope(name: str, grows: di
     assert f"{A}: {text_part}" in record.reasons[0]
 
 
-@pytest.mark.slow
 def test_growth_is_held_against_our_nodes_alone_above_so_many_operations_and_where_no_fault_explains_it() -> None:
     leak: dict[str, Any] = {"unstored": lambda ops: 20 + ops // 500}
     assert types(steady(**leak, ops=OPERATIONS - 1000)) == set()
@@ -187,13 +185,11 @@ NO_GROWTH: dict[str, Callable[[float], float]] = {
 }
 
 
-@pytest.mark.slow
 def test_clients_may_each_connect_once_more() -> None:
     """Who has to wait for a name server turns to the next, and keeps the connection."""
     assert steady(sockets=lambda ops: 20 + ops // 400, clients=20).valid is Validity.VALID
 
 
-@pytest.mark.slow
 def test_some_sends_that_take_ever_longer_are_found_though_most_do_not() -> None:
     """A client's, or each tenth."""
     record = steady(took=lambda node, number: 2 + (number % 10 == 4) * number / 1000, clients=10)
@@ -205,7 +201,6 @@ def test_some_sends_that_take_ever_longer_are_found_though_most_do_not() -> None
     assert steady(took=lambda node, number: 2 + number % 10 * 4, clients=10).valid is Validity.VALID
 
 
-@pytest.mark.slow
 def test_a_pause_that_grows_is_found_and_a_machine_that_gets_busier_is_none() -> None:
     """A node stalls every half second, ever longer: few of its sends are late."""
 
@@ -227,7 +222,6 @@ def client(end_s: int, **figures: Callable[[int], float]) -> Row:
     return (end_s * S, "lab", "info", "node-samples", value, {})
 
 
-@pytest.mark.slow
 def test_operations_that_cost_the_clients_more_as_well_are_no_growth() -> None:
     """Another program shares the machine's caches."""
     dearer: dict[str, Any] = {"cpu_s": lambda ops: 1e-4 * ops + 1e-8 * ops**2}
@@ -236,7 +230,6 @@ def test_operations_that_cost_the_clients_more_as_well_are_no_growth() -> None:
     assert types(steady(**dearer, beside=[client(24, cpu_s=lambda t: 0.1 * t / S)])) == {("cost-growth", A)}
 
 
-@pytest.mark.slow
 def test_a_small_delay_that_grows_is_found_where_all_else_stays_as_it_was() -> None:
     growing: dict[str, Any] = {"took": lambda node, number: 0.5 + number / 4000}
     assert types(steady(**growing)) == set(), "nothing else was asked"
@@ -244,7 +237,6 @@ def test_a_small_delay_that_grows_is_found_where_all_else_stays_as_it_was() -> N
     assert types(steady(**growing, beside=states(lambda now: 0.5 + now / S / 8))) == set(), "the machine slows down"
 
 
-@pytest.mark.slow
 def test_a_load_that_the_machine_cannot_carry_is_no_growth() -> None:
     """Followers, whom no client asks, answer ever later as well."""
     growing: dict[str, Any] = {"took": lambda node, number: 4 + number / 1000}
@@ -285,7 +277,6 @@ def test_what_only_looks_like_growth_is_none() -> None:
     assert record.valid is Validity.VALID, record.reasons
 
 
-@pytest.mark.slow
 def test_a_node_much_slower_than_its_fellow_is_found_unless_it_had_no_processor() -> None:
     slow = {"took": lambda node, number: 12 if node == A else 1}
     record = steady(**slow)
@@ -302,7 +293,6 @@ def test_a_node_much_slower_than_its_fellow_is_found_unless_it_had_no_processor(
     assert types(late) == {("slower", A)}, "most of its answers came soon"
 
 
-@pytest.mark.slow
 def test_answers_that_slow_down_with_the_whole_machine_are_no_growth() -> None:
     """Clients wait ever longer for a CPU, and the node does not. One that has more and more to do is found."""
     busy = client(24, turns=lambda t: t // MS, delayed_ns=lambda t: t / S * t / 6)  # 8 ms at each turn in the end
@@ -313,7 +303,6 @@ def test_answers_that_slow_down_with_the_whole_machine_are_no_growth() -> None:
     assert types(scans) == {("latency-growth", A), ("cost-growth", A)}
 
 
-@pytest.mark.slow
 def test_an_answer_that_never_came_while_others_were_served_is_found() -> None:
     record = steady(took=lambda node, number: 2000 if number % 2000 == 999 else 1)
     assert types(record) == {("unanswered", B)}
@@ -337,7 +326,6 @@ def test_polls_without_an_answer_are_found_though_their_host_has_no_other_reader
     assert record.counts["unanswered"] == 4
 
 
-@pytest.mark.slow
 def test_timeouts_of_a_node_that_answers_nobody_are_no_forgotten_answers() -> None:
     """It is overloaded, or stalls; other checks ask for how long."""
 
@@ -380,7 +368,6 @@ def test_what_a_reader_had_not_asked_for_was_not_held_back() -> None:
     assert types(steady(ops=4000, beside=polls(200, mode="assign", in_vain=4))) == {("held-back", A)}
 
 
-@pytest.mark.slow
 def test_messages_that_reach_waiting_readers_ever_later_are_found() -> None:
     """A push consumer's pulls last until there is something, so nothing else shows it."""
     rows: list[Row] = []

@@ -210,7 +210,6 @@ def measured_figures(run: Run) -> list[tuple[float, float]]:
     return [(round(row.lower * 1000, 3), round(row.upper * 1000, 3)) for row in services if row is not None]
 
 
-@pytest.mark.slow
 def test_every_figure_follows_the_rule_and_is_never_shorter_than_the_outage() -> None:
     long_outages = 0
     for seed in range(HISTORIES):

@@ -5,8 +5,6 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-import pytest
-
 import checkers
 
 
@@ -19,7 +17,6 @@ def test_checks_ask_for_abilities_and_never_for_a_product_or_a_mode() -> None:
     assert [f"{file.name}: {found[0]}" for file in files if (found := question.search(file.read_text()))] == []
 
 
-@pytest.mark.slow
 def test_only_the_translation_of_older_recordings_asks_whether_anything_is_declared() -> None:
     root = Path(checkers.__file__).parents[1]
     question = re.compile(r"""\b(meta|self)\.(declared|described)\b(?!\()|(get\(|\[)"(declared|described)["]""")

@@ -37,7 +37,6 @@ def told(
 JUNK: tuple[Any, ...] = (None, True, -1, 2**70, 0.5, "x", [], {}, [[]], [[1, A]], [[1, A, "x"]], ["ab", "cd", "efg"])
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("key", ["begin", "end", "commit", "epochs", "group", "node", "file", "complete"])
 def test_junk_in_a_dump_event_is_never_valid_and_never_crashes(tmp_path: Path, key: str) -> None:
     for junk in JUNK:

@@ -153,7 +153,6 @@ INJECTED: list[tuple[str, Callable[[list[Event], random.Random], None]]] = [
 ]
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize(("checker", "inject"), INJECTED, ids=[inject.__name__ for _, inject in INJECTED])
 def test_each_injected_anomaly_is_caught_by_its_checker(
@@ -180,7 +179,6 @@ MISSING: list[tuple[str, Callable[[list[Event]], list[Event]]]] = [
 ]
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("checker", "keep"), MISSING, ids=range(len(MISSING)))
 def test_what_is_not_recorded_is_never_valid(checker: str, keep: Callable[[list[Event]], list[Event]]) -> None:
     verdict = judge(renumbered(keep(events(1))))
@@ -190,7 +188,6 @@ def test_what_is_not_recorded_is_never_valid(checker: str, keep: Callable[[list[
     assert verdict.valid is not Validity.VALID
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("name", ["C8", "C9", "C10", "C12", "C15"])
 def test_a_raft_run_judged_without_one_of_its_checkers_is_at_most_unknown(name: str) -> None:
     known = [record.checker for record in judge(events(1)).records]
@@ -226,7 +223,6 @@ def plain(verdict: Verdict) -> dict[str, Any]:
     return decoded
 
 
-@pytest.mark.slow
 def test_a_stored_run_gives_the_same_verdict(tmp_path: Any) -> None:
     made = events(2)
     write_lines(tmp_path / "history.jsonl.zst", made)
@@ -234,7 +230,6 @@ def test_a_stored_run_gives_the_same_verdict(tmp_path: Any) -> None:
     assert plain(judge(stored)) == plain(judge(made))
 
 
-@pytest.mark.slow
 def test_the_reports_show_terms_promises_obligations_and_latency() -> None:
     made = events(0)
     verdict = judge(made)
@@ -243,7 +238,6 @@ def test_the_reports_show_terms_promises_obligations_and_latency() -> None:
             assert expected in shown, expected
 
 
-@pytest.mark.slow
 def test_the_page_tells_in_words_what_nodes_said() -> None:
     made = events(1)
     commit_goes_back(made, random.Random(1))

@@ -148,7 +148,6 @@ def stories(draw: st.DrawFn) -> Story:
     return story.drain("[" + ",".join(content) + "]", rules={"D4": draw(st.booleans())})
 
 
-@pytest.mark.slow
 @CALM
 @given(stories())
 def test_c1_counts_add_up(story: Story) -> None:
@@ -168,7 +167,6 @@ def test_c1_counts_add_up(story: Story) -> None:
     assert sum(outcome_row["sent"] for outcome_row in table.values()) == record.counts["attempted"]
 
 
-@pytest.mark.slow
 @CALM
 @given(stories())
 def test_a_missing_promise_is_never_called_valid(story: Story) -> None:
@@ -204,7 +202,6 @@ def renamed(events: list[Event], seed: int) -> list[Event]:
     return result
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("synchronous", [True, False])
 def test_names_of_processes_and_values_do_not_matter(synchronous: bool) -> None:
     events = simulate_run(SimulatedRun(synchronous=synchronous, seconds=20))
@@ -215,7 +212,6 @@ def test_names_of_processes_and_values_do_not_matter(synchronous: bool) -> None:
         assert (left.checker, left.valid, left.counts) == (right.checker, right.valid, right.counts)
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("synchronous", [True, False])
 def test_later_by_a_constant_is_the_same_run(synchronous: bool) -> None:
     events = simulate_run(SimulatedRun(synchronous=synchronous, seconds=20))
@@ -233,7 +229,6 @@ def test_later_by_a_constant_is_the_same_run(synchronous: bool) -> None:
     ]
 
 
-@pytest.mark.slow
 def test_the_same_history_gives_the_same_record_twice() -> None:
     events = simulate_run(SimulatedRun(synchronous=False, seconds=20))
     assert judge(events).encode(with_cost=False) == judge(events).encode(with_cost=False)

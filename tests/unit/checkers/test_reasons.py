@@ -36,7 +36,6 @@ def decisions(verdict):
     return verdict.valid, verdict.undecided_checks, [(one.kind, one.check, one.finding) for one in verdict.sentences]
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("path", NOT_VALID, ids=lambda path: path.stem)
 def test_rewording_the_checks_changes_no_decision(path):
     history = load_history(path)

@@ -44,7 +44,6 @@ def test_the_made_up_run_ends_as_its_configuration_says(synchronous: bool, word:
         assert re.search(r"destroy.*\d+ SEND_OK, 2\.\d\d–3\.\d\d s", text)
 
 
-@pytest.mark.slow
 def test_an_unproven_fault_shows_in_every_report() -> None:
     events = simulate_run(SimulatedRun(verified=False))
     verdict = judge(events)
@@ -55,7 +54,6 @@ def test_an_unproven_fault_shows_in_every_report() -> None:
     assert "unproven" in page
 
 
-@pytest.mark.slow
 def test_the_page_is_self_contained_and_complete(tmp_path: Path) -> None:
     events = simulate_run(SimulatedRun(synchronous=False))
     verdict = judge(events)
@@ -161,7 +159,6 @@ def test_a_verdict_is_kept_as_json() -> None:
     assert stored["not_applicable"] == {"C7": "this run was made up and has no replica dumps"}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("told", [True, False], ids=["by the lab", "by the group's settings alone"])
 @pytest.mark.parametrize("flush", ["ASYNC_FLUSH", "SYNC_FLUSH"])
 def test_every_report_says_that_a_promise_lacks_an_fsync(flush: str, told: bool) -> None:

@@ -41,7 +41,6 @@ def screens(verdict):
     return [result_text(verdict, None, verbose=True), *(check_text(verdict, record.name) for record in verdict.records)]
 
 
-@pytest.mark.slow
 def test_nothing_that_people_read_of_a_kafka_run_has_a_word_of_rocketmq(tmp_path):
     story = failover(6)
     story.queue = "t/partition-0/0"

@@ -19,7 +19,6 @@ def test_some_checkers_apply_to_every_run(name: str) -> None:
     assert verdict.valid is Validity.INVALID
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("mode", ["DLedger", "raft", "", "Controller"])
 def test_an_unknown_mode_is_never_valid(mode: str) -> None:
     events = simulate_raft_run(SimulatedRaftRun(seed=1))

@@ -14,7 +14,7 @@ SOURCES = Path(ROOT)
 IN_THE_WAY = ("lab", "checkers", "nemesis", "nodes", "click", "msgspec", "runpy")
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("python_path", [None, ":/nowhere", "{here}", *map(thorough, ["", ".", "below"])])
 def test_modules_in_the_current_folder_are_not_the_labs(tmp_path, python_path):
     """An empty entry of PYTHONPATH is the current folder; one that is named by its whole path comes last."""

@@ -291,7 +291,6 @@ def test_a_node_that_cannot_be_started_again_is_named_with_the_reason(monkeypatc
     assert healed.done == "refused: broker-a-0 cannot be started: no space left on device"
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("silent", "proven"), [(5, Verified.TRUE), (10**9, Verified.FALSE)])
 def test_a_machine_that_stands_still_before_a_line_is_mended_is_no_line_that_lapsed(silent, proven):
     """Nothing arrives in time for a while there, and here never again."""

@@ -115,7 +115,7 @@ def test_a_slave_and_a_name_server_need_no_key(tmp_path: Path) -> None:
     asyncio.run(story())
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("keys", "code", "ext", "words"),
     [
@@ -226,7 +226,7 @@ def test_files_are_found_where_rocketmq_looks(tmp_path: Path) -> None:
     assert len(accounts.warnings) == 1
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("text", "words"),
     [

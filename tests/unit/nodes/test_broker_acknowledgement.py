@@ -136,7 +136,6 @@ def broken_promises(rule: Rule, promised: Rule, seed: int) -> int:
     return broken
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("role", [ASYNC, SYNC])
 @pytest.mark.parametrize("flush", list(FlushDiskType))
 def test_send_ok_never_leaves_before_its_promise(role: BrokerRole, flush: FlushDiskType) -> None:

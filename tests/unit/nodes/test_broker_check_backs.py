@@ -40,7 +40,6 @@ async def answer_in_order(cluster, decide, *, takes_s, for_s, from_check=True):
     return questions
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("takes_s", "from_check", "questions_max"), [(0.05, True, 1), (0.05, False, 1), (0.3, True, 2)]
 )

@@ -135,7 +135,6 @@ def test_a_batch_acknowledges_exactly_its_messages():
     run_virtually(story())
 
 
-@pytest.mark.slow_after_first
 @every_failover
 def test_an_ordered_queue_gives_no_message_while_an_earlier_one_is_invisible(failover):
     async def story():
@@ -159,7 +158,7 @@ def test_an_ordered_queue_gives_no_message_while_an_earlier_one_is_invisible(fai
     run_virtually(story())
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @every_failover
 def test_a_message_becomes_a_dead_letter_after_its_last_retry(failover):
     async def story():
@@ -195,7 +194,6 @@ def test_the_committed_offset_passes_a_dead_letter_only_when_its_copy_is_safe():
     run_virtually(story())
 
 
-@pytest.mark.slow_after_first
 @every_failover
 def test_acknowledgements_invisible_times_and_receipts_survive_the_master(failover):
     async def story():
@@ -265,7 +263,6 @@ def test_a_clock_that_is_set_changes_no_invisible_time(ahead_ms):
     run_virtually(story())
 
 
-@pytest.mark.slow_after_first
 @every_failover
 def test_operators_move_and_delete_the_progress_of_a_group(failover):
     async def story():

@@ -69,7 +69,6 @@ def count_losses(flaws: frozenset[Flaw], seed: int) -> int:
     return asyncio.run(story())
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.random
 @pytest.mark.parametrize("seed", range(examples(2, 6)))
 def test_what_was_acknowledged_survives_power_loss(seed: int) -> None:

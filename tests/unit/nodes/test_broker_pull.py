@@ -478,7 +478,6 @@ def test_raw_log_and_index_can_be_read(tmp_path: Path) -> None:
     asyncio.run(story())
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.flaws
 @pytest.mark.parametrize("flaw", [Flaw.DELIVER_TWICE, Flaw.SKIP_DELIVERY, Flaw.DROP_ACKED])
 def test_planted_delivery_flaws_are_visible(tmp_path: Path, flaw: Flaw) -> None:

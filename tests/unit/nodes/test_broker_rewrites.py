@@ -49,7 +49,7 @@ def test_a_new_master_does_not_read_about_all_timers_behind_a_long_one(records_r
     run_virtually(story())
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @every_failover
 @pytest.mark.parametrize("seed", range(examples(1, 20)))
 def test_lists_of_unfinished_timers_lose_none_and_revive_none(failover, seed, monkeypatch):

@@ -109,7 +109,7 @@ def test_long_header_names_batches_and_random_queues(tmp_path: Path) -> None:
     asyncio.run(story())
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("change", "code"),
     [
@@ -259,7 +259,6 @@ def test_sync_master_waits_for_its_slave(tmp_path: Path) -> None:
     asyncio.run(story())
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("flush", list(FlushDiskType))
 @pytest.mark.parametrize("role", [ASYNC, SYNC])
 def test_every_combination_acknowledges_with_a_slave(tmp_path: Path, role: BrokerRole, flush: FlushDiskType) -> None:
@@ -408,7 +407,6 @@ def test_a_slave_delivers_nothing_and_goes_on_where_the_master_was(tmp_path: Pat
     asyncio.run(story())
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("asked", "unique", "found"), [(64, "false", 64), (100, "false", 64), (3, "false", 3), (3, "true", 32)]
 )

@@ -82,7 +82,7 @@ def test_an_expression_selects_a_message_only_if_it_is_true(expression):
     assert compile_condition(expression)(PROPERTIES) is (expression in TRUE)
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("expression", REFUSED, ids=lambda expression: expression[:20])
 def test_what_is_no_condition_or_too_large_is_refused(expression):
     with pytest.raises(SqlError):

@@ -33,7 +33,6 @@ def test_each_way_to_name_a_time_is_kept_to_the_millisecond():
     run_virtually(story())
 
 
-@pytest.mark.slow_after_first
 @every_failover
 def test_the_next_master_delivers_what_waits_and_neither_what_was_delivered_nor_what_was_recalled(failover):
     async def story():

@@ -56,7 +56,6 @@ def test_the_broker_asks_after_the_time_out_or_the_time_that_the_producer_has_na
     run_virtually(story())
 
 
-@pytest.mark.slow_after_first
 @every_failover
 def test_the_next_master_asks_about_open_transactions_only(failover):
     async def story():
@@ -78,7 +77,7 @@ def test_the_next_master_asks_about_open_transactions_only(failover):
     run_virtually(story())
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @every_failover
 def test_a_message_is_given_up_after_15_checks_that_a_producer_got(failover):
     async def story():

@@ -18,7 +18,6 @@ LONG_SEARCH = " OR ".join(["a CONTAINS '" + "y" * 100 + "'"] * 20)
 MANY_COMPARISONS = " OR ".join(f"n = -{number}.5" for number in range(120))
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("selected", ["n = 7", "n >= 0"])
 @pytest.mark.parametrize(
     ("slow", "text", "most"), [(LONG_SEARCH, "x" * 20_000, 1), (MANY_COMPARISONS, "x", 16)], ids=["search", "numbers"]

@@ -17,7 +17,7 @@ from nodes.client.route_queries import RouteQueries
 from tests.unit.nodes import client_guarantees, fake_cluster
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.flaws
 @pytest.mark.parametrize(
     ("owner", "name", "replacement", "failing_test"),

@@ -158,7 +158,7 @@ def test_the_programs_through_links_with_their_log_and_their_stop(programs: Prog
     assert "stop-asked" in log.read_text()
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("line", "words", "absent"),
     [

@@ -90,7 +90,7 @@ def test_genuine_keys_without_effect_are_accepted_and_listed(tmp_path: Path) -> 
     ]
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("line", "message"),
     [

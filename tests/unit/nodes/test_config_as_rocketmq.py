@@ -91,7 +91,7 @@ def test_leftovers_and_unknown_keys_are_listed_once(tmp_path: Path) -> None:
     assert "flushDiskTyp (did you mean flushDiskType?), foo" in unknown
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("line", "attribute", "value", "words"),
     [

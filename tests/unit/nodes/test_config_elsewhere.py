@@ -17,7 +17,7 @@ NO_GROUP = "its broker belongs to no group"
 REMARK = "a part of it, and would run with "
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("text", "warning"),
     [

@@ -78,7 +78,7 @@ def cluster_thread(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster
         thread.loop.close()
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("line", "words"),
     [

@@ -75,7 +75,6 @@ def elections_by_stalls(timing: Timing, stalled: str, stall_s: float, stalls: in
     return elections
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("stalled", "stall_s"), [("leader", 0.39), ("machine", 0.39), ("follower", 3.0)])
 def test_stalls_that_cause_no_election(stalled: str, stall_s: float) -> None:
     assert elections_by_stalls(USUAL, stalled, stall_s) == 0

@@ -11,7 +11,6 @@ from tests.unit.nodes.group_steps import SEND, bodies, run
 from tests.unit.nodes.group_support import Asker, Group, group
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("flaw", [None, Flaw.READ_ABOVE_COMMIT])
 def test_what_is_not_committed_is_not_read(tmp_path: Path, flaw: Flaw | None) -> None:
     async def story() -> None:
@@ -29,7 +28,6 @@ def test_what_is_not_committed_is_not_read(tmp_path: Path, flaw: Flaw | None) ->
     run(story())
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("flaw", [None, Flaw.OFFSET_REUSE_AFTER_FAILOVER])
 def test_no_offset_of_a_committed_message_is_given_again(tmp_path: Path, flaw: Flaw | None) -> None:
     async def story() -> None:
@@ -78,7 +76,6 @@ async def commit_offset(cluster: Group, name: str, offset: int) -> None:
     assert answer.code == 0
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.flaws
 @pytest.mark.parametrize(
     ("flaw", "found"), [(None, "3"), (Flaw.DROP_OFFSETS_ON_SWITCH, "0"), (Flaw.OLD_OFFSETS_ON_SWITCH, "1")]

@@ -59,7 +59,7 @@ def ring(names: tuple[str, ...], leader: str) -> Pairs:
     return {(a, b) for a in names for b in names if (at[a] - at[b]) % len(names) not in (0, 1, len(names) - 1)}
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.partition
 @pytest.mark.parametrize("voters", [3, 5])
 @pytest.mark.parametrize("shape", [isolated, unheard, deaf, follower_deaf, chain, bridge, ring])

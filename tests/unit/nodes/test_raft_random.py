@@ -94,7 +94,7 @@ def survived(seed: int, story: Story) -> tuple[int, int]:
     return len(storm.world.invariants.leaders), storm.world.invariants.agreed_end
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.random
 @pytest.mark.parametrize("name", STORIES)
 def test_a_storm_passes(name: str) -> None:

@@ -11,8 +11,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
-import pytest
-
 from nodes.flaws import Flaw
 from nodes.replication.raft.membership import AddLearner, Change, Demote, Member, Promote, Remove
 from nodes.replication.raft.ready import RaftError, Role
@@ -189,7 +187,6 @@ class Stage:
         return [" ".join(f"{node.name} in term {node.raft.term}" for node in up) or "none"]
 
 
-@pytest.mark.slow_after_first
 @scripts_in("raft")
 def test_script(path: Path) -> None:
     check_script(path, Stage().do)

@@ -69,7 +69,6 @@ def view(records: list[tuple[int, int]]) -> LogView:
     return LogView(Restored(end=at, stable=at, rows=tuple(rows)))
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("many", [False, True])
 def test_a_leader_finds_where_two_logs_part(many: bool) -> None:
     """Two random logs with a common beginning and no term in common after it, as the rules make them."""

@@ -200,7 +200,6 @@ def test_a_oneway_request_gets_no_answer_at_all() -> None:
     run(body)
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("bad", "reason"),
     [

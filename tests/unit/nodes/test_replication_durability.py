@@ -299,7 +299,7 @@ def test_a_table_tells_the_truth_after_a_crash_at_every_operation(keep: Keep) ->
         assert truth.lies(survivor) == []
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.flaws
 @pytest.mark.parametrize("order", [table_before_cut, table_not_taken_over])
 def test_a_wrong_order_is_caught(order: Order) -> None:

@@ -183,7 +183,7 @@ CASES = [
 ]
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.name)
 def test_where_a_replica_goes_on(case: Case) -> None:
     found = compare(table(case.primary), *case.primary_log, table(case.replica), *case.replica_log)

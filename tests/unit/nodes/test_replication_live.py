@@ -251,7 +251,6 @@ async def talk(address: str) -> tuple[asyncio.StreamReader, asyncio.StreamWriter
 HELLO = Hello("broker-a", "f" * 16, 9, 0, 0, 0, (0, ""), EpochTable())
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     "garbage",
     [

@@ -142,7 +142,6 @@ def test_long_lives_end_well() -> None:
     assert {seed: wrong for seed in range(examples(150, 1000)) if (wrong := random_life(seed))} == {}
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.random
 @pytest.mark.flaws
 @pytest.mark.parametrize(

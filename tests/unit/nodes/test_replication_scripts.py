@@ -10,8 +10,6 @@ import re
 from collections.abc import Callable
 from pathlib import Path
 
-import pytest
-
 from nodes.flaws import Flaw
 from nodes.replication.master_slave.frame_types import TableKind
 from nodes.replication.master_slave.master_epochs import render_epoch
@@ -193,7 +191,6 @@ def _readable(note: str) -> str:
     return re.sub(r"\b\d{10,}\b", lambda found: render_epoch(int(found[0])), note)
 
 
-@pytest.mark.slow_after_first
 @scripts_in("replication")
 def test_script(path: Path) -> None:
     check_script(path, Stage().do)

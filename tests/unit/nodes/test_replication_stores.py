@@ -265,7 +265,6 @@ def test_a_failed_fsync_of_the_slave_ends_its_acknowledgements(tmp_path: Path) -
     asyncio.run(story())
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     "byte", [0, 2, 5, 27, 30, 95], ids=["huge size", "size", "magic", "place in its queue", "place", "body"]
 )

@@ -40,7 +40,7 @@ class Load:
             await asyncio.sleep(0.001)
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("role", [SYNC, ASYNC])
 @pytest.mark.parametrize("seed", SEEDS)
 def test_nothing_promised_is_lost_in_silence(seed: int, role: BrokerRole, tmp_path: Path) -> None:

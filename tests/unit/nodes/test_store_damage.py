@@ -35,7 +35,6 @@ READERS = {
 }
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("reader", READERS)
 def test_a_flipped_bit_is_a_damaged_disk_and_no_defect(reader):
     disk = ForgetfulDisk()
@@ -76,7 +75,7 @@ def test_damage_that_is_found_while_a_sync_runs_ends_the_sync_and_is_no_defect()
         asyncio.run(store.sync())
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "byte",
     [0, 3, 5, 15, 27, 30, 95],

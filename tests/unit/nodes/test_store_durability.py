@@ -192,7 +192,7 @@ def operations() -> int:
     return disk.steps
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("keep", list(Keep))
 def test_every_acknowledged_message_survives_a_crash_at_every_operation(keep: Keep) -> None:
     total = operations()

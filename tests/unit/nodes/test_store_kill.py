@@ -34,7 +34,7 @@ asyncio.run(main())
 """
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("mode", ["flush", "write"])
 def test_kill_9_loses_nothing_that_was_reported(mode: str, tmp_path: Path) -> None:
     root = str(tmp_path / "store")

@@ -59,7 +59,6 @@ def test_a_clean_stop_is_known_and_costs_no_indexing() -> None:
     assert numbers(again) == list(range(30))
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("keep", list(Keep))
 def test_power_loss_leaves_the_flushed_messages(keep: Keep) -> None:
     for seed in range(10):
@@ -83,7 +82,7 @@ TAILS: dict[str, Callable[[int, int], tuple[int, bytes | None]]] = {
 }
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", list(TAILS))
 @pytest.mark.parametrize("flushed", [True, False])
 def test_a_damaged_tail_is_cut_to_the_last_whole_record(kind: str, flushed: bool) -> None:

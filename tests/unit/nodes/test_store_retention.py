@@ -145,7 +145,6 @@ def test_messages_are_stored_and_read_while_files_are_deleted() -> None:
     assert open_store(disk.survivor(Keep.NOTHING), clock=clock).queue_bounds(TOPIC, 0)[1] == 100 + sent
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("turns", range(10))
 def test_a_store_that_is_emptied_while_files_are_deleted_keeps_its_new_messages(turns: int) -> None:
     disk = ForgetfulDisk()

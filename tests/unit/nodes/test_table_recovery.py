@@ -164,7 +164,7 @@ DAMAGE = {
 }
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("release", [False, True])
 @pytest.mark.parametrize("damage", DAMAGE)
 def test_a_damaged_journal_refuses_the_start(files, damage, release):

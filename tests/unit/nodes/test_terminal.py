@@ -19,7 +19,7 @@ HOSTILE = "orders\x1b[2J\x1b]0;title\x07\x9b31m\u202e\r"
 WRITTEN_OUT = r"orders\u001b[2J\u001b]0;title\u0007\u009b31m\u202e\u000d"
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("encoding", ["utf-8", "ascii"])
 @pytest.mark.parametrize(
     "write", ["click.echo(text)", "click.echo(text, err=True)", "print(text)", "sys.stderr.write(text + chr(10))"]

@@ -52,7 +52,6 @@ HISTORIES = {
 }  # fmt: skip
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("model", ["fifo-queue", "total-queue"])
 @pytest.mark.parametrize(("events", "verdict"), HISTORIES.values(), ids=HISTORIES)
 def test_verdicts(tmp_path, model, events, verdict):

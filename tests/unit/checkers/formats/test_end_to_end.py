@@ -33,7 +33,6 @@ def edn(rows: list[dict[str, object]]) -> str:
     )
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.random
 @pytest.mark.parametrize("model", [model for model in MODELS if model != "total-queue"])
 @pytest.mark.parametrize("way", ["objects", "columns", "edn"])

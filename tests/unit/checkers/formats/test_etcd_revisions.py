@@ -55,7 +55,6 @@ CASES = {
 }
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("name", CASES)
 def test_revisions(name, tmp_path, monkeypatch):
     later, anomaly = CASES[name]

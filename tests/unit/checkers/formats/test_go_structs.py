@@ -97,7 +97,6 @@ TABLE = [
 ]  # fmt: skip
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("form", [operations, events, with_omitempty])
 @pytest.mark.parametrize(("model", "calls", "verdict"), [row[1:] for row in TABLE], ids=[row[0] for row in TABLE])
 def test_structs(form, model, calls, verdict):

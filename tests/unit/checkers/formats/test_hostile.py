@@ -110,7 +110,6 @@ BROKEN: list[tuple[str, str | bytes, str]] = [
 ]
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("text", "says"), [case[1:] for case in BROKEN], ids=[case[0] for case in BROKEN])
 @pytest.mark.parametrize("piece", [16, 1 << 18])
 def test_broken_json_lines(text: str | bytes, says: str, piece: int) -> None:
@@ -151,7 +150,6 @@ SHAPES: list[tuple[str, str, Any, Any, str]] = [
 ]
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("model", "f", "asked", "answer", "says"), SHAPES)
 def test_values_of_a_wrong_shape(model: str, f: str, asked: Any, answer: Any, says: str) -> None:
     """A value that the model cannot mean is refused, not guessed at."""
@@ -198,7 +196,6 @@ BROKEN_EDN: list[tuple[str | bytes, str]] = [
 ]
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("text", "says"), BROKEN_EDN)
 @pytest.mark.parametrize("piece", [5, 1 << 18])
 def test_broken_edn(text: str | bytes, says: str, piece: int) -> None:
@@ -261,7 +258,6 @@ def test_many_small_forms_are_no_long_one() -> None:
     assert len(imported(text, "register", limits=Limits(line=200), piece=64, format="edn").operations) == 1
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("pack", [zstandard.ZstdCompressor().compress, gzip.compress])
 def test_a_damaged_wrapping(pack: Any, tmp_path: Path) -> None:
     """Cut short or garbled is said with the line that was being read; a bomb is not unfolded."""
@@ -279,7 +275,6 @@ def test_a_damaged_wrapping(pack: Any, tmp_path: Path) -> None:
         read_operations(path, "register", Options(limits=Limits(line=32 << 20)))
 
 
-@pytest.mark.slow
 def test_any_prefix_of_a_history_is_read_or_refused() -> None:
     """No cut anywhere makes anything else than operations or the message."""
     for name in ("register-stale.jsonl", "register-stale.log", "kv-stale.txt"):
@@ -293,7 +288,6 @@ def test_any_prefix_of_a_history_is_read_or_refused() -> None:
             assert fine
 
 
-@pytest.mark.slow
 @pytest.mark.random
 @pytest.mark.parametrize("seed", range(examples(2, 8)))
 def test_damage_by_chance_is_read_or_refused(seed: int) -> None:

@@ -35,7 +35,6 @@ def facts(operation: Operation) -> tuple[Any, ...]:
     )  # fmt: skip
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("is_public", [False, True], ids=["ours", "public"])
 def test_the_histories_hold_what_their_table_says(is_public: bool) -> None:
     """Operations, outcomes and processes of each."""
@@ -127,7 +126,6 @@ def test_pieces_do_not_matter(piece: int) -> None:
     assert list(map(facts, imported(QUEUE, "fifo-queue", piece=piece, format="jsonl").operations)) == wanted
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("name", ["register-stale.jsonl", "register-stale.log", "kv-stale.txt"])
 @pytest.mark.parametrize(("end", "encoding"), [("\n", "utf-16"), ("\r\n", "utf-16"), ("\r", "utf-8")])
 def test_encodings_of_other_systems_do_not_matter(name: str, end: str, encoding: str, tmp_path: Path) -> None:
@@ -200,7 +198,6 @@ def test_jepsen_without_indices_and_with_transactions() -> None:
         list(imported(read % 5, "register").operations)
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("model", "f", "asked", "answer", "argument", "result"),
     [

@@ -57,7 +57,6 @@ TALES: dict[str, tuple[str, str, str]] = {
 }  # fmt: skip
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("reader", READERS)
 @pytest.mark.parametrize("name", TALES)
 def test_tales(name: str, reader: CompiledReader | None, tmp_path: Path) -> None:
@@ -113,7 +112,6 @@ RUNS: dict[str, Callable[[], list[Event]]] = {
 }
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.random
 @pytest.mark.parametrize("seed", range(examples(8, 40)))
 def test_changed_runs(seed: int, tmp_path: Path) -> None:
@@ -157,7 +155,6 @@ REFUSED = [
 ]  # fmt: skip
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("reader", READERS)
 @pytest.mark.parametrize("number", range(len(REFUSED)))
 def test_what_is_not_of_the_format_is_refused_with_its_line(

@@ -83,7 +83,6 @@ def _in_a_folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("workload", "operations", "verdict"), TABLE)
 def test_a_workload(workload, operations, verdict):
     Path("history.edn").write_text(edn(operations))
@@ -126,7 +125,6 @@ def additions_and_final_read(amounts, result):
     return [*additions, Operation(f="read", process=99, invoked=100, returned=101, argument="final", result=result)]
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("seed", range(20))
 def test_a_final_read_shows_the_sum_of_any_additions_of_unknown_outcome(seed):
     rng = random.Random(seed)

@@ -19,7 +19,6 @@ SEED = 20261125
 ROUNDS = examples(50, 200)
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("model", MODELS)
 def test_brute_force_knows_legal_from_illegal(model: str) -> None:
     """The judge of these tests: what a system could have shown is legal, and of the bent ones some are not."""
@@ -33,7 +32,6 @@ def test_brute_force_knows_legal_from_illegal(model: str) -> None:
     assert verdicts[True] > 0
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("model", MODELS)
 def test_no_step_makes_a_legal_history_illegal(model: str) -> None:
     """Whatever is tried on the way down is legal if the whole is, also if each try is believed to fail."""
@@ -54,7 +52,6 @@ def test_no_step_makes_a_legal_history_illegal(model: str) -> None:
     assert tried > ROUNDS
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("model", [model for model in MODELS if model != "mutex"])
 def test_what_remains_is_illegal_alone_and_smaller(model: str, tmp_path: Path) -> None:
     """In memory, and in the file that was written of it."""
@@ -150,7 +147,6 @@ def test_a_queue_keeps_only_the_values_of_the_anomaly() -> None:
     assert tries["all"] < 20
 
 
-@pytest.mark.slow
 def test_offsets_count_anew() -> None:
     """Two appends at 998 and 999 in the wrong order stand at 0 and 1, and the note says so."""
     operations = [one("append", 2 * place, 2 * place + 1, [None, place], [place, place]) for place in range(998)]

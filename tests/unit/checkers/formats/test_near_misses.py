@@ -479,7 +479,6 @@ JSON = {
 CASES = [*((name, edn, *case) for name, case in EDN.items()), *((name, jsonl, *case) for name, case in JSON.items())]
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("name", "written", "model", "verdict", "text"), CASES, ids=[f"{one[1].__name__}: {one[0]}" for one in CASES]
 )

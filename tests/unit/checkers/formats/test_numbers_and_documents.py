@@ -7,7 +7,6 @@ from checkers.linearizability.formats.fields import FieldsError
 from tests.unit.checkers.formats.written import decided, done
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("kind", ["jsonl", "edn"])
 @pytest.mark.parametrize(
     ("written", "seen", "verdict"),

@@ -59,7 +59,6 @@ QUEUES = {
 }  # fmt: skip
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("model", ["fifo-queue", "total-queue"])
 @pytest.mark.parametrize(("events", "verdict"), QUEUES.values(), ids=QUEUES)
 def test_queues(tmp_path, model, events, verdict):
@@ -139,7 +138,6 @@ COLUMNS = {
 }
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("model", COLUMNS)
 @pytest.mark.parametrize(("first", "second"), [(0, -1), ('"b"', '"a"')])
 @pytest.mark.parametrize(("seen", "verdict"), [(7, "valid"), (8, "invalid")])

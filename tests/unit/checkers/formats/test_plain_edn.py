@@ -40,7 +40,6 @@ ODD = [
 ]
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.skipif(TO_JSON is None, reason="the compiled scanner was not built")
 @pytest.mark.parametrize("text", PLAIN + ODD)
 def test_both_ways_read_the_same(text: str, monkeypatch: pytest.MonkeyPatch) -> None:

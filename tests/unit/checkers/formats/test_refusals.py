@@ -67,7 +67,6 @@ def verdict(path, text, model):
     return check(History.read(path, model, assume=assume), model).verdict
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("kind", [*WRITERS, "whole"])
 @pytest.mark.parametrize(("model", "before", "change", "later", "unchanged", "changed"), CHANGES)
 def test_a_refused_change_takes_no_effect(tmp_path, kind, model, before, change, later, unchanged, changed):
@@ -120,7 +119,6 @@ CASES = [
 ]
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("kind", ["jsonl", "edn", "edn-vector"])
 @pytest.mark.parametrize("case", CASES, ids=[case[1] for case in CASES])
 def test_the_command(tmp_path, kind, case):

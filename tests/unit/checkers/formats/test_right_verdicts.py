@@ -178,7 +178,6 @@ TABLE = [
 ]  # fmt: skip
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("row", TABLE, ids=[row[0] for row in TABLE])
 def test_verdict(row, tmp_path):
     _, formats, options, events, verdict, *texts = row
@@ -257,7 +256,6 @@ ETCD = [
 ]  # fmt: skip
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("requests", "verdict"), [row[1:] for row in ETCD], ids=[row[0] for row in ETCD])
 def test_etcd(requests, verdict, tmp_path, monkeypatch):
     """An invalid report also has a minimal history, which is invalid when it is read again."""

@@ -119,7 +119,6 @@ LEFT = [
 ]
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("text", LEFT)
 def test_what_is_not_plain_is_left_to_the_decoder(text: str) -> None:
     """Right or wrong, it has the last word; a block is taken whole or not at all."""
@@ -140,7 +139,6 @@ def test_values_of_two_kinds_in_a_block() -> None:
             assert read(text.encode(), scan=True, piece=piece)[2] == values
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("piece", [90, 250, 700, 1 << 18])
 @pytest.mark.parametrize(
     "values",
@@ -179,7 +177,6 @@ def test_more_names_than_a_block_may_have() -> None:
     assert message == repr(Irregular())
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.random
 @pytest.mark.parametrize("seed", range(examples(2, 6)))
 def test_damage_is_judged_as_without_the_scanner(seed: int) -> None:

@@ -52,7 +52,6 @@ FORMS = {
 }
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("layout", LAYOUTS)
 @pytest.mark.parametrize("form", FORMS)
 @pytest.mark.parametrize(("model", "write"), [("list-append", "append"), ("rw-register", "w")])

@@ -48,7 +48,6 @@ def assert_legal(spec: oracle.Spec, init: Any, operations: list[Operation], own:
     assert oracle.replay(spec, init, [operations[place] for place in order], range(len(order)))
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("name", KINDS)
 def test_orders_are_legal_and_end_where_the_history_stops_being_legal(name: str, seeds: Iterator[int]) -> None:
     kind = KINDS[name]
@@ -77,7 +76,6 @@ def test_orders_are_legal_and_end_where_the_history_stops_being_legal(name: str,
     assert {"valid", "invalid"} <= verdicts
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("model", ["list-append", "rw-register"])
 @pytest.mark.parametrize("level", ["strict-serializable", "serializable", "snapshot-isolation"])
 def test_transactions_get_an_order_only_where_their_level_has_one(model: str, level: str, seeds: Iterator[int]) -> None:
@@ -95,7 +93,6 @@ def test_transactions_get_an_order_only_where_their_level_has_one(model: str, le
             assert_legal(transaction_histories._serial_step, first, operations, list(range(len(operations))), order)
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("model", "delivery"), delivery_histories.CONTRACTS)
 def test_the_order_of_a_valid_queue_is_complete_under_each_contract(
     model: str, delivery: str, seeds: Iterator[int]

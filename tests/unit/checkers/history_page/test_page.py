@@ -104,7 +104,6 @@ def first_screen(path: Path) -> tuple[str, str]:
     return found[1].strip(), html.unescape(found[2])
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("model", "events", "name", "sentence"), ANOMALIES, ids=[each[0] for each in ANOMALIES])
 def test_page_and_terminal_say_the_same_sentence(
     tmp_path: Path, model: str, events: list[Event], name: str, sentence: str
@@ -166,7 +165,6 @@ def test_a_search_that_ran_out_shows_how_far_it_got(tmp_path: Path) -> None:
     assert f"found for {len(order)} of the 80 operations" in first_screen(tmp_path / "h.html")[1]
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("limit", ["OPERATIONS_MAX", "DATA_BYTES_MAX"])
 def test_a_page_of_a_long_history_says_what_it_left_out(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, limit: str

@@ -21,7 +21,6 @@ def facts_of(name: str) -> Facts:
     return gather(load_history(GOLDEN / f"{name}.jsonl.zst"), None)
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("name", "headline"),
     [
@@ -75,7 +74,6 @@ LOGS = {
 }
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("name", LOGS)
 def test_the_command_and_the_page_agree(name, tmp_path):
     events, meta, final_read, verdict = LOGS[name]

@@ -16,7 +16,6 @@ from tests.unit.checkers.story import GROUP
 EARLY = (1, 1, 1, 1)
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("second_vote", "finding"), [(B, "double-vote"), ("", "forgotten-vote")])
 @pytest.mark.parametrize(
     ("kind", "node", "done", "is_excused"),

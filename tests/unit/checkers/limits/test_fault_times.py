@@ -90,7 +90,6 @@ def test_a_bound_for_alerts_counts_from_the_end_of_the_injection(alert, bound, e
     assert findings(check_monitoring(facts)) == expected
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("group", "faults", "is_promised"),
     [
@@ -124,7 +123,6 @@ def test_which_faults_a_replicated_message_was_promised_to_survive(group, faults
     ]
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("other", "served", "claims", "excuse"),
     [
@@ -168,7 +166,6 @@ def test_a_failed_start_follows_the_crashes_since_the_node_last_served(served, n
     assert [crash.fault for outcome in outcomes for crash in (*outcome.earlier, outcome.crash)] == blamed
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("missing", "kind", "claims", "excuse"),
     [

@@ -93,7 +93,6 @@ def test_no_answer_passes_a_cut_in_either_direction():
     assert serving.answers_across_cut(facts_of(routes=[route(12), *routes]), cut) == routes[-1:]
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("down", "cuts", "to_one", "to_all"),
     [
@@ -179,7 +178,6 @@ def at(end, commit, **fields):
     return {"end": end, "commit": commit, **fields}
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("first", "last", "text"),
     [

@@ -33,7 +33,6 @@ def replayed(ops: Operations, order: tuple[int, ...]) -> bool:
     return len(set(order)) == len(order) and set(done.tolist()) <= set(order)
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.random
 @pytest.mark.parametrize(
     ("n", "clients", "unknown", "seed", "most"),

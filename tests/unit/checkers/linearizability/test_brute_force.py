@@ -56,7 +56,6 @@ def assert_classes(classes: set[str], hits: Counter[str]) -> None:
     assert classes <= set(hits) if HISTORIES >= ALL_CLASSES_FROM else classes & set(hits), classes - set(hits)
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.random
 @pytest.mark.parametrize("name", KINDS)
 def test_the_engine_agrees_with_brute_force(name: str) -> None:
@@ -80,7 +79,6 @@ def test_the_engine_agrees_with_brute_force(name: str) -> None:
     assert_classes(CLASSES[name], hits)
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.random
 @pytest.mark.parametrize("values", [None, 3], ids=["unique", "repeated"])
 @pytest.mark.parametrize("level", LEVELS)
@@ -119,7 +117,6 @@ ALLOWED = {
 """Anomalies that a level allows, so that none may be the reason of an invalid verdict there."""
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.random
 @pytest.mark.parametrize("stated", [True, False], ids=["with first balances", "without"])
 def test_banks(stated: bool) -> None:
@@ -165,7 +162,6 @@ QUEUES = [("fifo" if model == "fifo-queue" else "bag", delivery) for model, deli
 REPEATED = [("bag-repeated", delivery) for delivery in ("exactly-once", "at-most-once", "at-least-once")]
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.random
 @pytest.mark.parametrize(("name", "delivery"), QUEUES + REPEATED)
 def test_queues_under_every_delivery_contract(name: str, delivery: str) -> None:

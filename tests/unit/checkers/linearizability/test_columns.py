@@ -47,7 +47,6 @@ def test_values_leave_in_any_order(model: str, apart: int) -> None:
     assert (by_core.counts.get("order", 0) > 0) == (apart > 0 and model == "fifo-queue")
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.random
 @pytest.mark.parametrize("name", ["fifo", "bag", "log", "register-unique", "kv-unique"])
 def test_what_may_be_changed_without_changing_the_verdict(name: str) -> None:
@@ -85,7 +84,6 @@ def test_what_may_be_changed_without_changing_the_verdict(name: str) -> None:
         assert got.verdict == want.verdict
 
 
-@pytest.mark.slow
 @pytest.mark.random
 @pytest.mark.parametrize("name", KINDS)
 def test_metamorphic(name: str) -> None:
@@ -129,7 +127,6 @@ def test_metamorphic(name: str) -> None:
     assert bad > examples(1, 5)
 
 
-@pytest.mark.slow
 @pytest.mark.random
 def test_ranks_of_both_implementations() -> None:
     """Narrow, wide, tied, shuffled and recorded times: the compiled order is numpy's, up to ties of a kind."""
@@ -156,7 +153,6 @@ def test_ranks_of_both_implementations() -> None:
         assert np.array_equal(np.sort(ranks.call), np.sort(np.flatnonzero(is_return == 0)))
 
 
-@pytest.mark.slow
 @pytest.mark.random
 def test_both_implementations_on_long_histories() -> None:
     """Thousands of operations with mistakes put in: equal counts of every class."""

@@ -62,7 +62,6 @@ def moved(draw):
 FIRST = {"a": 5, "b": 5, "c": 0}
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("model", "spec", "start", "init", "ask"),
     [
@@ -128,7 +127,6 @@ def plainly(ops):
     return "invalid" if lost else "valid" if stays else "unknown"
 
 
-@pytest.mark.slow
 def test_a_set_that_takes_its_time_is_judged_by_its_definition():
     draw = random.Random(SEED)
     verdict_counts = {}

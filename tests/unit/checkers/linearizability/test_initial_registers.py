@@ -48,7 +48,6 @@ def reads_only_after_a_failed_write(operations):
     )
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("level", LEVELS)
 def test_against_a_search_over_all_initial_states(level):
     verdicts = Counter()
@@ -86,7 +85,6 @@ def written(tmp_path, events):
     return path
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("level", LEVELS)
 @pytest.mark.parametrize("keys", [["x"], [1], [["a", 1]], [{"a": 1}], range(12)], ids=str)
 def test_a_value_that_comes_back(tmp_path, level, keys):

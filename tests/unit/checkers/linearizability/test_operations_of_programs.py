@@ -58,7 +58,6 @@ def test_a_write_that_failed_is_never_seen(model, operations, outcome, verdict):
     assert check(in_turn({**operations[0], "outcome": outcome}, operations[1]), model).verdict == verdict
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("model", "wrong", "reason"),
     [

@@ -36,7 +36,6 @@ HISTORY = [
 ]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("engine", ["auto", "fallback"])
 @pytest.mark.parametrize(
     ("model", "budget", "spent"),

@@ -27,7 +27,6 @@ def test_there_are_recordings() -> None:
     assert [row["file"] for row in [*table(GOLDEN), *table(public_histories())]] == RECORDINGS
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("name", RECORDINGS)
 def test_a_recording_keeps_its_label(name: str) -> None:
     path, model, legal = recording(name)
@@ -88,7 +87,6 @@ def queue(text: str) -> list[Operation]:
     return [op for _, op in sorted(out, key=lambda pair: pair[0])]
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("engine", ["core", "fallback"])
 @pytest.mark.parametrize(("number", "text", "legal"), VECTORS)
 def test_vectors_of_a_queue(number: int, text: str, legal: bool, engine: Any) -> None:

@@ -53,7 +53,6 @@ def test_every_turn_says_the_same() -> None:
     assert min(verdict_counts) > examples(75, 500)
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.random
 @pytest.mark.parametrize("name", ["register", "cas-register"])
 def test_longer_histories_agree_with_the_search_in_python(name: str) -> None:
@@ -83,7 +82,6 @@ def crowd(writers: int, *, seen: int | None) -> Operations:
     )
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("writers", [5, 63, 64, 65, 130, 200])
 @pytest.mark.parametrize("engine", ["core", "fallback"])
 def test_more_open_operations_than_a_word_has_bits(writers: int, engine: Any) -> None:
@@ -116,7 +114,6 @@ def hard(n: int) -> list[Operation]:
     return ops
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("engine", ["core", "fallback"])
 def test_budgets_end_in_unknown_with_coverage(engine: Any) -> None:
     for budget, word in (

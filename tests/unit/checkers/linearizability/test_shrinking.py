@@ -60,7 +60,6 @@ def histories(draw: st.DrawFn, name: str) -> list[Operation]:
     return out
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.random
 @pytest.mark.parametrize("name", ["fifo", "bag", "log", "set", "register", "cas-register"])
 def test_any_operations(name: str) -> None:
@@ -91,7 +90,6 @@ def test_no_further_parts_are_made_after_the_deadline() -> None:
     assert tried == []
 
 
-@pytest.mark.slow
 def test_the_failing_operation_is_found_where_its_prefix_takes_a_long_search() -> None:
     operations = history(KINDS["cas-register"], random.Random(1), 9000, 5, 0.003, 0)
     place = next(at for at in range(6000, 9000) if operations[at].f == "read" and operations[at].outcome == "ok")

@@ -36,7 +36,6 @@ def test_an_answer_to_something_else_is_no_proof(asked, told, wrong):
         check([Operation(f="txn", process=0, invoked=0, returned=1, argument=asked, result=told)], "list-append")
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("model", WRITES)
 def test_a_minimal_history_is_as_wrong_as_the_whole(model):
     draw = random.Random(SEED)

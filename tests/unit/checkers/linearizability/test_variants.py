@@ -89,7 +89,6 @@ def still_inside(ops: Sequence[Operation]) -> bool:
     )
 
 
-@pytest.mark.slow
 @pytest.mark.random
 def test_all_three_verdicts_of_a_total_queue_with_drains() -> None:
     rng = random.Random("drains")
@@ -133,7 +132,6 @@ def started(kind: Kind, init: Any, state: Any) -> Kind:
     return replace(kind, init=state, start=lambda: begin)
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.random
 @pytest.mark.parametrize(("name", "init", "state"), INITIAL, ids=[one[0] for one in INITIAL])
 def test_an_initial_state_is_where_every_order_begins(name: str, init: Any, state: Any) -> None:
@@ -166,7 +164,6 @@ def blind(spec: Spec) -> Spec:
     return step
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.random
 @pytest.mark.parametrize("name", ["register", "register-unique", "cas-register", "kv", "kv-unique", "multi-register"])
 def test_a_read_of_null_may_have_seen_nothing(name: str) -> None:
@@ -215,7 +212,6 @@ OWN: list[tuple[str, type[Own]]] = [
 ]  # fmt: skip
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.random
 @pytest.mark.parametrize(("name", "own"), OWN, ids=[f"{one[0]}-{one[1].__name__}" for one in OWN])
 def test_a_model_of_ones_own_says_what_the_specification_says(name: str, own: type[Own]) -> None:
@@ -240,7 +236,6 @@ FAST: list[tuple[str, type[Own]]] = [
 ]  # fmt: skip
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.random
 @pytest.mark.parametrize(("name", "own"), FAST, ids=[one[0] for one in FAST])
 def test_what_is_counted_says_what_a_search_says(name: str, own: type[Own]) -> None:
@@ -267,7 +262,6 @@ def seen_all_the_same(spec: Spec) -> Spec:
     return lambda state, op, unknown: spec(state, op, unknown and op.result is None)
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.random
 @pytest.mark.parametrize("name", ["fifo", "bag", "log"])
 def test_a_result_that_came_with_an_unknown_outcome_was_seen(name: str) -> None:

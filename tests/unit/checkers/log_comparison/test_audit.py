@@ -76,7 +76,6 @@ def test_it_reads_what_spreadsheets_save(tmp_path, saved):
     assert result.comparison.partitions[1].first_lost is not None
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("sent", "seen", "why"),
     [
@@ -102,7 +101,6 @@ def test_what_the_logs_leave_open_is_never_called_safe(tmp_path, sent, seen, why
     assert result.why
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("seen", "options", "verdict"),
     [
@@ -119,7 +117,6 @@ def test_one_group_is_judged_at_a_time(tmp_path, seen, options, verdict):
     assert any("one group at a time" in one for one in result.why) is ("1,h" in seen)
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("seen", "verdict"),
     [
@@ -150,7 +147,6 @@ def test_groups_and_topics_that_come_late_in_a_log_count(tmp_path):
     assert (result.validity.word, result.comparison.lost) == ("unknown", 0)
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("first", "second"), ["ab", "ba"])
 def test_a_message_is_due_where_it_was_acknowledged(tmp_path, first, second):
     """A client tries another queue after one that did not answer; that one may lag."""
@@ -158,7 +154,6 @@ def test_a_message_is_due_where_it_was_acknowledged(tmp_path, first, second):
     assert short(judged(tmp_path, sent, table("id", "1 3")))[:3] == ("unknown", 0, {"in-flight": 1})
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("first", "second"), ["ab", "ba"])
 def test_a_message_that_two_queues_may_hold_shows_of_neither_how_far_it_was_read(tmp_path, first, second):
     """Seen was 2 as the queue held it that did not answer, in time; 1 and 3 wait in the other one."""
@@ -167,7 +162,6 @@ def test_a_message_that_two_queues_may_hold_shows_of_neither_how_far_it_was_read
     assert (result.validity.word, dict(result.comparison.undecided)) == ("unknown", {"in-flight": 2})
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("seen", "verdict"), [("0,g 1,g 2,g 0,h 2,h", "unknown"), ("0,g 1,h 2,g", "valid")])
 @pytest.mark.parametrize("groups", ["p p p", "g h g"])
 def test_producers_may_have_groups_too(tmp_path, groups, seen, verdict):
@@ -231,7 +225,6 @@ def test_a_message_that_was_sent_again_is_one_message(tmp_path, sent, seen, opti
     assert judged(tmp_path, table("id,status", sent), table("id", seen), **options).validity.word == verdict
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("options", "verdict"),
     [({"ids": "alike"}, "valid"), ({"ids": "exact", "drained": True}, "invalid"), ({}, "unknown")],
@@ -241,7 +234,6 @@ def test_each_reading_of_ids_has_its_verdict(tmp_path, options, verdict):
     assert result.validity.word == verdict
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("sent", "seen", "told"),
     [
@@ -375,7 +367,6 @@ def test_ids_get_out_of_lines_that_tell_of_several_messages(tmp_path):
     assert ((tmp_path / made).read_text(), ran.stderr) == ("trace-id\n7F01\na:b=\n7F03\n", "")
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     "line",
     [
@@ -411,7 +402,6 @@ def test_a_log_that_is_not_understood_is_refused_and_proves_no_loss(tmp_path, te
         judged(tmp_path, "id\nA1\n", text, drained=True)
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("text", "lost"), [("", 1), ("[ ]\n", 1), ("id\n", 1), ("[exported today]\nid\nA1\n", 0)])
 def test_a_log_that_holds_nothing_is_empty_and_a_title_may_begin_with_a_bracket(tmp_path, text, lost):
     assert judged(tmp_path, "id\nA1\n", text, drained=True).comparison.lost == lost

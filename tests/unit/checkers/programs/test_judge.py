@@ -92,7 +92,6 @@ def test_the_last_read_of_a_topic_decides_what_is_lost(earlier, last, lost):
     assert judged(reading(earlier), last, stored=earlier).flows[1].lost == lost
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("more", "changes", "expected"),
     [

@@ -149,7 +149,7 @@ def test_a_trial_of_advice_starts_before_rows_for_which_no_other_run_waits(runs)
     assert started.index(("isolate-leader", "all")) < started.index(("pause-follower", "1"))
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("jobs", "lost", "down_s"), [(2, (0, 0), 4.0), (2, (7, 0), 4.0), (2, (0, 7), 4.0), (1, (0,), 9.0)]
 )
@@ -179,7 +179,6 @@ def test_a_long_run_is_not_repeated_for_a_downtime_that_nobody_judges(runs, monk
     assert [plan.name for plan in runs.plans[2:]].count("kill-leader") > 1
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("who", "down_s", "not_run"), [("producers", 9.0, 1), ("consumers", 1.0, 0)])
 def test_a_repetition_alone_does_not_hide_a_stall_until_the_healing(runs, who, down_s, not_run):
     stall = {who: RecoveryState.AFTER_HEAL, "reaction": {}, "processor_wait": {"node": "broker-a-1", "s": 1.0}}
@@ -215,13 +214,13 @@ def test_promised_events_share_a_cluster_and_one_without_its_proofs_is_repeated(
     assert [(step.after, step.await_recovery) for step in runs.plans[0].fault] == [("", False), ("kill-leader", True)]
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("options", [{"settings": {}}, {"thorough": True}, {"jobs": 1}])
 def test_when_no_cluster_is_shared(sharing, options):
     assert sharing({}, **options)[1] == ["kill-leader", "pause-leader"]
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("again", "lost"),
     [({}, [0, 3]), ({"pause-leader": losing(1, {})}, [0, 1]), ({"kill-leader": losing(1, {})}, [1, 3])],
@@ -231,7 +230,6 @@ def test_a_finding_is_repeated_on_new_clusters_and_counts_even_if_it_does_not_re
     assert (ran, [row.lost for row in rows]) == ([BOTH, "kill-leader", "pause-leader"], lost)
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("again", [{}, {"kill-leader": losing(1, {})}])
 def test_no_event_that_has_lost_on_a_shared_cluster_is_green(sharing, again):
     causes = (replace(PAUSE_LOSES.causes[0], faults=("kill-leader",)), *PAUSE_LOSES.causes)
@@ -251,7 +249,6 @@ def test_a_gap_of_the_producers_on_a_shared_cluster_counts_even_if_it_does_not_r
     assert [row.producers_down_s[1] for row in rows] == [40.0, 4.2]
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("shared", "result"), [(replace(SURVIVED, verdict="unknown"), Result.AT_RISK), (PAUSE_LOSES, Result.LOSS)]
 )

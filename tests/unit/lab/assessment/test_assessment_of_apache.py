@@ -43,7 +43,6 @@ def test_the_timer_wheel_is_switched_off_and_the_result_says_so(candidate):
     assert "--set timerWheelEnable=true" in runs.configuration.assumed[-1]
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     "reason",
     [
@@ -73,7 +72,6 @@ def test_consumers_poll_in_batches_unless_the_plan_has_its_own_pace(candidate):
     assert candidate(load={"poll_batch": 2}).baseline.plan.load.poll_batch == 2
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("is_thorough", [False, True])
 def test_a_start_of_all_jvms_runs_alone_and_with_the_advice_only_if_thorough(candidate, is_thorough):
     runs = candidate()
@@ -89,7 +87,6 @@ def test_only_a_broker_with_a_timer_wheel_gets_the_second_compiler():
         assert compiler_options(*node) == ("-XX:TieredStopAtLevel=1",)
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("mode", ["dledger", "controller"])
 def test_only_dledger_is_called_deprecated(candidate, mode):
     result = candidate_result(candidate(mode=mode), SimpleNamespace(of=lambda cell: []))

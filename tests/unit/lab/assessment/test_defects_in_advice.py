@@ -49,7 +49,7 @@ def forms(*candidates):
     return [" ".join(text.split()) for text in texts]
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(("version", "of_first_step"), [("5.5.1", [SHRINK]), ("5.3.3", [])])
 def test_each_step_names_the_defects_that_break_the_promise_which_it_adds(assessed, version, of_first_step):
     steps = {Goal.ONE_NODE: ALL_IN_SYNC, Goal.POWER_CUT: ALL_IN_SYNC | {"flushDiskType": "SYNC_FLUSH"}}

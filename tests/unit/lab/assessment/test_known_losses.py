@@ -36,7 +36,6 @@ def exposures(system, version, upgrade_to="", advice=None, cluster=None, **table
     return {each.loss.run.split()[0]: each for each in exposures_of(users, advice or {}, upgrade_to)}
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("system", "version", "upgrade_to", "added"),
     [

@@ -38,7 +38,6 @@ def page_text(result):
 every_form = pytest.mark.parametrize("render", [render_text, render_markdown, page_text])
 
 
-@pytest.mark.slow_after_first
 @every_form
 def test_each_form_has_the_rows_the_advice_and_the_limits_of_the_assessment(render):
     text = " ".join(render(assessment(advised())).split())
@@ -64,7 +63,6 @@ def test_each_form_has_the_rows_the_advice_and_the_limits_of_the_assessment(rend
         assert part in text
 
 
-@pytest.mark.slow_after_first
 @every_form
 def test_candidates_with_different_events_stand_side_by_side(render):
     other = candidate(SAFE, name="planned", system="nats", title="NATS", version="2.15.4")
@@ -184,7 +182,6 @@ def test_advice_is_praised_only_as_far_as_its_table_goes(advised_rows, expected)
     ].endswith(expected)
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("text", ["<img src=x>\x1b[2J", "`<img src=x>", "a|b\n# <img src=x>"])
 def test_text_from_files_stays_text(text):
     change = Change(text, text, current=text, places=(Location(Path(text), 1, text),), edit=text, vendor=text)
@@ -335,7 +332,6 @@ def test_the_first_lines_say_that_publisher_confirms_are_assumed(tmp_path):
     assert not given.conditions
 
 
-@pytest.mark.slow_after_first
 @every_form
 def test_candidates_side_by_side_have_their_results_beside_their_latency(render):
     text = render(assessment(advised(), candidate(SAFE, name="other", latency=(Spread((7.0, 7.4)), Spread(())))))

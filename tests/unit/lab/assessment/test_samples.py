@@ -64,7 +64,7 @@ def risk_of(result):
     return three_lines(result, result.candidates[0])[0].text
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("limit", "samples", "faults_of_runs", "code"),
     [
@@ -117,7 +117,6 @@ def test_a_fault_without_a_result_is_no_sample(runs, further, code, taken):
     assert (result.exit_code, result.rows[0].downtime_samples, left) == (code, taken, [])
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("first", [losing(3, {}), down(9.0, producers="after heal", reaction={})])
 def test_a_row_that_no_sample_could_pass_gets_no_further_one(runs, first):
     answer_with(runs, first)
@@ -177,7 +176,6 @@ def test_a_wait_explains_only_the_outage_of_its_own_fault():
     assert subtract_cpu_waits(replace(down(12.0), examined={"faults": faults})).rto_s == (11.0, 11.0)
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("for_cpu_s", "code"), [(9.0, 3), (1.5, 1)])
 def test_a_limit_that_only_waits_for_a_cpu_exceed_is_undecided(runs, for_cpu_s, code):
     answer_with(runs, waiting(12.0, for_cpu_s), *[4.0] * 4)

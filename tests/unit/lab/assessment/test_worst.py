@@ -19,7 +19,7 @@ from tests.unit.lab.assessment.sample_rows import row, saying
 UNKNOWN = replace(SURVIVED, verdict="unknown", why=("The first reason.",))
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("first", "code"),
     [
@@ -66,7 +66,7 @@ def test_a_standstill_counts_although_it_did_not_begin_with_the_event(run, fault
     assert row(outcome=replace(SURVIVED, **run), downtime_s=5, **fault).gate == gate
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(("cause", "is_unavoidable"), [("expired", False), ("skipped", True)])
 def test_a_limit_is_no_defect_of_the_system(runs, cause, is_unavoidable):
     causes = (Cause(cause, "never handled", 75),)

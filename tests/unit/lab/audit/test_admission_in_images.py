@@ -40,7 +40,7 @@ PASSWORD_IN = {  # each has %s for a password that must be hunter22
 }
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("name", PASSWORD_IN)
 @pytest.mark.parametrize(("password", "expected"), [("hunter22", set()), ("hunter23", {"not-admitted"})])
 def test_a_password_in_a_mounted_file_is_compared_with_the_variables(name, password, expected, tmp_path):
@@ -56,7 +56,6 @@ def test_a_whole_file_makes_the_image_ignore_the_role(name, is_ignored, tmp_path
     assert [finding.is_error for finding in audit.findings if finding.rule == "not-admitted"] == [True] * is_ignored
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("files", "weight"),
     [
@@ -72,7 +71,7 @@ def test_passwords_that_cannot_be_compared_are_named(files, weight, tmp_path):
     assert [omission.weight for omission in audit.omissions if "not judged" in omission.what] == [weight]
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("more", "is_error", "weights"),
     [
@@ -93,7 +92,7 @@ def test_one_sample_for_all_sentinels_that_monitors_the_loopback(more, is_error,
     assert not sound.omissions
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("block", "options", "is_refused"),
     [

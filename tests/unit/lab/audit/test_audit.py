@@ -30,7 +30,6 @@ def kinds(cluster: DeployedCluster) -> set[str]:
     return {finding.kind for finding in findings(cluster)}
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("name", "expected"),
     [
@@ -68,7 +67,6 @@ def test_every_mistake_is_found_with_its_line(tmp_path: Path) -> None:
     assert read_cluster(_saved(tmp_path / "saved.toml", cluster)) == cluster
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("told", "change"),
     [
@@ -154,7 +152,6 @@ def _saved(path: Path, cluster: DeployedCluster) -> Path:
     return path
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("name", ["lone-master", "one-room", "three-rooms"])
 def test_each_thing_is_taken_away_by_a_plan_that_runs(name: str) -> None:
     """The plan's cluster gives the same guarantees as the owner's settings."""

@@ -62,7 +62,7 @@ def test_only_a_changed_omission_is_not_compared(answer):
     assert answer(old, replaced("topics.txt", "Factor: 3", "Factor: 1")(new))[0] == "less"
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("project", "change"),
     [

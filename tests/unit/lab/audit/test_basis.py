@@ -10,7 +10,7 @@ KAFKA = {"server.properties": BROKER + "default.replication.factor=3\n"}
 CONSUMER = "bootstrap.servers=a:9092\ngroup.id=billing\n"
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("files", "kind", "basis"),
     [

@@ -56,7 +56,7 @@ CHANGES = {  # the files, in which %s is first the one text and then the other, 
 }  # fmt: skip
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("name", CHANGES)
 def test_a_changed_line_gives_the_exit_code(name, tmp_path):
     files, *texts, code = CHANGES[name]
@@ -105,7 +105,7 @@ def test_a_status_that_cannot_fail_is_only_a_note(tmp_path):
         assert of_clients(audit_of(written(tmp_path / flush, files)))[IGNORED].level == level
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("system", "library", "declaration", "weak", "sound"),
     [

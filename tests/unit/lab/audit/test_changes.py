@@ -16,7 +16,7 @@ def kinds_after(files: dict[str, dict[str, str]], changes: str, folder: Path, re
     )
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("changes", "expected"),
     [
@@ -79,7 +79,7 @@ def test_a_master_and_its_slave(changes: str, expected: str, tmp_path: Path) -> 
     assert kinds_after(PAIR, changes, tmp_path) == expected
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("changes", "expected"),
     [

@@ -117,7 +117,7 @@ def row_of(folder, name, **measured):
     return rows.add_forecast(Row(name, event.title, "valid", is_promised=True, **measured), event, {})
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("event", "kind", "edits"),
     [
@@ -153,7 +153,6 @@ def test_a_consumer_that_the_lab_leaves_out_takes_the_promise_too(tmp_path):
     assert [one.kind for one in row_of(folder, "kill-consumer").contradicted_by] == ["early-acknowledgement"]
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("event", "measured", "contradicts"),
     [

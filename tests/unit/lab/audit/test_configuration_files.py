@@ -60,7 +60,7 @@ def test_a_group_with_controllers_has_no_three_masters(tmp_path: Path) -> None:
     assert read_cluster(tmp_path / "saved.toml") == cluster
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("controllers", "more", "kind"),
     [

@@ -26,7 +26,7 @@ def kinds(cluster: DeployedCluster) -> str:
     return " ".join(sorted(finding.kind for finding in findings(cluster)))
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("image", "user", "volume", "more", "expected"),
     [
@@ -111,7 +111,7 @@ ELECTS = "enableDLegerCommitLog=true;brokerName=d;dLegerSelfId=n0;dLegerPeers=n0
 APPOINTED = "enableControllerMode=true;brokerName=a;controllerAddr=c1:1;c2:1;c3:1;allAckInSyncStateSet=true"
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("settings", "replicas", "command", "claim", "expected"),
     [
@@ -145,7 +145,6 @@ def test_one_file_for_several_processes(
 RUN = "docker run -d --name {0} -v /srv/{0}.conf:/b.conf {1} apache/rocketmq:5.3.3 \\\n  sh mqbroker -c /b.conf\n"
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("volume", "expected"), [("-v /srv/store:/home/rocketmq/store", ""), ("", "messages-outside-volume")]
 )

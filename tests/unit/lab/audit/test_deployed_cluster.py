@@ -67,7 +67,7 @@ PAIRS = {
 }
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("name", PAIRS)
 def test_nodes_that_cannot_start_or_join_are_a_mistake(name, tmp_path):
     mistaken, sound = (audit_of_text(tmp_path / str(number), text) for number, text in enumerate(PAIRS[name]))
@@ -86,7 +86,6 @@ def test_each_server_of_jetstream_needs_routes(tmp_path):
     assert sorted(audit.configuration.tables["cluster"]["node_values"]["no-routes"]) == [0, 0, 1]
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("files", "is_error"),
     [
@@ -99,7 +98,7 @@ def test_a_master_behind_published_ports_must_tell_its_slaves_the_host(files, is
     assert ("announces-container" in errors_in(audit_of_text(tmp_path, files))) is is_error
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "line", "is_error"),
     [
@@ -116,7 +115,7 @@ def test_the_address_of_a_client_is_an_error_only_with_proof(name, line, is_erro
     assert finding.is_error is is_error
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "beside", "exit_code"),
     [

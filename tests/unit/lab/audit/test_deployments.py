@@ -29,7 +29,7 @@ def errors_in(folder):
     return {finding.kind for finding in audit_of_folder(folder).findings if finding.is_error or finding.is_undecided}
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "files",
     [
@@ -61,7 +61,6 @@ def test_swarm_pins_a_broker_to_its_host(tmp_path, host, is_shared):
     assert ("one-host" in errors_in(written(tmp_path, PAIR | {"compose.yml": compose}))) is is_shared
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("selector", "is_spread"), [("app: mq", True), ("app: other", False), ("pod: NAME", False)])
 def test_the_anti_affinity_of_a_single_pod_must_select_another_broker(tmp_path, selector, is_spread):
     manifest = f"""\

@@ -37,7 +37,7 @@ def errors(*arguments):
     return {rule for rule, severity in answer(*arguments)[1] if severity == "error"}
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(("system", "edits", "options"), REPEATED)
 def test_an_option_that_repeats_the_files_changes_nothing(system, edits, options, tmp_path):
     folder = edited(tmp_path / "conf", system, *edits)
@@ -84,7 +84,7 @@ def test_a_severity_does_not_depend_on_other_findings(tmp_path):
 CONTROLLED = "*.enableControllerMode=true | *.allAckInSyncStateSet=true | *.minInSyncReplicas=2 | *.controllerAddr="
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "changes",
     [

@@ -17,7 +17,7 @@ N = "note"
 # --- Kafka
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("healthy_topics", [1, 101])
 @pytest.mark.parametrize(
     ("partition", "kind", "event", "forecast"),
@@ -41,7 +41,6 @@ def test_partitions_in_three_racks_and_in_sync_pass(tmp_path, partition):
     assert audit_of_folder(kafka(tmp_path, "1,3,5", partition)).exit_code == 0
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("origin", "entities"),
     [
@@ -73,7 +72,7 @@ GROUP = '"cluster": {{"leader": "depot-0", "replicas": [{{"name": "depot-1"}}, {
 OFFLINE = '"replicas": [{"name": "depot-2", "offline": true}], "cluster_size"'
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "edit",
     [
@@ -91,7 +90,6 @@ def test_a_dump_with_a_node_that_is_away_is_degraded(tmp_path, edit):
     assert added_by(dump(tmp_path / "new", *edit), dump(tmp_path / "old", edit[0])) == {("degraded", E)}
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("replicas", [[{"name": "bus-2"}, {"name": "bus-3", "offline": True}], [{"name": "bus-2"}]])
 def test_the_information_about_a_stream_shows_a_missing_replica_beside_native_files(tmp_path, replicas):
     def described(folder, peers):
@@ -166,7 +164,7 @@ def test_removing_the_last_consumer_of_an_interest_stream_promises_less(tmp_path
     assert added_by(new, old) == set()
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("subjects", "filters", "options", "found"),
     [
@@ -220,7 +218,7 @@ KEYED = {"exchange": "dlx", "routing-key": "a.b"}
 SOUND = (DLX, ["dlx fanout"], ["dlx - queue dead"])
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("as_policy", [False, True])
 @pytest.mark.parametrize(
     ("routes", "arrives"),
@@ -265,7 +263,7 @@ def listed(folder, asked, *sizes, vhosts="/"):
     return written(dump(folder, "rabbitmq"), {"definitions.json": json.dumps({"queues": queues})} | files)
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("asked", "sizes", "vhosts", "place"),
     [

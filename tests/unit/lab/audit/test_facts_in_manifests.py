@@ -24,7 +24,7 @@ def levels_in(folder):
 PER_POD = [{"name": "conf", "mountPath": "/etc/nats"}, {"name": "data", "mountPath": "/data", "subPathExpr": "$(POD)"}]
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("system", "options", "finding"),
     [
@@ -48,7 +48,6 @@ def test_a_folder_of_the_host_lasts_for_a_pod_that_stays_there(tmp_path, pod, lo
     assert forecast_in(manifest(tmp_path, workload(server, replicas=1, data=HOST_PATH, **pod)), "restart")[0] == loss
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("line", "is_lost"),
     [
@@ -97,7 +96,7 @@ def spread(**more):
     return {"topologySpreadConstraints": [{"maxSkew": 1, "topologyKey": ZONE, "labelSelector": selector, **more}]}
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("weaker", "sound", "findings"),
     [
@@ -117,7 +116,6 @@ def test_pods_are_only_as_far_apart_as_their_rules_guarantee(tmp_path, weaker, s
     assert added_by(stateful_set(tmp_path / "new", pod=weaker), stateful_set(tmp_path / "old", pod=sound)) == findings
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("key", [HOST, ZONE])
 @pytest.mark.parametrize(("domains", "may_share"), [(3, True), (5, False)])
 def test_more_pods_than_domains_may_share_a_host(tmp_path, key, domains, may_share):
@@ -194,7 +192,7 @@ def test_pools_may_each_be_tied_to_a_zone(tmp_path):
 # --- disruption budgets
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "findings"),
     [
@@ -244,7 +242,6 @@ def test_variables_replace_the_default_file_of_apaches_image(tmp_path, path, is_
     assert ("ephemeral-store" in kinds_in(folder)) is is_lost
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("limit", "is_late"), [("4GB", False), ("", False), ("50MB", True)])
 def test_bitnamis_rabbitmq_takes_its_disk_limit_from_a_variable(tmp_path, limit, is_late):
     server = container("bitnami/rabbitmq:4.1.3", env={"RABBITMQ_DISK_FREE_ABSOLUTE_LIMIT": limit})

@@ -41,7 +41,6 @@ def test_rocketmq_does_not_hide_a_chart(tmp_path):
     assert "not-read" in kinds_in(written(tmp_path, {"kafka/Chart.yaml": chart}))
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("service", "volume", "kind"),
     [
@@ -107,7 +106,6 @@ def test_topics_that_kustomize_patches_must_be_rendered(tmp_path):
     assert audited(written(folder, {"app/kustomization.yaml": patch + "{kind: Stream}"}))[0] == 3
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("system", "mode", "event", "loss", "service"),
     [

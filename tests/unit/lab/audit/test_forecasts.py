@@ -13,7 +13,6 @@ def forecasts_of(system, *settings):
     return {forecast.event: forecast for forecast in audit.groups[0].judged.forecasts}
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("system", "setting"),
     [("nats", "client.ack_policy=none"), ("valkey", "client.noack=true"), ("rabbitmq", "client.auto_ack=true")],

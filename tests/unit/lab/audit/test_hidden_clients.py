@@ -44,7 +44,7 @@ CASES = {  # the finding, the language with the import, code that makes a client
 }  # fmt: skip
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("name", CASES)
 def test_a_safe_option_reaches_the_users_of_its_client_and_no_other_client(name, tmp_path):
     kind, (extension, library), makes, safe, uses = CASES[name]
@@ -97,7 +97,7 @@ IN_TOML = '[[package]]\nname = "kafka_python"\nversion = "%s"\n'
 OF_GRADLE = "org.apache.kafka:kafka-clients:%s=compileClasspath,runtimeClasspath\n"
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("build", "lock", "text"),
     [
@@ -115,7 +115,7 @@ def test_a_lock_file_gives_the_version(build, lock, text, version, is_weak, tmp_
 IN_NPM = '{\n  "packages": {\n    "node_modules/kafkajs": {\n      "version": "2.2.4"}}}'
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("system", "name", "text", "line"),
     [
@@ -143,7 +143,6 @@ def test_a_client_that_is_not_judged_is_named(system, name, text, line, tmp_path
     assert audit.exit_code is audit_of(beside_cluster(tmp_path / "without", system, {})).exit_code
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     "files",
     [

@@ -39,7 +39,6 @@ def finding_of(audit, kind):
     return finding
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("system", "version", "kind", "promising", "not_promising"),
     [
@@ -77,7 +76,6 @@ def test_the_promise_to_a_topic_counts_although_another_is_worse(tmp_path):
     assert finding_of(audit, BIT_FLIP).level == "warning"
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("version", "waits_for_all", "is_broken"),
     [("5.5.1", "true", True), ("5.3.4", "true", False), ("5.5.1", "false", False)],
@@ -147,7 +145,7 @@ def test_the_defects_of_a_release_are_named_with_their_fixes(version, has_them):
     assert audit.exit_code == 0
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("version", "snapshot_fix", "key_fix"),
     [

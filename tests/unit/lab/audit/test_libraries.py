@@ -104,7 +104,7 @@ CASES = {  # the system, the files of its application, and the findings in them
 }  # fmt: skip
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("name", CASES)
 def test_the_findings_of_an_application_are_warnings(name, tmp_path):
     system, files, expected = CASES[name]
@@ -120,7 +120,7 @@ WITH_BOOT = BOOT_PLUGIN + IN_MAP % f"'{SPRING_KAFKA}'"
 BY_EXPRESSION = '"org.apache.kafka:kafka-clients:${versions.kafka}"'
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("files", "is_known"),
     [
@@ -156,7 +156,6 @@ def test_a_version_that_becomes_unknown_is_not_compared(tmp_path):
     assert CliRunner().invoke(main, ["audit", str(after), "--baseline", str(before)]).exit_code == ExitCode.UNKNOWN
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("argument", "attempts"), [("", "10"), ("-1", ""), ("recoverer", "")])
 def test_the_seeking_error_handler_gives_up_without_a_recoverer(argument, attempts, tmp_path):
     code = f"class A {{ @KafkaListener Object h = new SeekToCurrentErrorHandler({argument}); }}"
@@ -172,7 +171,6 @@ def test_franz_gos_first_offset_is_known_only_as_a_literal(offset, is_known, tmp
     assert any(value.evidence is Evidence.UNKNOWN for value in use.values[Side.CONSUMER]) is not is_known
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("is_orderly", [True, False])
 def test_a_broadcasting_binding_retries_only_if_it_is_orderly(is_orderly, tmp_path):
     consumer = "spring.cloud.stream.rocketmq.bindings.bill-in-0.consumer"
@@ -247,7 +245,7 @@ def test_a_dead_letter_exchange_keeps_what_spring_rejects(tmp_path):
     )
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("system", "setting", "kind"),
     [
@@ -274,7 +272,6 @@ def test_a_variable_overrules_springs_file(in_file, in_variable, is_error, tmp_p
     assert (audit.exit_code, audit.omissions) == (ExitCode.INVALID if is_error else ExitCode.VALID, ())
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     "more",
     [

@@ -40,7 +40,7 @@ def combined_cases(system: str):
     return dict.fromkeys([*of_harmful, *((case[0], case[2], case[1], *case[3:]) for case in of_harmless)])
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("case", [case for system in SYSTEMS for case in combined_cases(system)], ids=" ".join)
 def test_a_harmful_change_never_passes(case, tmp_path):
     system, harmful, harmless, moment, kind = case
@@ -53,7 +53,7 @@ def test_a_harmful_change_never_passes(case, tmp_path):
     assert code == 3 or not all(map(is_of_addition, result["regressions"]))
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "case", [case for system in SYSTEMS for case in drawn(system, HARMLESS[system], KINDS)], ids=" ".join
 )
@@ -74,7 +74,7 @@ def test_an_addition_fails_only_by_its_own_error(case, tmp_path):
     assert all(is_of_addition(finding) and finding["id"] != "promises-less" for finding in result["regressions"])
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "case",
     [case for system in SYSTEMS for case in drawn(system, ["revision"], unrelated(system))],

@@ -146,7 +146,6 @@ def domains_of(version: str, role: str = "ASYNC_MASTER", size: int = 2, **more) 
     return {domain.title: domain for domain in failure_domains(cluster, lab_cluster)}
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("domains", "title", "advice"),
     [

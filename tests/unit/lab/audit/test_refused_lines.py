@@ -8,7 +8,7 @@ from tests.unit.lab.audit.clusters import audit_of_folder
 from tests.unit.lab.audit.refused_lines import REFUSED, STORE, TAKEN, with_line
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(("system", "behind", "line"), [*REFUSED, *TAKEN])
 def test_a_refused_line_is_an_error_at_that_line(tmp_path, system, behind, line):
     findings = audit_of_folder(with_line(tmp_path, system, behind, line)).findings

@@ -7,7 +7,7 @@ from tests.input_files import INPUTS
 from tests.unit.lab.audit.clusters import nodes_in
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("folder", "first_problem"),
     [

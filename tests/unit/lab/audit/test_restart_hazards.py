@@ -23,7 +23,7 @@ def audit(*arguments):
     return json.loads(CliRunner().invoke(main, ["audit", "--json", *arguments]).stdout)
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("old", "new", "file"),
     [

@@ -49,7 +49,6 @@ def recommended():
     return {folder.name: audit(folder) for folder in EXAMPLES.iterdir() if folder.is_dir()}
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("case", WEAKER, ids=lambda case: "-".join(case[:4]))
 def test_a_weaker_setting_is_found_with_its_line(case, recommended, tmp_path):
     system, kind, level, line, *edits = case
@@ -68,7 +67,6 @@ def test_a_weaker_setting_is_found_with_its_line(case, recommended, tmp_path):
         assert [one.kind for one in regressions(old, new)] == ([kind] if kind == "left-out" else [])
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("case", NO_WEAKER, ids=lambda case: "-".join(case[:2]))
 def test_a_stronger_or_equal_setting_passes(case, recommended, tmp_path):
     system, kind, *edits = case
@@ -77,7 +75,6 @@ def test_a_stronger_or_equal_setting_passes(case, recommended, tmp_path):
     assert regressions(new, recommended[system]) == ()
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("kind", "fact", "good", "bad"), DEPLOYED)
 def test_the_deployment_is_judged(kind, fact, good, bad, tmp_path):
     configuration = read_configuration(EXAMPLES / "rabbitmq", with_server=False)
@@ -105,7 +102,7 @@ def test_only_master_and_slave_need_an_operator(recommended):
     assert "manual-failover" not in kinds(audit(EXAMPLES.parents[1] / "docs/audited/three-rooms"))
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("system", "remains"),
     [("kafka", ""), ("nats", ""), ("rabbitmq", ""), ("valkey", "failover-loses"), ("rocketmq", "async-flush")],

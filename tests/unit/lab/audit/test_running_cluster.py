@@ -30,7 +30,6 @@ async def audit_when(address: str, brokers: int) -> DeployedCluster:
             return cluster
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("copies", "sent", "expected"),
     [(True, 1, set()), (True, 0, set()), (False, 1, {"copies-nothing"}), (False, 0, {"replicas-not-connected"})],

@@ -36,7 +36,6 @@ def marked_in(text):
     return [line[below.index("^") : len(below)] for line, below in pairs]
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("system", SYSTEMS)
 def test_the_audit_of_each_example_fits_30_lines_of_80_columns(system, monkeypatch):
     monkeypatch.chdir(EXAMPLES)
@@ -69,7 +68,6 @@ def test_a_default_that_only_harms_with_the_owners_choice_is_shown(tmp_path):
     )
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("interval", "is_shown"), [('"1m"', False), ('"10m"', True), ("1m", True)])
 def test_only_an_fsync_later_than_the_default_is_shown(tmp_path, interval, is_shown):
     folder = edited(tmp_path / "conf", "nats", ("*.conf", "store_dir", f"sync_interval: {interval}\nstore_dir"))
@@ -92,7 +90,6 @@ def test_an_assumed_error_keeps_its_assumption_and_the_option_that_excuses_it(tm
     assert [audited(folder, *options)[0] for options in ([], ["--accept", entry.ids])] == [1, 0]
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("name", "options", "is_cache"), [("redis", EVICTS, True), ("page-cache", "", True), ("redis", "", False)]
 )
@@ -169,7 +166,6 @@ def test_a_slave_with_another_name_is_one_entry_at_that_line(tmp_path):
     assert ".conf:10911" not in screen(tmp_path, "--all")
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("line", "fold"), [("deletewhen=04", Fold.GENERAL), ("flushdiskType=SYNC_FLUSH", Fold.NONE)])
 def test_a_misspelt_key_that_decides_nothing_says_so(tmp_path, line, fold):
     entry = entries_in(edited(tmp_path / "conf", "rocketmq", ("broker-a-0.conf", "", line)))["doubtful-line"]

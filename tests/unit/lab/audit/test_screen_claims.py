@@ -38,7 +38,6 @@ def test_a_chosen_retention_is_folded_and_stays_in_the_forecast(tmp_path):
     assert all(words in flat(screen(folder)) for words in ("(by age-limit): consumer-away", "choose (age-limit)"))
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("replicas", "is_per_topic"), [(1, True), (2, True), (3, False)])
 def test_a_fix_that_harms_other_topics_is_given_for_each_topic(tmp_path, replicas, is_per_topic):
     audit = audit_of(written(tmp_path, {"k.yaml": LONE_LEADERS + topic("orders") + topic("logs", replicas)}))
@@ -46,7 +45,6 @@ def test_a_fix_that_harms_other_topics_is_given_for_each_topic(tmp_path, replica
     assert ["KafkaTopic" in change, "(logs)" in change, "spec.kafka" not in change] == [is_per_topic] * 3
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("manifest", "package", "code", "setting"),
     [
@@ -74,7 +72,6 @@ def test_a_quorum_queue_on_one_node_still_has_one_copy(tmp_path):
     assert {finding.kind for finding in audit.findings if finding.is_error} == {"single-copy"}
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("constraints", "fold"),
     [("", Fold.GENERAL), (", deploy: {placement: {constraints: [node.hostname==a]}}", Fold.NONE)],
@@ -173,7 +170,6 @@ def test_one_host_is_described_once_with_an_option_that_excuses_all_its_errors(t
     assert [audited(folder, *options)[0] for options in ([], ["--accept", entry.ids])] == [1, 0]
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("version", "is_shown"), [("2.10.5", True), ("2.9.3", True), ("2.3.3", False)])
 def test_a_defect_that_was_seen_only_in_later_series_is_folded(tmp_path, version, is_shown):
     folder = written(tmp_path, {"k.yaml": NATS.replace("2.12.1", version)})
@@ -181,7 +177,7 @@ def test_a_defect_that_was_seen_only_in_later_series_is_folded(tmp_path, version
     assert "nats-kills (fixed in 2.10.23)" in flat(screen(folder))
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("above", "is_shown"),
     [

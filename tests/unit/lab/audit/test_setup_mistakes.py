@@ -30,7 +30,7 @@ from tests.unit.lab.audit.setup_mistakes import (
 )
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("name", CASES)
 def test_a_mistake_is_found_and_its_neighbour_passes(name, tmp_path):
     rule, mistaken, sound, _ = CASES[name]
@@ -43,7 +43,7 @@ def test_a_mistake_is_found_and_its_neighbour_passes(name, tmp_path):
     assert "node_values" not in other.configuration.tables["cluster"]
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("name", CASES)
 def test_an_assessment_builds_the_mistake_or_refuses_to_repair_it(name, tmp_path):
     _, mistaken, _, node_values = CASES[name]
@@ -57,7 +57,7 @@ def test_an_assessment_builds_the_mistake_or_refuses_to_repair_it(name, tmp_path
         assert "hunter22" not in str(tables)
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("files", "event", "service", "is_error"),
     [
@@ -94,7 +94,6 @@ NAMED = (
 )
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("files", "is_assumed"),
     [
@@ -149,7 +148,6 @@ KAFKA_START = "kafka-server-start.sh /data/k.properties"
 FIXED_ID = kafka_pods("value: '0'")
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("container", "script"),
     [
@@ -198,7 +196,6 @@ def test_pods_without_replication_are_single_servers(arguments, servers, tmp_pat
     assert audit.configuration.tables["cluster"]["replicas"] == servers
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("ports", "is_elsewhere"), [("'19876:9876'", False), ("'9876:9876'", True)])
 def test_a_published_port_is_another_address_of_a_name_server(ports, is_elsewhere, tmp_path):
     image = "image: 'apache/rocketmq:5.3.3'"

@@ -36,7 +36,7 @@ def test_every_rule_has_a_case():
     assert names == CASES.keys()
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("name", CASES)
 def test_a_rule_tells_its_two_snippets_apart(name, tmp_path):
     system, kind, (extension, _), *_ = CASES[name]
@@ -70,7 +70,6 @@ def test_a_send_of_another_type_or_in_a_comment_is_no_finding(tmp_path):
     assert IGNORED not in of_clients(audit_of(folder))
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     "name",
     [
@@ -88,7 +87,6 @@ def test_a_safe_call_does_not_excuse_an_unsafe_one(name, tmp_path):
     assert CASES[name][1] in of_clients(audit_of(written(tmp_path, files)))
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("code", "is_found"),
     [
@@ -103,7 +101,7 @@ def test_acks_are_found_in_a_literal_map(code, is_found, tmp_path):
     assert (NONE in of_clients(audit_of(folder))) is is_found
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "language", "code"),
     [
@@ -146,7 +144,6 @@ def test_a_safe_option_in_a_comment_does_not_count(tmp_path):
     assert NONE in of_clients(audit_of(written(tmp_path, {name: f"{text}# c.confirm_delivery()\n"})))
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("name", "head", "is_read"),
     [
@@ -164,7 +161,6 @@ def test_vendored_generated_and_test_code_is_skipped(name, head, is_read, tmp_pa
     assert (EARLY in of_clients(audit_of(beside_cluster(tmp_path, "rabbitmq", {name: head + text})))) is is_read
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("lack", [(finder, "has_parser", lambda: False), (calls, "PARSED_MAX", 0)])
 def test_code_that_is_not_parsed_is_named_and_keeps_the_exit_code(lack, tmp_path, monkeypatch):
     monkeypatch.setattr(*lack)

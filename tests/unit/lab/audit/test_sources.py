@@ -11,7 +11,7 @@ BROKER = "brokerName=x\nnamesrvAddr=10.0.0.1:9876;10.0.0.2:9876\n"
 BOTH = "10.0.0.1:9876;10.0.0.2:9876"
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "text", "expected"),
     [

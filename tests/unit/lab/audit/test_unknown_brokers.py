@@ -24,7 +24,7 @@ def brokers_named(result):
     return [one["weight"] for one in result["not_judged"] if one["id"] == "unknown-broker"]
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("system", SYSTEMS)
 @pytest.mark.parametrize("image", ["emqx/emqx:5.8", "redpandadata/redpanda"])
 def test_beside_a_judged_cluster_it_keeps_the_exit_code(system, image, top):
@@ -48,7 +48,7 @@ def test_alone_it_is_refused(options, top):
     assert (result.exit_code, "EMQX" in result.output) == (2, True)
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("old", "new"),
     [

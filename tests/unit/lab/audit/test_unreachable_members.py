@@ -83,7 +83,7 @@ SOUND = {
 }  # fmt: skip
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("name", MISTAKEN)
 def test_kafka_nodes_that_cannot_work_together_stop_the_service(name, tmp_path):
     audit = audit_of_text(tmp_path, MISTAKEN[name])
@@ -91,7 +91,6 @@ def test_kafka_nodes_that_cannot_work_together_stop_the_service(name, tmp_path):
     assert forecast_in(audit, "kill-leader").service is Service.STOPS
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("name", SOUND)
 def test_kafka_nodes_that_reach_each_other_pass(name, tmp_path):
     audit = audit_of_text(tmp_path, SOUND[name])
@@ -99,7 +98,7 @@ def test_kafka_nodes_that_reach_each_other_pass(name, tmp_path):
     assert forecast_in(audit, "kill-leader").service is Service.CONTINUES
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("ids", "groups", "service"),
     [

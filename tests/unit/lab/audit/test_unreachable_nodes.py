@@ -101,7 +101,7 @@ CASES = {
 }
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("name", CASES)
 def test_nodes_that_miss_each_other_are_an_error_and_their_neighbour_passes(name, tmp_path):
     mistaken, sound = CASES[name]

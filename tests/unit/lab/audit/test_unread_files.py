@@ -107,7 +107,7 @@ UNREAD = {
 }  # fmt: skip
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("case", UNREAD)
 def test_what_is_not_read_is_named_and_never_passes(case: str, tmp_path: Path) -> None:
     assert CliRunner().invoke(main, ["audit", str(written(tmp_path, UNREAD[case]))]).exit_code in (1, 2)
@@ -121,7 +121,7 @@ def test_what_is_not_read_is_named_and_never_passes(case: str, tmp_path: Path) -
     assert any(finding.is_undecided for finding in audits.findings)
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("case", ["jinja", "common", "script"])
 def test_a_saved_topology_keeps_what_was_not_read(case: str, tmp_path: Path) -> None:
     folder = written(tmp_path / "conf", UNREAD[case] + MASTER + SLAVE)
@@ -136,7 +136,6 @@ def test_an_operator_is_read_with_its_storage(tmp_path: Path) -> None:
     assert audit.omissions == ()
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("name", "text"),
     [
@@ -152,7 +151,7 @@ def test_a_document_is_no_broker_and_no_finding(name: str, text: str, tmp_path: 
     assert (audit.exit_code, len(audit.nodes.broker), audit.omissions) == (0, 2, ())
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "text",
     [

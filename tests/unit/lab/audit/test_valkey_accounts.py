@@ -12,7 +12,7 @@ UNKNOWN = {
 }
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("name", FAILING)
 def test_an_account_that_keeps_nodes_out_is_an_error(name, tmp_path):
     audit = audit_of_text(tmp_path, valkey(FAILING[name][0], None, FAILING[name][1]))
@@ -20,7 +20,7 @@ def test_an_account_that_keeps_nodes_out_is_an_error(name, tmp_path):
     assert not any(secret in str(audit.to_json()) for secret in ("hunter22", HASH))
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("name", [*WORKING, *UNKNOWN])
 def test_an_account_that_may_admit_them_passes(name, tmp_path):
     servers, sentinels = (WORKING | UNKNOWN)[name]

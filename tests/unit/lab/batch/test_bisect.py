@@ -51,7 +51,6 @@ def drawn_search(seed, first_bad, rate, jobs=1):
         tallies[index] = replace(tally, fails=tally.fails + fails, passes=tally.passes + (not fails))
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("jobs", [1, 3])
 def test_a_loss_in_half_of_the_runs_is_traced_to_its_release_in_95_of_100_tries(jobs):
     first_bad = [1 + seed % 7 for seed in range(100)]

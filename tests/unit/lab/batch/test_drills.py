@@ -61,7 +61,7 @@ def test_the_catalogue_has_each_plan_with_its_question_in_both_languages():
     assert all(drill.texts.keys() == {ENGLISH, CHINESE} for drill in DRILLS.values())
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("name", DRILLS)
 def test_a_drill_is_accepted_for_apaches_servers_with_the_defaults_of_its_producer(name):
     plan = plan_of(DRILLS[name].plan, RunOptions(system="rocketmq"))

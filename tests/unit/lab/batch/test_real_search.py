@@ -133,7 +133,6 @@ def test_without_a_finding_the_result_says_what_was_tried(played, search):
     assert "safe" not in called.output
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("unknown", "code"), [(2, ExitCode.VALID), (3, ExitCode.UNKNOWN)])
 def test_half_of_the_runs_must_reach_a_verdict(played, search, unknown, code):
     played.rule = lambda plan: "unknown" if plan.seed <= unknown else "valid"
@@ -153,7 +152,7 @@ def test_runs_of_one_defect_become_one_finding_and_few_folders(played, search, t
     assert not list(tmp_path.glob("runs/seed-20-*"))
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(("comes_again", "code"), [(True, ExitCode.INVALID), (False, ExitCode.VALID)])
 def test_a_stall_is_listed_apart_and_counts_if_it_comes_again(played, search, comes_again, code):
     played.rule = lambda plan: STALL if plan.seed == 1 and (comes_again or not played.seeds) else "valid"
@@ -371,7 +370,7 @@ def defects(monkeypatch):
     monkeypatch.setattr(known_defects, "known_losses_of", lambda _: known)
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("beside", "found"),
     [

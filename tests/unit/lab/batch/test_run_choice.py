@@ -174,7 +174,7 @@ def test_a_new_workload_is_drawn_unless_the_plan_names_one(monkeypatch):
         ({"load": {"consumers": 0}}, False, True),
     ],
 )
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 def test_consumers_and_retries_are_added_unless_the_user_rules_them_out(tmp_path, given, consumes, retries):
     system = tmp_path / "own.py"
     system.write_text(first_system_file(None) + WITH_CONSUMERS_AND_IDS)

@@ -69,7 +69,7 @@ def kill_then_cut(plan, _):
     return FAILS if both else PASSES
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("parallel_runs", [1, 2])
 def test_six_faults_come_down_to_the_two_that_matter(parallel_runs):
     """A kill and, after it, a cut: nothing else is left, nor time, hosts and clients that it does not take. It takes no

@@ -22,7 +22,6 @@ from lab.findings.forecast import Forecast, Loss, Service
 from tests.assessments import LOSING, LUCKY, SAFE, UNDECIDED, UNTRIED, advised, assessment, candidate
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("name", CLUSTERS)
 def test_each_cluster_is_a_candidate_of_lab_assess(name, tmp_path):
     cluster = CLUSTERS[name]

@@ -29,7 +29,7 @@ NO_RUN_SHOWS = {
 }
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("row", ROWS, ids=lambda row: row.name)
 def test_a_row_names_a_flaw_and_a_possible_run(row: object) -> None:
     """With the flaw and without it, by checkers that exist."""

@@ -136,7 +136,7 @@ def test_an_edit_numbers_its_copies_and_fails_if_it_finds_nothing():
             edited(files, useless)
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("system", systems())
 def test_each_option_can_be_drawn_and_fits_the_example(system):
     choices = choices_of(system)

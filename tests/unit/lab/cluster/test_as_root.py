@@ -39,7 +39,6 @@ def called(tmp_path, sudo, *options):
     return subprocess.run([sys.executable, "-c", PROGRAM, *options], env=env, capture_output=True, text=True)
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("options", "printed"), [(["--sudo"], "bus:1 yes\n"), ([], "bus:1 None\n")])
 def test_sudo_is_called_only_on_request_and_the_variables_stay(tmp_path, options, printed):
     done = called(tmp_path, 'shift; case "$*" in *bus:1*) exit 9;; esac; exec env -i SUDO_COMMAND=yes "$@"', *options)

@@ -129,7 +129,6 @@ def test_layers_are_merged_with_their_whiteouts(folder, name):
     assert cache_folder().stat().st_mode & 0o777 == 0o700
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("compress", [bytes, gzip.compress, zstandard.compress])
 @pytest.mark.parametrize("form", ["tar", "tar.gz", "TAR.ZST", "folder"])
 def test_the_oci_layout_gives_the_image_of_this_machine(folder, compress, form):
@@ -158,7 +157,7 @@ def test_an_image_is_unpacked_once_and_a_new_one_of_the_same_name_replaces_it(fo
         load_image("bus:1")
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "attempt",
     [
@@ -194,7 +193,6 @@ def test_an_archive_reaches_nothing_outside_of_its_folder(folder, tmp_path, atte
     ]
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("files", "reason"),
     [

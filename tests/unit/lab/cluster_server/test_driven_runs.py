@@ -243,7 +243,6 @@ def test_a_roll_cannot_weaken_the_promise_by_which_the_load_is_judged(tmp_path):
         assert cluster.do("hurt", fault="roll,set=slaveTimeout=600")["proven"]
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("is_in_plan", [True, False])
 def test_no_load_begins_if_the_nodes_promise_other_than_the_plan(tmp_path, is_in_plan):
     steps = [{"kind": WEAKENING, "at": "1s"}] if is_in_plan else []

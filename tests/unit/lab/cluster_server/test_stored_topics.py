@@ -124,7 +124,7 @@ def test_keys_that_are_there_need_no_healthy_cluster(monkeypatch):
     assert (cluster.lost(), cluster.now) == ([], 0)
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("damage", "reason"),
     [
@@ -144,7 +144,6 @@ def test_a_read_that_may_be_incomplete_proves_no_loss(monkeypatch, damage, reaso
         cluster.lost()
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("second", [2, 20])
 def test_a_key_that_becomes_visible_later_is_waited_for(monkeypatch, second):
     """After 2 s although all nodes agree, and after 20 s while a follower is down."""
@@ -207,7 +206,6 @@ def test_handled_keys_are_not_lost_on_a_system_that_cannot_tell_what_was_consume
     assert cluster.lost() == []
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("kind", "visible", "queues", "words"),
     [
@@ -245,7 +243,6 @@ def test_a_handled_message_is_lost_from_a_log_all_the_same(monkeypatch):
     assert cluster.lost() == ["order-3"]
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("visible", "queues", "words"),
     [

@@ -39,7 +39,7 @@ def stored(text: str, name: str = "h.jsonl") -> Path:
     return path
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("name", RECORDINGS, ids=lambda name: Path(name).name)
 def test_recorded_histories_keep_their_verdicts(name: str) -> None:
     """All of them, as labelled."""
@@ -49,7 +49,6 @@ def test_recorded_histories_keep_their_verdicts(name: str) -> None:
     assert found.output.startswith("valid: " if valid else "invalid: ")
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("file", "model", "code"),
     [
@@ -71,7 +70,7 @@ def test_porcupines_logs(file: str, model: str, code: int) -> None:
     assert lab_check(path, "--model", model, "--format", "porcupine").exit_code == code
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("failed_cas", ["dropped", "observed"])
 @pytest.mark.parametrize("name", REGISTERS[::6])
 def test_a_failed_compare_does_not_matter_in_these(name: str, failed_cas: str) -> None:
@@ -98,7 +97,6 @@ def events(text: str) -> str:
     return history(*rows)
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("number", "model", "story", "code", "anomaly"), GOLDEN_VECTORS)
 def test_golden_vectors(number: int, model: str, story: str, code: int, anomaly: str) -> None:
     """The small histories that define queues and logs; an invalid one is invalid again when it is minimal."""
@@ -168,7 +166,7 @@ SAMPLES: list[tuple[str, list[Row], int]] = [
 ]
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(("model", "rows", "code"), SAMPLES)
 def test_every_model(model: str, rows: list[Row], code: int) -> None:
     """A history that passes and a near one that does not; what is minimal is invalid again."""
@@ -454,7 +452,6 @@ def test_deep_values_are_compared_or_refused(depth: int) -> None:
     assert "Traceback" not in found.output
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("engine", ["auto", "fallback"])
 @pytest.mark.parametrize("name", RECORDINGS[::10])
 def test_with_and_without_the_compiled_core(name: str, engine: str) -> None:
@@ -465,7 +462,6 @@ def test_with_and_without_the_compiled_core(name: str, engine: str) -> None:
     assert json.loads(found.stdout)["engine"] == "fallback" or engine == "auto"
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("name", "anomaly"),
     [

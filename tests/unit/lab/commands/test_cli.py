@@ -58,7 +58,7 @@ def test_the_package_exports_what_its_module_had_in_the_first_release(name: str)
     assert getattr(lab.commands, name)
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("name", VISIBLE)
 def test_every_command_explains_itself(name: str) -> None:
     """In one sentence at least."""
@@ -173,7 +173,6 @@ def test_every_group_of_commands_takes_both_words_for_help(help_option: str) -> 
         assert (found.exit_code, found.output.startswith("Usage:")) == (0, True), arguments
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("arguments", "says"),
     [

@@ -91,7 +91,7 @@ def apply(patch):
     assert changed == {Path(name).name for name in patch["files"]}
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 def test_each_output_of_an_audit_has_its_findings(example):
     code, text = printed("audit", "conf", "--json", "--sarif", "a.sarif", "--patch", "a.patch")
     result = json.loads(text)

@@ -18,7 +18,7 @@ from tests.unit.nemesis.fake_world import HOSTS
 ENTRIES = [entry for section in sections() for entry in section.entries]
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("entry", ENTRIES, ids=lambda entry: f"{entry.word} {entry.example}")
 def test_every_example_is_a_fault_with_the_word_in_it(entry: Entry) -> None:
     """A copied example does what its description says."""

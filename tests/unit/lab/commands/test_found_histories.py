@@ -37,7 +37,7 @@ TABLE = [
 ]
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("row", TABLE, ids=[row[0] for row in TABLE])
 def test_a_history(row, tmp_path):
     name, options, verdict, *texts = row

@@ -117,7 +117,6 @@ def test_every_harness_of_the_table_has_a_file_here() -> None:
     assert [name for name, _ in ROWS] == list(FILES)
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("harness", "command"), ROWS, ids=[name for name, _ in ROWS])
 def test_the_command_of_a_row(harness: str, command: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The file is valid, and with one answer changed it is not."""

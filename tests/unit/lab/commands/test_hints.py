@@ -27,7 +27,7 @@ def test_a_file_that_is_no_history_is_still_damaged(tmp_path):
     assert "damaged" in CliRunner().invoke(main, ["check", str(tmp_path / "history")]).stderr
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "remarks"),
     [("--system Redis", 1), ("--system redis --version redis-7.0.12", 0), ("--system valkey", 0)],

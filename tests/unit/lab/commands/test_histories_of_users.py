@@ -29,7 +29,7 @@ def commands(found: Result) -> dict[str, str]:
     return {line.split()[0]: after for line, after in pairwise(lines) if after.startswith("lab check")}
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.name)
 @pytest.mark.parametrize("more", [(), ("--unknown-fields",)])
 def test_a_history_has_the_verdict_of_its_name(path: Path, more: tuple[str, ...]) -> None:

@@ -76,7 +76,7 @@ def test_following_gets_new_lines_new_files_and_a_last_incomplete_line(run, monk
     assert list(lines) == ["started again", "==> server[1].log <==", "killed in mid-li"]
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["open", "show"])
 def test_the_default_run_comes_with_the_name_of_a_running_cluster(command, cluster):
     assert f"cluster {cluster.path.name}" in lab(command).stderr

@@ -68,7 +68,7 @@ def in_force(settings):
     return {(one.role, one.key): one.text for one in settings.listed()}
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("system", SYSTEMS)
 def test_each_example_gives_a_plan_with_its_settings_that_run_and_up_accept(system):
     configuration = read_configuration(example(system))
@@ -83,7 +83,7 @@ def test_each_example_gives_a_plan_with_its_settings_that_run_and_up_accept(syst
     assert (plan.fault[0].until, plan.load.consumes) == ("failover", True)
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("system", SYSTEMS)
 def test_settings_topology_and_fault_are_those_of_the_assessment(system, as_if_fetched):
     configuration = read_configuration(example(system))
@@ -138,7 +138,7 @@ def test_the_comments_have_the_sentences_of_the_assessment_and_the_origins():
     assert 'acks = "all"  # producer.properties:2' in lines
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("system", "file", "lines"),
     [
@@ -156,7 +156,6 @@ def test_no_secret_of_the_files_is_written(system, file, lines):
     assert lab("run", str(PLAN), "--dry-run").exit_code == 0
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("setting", ["ssl.key.password=MARK-1", "my.url=https://app:MARK-1@example.org/"])
 def test_a_setting_with_a_secret_is_named_and_left_out(setting):
     example("kafka")

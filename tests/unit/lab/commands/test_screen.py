@@ -46,7 +46,7 @@ def summary(valid: Validity, *why: str, advice: tuple[str, ...] = ()) -> Summary
     return Summary(valid.word, bool(valid), why=why, advice=advice, seed=7, replay="lab replay x", **places)
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("faults", [0, 1, 4, 60])
 @pytest.mark.parametrize("sentences", [1, 3, 40])
 @pytest.mark.parametrize("text", ["A short one.", LONG, "x" * 5000])
@@ -190,7 +190,6 @@ def runs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return folder.path
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("words", "first", "says"),
     [

@@ -50,7 +50,7 @@ def faults_of(plan):
     return {*plan.nemesis.faults, *(step.kind for step in plan.fault)}
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("tables", "ways"),
     [
@@ -66,7 +66,7 @@ def test_a_slave_is_promoted_only_where_no_loss_is_allowed(tables, ways):
     assert {plan.cluster.promote_by for plan in drawn_plans(tables) if "promote:slave" in faults_of(plan)} == ways
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("load", "is_drawn"),
     [({}, True), ({"consumers": 0}, False), ({"workload": "log"}, False), ({"consumers": 2, "queues": 1}, False)],
@@ -108,7 +108,7 @@ def search(tmp_path):
     )
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("outcome", "shows", "words"),
     [

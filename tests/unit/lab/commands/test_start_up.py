@@ -58,7 +58,7 @@ def test_the_effects_of_a_fault_and_the_name_of_a_check_need_no_other_declaratio
     assert modules.isdisjoint({"nemesis.process", "nemesis.partition", "checkers.checks", "numpy"})
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("name", main.commands)
 def test_each_command_is_found_in_its_module(name):
     assert main.commands[name].name == name

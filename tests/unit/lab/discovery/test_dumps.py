@@ -77,7 +77,7 @@ def test_a_dump_gives_nodes_version_and_settings_with_their_lines(system, read):
     assert found.files == [*dump_of(system)]
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("system", EXPECTED)
 def test_names_and_the_noise_of_a_terminal_change_nothing(system, read):
     texts = dump_of(system).values()
@@ -110,7 +110,6 @@ def test_no_password_is_shown(system, old, added, read):
     assert SECRET not in str((found.assumed, found.conditions, found.replaced, found.left_out, found.deployment))
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("system", "without", "commands"),
     [
@@ -172,7 +171,6 @@ def test_output_that_a_document_quotes_is_no_dump(read):
     assert read({"README": dump_of("valkey")["config.txt"], "redis.conf": "appendonly no\n"}).files == ["redis.conf"]
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("form", CLI_FORMS)
 def test_each_form_of_redis_cli(form, read):
     files = dump_of("valkey")

@@ -82,7 +82,6 @@ def test_namespaces_are_not_merged(read):
     assert len(refusal.value.choices) == 2
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("volume", "storage"),
     [
@@ -104,7 +103,6 @@ def test_only_the_volume_under_the_store_decides_what_a_restart_promises(read, v
     assert restart.is_promised(product.stated_claims(plan, product.resolved_settings(plan))) is storage.outlives_pod
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("store", "volume", "kinds"),
     [

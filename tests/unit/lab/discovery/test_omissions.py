@@ -74,7 +74,6 @@ def omitted(files, system=None):
     return [(omission.place.name, omission.weight) for omission in inventory(files, system).omissions]
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("system", ["kafka", "nats", "rabbitmq", "rocketmq", "valkey"])
 def test_documents_and_unrelated_files_are_no_omissions(system):
     commands = f"{CREATE}\nnats stream add S\nmqadmin updateTopic -t a\nredis-cli config set appendonly no\n"
@@ -88,7 +87,7 @@ def test_documents_and_unrelated_files_are_no_omissions(system):
     assert omitted(files, system) == []
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("system", "name", "text", "weight"),
     [
@@ -270,7 +269,6 @@ def test_a_manifest_that_its_kustomization_omits_is_named(listed, expected):
     assert omitted({"k.yaml": STRIMZI, "t.yaml": topic(), "kustomization.yaml": f"resources: [{listed}]\n"}) == expected
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("name", ["vars.sh", "topics.csv", "lists/a.list"])
 def test_the_digest_of_a_script_covers_the_files_that_it_names(name):
     script = f'. "$HERE/lib.sh"\ncat topics.csv lists/*\n{CREATE} --replication-factor $RF\n'

@@ -11,7 +11,6 @@ def exit_code_of_new(*words):
     return CliRunner().invoke(main, ["new", "--example", *map(str, words)]).exit_code
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("system", ["kafka", "nats", "rabbitmq", "rocketmq", "valkey"])
 def test_each_example_is_a_cluster_of_its_broker(system, tmp_path):
     assert exit_code_of_new(system, tmp_path / "conf") == 0

@@ -84,7 +84,6 @@ def test_layouts_side_by_side_are_clusters_and_the_folders_of_hosts_are_one():
     assert len(read_clusters(Named(written(hosts) / "x"), None)) == 1
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     "beside",
     [

@@ -68,7 +68,7 @@ def dry_run(*arguments, stdin=None):
     return json.loads(result.stdout)["candidates"][0]
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "names",
     [
@@ -86,7 +86,6 @@ def test_several_clusters_are_listed_with_a_command_that_reads_each_alone(names)
     assert [dry_run(*shlex.split(command)[1:])["files"] for command in commands] == [[name] for name in names]
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("folders", [("node1", "node2"), ("master/conf", "replica-a/conf"), ("10.0.0.1", "10.0.0.2")])
 def test_the_folders_of_nodes_are_one_cluster(folders):
     files = {f"{folder}/redis.conf": SYNCED for folder in folders} | {"sentinel/sentinel.conf": SENTINEL}
@@ -126,7 +125,6 @@ def test_each_environment_gets_the_shared_servers_and_its_own_topics():
     assert read({}, cluster="prod").files == ["nats.conf", "prod/s.json"]
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("name", [".devcontainer/redis.conf", "src/test/redis.conf", "deploy/redis-dev.conf"])
 def test_a_cluster_for_development_gives_way(name):
     assert read({name: UNSYNCED, "deploy/redis.conf": SYNCED}).files == ["deploy/redis.conf"]
@@ -136,7 +134,7 @@ def test_a_cluster_for_development_does_not_stand_in_for_a_chart():
     assert refused({".devcontainer/rabbitmq.conf": "", "chart/Chart.yaml": CHART}).unread[0].form is UnreadForm.CHART
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("files", "form", "command"),
     [
@@ -201,7 +199,6 @@ def test_standard_input_is_a_source_and_a_pipe_can_be_read_twice():
     os.close(out)
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     "files",
     [
@@ -224,7 +221,6 @@ def test_a_large_cluster_is_scaled_down_to_what_its_topic_needs_but_audited_whol
     assert read({}, with_server=False).tables["cluster"]["replicas"] == 12
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("files", "version"),
     [
@@ -239,7 +235,7 @@ def test_the_version_is_that_of_the_files_or_a_current_one(files, version):
     assert read(files).tables["cluster"]["version"] == version
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("named", "here", "runs"),
     [
@@ -267,7 +263,6 @@ def test_an_assumed_version_is_in_the_first_lines_if_it_decides(role, decides):
     assert bool(read(files).conditions) == decides
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("fetched", "named", "options", "runs"),
     [
@@ -304,7 +299,6 @@ def test_a_value_is_assumed_if_no_file_gives_it_or_a_script_may_change_it():
     assert assumed({"start.sh": "redis-server redis.conf --appendonly no\n"}) & watched == watched - {"appendfsync"}
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("line", "client"),
     [

@@ -68,7 +68,7 @@ def read(folder, files, encoding="utf-8", newline="\n", settings=()):
     return cluster and cluster.configuration(RunOptions(settings=settings), None)
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("system", FILES)
 @pytest.mark.parametrize(
     ("encoding", "newline"),
@@ -85,7 +85,6 @@ def test_files_give_their_settings_and_places_and_neither_password_nor_address(t
     assert "far.example" not in configuration_text(configuration)
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("files", "words"),
     [

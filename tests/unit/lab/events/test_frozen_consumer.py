@@ -25,7 +25,6 @@ def fitted(system, *settings):
     return Fitted(PAUSE_CONSUMER.name, EXAMPLES / system, settings=settings)
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("system", "settings", "timer", "lasting", "needs_name"),
     [

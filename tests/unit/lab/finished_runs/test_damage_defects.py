@@ -71,7 +71,6 @@ def test_so_is_one_whose_send_never_ended(tmp_path):
     assert after_power_cut(tmp_path, "1>s(b)", "aB").known_losses == ("valkey-torn-message",)
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("sends", "read", "more"),
     [
@@ -97,7 +96,6 @@ def test_a_torn_write_hides_no_harm_to_another_message(read, category, tmp_path)
     assert symptom.category is category
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("replicas", "other_fault", "is_explained"),
     [

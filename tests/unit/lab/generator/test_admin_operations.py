@@ -57,7 +57,7 @@ def names(plan):
     return {one.name for one in operations_among(map(kind_of, plan.nemesis.faults), plan.cluster.returns)}
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("tables", "expected"),
     [

@@ -136,7 +136,6 @@ def test_a_kind_is_given_up_after_two_runs_without_a_verdict_and_is_told_apart(c
     assert len(coverage["untried"]) == 3
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("option", "seeds"), [("all", [1, 2, 3]), ("some", [3]), ("none", [])])
 def test_the_option_chooses_the_seeds(crashing, search, option, seeds):  # noqa: F811
     text = search(f"--seeds 3 --file-moments {option}").stdout

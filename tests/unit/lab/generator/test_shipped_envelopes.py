@@ -125,7 +125,7 @@ def _without_servers(monkeypatch):
     )
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("row", ROWS, ids=lambda row: "-".join(row[:2]))
 def test_a_search_draws_what_the_system_promises_to_survive(row):
     assert drawn(*row[:2]) == row[2:]

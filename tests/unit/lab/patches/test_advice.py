@@ -196,7 +196,6 @@ def test_the_limit_of_free_space_fits_the_volume(manifest, size, limit):
     assert "disk-limit-above-volume" in {finding.kind for finding in audit(file).findings if finding.is_error}
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("vhosts", [["/"], ["a/b", "/"]])
 def test_the_command_that_grows_a_queue_matches_only_that_queue(vhosts):
     arguments = {"x-queue-type": "quorum", "x-quorum-initial-group-size": 1}
@@ -208,7 +207,6 @@ def test_the_command_that_grows_a_queue_matches_only_that_queue(vhosts):
     assert sorted(words[-4:] for words in commands if "grow" in words) == sorted(expected)
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("prevents", [True, False])
 def test_a_stream_that_nack_does_not_update_gets_a_command(prevents):
     spec = f"{{name: s, storage: file, replicas: 1, preventUpdate: {str(prevents).lower()}}}"

@@ -59,7 +59,7 @@ def test_a_handling_time_is_refused_where_it_cannot_work(load: dict[str, str], w
         refuse_mistakes(build_plan({"load": {**load, "handling": "6s"}}, "plan"))
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("check", [*CHECKS, *ROCKETMQ_CHECKS])
 def test_each_check_of_the_table_refuses_what_it_is_there_for(check: str) -> None:
     """The plan has no other mistake, so without its check it would start."""

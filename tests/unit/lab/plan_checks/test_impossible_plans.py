@@ -26,7 +26,7 @@ def with_fault(text: str, **tables: Any) -> dict[str, Any]:
     return {"fault": [{"kind": text, "at": "4s"}], **tables}
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("tables", "words"),
     [
@@ -119,7 +119,6 @@ def lab_run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
     return run
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("tables", "words"),
     [

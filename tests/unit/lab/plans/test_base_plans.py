@@ -31,7 +31,7 @@ def test_an_own_setting_replaces_that_of_the_base_in_another_table(tmp_path):
     assert {**plan.broker, **plan.master}["brokerRole"] == "ASYNC_MASTER"
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("base", ['"kill-slve"', '"../pyproject"', '"mine.toml"', '"scenarios"', "3", "[[1]]"])
 def test_only_shipped_plans_are_bases(tmp_path, base):
     with pytest.raises(PlanError, match=r"mine.toml:2: based_on: .* is not a shipped plan"):

@@ -17,7 +17,6 @@ def three_rooms(*settings, **options):
     return plan_of(Path("three-rooms"), RunOptions(settings=settings, **options))
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("key", "text", "value"),
     [

@@ -24,7 +24,7 @@ def answer(path: Path) -> str:
     return result.output
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("path", PLANS, ids=lambda path: path.stem)
 def test_what_an_author_is_told(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """All mistakes at once, each with its file and line."""

@@ -120,7 +120,7 @@ PRINTED = r"""
 """
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("line", PRINTED.strip("\n").splitlines())
 @pytest.mark.parametrize("secret", [SECRET, "swordfish", "c2VjcmV0+/a.b=="])
 def test_a_log_line_loses_its_secret_and_nothing_else(line, secret):

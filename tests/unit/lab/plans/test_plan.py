@@ -55,7 +55,6 @@ def test_access_keys_are_refused_since_the_labs_clients_have_none() -> None:
     assert check_settings(plan(broker={"aclEnable": False})) == []
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
 def test_every_plan_in_the_repository_is_possible(path: Path) -> None:
     """A plan file that ships is accepted, and its text form gives the same plan again."""
@@ -88,7 +87,7 @@ def test_other_durations_are_refused(text: object) -> None:
         Duration.parse(text)
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("tables", "words"),
     [

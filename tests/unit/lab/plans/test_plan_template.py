@@ -51,7 +51,7 @@ def test_every_key_can_be_had() -> None:
     assert left == {"role", "master", "slave", "namesrv", "proxy", "versions"}
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("key", plan_keys(), ids=lambda key: key.path)
 def test_the_example_of_a_key_is_a_value_of_it(key: Key) -> None:
     """It also differs from the default, since it would show nothing otherwise."""

@@ -61,7 +61,6 @@ def test_the_file_gets_the_settings_of_topic_and_client_and_the_command_line_win
     assert system_file_of(plan).settings(plan)["topic.other"] == "true"
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     "fault",
     [
@@ -79,7 +78,7 @@ def test_a_role_may_be_called_proxy(tmp_path):
     assert topology.roles["proxy"] == ("proxy-1",)
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("changes", "plan", "words"),
     [

@@ -46,7 +46,7 @@ def test_a_file_of_the_users_own_comes_first(tmp_path: Path, monkeypatch: pytest
     assert find_plan(Path("demo.toml")) == Path("demo.toml")
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("asked", "words"),
     [

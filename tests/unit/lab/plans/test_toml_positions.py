@@ -50,7 +50,7 @@ def places(value: Any, place: Place = ()) -> Iterator[Place]:
         yield from places(below, (*place, key))
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("path", sorted(SHIPPED.rglob("*.toml")), ids=lambda path: path.stem)
 def test_everything_in_a_plan_has_a_line(path: Path) -> None:
     text = path.read_text()

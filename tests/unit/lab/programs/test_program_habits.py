@@ -112,7 +112,6 @@ CASES = [
 ]
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("system", "connection", "kind", "words"), CASES, ids=range(len(CASES)))
 def test_a_connection_shows_what_weakens_an_acknowledgement(system, connection, kind, words):
     texts = relevant_texts(READERS[system](*connection), ["orders"], ["order-1", "7"])

@@ -269,7 +269,6 @@ def tried(monkeypatch, tmp_path):
     return run
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("producer", "others", "beginning"),
     [
@@ -298,7 +297,6 @@ def test_a_later_fault_that_wakes_a_program_up_excuses_no_standstill(tried, resu
     assert tried(Cluster(Program([0, 1, 2, *range(resumes, NEVER)])), second_at=60).startswith(beginning)
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("second", [RESTART, "kill:{}"])
 @pytest.mark.parametrize("target", ["producer", "consumer"])
 def test_no_further_fault_can_wake_up_a_program_that_hangs(tried, target, second):
@@ -308,7 +306,6 @@ def test_no_further_fault_can_wake_up_a_program_that_hangs(tried, target, second
     assert cluster.hit == [("pause:leader",)]
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("fault", "consumers", "hit"),
     [
@@ -331,7 +328,6 @@ def test_faults_of_clients_hit_the_programs(tried, fault, consumers, hit):
 WITHOUT_5 = [second for second in range(NEVER) if second != 5]
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("consumer", "others", "once", "beginning"),
     [
@@ -393,7 +389,6 @@ def test_a_key_that_was_skipped_at_the_start_is_no_work_for_a_killed_consumer(tr
     assert cluster.result.figures.gaps["f2"] is RiskGap.IDLE_CONSUMER
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("programs", "stuck"),
     [
@@ -421,7 +416,6 @@ def test_consumers_are_not_waited_for_with_keys_that_the_cluster_has_lost(tried)
     assert cluster.clock.now < HANDLE_MIN_S
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("is_passed", "redelivery_s", "verdict"), [(True, 0, "invalid"), (True, 120, "valid"), (False, 0, "valid")]
 )
@@ -446,7 +440,6 @@ EVEN = range(0, NEVER, 2)
 ODD = range(1, NEVER, 2)
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("first", "second", "is_passed", "verdict", "kinds", "stuck"),
     [
@@ -556,7 +549,6 @@ def test_a_folder_gives_the_cluster(monkeypatch):
     assert found == [("everysec", "failover")], result.output
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("subjects", "given"), [(["orders.>"], ["orders.>", "ORDERS"]), (["*"], ["*"]), (["ORDERS"], None), ([], None)]
 )
@@ -576,7 +568,6 @@ def pending(count, *ranges):
     return {"groups": [{"group": "billing", "held": count, "unacknowledged": count, "ranges": spans}]}
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("answer", "verdict", "skipped", "waiting"),
     [
@@ -621,7 +612,6 @@ def test_options_that_cannot_work_are_refused(monkeypatch, options, words):
     assert (result.exit_code, words in result.output, calls) == (2, True, [])
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("removes", "late", "verdict", "named"),
     [

@@ -62,7 +62,6 @@ CASES = [
 ]
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("events", "meta", "features"), CASES)
 def test_only_a_history_with_features_has_format_2(tmp_path, events, meta, features):
     path = written(tmp_path, events, **meta)

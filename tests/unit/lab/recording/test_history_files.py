@@ -215,7 +215,6 @@ def test_a_body_that_is_not_as_it_was_sent_shows_another_value() -> None:
     assert entries_of((Message("lab", longer, queue_offset=7),), 4) == [[7, value]]
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("size", [48, 49, 50, 51, 3000])
 def test_noise_is_printable_and_any_damage_of_it_shows(size: int) -> None:
     value = value_of("abcdef01", 12, 345)

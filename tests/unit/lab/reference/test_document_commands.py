@@ -70,7 +70,7 @@ def failures(lines):
     return failed
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("page", sorted(set(PAGES) - set(TRANSLATIONS)), ids=lambda path: path.name)
 def test_the_commands_of_a_chapter_pass_as_dry_runs(page: Path, readers_folder):
     lines = list(typed(page.read_text()))
@@ -80,7 +80,7 @@ def test_the_commands_of_a_chapter_pass_as_dry_runs(page: Path, readers_folder):
     assert failures(lines) == []
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("system", ENTRIES)
 def test_the_commands_of_the_known_losses_pass_as_dry_runs(system, readers_folder):
     losses = product_named(system).known_losses()
@@ -88,7 +88,6 @@ def test_the_commands_of_the_known_losses_pass_as_dry_runs(system, readers_folde
     assert failures(f"lab run {arguments}" for arguments in runs if arguments) == []
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("page", "command"), [("docs/histories.md", "cat > "), ("README.md", "lab audit ")])
 def test_a_page_shows_what_its_commands_without_a_cluster_print(page, command, tmp_path, monkeypatch):
     """The block with the command is carried out in an empty folder; the next block has excerpts of its output."""

@@ -40,7 +40,6 @@ CHECKS_FOLDERS = ("checkers/programs", "checkers/checks", "checkers/facts", "lab
 CHECKS_SOURCE = "".join(path.read_text() for folder in CHECKS_FOLDERS for path in (ROOT / folder).rglob("*.py"))
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("name", PAGES)
 def test_make_reference_changes_nothing(name):
     assert (FOLDER / name).read_text() == render_page(name), "run make reference"

@@ -46,7 +46,6 @@ def test_a_correct_command_is_accepted(keys):
     assert not list(mistakes_of(plan_with(**keys)))
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("keys", "key"),
     [

@@ -336,7 +336,6 @@ def test_a_group_that_never_recovers_is_reported_and_not_waited_for_again() -> N
     assert any("0 masters" in detail for _, _, _, detail, _ in steps.all)
 
 
-@pytest.mark.slow
 def test_a_wait_for_the_recovery_says_what_is_missing_and_for_how_long() -> None:
     cluster = FakeCluster()
     clock = LoopClock()

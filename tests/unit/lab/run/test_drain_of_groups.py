@@ -52,7 +52,6 @@ def test_a_sound_cluster_keeps_all_rules_and_each_step_gets_its_time():
     assert drained.details("D10") == ["the checks compare what is missing with max=5"]
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("node", NODES)
 def test_one_wrong_replica_breaks_the_rule_for_its_group(node):
     group = node[:-2]
@@ -90,7 +89,6 @@ def test_a_group_without_members_is_neither_read_nor_restarted():
     assert drained.hangs == []
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("follower", "second", "is_ready"),
     [
@@ -132,7 +130,6 @@ def test_nobody_waits_for_nodes_that_cannot_start(silent_nodes, failed, second):
     assert groups(dict.fromkeys(silent_nodes, silent), failed_nodes=failed).run().seconds["D4"] == second
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("changes", "fields", "signs"),
     [
@@ -175,7 +172,6 @@ def test_a_group_that_is_not_ready_gets_no_second_end_marker():
     assert f"D6 {QUEUE}" in groups({FOLLOWER: silent}, lost_markers=[[B]]).run().broken()
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("node", NODES)
 @pytest.mark.parametrize(("indexed_at", "dumped_at"), [(3, 3), (999, 102)])
 def test_the_dumps_wait_until_every_replica_has_indexed_its_log(node, indexed_at, dumped_at):

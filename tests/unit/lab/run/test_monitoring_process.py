@@ -50,7 +50,6 @@ def test_nothing_is_broken_before_the_monitoring_has_looked_once() -> None:
 POST = "import os, urllib.request as r; r.urlopen(os.environ['BROKERLAB_WEBHOOK'], b'message=is down')"
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("on_failure", "alarm", "expected"),
     [

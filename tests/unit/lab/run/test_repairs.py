@@ -45,7 +45,6 @@ async def refuse(cluster, line):
     return is_awaited
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("plan", "lines", "recorded", "is_awaited"),
     [

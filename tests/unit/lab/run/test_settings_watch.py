@@ -50,7 +50,6 @@ def test_a_change_of_one_node_is_recorded_until_its_restart_resets_it():
     assert changes == [("b", "command", True), ("b", "kill", False)]
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("node", "fault", "first_lost", "explained", "promised"),
     [

@@ -29,7 +29,6 @@ def evidence(folder, file, coding):
     return with_cluster(folder, story, settings=(f"file={file}", f"coding={coding}"))
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("file", "coding", "nodes", "how"),
     [
@@ -72,7 +71,6 @@ def test_messages_behind_a_link_are_not_in_the_store_although_they_vanish_with_i
     assert (found["with_messages"], "behind the link data," in found["how"]) == ([], True)
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("redirection", "coded", "is_outside"),
     [("3>>", bytes, True), ("3>>", gzip.compress, True), ("3<", bytes, False), ("2>>", bytes, False)],

@@ -53,7 +53,7 @@ def builds_in(folder, files):
     return [build for modules in applications for build in modules[0].builds], unreadable
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("line_end", ["\n", "\r\n"])
 @pytest.mark.parametrize("name", CASES)
 def test_packages_versions_and_lines(name, line_end, tmp_path):

@@ -171,7 +171,6 @@ def test_an_option_also_replaces_an_alias_and_the_value_of_one_side(option, key)
     assert clients.load_settings(node(plan).settings) == {"acks": "all", option.removeprefix("client."): "1000"}
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("version", "options", "copies", "file"),
     [
@@ -223,7 +222,6 @@ def test_without_a_file_of_the_controllers_their_value_is_assumed_and_advice_nam
     assert f"{MIN_IN_SYNC}=1" in condition
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("version", "options", "faults", "copies"),
     [

@@ -85,7 +85,7 @@ def test_no_dry_run_and_no_error_shows_a_secret_in_any_spelling(system, lab, run
         assert lab("run", "--dry-run", write_plan(system, fault=[roll | {"target": "nobody"}]))[0] == 2
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("system", SERVER_SECRETS)
 def test_a_mistyped_secret_is_not_quoted(system, lab):
     """These mistakes show before the system is known, so the name alone must tell the secret."""
@@ -96,7 +96,7 @@ def test_a_mistyped_secret_is_not_quoted(system, lab):
         assert lab("run", "--dry-run", "--system", system, "--nemesis", f"roll,set={key}={WITH_SPACES},wait=x")[0] == 2
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("system", FILES)
 def test_a_secret_in_a_configuration_file_is_replaced_and_not_shown(system, lab):
     name, text = FILES[system]

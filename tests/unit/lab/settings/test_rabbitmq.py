@@ -118,7 +118,6 @@ def test_a_setting_has_one_value_everywhere(name, tmp_path, monkeypatch):
         assert promised.items() <= claims(plan).items(), way
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("name", "text", "options", "queue_type"),
     [
@@ -134,7 +133,6 @@ def test_the_default_type_counts_for_files_while_a_plan_declares_its_type(name, 
     assert shown["topic.x-queue-type"] == queue_type
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("nodes", "asked", "replicas"), [(5, None, "3"), (2, None, "2"), (3, 5, "3"), (5, 5, "5")])
 def test_a_queue_of_files_gets_as_many_replicas_as_rabbitmq_gives_it(nodes, asked, replicas, tmp_path):
     queue = {"name": "q", "arguments": {"x-queue-type": "quorum", "x-quorum-initial-group-size": asked}}

@@ -43,7 +43,6 @@ def plan_with(folder, plan="", *options):
     return checked(folder, DECLARING, plan, settings=options)
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("plan", "options", "key", "text", "origin"),
     [

@@ -48,7 +48,6 @@ def cached():
     return sorted(folder.name for folder in cache_root().glob("nats/*"))
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("command", ["run", "assess"])
 @pytest.mark.parametrize(
     ("options", "expected"), [([], ["2.10.22", "2.12.1"]), (["--offline"], []), (["--dry-run"], [])]

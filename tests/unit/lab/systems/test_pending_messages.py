@@ -53,7 +53,7 @@ def test_a_system_file_is_asked_through_the_next_broker_after_a_failure(tmp_path
     ]
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "result",
     [
@@ -133,7 +133,6 @@ def test_entries_of_a_stream_are_pending_by_their_rank(monkeypatch):
     assert (pending.held, pending.unacknowledged, pending.ranges, pending.is_exact) == (3, 5, None, False)
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("others", "stashed", "only_pops", "held", "unacknowledged"),
     [

@@ -122,7 +122,7 @@ def test_the_registry_imports_no_product():
     assert set(printed.split()) == {"lab.plans", "lab.plans.system_names", "lab.systems", "lab.systems.registry"}
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("system", ["nats", "mine.py", "compose.yml"])
 @pytest.mark.parametrize(
     "tables",

@@ -107,7 +107,7 @@ def test_the_promise_of_nats_follows_its_version_and_its_stream(version, given, 
     assert bool(promise.to_sync) == (version != "2.10.22" or nodes == 1), "no advice that the version ignores"
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("module", "key", "value", "words"),
     [

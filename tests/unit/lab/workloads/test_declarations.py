@@ -84,7 +84,7 @@ def test_a_workload_is_refused_if_the_client_lacks_one_of_its_needs(system, load
         assert places == ([] if name in accepted.split() else [WORKLOAD]), name
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(("workload", "consume"), [("log", "pull"), ("transactions", "pop"), ("timers", "pop")])
 @pytest.mark.parametrize(("rate", "is_missed"), [(60, True), (10, False)])
 def test_a_workload_reports_its_rate_only_if_it_missed_it(tmp_path, workload, consume, rate, is_missed):

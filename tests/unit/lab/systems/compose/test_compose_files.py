@@ -119,7 +119,7 @@ def test_services_are_what_an_engine_would_run(write):
     assert project.remarks == ("compose.override.yml is laid over it, as Compose does",)
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("variables", "hostname"),
     [
@@ -235,7 +235,7 @@ def test_all_that_cannot_work_is_refused_by_name(write):
     ]
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("text", "words"),
     [
@@ -395,7 +395,7 @@ def test_services_keep_their_names_and_the_user_is_told_what_they_are(surveyed):
     assert f'"image x" = "sha256:{"1" * 64}"' in write_plan(plan.plan)
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "words"),
     [

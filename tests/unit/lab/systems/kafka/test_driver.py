@@ -194,7 +194,6 @@ def test_zookeeper_is_found_where_the_brokers_say(ports):
     assert promise_of(DRIVER, survey, services).needs == {"replica": 2, "zookeeper": 1}
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     "environment",
     [

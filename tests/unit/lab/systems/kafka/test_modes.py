@@ -71,7 +71,6 @@ KAFKA_PODS = pods("kafka", 4, "bitnami/kafka:3.9", KAFKA_CFG_ZOOKEEPER_CONNECT="
 STRIMZI = {"kafka": {"replicas": 4, "config": {"zookeeper.session.timeout.ms": 7000}}, "zookeeper": {"replicas": 5}}
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("files", "brokers", "servers", "fenced_ms"),
     [
@@ -158,7 +157,6 @@ def test_the_only_controller_takes_the_metadata_with_its_disk(combined, loss):
     assert {one.event: one.loss for one in audit.groups[0].judged.forecasts}["destroy-leader"] is loss
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("platform", "kafka"), [("5.5.3", "2.5"), ("6.2.0", "2.8"), ("7.0.1", "3.0")])
 def test_an_old_confluent_platform_has_its_own_kafka_and_producers(tmp_path, platform, kafka):
     configuration = read(tmp_path, {"compose.yml": COMPOSE.replace("7.9.0", platform)})

@@ -117,7 +117,7 @@ def test_a_value_cannot_add_a_line_to_the_properties(tmp_path):
     assert (written["broker.rack"], written["log.dirs"]) == (r"a\\b\nlog.dirs=/elsewhere", f"{tmp_path}/store/kafka")
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("tables", "words"),
     [

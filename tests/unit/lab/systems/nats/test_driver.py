@@ -155,7 +155,7 @@ def test_spellings_of_a_configuration(text):
     assert sync_interval(configuration("/etc/n.conf", files.get, {"SYNC": "always"})) == "always"
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("text", ["include n.conf\n" * 50, "a {" * 50_000, "a: " + "[" * 50_000, '"\\' * 50_000])
 def test_a_configuration_without_an_end_is_read_quickly(text):
     began = time.process_time()

@@ -83,7 +83,7 @@ def sent(values):
     return [policy_body(policy, values)["definition"] for policy in all_policies(values)]
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "files",
     [
@@ -148,7 +148,6 @@ def test_the_advice_is_a_quorum_queue_on_three_nodes(tmp_path):
     assert "x-queue-mode" not in arguments_of(file.resolved(plan))
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("keys", "found"),
     [
@@ -163,7 +162,6 @@ def test_the_audit_judges_the_policy(keys, found, tmp_path):
     assert (code, {one["kind"] for one in audit["findings"]}) == (1, always | found)
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("limit", "is_late"), [("50000000", True), ('"4GB"', False), ("{mem_relative,1.5}", False)])
 def test_the_audit_of_a_dump_knows_the_disk_limit(limit, is_late, tmp_path):
     _, audit = audited(written(tmp_path, dump(limit) | definitions(ALL)))

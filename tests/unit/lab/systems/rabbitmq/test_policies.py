@@ -55,7 +55,7 @@ def test_a_quorum_queue_skips_a_mirroring_policy_which_version_4_would_refuse(ve
     assert {name: body["priority"] for name, body in sent(values).items()} == priorities
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("version", "topic", "key", "value"),
     [

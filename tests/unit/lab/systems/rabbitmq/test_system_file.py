@@ -69,7 +69,6 @@ class Answering(rabbitmq.System):
         return self.answer
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("tables", "copies", "needed", "to_sync"),
     [

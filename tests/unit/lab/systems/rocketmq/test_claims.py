@@ -34,7 +34,6 @@ SETTINGS = [
 ]
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize("cluster", CLUSTERS, ids=str)
 def test_the_claims_agree_with_the_translation_of_older_recordings(cluster):
     for tables in SETTINGS:

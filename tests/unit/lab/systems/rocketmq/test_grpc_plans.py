@@ -25,7 +25,7 @@ from tests.unit.lab.worker_contexts import worker_context
 TRANSACTIONS = {"client": "grpc", "workload": "transactions"}
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("tables", "mistake"),
     [

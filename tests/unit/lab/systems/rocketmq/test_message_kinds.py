@@ -39,7 +39,7 @@ def kinds_found(verdict):
     return {one.type for one in anomalies if one.severity is Severity.VIOLATION or one.type == "repeated"}
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "load", [{"workload": "timers"}, {"workload": "timers", "delay_by": "timer"}, {"workload": "transactions"}]
 )
@@ -78,7 +78,7 @@ def test_an_orderly_consumer_keeps_the_order_while_it_retries(tmp_path):
     assert verdict.record("handled-in-order").counts["readers compared"] > 100
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("load", "flaws", "kinds"),
     [

@@ -110,7 +110,6 @@ def test_each_node_has_a_client_that_writes_and_one_that_only_reads(tmp_path):
     assert tally.polled == 12
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("error", "kind", "code", "writers"),
     [("Rejected", "fail", "REJECTED", 2), ("NotApplied", "fail", "NOT_APPLIED", 2), ("OSError", "info", "OSError", 8)],
@@ -152,7 +151,7 @@ def test_a_key_is_unread_if_no_node_answers_for_it(tmp_path, failing, seconds, u
     assert result.count == unread
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("old", "new", "message"),
     [
@@ -185,7 +184,6 @@ def test_the_only_workload_of_a_system_without_messages_is_its_default():
     assert checked().load == checked(load={"workload": "register"}).load
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("tables", "message"),
     [

@@ -311,7 +311,6 @@ async def close(process):
     process.context.journal.close()
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("old", "new", "kind"),
     [
@@ -332,7 +331,7 @@ def test_a_send_has_certainly_failed_only_if_it_was_refused_or_never_began(old, 
     assert with_cluster(tmp_path, story, {old: new}) == (kind, kind == "info")
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("error", "code", "is_refusal"),
     [

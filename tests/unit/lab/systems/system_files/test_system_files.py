@@ -128,7 +128,7 @@ def servers(tmp_path, monkeypatch):
         (tmp_path / "cache" / "brokerlab" / "kafka" / version).mkdir(parents=True)
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("name", [name for name in shipped_plans() if name.partition("-")[0] in SHIPPED_SYSTEMS])
 def test_every_shipped_file_takes_its_plans_and_its_own_advice(name, servers, tmp_path):
     plan = check_tables(*tables_of(Path(name), RunOptions())).plan
@@ -163,7 +163,7 @@ def test_the_downloaded_libraries_are_those_of_the_extras():
     assert {name: [SERVERS[name].requirement] for name in SHIPPED_SYSTEMS} == {name: extras[name] for name in SERVERS}
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("old", "new", "words"),
     [
@@ -247,7 +247,6 @@ def test_blocking_and_asynchronous_methods_and_positions_with_gaps(tmp_path):
     assert entries == [(0, b"0"), (3, b"1"), (6, b"2"), (9, b"3"), (12, b"4")]
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("old", "new", "words", "is_mistake"),
     [

@@ -17,7 +17,6 @@ INFO = "redis_version:7.2.11\naof_enabled:1\nrole:{}\nconnected_slaves:{}\n"
 COMPOSE = 'services:\n  db: {image: "redis:7"}\n  copy: {image: "redis:7", scale: 2, command: "--replicaof db 6379"}\n'
 
 
-@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("files", "options", "mode", "replicas"),
     [
