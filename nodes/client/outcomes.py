@@ -189,13 +189,14 @@ DefaultMQProducer.retryResponseCodes)."""
 NOT_MASTER_CODES: Final[frozenset[int]] = frozenset({R.SERVICE_NOT_AVAILABLE, R.SYSTEM_BUSY})
 """How a broker that is not a master answers a send: 14 in 4.9, 2 in 5.x. The client then queries the route at once."""
 
-_DROPPED_FROM_QUEUE: Final = "[TIMEOUT_CLEAN_QUEUE]"
-"""BrokerFastFailure answers so only after it has removed the request from the queue, before any processor got it."""
+_UNPROCESSED: Final = ("[TIMEOUT_CLEAN_QUEUE]", "[PCBUSY_CLEAN_QUEUE]", "[REJECTREQUEST]", "[OVERLOAD]")
+"""Remarks of SYSTEM_BUSY for a request that no processor got: BrokerFastFailure has removed it from the queue, or
+NettyRemotingAbstract has not queued it."""
 
 
 def write_outcome(code: int, remark: str = "") -> Outcome:
     """What `code`, a response code or a LocalCode, proves about a write. `remark` is the text of that answer."""
-    if code == R.SYSTEM_BUSY and _DROPPED_FROM_QUEUE in remark:
+    if code == R.SYSTEM_BUSY and any(mark in remark for mark in _UNPROCESSED):
         return Outcome.FAIL
     return WRITE_OUTCOMES.get(code, Outcome.INFO)
 

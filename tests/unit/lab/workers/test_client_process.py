@@ -179,14 +179,14 @@ def test_silence_is_unknown_and_retires_the_process(tmp_path: Path) -> None:
 
 
 def test_a_successor_knows_the_route_that_its_predecessor_asked_for(tmp_path: Path) -> None:
-    """A deposed master of 5.x answers SYSTEM_BUSY, an unknown outcome. Once, the route request ended with the dropped
+    """A deposed master may answer SYSTEM_BUSY, an unknown outcome. Once, the route request ended with the dropped
     client, so that each successor went to the same broker as long as that answered: the lab itself caused the
     unavailability."""
 
     async def story(process: RocketMQProcess) -> None:
         async def with_answers(port: int, bodies: list[bytes]) -> None:
             def busy(connection: Connection, command: Command) -> Command | None:
-                return command.reply(2, "[REJECTREQUEST]system busy")
+                return command.reply(2, "system busy")
 
             def name(connection: Connection, command: Command) -> Command | None:
                 return command.reply(body=json.dumps(routes_to(port)["lab"]).encode())
