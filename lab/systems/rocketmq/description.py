@@ -10,6 +10,7 @@ from lab.systems.rocketmq.calls import SystemUnderTest
 from lab.systems.rocketmq.grpc_meta import with_grpc_load
 from lab.systems.rocketmq.in_sync_guarantee import in_sync_guarantee
 from lab.systems.rocketmq.own_settings import ELECTION_KEYS
+from lab.systems.rocketmq.producer_settings import JAVA_HEARTBEAT_S
 from lab.systems.rocketmq.send_ok import flush_of, may_shrink, send_ok_guarantee
 from lab.systems.rocketmq.setting_values import name_server_settings, resolved, seconds_of, values_of
 from nodes.config.dledger import timers_for
@@ -20,7 +21,7 @@ GRACE_S: Final = (
 WINDOW_S: Final = 2.0
 OUR_SILENCE_S: Final = timers_for(None, 0, None, None).election_max_s
 JAVA_CONNECT_S: Final = 3.0  # how long the client's connections take to fail (RocketMQ connectTimeoutMillis)
-JAVA_PUSH_S: Final = 30.0 + 3.0 + 5.0
+JAVA_PUSH_S: Final = 30.0 + 3.0 + JAVA_HEARTBEAT_S
 """The sum of three times of the Java push consumer: how long it waits for the answer to a pull, how long it pauses
 after a failed one, and how long it takes until a broker that does not know the group gets a heartbeat (RocketMQ class
 DefaultMQPushConsumerImpl)."""
@@ -217,7 +218,7 @@ def progress(plan: Plan, settings: Mapping[str, str]) -> dict[str, Any]:
         reasons.append(f"the Java client asks for routes every {plan.load.route_poll}")
         if plan.load.pushes and plan.load.client == "java":
             expected["grace_s"] += JAVA_PUSH_S
-            reasons.append("its push consumer waits 30 s for the answer to a pull, and pauses before the next one")
+            reasons.append("its push consumer waits 30 s for the answer to a pull, and as long for its next heartbeat")
     election_timeout = OUR_SILENCE_S if release else _election_timeout(settings)
     if election_timeout > OUR_SILENCE_S:
         # A follower may wait that long before it asks for votes, and one or two votes may end without a leader.

@@ -74,9 +74,10 @@ class RocketMQProduct(Product):
 
     def with_needs(self, plan: Plan) -> Plan:
         from lab.systems.rocketmq.plan_checks.grpc_load import with_grpc_needs
+        from lab.systems.rocketmq.plan_checks.java_load import with_java_needs
         from lab.systems.rocketmq.plan_checks.message_kinds import with_message_kind_needs
 
-        return with_grpc_needs(with_message_kind_needs(plan))
+        return with_java_needs(with_grpc_needs(with_message_kind_needs(plan)))
 
     def mistakes(self, plan: Plan) -> Iterator[Mistake]:
         from lab.systems.rocketmq.plan_checks.checks import CHECKS
@@ -108,8 +109,11 @@ class RocketMQProduct(Product):
             versions["grpc-client"] = grpc_client_version()
         if load.client == "java":
             from lab.systems.rocketmq.clients.java.program import client_release
+            from lab.systems.rocketmq.plan_checks.java_load import refuse_unfit_client
 
-            versions["java-client"] = client_release(plan).version
+            client = client_release(plan)
+            refuse_unfit_client(plan, client)
+            versions["java-client"] = client.version
             load = replace(load, client_version=load.client_version or JAVA_CLIENT)
         return replace(plan, versions=versions, load=load)
 

@@ -19,12 +19,15 @@ _WITH_SLAVES: Final = (MASTER_SLAVE, CONTROLLER)
 RETRIES_WEAK: Final = "client.retryAnotherBrokerWhenNotStoreOK"
 AVOIDS_FAILED: Final = "client.sendLatencyFaultEnable"
 ATTEMPT_TIMEOUT: Final = "client.sendMsgMaxTimeoutPerRequest"
+CONNECT_TIMEOUT: Final = "client.com.rocketmq.remoting.client.connect.timeout"
+DEFAULT_CONNECT_MS: Final = 3000
 OF_PRODUCERS: Final = (
     Setting(RETRIES_WEAK, "false", deciding=False),
     Setting(AVOIDS_FAILED, "false", deciding=False),
     Setting(ATTEMPT_TIMEOUT, "-1", deciding=False, meaning=int),
+    Setting(CONNECT_TIMEOUT, str(DEFAULT_CONNECT_MS), deciding=False, meaning=int),
 )
-"""With the defaults of the class DefaultMQProducer."""
+"""With the defaults of the classes DefaultMQProducer and NettySystemConfig."""
 
 
 def _since_5(default: str) -> ByVersion:

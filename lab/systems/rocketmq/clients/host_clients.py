@@ -8,7 +8,7 @@ from typing import Final
 
 from lab.generator.operations import Op, send_schedule
 from lab.generator.threads import Kind, Thread
-from lab.plans.plan import GRPC, PINNED, Plan
+from lab.plans.plan import AS_JAVA, GRPC, LIBRARY, Plan
 from lab.plans.topology import Queue, groups_of_faults
 from lab.systems.rocketmq.clients.consumer_group_member import ConsumerGroupMember
 from lab.systems.rocketmq.clients.consuming import Consumer
@@ -24,7 +24,7 @@ from lab.systems.rocketmq.clients.java.push_consumer import JavaPushConsumer
 from lab.systems.rocketmq.clients.pop.consuming import PopConsuming
 from lab.systems.rocketmq.clients.pop.own_library import OwnConsuming, OwnProducing
 from lab.systems.rocketmq.clients.pop.producing import PopProducing
-from lab.systems.rocketmq.clients.process import RoamingProducer, RocketMQContext, RocketMQProcess
+from lab.systems.rocketmq.clients.process import AsJavaProcess, RoamingProducer, RocketMQContext, RocketMQProcess
 from lab.systems.rocketmq.clients.push_consumer import PushConsumerDriver
 from lab.systems.rocketmq.clients.transactions import LocalTransactions, TransactionCalls
 from lab.workloads.clients import Clients, ClientsFactory, Clocks, ConsumerWork, Host, Work
@@ -90,7 +90,10 @@ class OwnClients(Clients):
 
     def process(self, thread: Thread) -> RocketMQProcess:
         """See `Clients`."""
-        if thread.kind is Kind.SEND and self.context.plan.load.routing != PINNED:
+        routing = self.context.plan.load.routing
+        if thread.kind is Kind.SEND and routing == AS_JAVA:
+            return AsJavaProcess(self.context, thread.number)
+        if thread.kind is Kind.SEND and routing == LIBRARY:
             return RoamingProducer(self.context, thread.number)
         return RocketMQProcess(self.context, thread.number)
 

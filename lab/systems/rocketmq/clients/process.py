@@ -7,17 +7,19 @@ import asyncio
 import contextlib
 from dataclasses import dataclass, replace
 from functools import cached_property, partial
-from typing import Any, Final
+from typing import Any, ClassVar, Final
 
 from lab.plans.load_routes import routes_of
 from lab.plans.plan import Plan
 from lab.plans.topology import Queue
 from lab.recording.randomness import random_stream
+from lab.systems.rocketmq.clients.as_java import AsJavaClient, AsJavaProducer
 from lab.systems.rocketmq.clients.classify import not_sent, refused, rolled_back, sent, without_position
 from lab.systems.rocketmq.clients.delays import levels_by_delay_s, requested_delay_s, timer_due_s
 from lab.systems.rocketmq.clients.library import Reader, Sender
 from lab.systems.rocketmq.clients.transactions import LocalTransactions, OpenTransaction
-from lab.systems.rocketmq.producer_settings import producer_settings
+from lab.systems.rocketmq.producer_settings import JAVA_HEARTBEAT_S, producer_settings
+from lab.systems.rocketmq.settings import DEFAULT_CONNECT_MS
 from lab.workloads.client_process import Batch, ClientProcess, Entries, Sentinel, WorkerContext
 from lab.workloads.flaws import ClientFlaw
 from lab.workloads.outcomes import Completion, broken
@@ -61,6 +63,11 @@ def is_orderly(plan: Plan) -> bool:
     """Return whether push consumers lock their queues, and handle one message after the other."""
     # planted: CONCURRENT_LISTENER
     return plan.load.traits.is_ordered and ClientFlaw.CONCURRENT_LISTENER not in plan.client_flaws
+
+
+def java_guard_s(plan: Plan) -> float:
+    """Return by how much a Java client may exceed a timeout, which limits neither a connect nor a route query."""
+    return max(DEFAULT_CONNECT_MS, producer_settings(plan).connect_timeout_ms) / 1000 + ROUTE_S
 
 
 def entries_of(messages: tuple[Message, ...], size: int) -> Entries:
@@ -108,11 +115,13 @@ class RocketMQProcess(ClientProcess):
     """A process of the history with a client of RocketMQ."""
 
     context: RocketMQContext
+    client_class: ClassVar[type[Client]] = Client
+    producer_class: ClassVar[type[Producer | AsJavaProducer]] = Producer
 
     def __init__(self, context: RocketMQContext, thread: int) -> None:
         super().__init__(context, thread)
         self._client: Client | None = None
-        self._producer: Producer | None = None
+        self._producer: Sender | None = None
         self._puller: PullConsumer | None = None
         self._detours = 0
 
@@ -123,7 +132,7 @@ class RocketMQProcess(ClientProcess):
             routes, routes_at_s = (context.routes, context.routes_at_s) if inherit else (None, None)
             config = self._config()
             rng = random_stream(context.seed, "client", context.address, config.instance)
-            client = Client(config, routes=routes, routes_at_s=routes_at_s, clock=context.clock, rng=rng)
+            client = self.client_class(config, routes=routes, routes_at_s=routes_at_s, clock=context.clock, rng=rng)
             if (transactions := context.transactions) is not None:
                 answer = partial(_answer_check_back, client, transactions)
                 client.on_transaction_check = lambda broker, check: client.spawn(answer(broker, check))
@@ -138,7 +147,7 @@ class RocketMQProcess(ClientProcess):
         """Return the producer of the present client."""
         client = await self.client(inherit=inherit)
         if self._producer is None:
-            self._producer = Producer(client, PRODUCER_GROUP)
+            self._producer = self.producer_class(client, PRODUCER_GROUP)
         return self._producer
 
     async def puller(self, *, inherit: bool = True) -> Reader:
@@ -331,13 +340,33 @@ class RoamingProducer(RocketMQProcess):
     def _config(self) -> ClientConfig:
         settings = producer_settings(self.context.plan)
         timeout_ms = settings.attempt_timeout_ms
+        config = super()._config()
         return replace(
-            super()._config(),
-            only_polls_routes=self.context.plan.load.only_polls_routes,
+            config,
+            connect_timeout_s=min(config.connect_timeout_s, settings.connect_timeout_ms / 1000),
             retry_another_broker_when_not_store_ok=settings.retries_weak_answers,
             latency_fault_enable=settings.avoids_failed_groups,
             latency_profile=LatencyProfile.V5_3,
             attempt_timeout_s=None if timeout_ms is None else timeout_ms / 1000,
+        )
+
+
+class AsJavaProcess(RoamingProducer):
+    """A producer that connects, retries and asks for routes as Apache's Java client does."""
+
+    client_class = AsJavaClient
+    producer_class = AsJavaProducer
+
+    def __init__(self, context: RocketMQContext, thread: int) -> None:
+        super().__init__(context, thread)
+        self.guard_s = java_guard_s(context.plan)
+
+    def _config(self) -> ClientConfig:
+        return replace(
+            super()._config(),
+            only_polls_routes=True,
+            connect_timeout_s=producer_settings(self.context.plan).connect_timeout_ms / 1000,
+            heartbeat_interval_s=JAVA_HEARTBEAT_S,
         )
 
 

@@ -9,6 +9,7 @@ from lab.plans.workload_needs import need_mistakes
 from lab.systems.rocketmq.plan_checks.client_needs import unmet_needs
 from lab.systems.rocketmq.plan_checks.groups import forgotten_brokers, impossible_groups, unknown_mode
 from lab.systems.rocketmq.plan_checks.grpc_load import grpc_load_mistakes
+from lab.systems.rocketmq.plan_checks.java_load import java_load_mistakes
 from lab.systems.rocketmq.plan_checks.message_kinds import message_kind_mistakes
 from lab.systems.rocketmq.plan_checks.proxies import proxy_mistakes
 from lab.systems.rocketmq.producer_settings import producer_mistakes
@@ -34,6 +35,7 @@ CHECKS: Final[Mapping[str, Callable[[Plan], Iterator[Mistake]]]] = {
     "keys of system files": system_file_keys,
     "registrations": forgotten_brokers,
     "groups": impossible_groups,
+    "Java load": java_load_mistakes,
     "producers": producer_mistakes,
     "proxies": proxy_mistakes,
     "workload": lambda plan: need_mistakes(plan, unmet_needs(plan)),

@@ -10,6 +10,7 @@ from lab.plans.duration import Duration
 from lab.plans.mistakes import Mistake
 from lab.plans.plan import Load, Plan
 from lab.plans.workload_needs import WORKLOAD
+from lab.systems.rocketmq.producer_settings import JAVA_HEARTBEAT_S
 from lab.systems.rocketmq.setting_values import values_of
 from lab.workload_catalogue.declaration import ClientNeed
 from lab.workload_catalogue.lookup import workload_names
@@ -99,7 +100,9 @@ def release_within_s(plan: Plan) -> int:
     if not load.traits.in_transactions:
         return RELEASE_ALLOWANCE_S + load.declared.longest_delay_s  # a fixed allowance beyond the workload's delay
     # One round may find no producer, the next one asks, and a third one notes the answer.
-    return RELEASE_ALLOWANCE_S + math.ceil(3 * _check_back_round_s(plan) + load.route_poll.s)
+    rounds_s = 3 * _check_back_round_s(plan)
+    heartbeat_s = JAVA_HEARTBEAT_S if load.client == "java" else 0  # a broker asks only producers that it has heard of
+    return RELEASE_ALLOWANCE_S + math.ceil(rounds_s + load.route_poll.s + heartbeat_s)
 
 
 def _check_back_round_s(plan: Plan) -> float:

@@ -28,6 +28,7 @@ MISTAKEN = {
     "times": ({"time_limit": "1s"}, "time_limit = 1s: from 10s to 24h"),
     "mode": ({"cluster": {"mode": "dleger"}}, "unknown word 'dleger'; did you mean 'dledger'?"),
     "keys of system files": ({"topic": {"retention.ms": 1}}, "topic is for systems with a system file"),
+    "Java load": ({"load": {"client": "java", "client_version": "4.3.2"}}, "that the lab can run is 4.4.0"),
     "producers": ({"client": {"acks": 1}}, "the lab's producers have no such setting"),
     "registrations": ({"namesrv": {"brokerChannelExpiredTime": 500}}, "name servers would forget running brokers"),
     "groups": ({"cluster": {"mode": "dledger", "replicas": 4}}, "a DLedger group has 1, 3, 5, 7 replicas"),

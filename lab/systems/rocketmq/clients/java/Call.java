@@ -1,46 +1,28 @@
-import java.lang.reflect.Field;
-
+import org.apache.rocketmq.common.message.MessageQueue;
 import org.apache.rocketmq.remoting.protocol.RemotingCommand;
 
-/** One request that the client passed to its transport. */
+/** One request that the client passed to its transport, or an attempt of a send that ended before that. */
 final class Call {
-    private static final int SEND_MESSAGE_V2 = 310;
-
     final String address;
     final int request;
-    final int opaque;
-    final Object broker;
-    final Object queue;
     final long began = System.nanoTime();
     volatile long ended;
     volatile Integer code;
     volatile String epoch;
+    volatile String remark;
+    // Only an attempt of a send has the following.
+    MessageQueue queue;
+    boolean unsent;
+    Exception error;
 
-    Call(String address, RemotingCommand request) {
+    Call(String address, int request) {
         this.address = address;
-        this.request = request.getCode();
-        this.opaque = request.getOpaque();
-        this.broker = fieldOfSend(request, "n");
-        this.queue = fieldOfSend(request, "e");
-    }
-
-    /** A field of a send's header, or null. The header's package and fields depend on the client's release. */
-    private static Object fieldOfSend(RemotingCommand request, String name) {
-        Object header = request.readCustomHeader();
-        if (request.getCode() != SEND_MESSAGE_V2 || header == null) {
-            return null;
-        }
-        try {
-            Field field = header.getClass().getDeclaredField(name);
-            field.setAccessible(true); // the broker's name has no getter
-            return field.get(header);
-        } catch (ReflectiveOperationException absent) {
-            return null;
-        }
+        this.request = request;
     }
 
     void answered(RemotingCommand response) {
         epoch = response.getExtFields() == null ? null : response.getExtFields().get("epoch");
+        remark = response.getRemark();
         ended = System.nanoTime();
         code = response.getCode();
     }
@@ -49,6 +31,12 @@ final class Call {
         long until = ended == 0 ? System.nanoTime() : ended;
         return "{\"address\":" + Lines.quoted(address) + ",\"request\":" + request + ",\"code\":" + code + ",\"ms\":"
             + (until - began) / 1_000_000 + ",\"epoch\":" + (epoch == null ? "null" : Lines.quoted(epoch))
-            + ",\"broker\":" + (broker == null ? "null" : Lines.quoted(broker.toString())) + ",\"queue\":" + queue + "}";
+            + (remark == null ? "" : ",\"remark\":" + Lines.quoted(remark))
+            + (queue == null ? "" : attemptJson()) + "}";
+    }
+
+    private String attemptJson() {
+        return ",\"broker\":" + Lines.quoted(queue.getBrokerName()) + ",\"queue\":" + queue.getQueueId()
+            + ",\"unsent\":" + unsent + (error == null ? "" : ",\"error\":" + Lines.errorJson(error));
     }
 }

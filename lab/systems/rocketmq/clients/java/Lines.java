@@ -7,6 +7,7 @@ import java.util.List;
 import org.apache.rocketmq.client.exception.MQBrokerException;
 import org.apache.rocketmq.client.exception.MQClientException;
 import org.apache.rocketmq.common.message.MessageExt;
+import org.apache.rocketmq.common.message.MessageQueue;
 
 /** The program's output: one JSON object in each line, and functions that build its parts. */
 final class Lines {
@@ -52,6 +53,10 @@ final class Lines {
             }
         }
         return out.append('"').toString();
+    }
+
+    static String queueJson(MessageQueue queue) {
+        return "[" + quoted(queue.getTopic()) + "," + quoted(queue.getBrokerName()) + "," + queue.getQueueId() + "]";
     }
 
     /** Messages as pairs of their offset and the first bytes of their body. */

@@ -1,12 +1,16 @@
+import java.lang.reflect.Method;
 import java.util.Collections;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
 
 import org.apache.rocketmq.client.consumer.DefaultMQPullConsumer;
 import org.apache.rocketmq.client.consumer.PullResult;
 import org.apache.rocketmq.client.exception.MQClientException;
 import org.apache.rocketmq.client.impl.factory.MQClientInstance;
+import org.apache.rocketmq.client.impl.producer.DefaultMQProducerImpl;
 import org.apache.rocketmq.client.impl.producer.TopicPublishInfo;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.client.producer.SendResult;
@@ -18,12 +22,15 @@ import org.apache.rocketmq.common.message.MessageQueue;
 
 /** A producer, and a pull consumer for each group it reads for, on one set of connections. */
 final class LogicalClient {
+    /** The client takes queues in turn for each thread, so one thread makes all sends that leave the queue to it. */
+    final ExecutorService sender = Executors.newSingleThreadExecutor();
     private final Settings settings;
     private final String instance;
     private final DefaultMQProducer producer;
+    private final MQClientInstance factory;
     private final Map<String, DefaultMQPullConsumer> consumers = new HashMap<>();
 
-    LogicalClient(Settings settings, String instance) throws MQClientException {
+    LogicalClient(Settings settings, String instance) throws Exception {
         this.settings = settings;
         this.instance = instance;
         producer = newProducer(settings);
@@ -31,14 +38,18 @@ final class LogicalClient {
         producer.setRetryTimesWhenSendFailed(settings.number("retries"));
         producer.setRetryAnotherBrokerWhenNotStoreOK(settings.number("retriesWeak") > 0);
         producer.setSendLatencyFaultEnable(settings.number("avoidsFailed") > 0);
-        if (settings.number("attemptTimeout") > 0) {
-            limitAttempts(settings.number("attemptTimeout"));
+        int attemptMs = settings.number("attemptTimeout");
+        if (attemptMs > 0 && !AnyRelease.set(producer, "setSendMsgMaxTimeoutPerRequest", attemptMs)) {
+            throw new UnsupportedOperationException("this client lacks sendMsgMaxTimeoutPerRequest");
         }
         producer.setCompressMsgBodyOverHowmuch(Integer.MAX_VALUE);
         producer.getDefaultMQProducerImpl().getTopicPublishInfoTable()
             .putIfAbsent(settings.text("topic"), new TopicPublishInfo()); // from now on the client polls its route
+        producer.getDefaultMQProducerImpl().registerSendMessageHook(Operation.ATTEMPTS);
         producer.start();
-        factory().getMQAdminImpl().setTimeoutMillis(settings.number("timeout"));
+        factory = (MQClientInstance) AnyRelease.field(DefaultMQProducerImpl.class, "mQClientFactory")
+            .get(producer.getDefaultMQProducerImpl());
+        factory.getMQAdminImpl().setTimeoutMillis(settings.number("timeout"));
     }
 
     private static DefaultMQProducer newProducer(Settings settings) {
@@ -47,21 +58,7 @@ final class LogicalClient {
         }
         TransactionMQProducer made = new TransactionMQProducer(settings.text("producer"), Operation.HOOK);
         made.setTransactionListener(CheckBacks.LISTENER);
-        made.setHeartbeatBrokerInterval(Member.HEARTBEAT_MS); // a broker asks only producers that it has heard of
         return made;
-    }
-
-    /** Uses reflection, since this class is also compiled against clients that lack the setting. */
-    private void limitAttempts(int timeoutMs) throws MQClientException {
-        try {
-            DefaultMQProducer.class.getMethod("setSendMsgMaxTimeoutPerRequest", int.class).invoke(producer, timeoutMs);
-        } catch (ReflectiveOperationException error) {
-            throw new MQClientException("this client lacks sendMsgMaxTimeoutPerRequest", error);
-        }
-    }
-
-    private MQClientInstance factory() {
-        return producer.getDefaultMQProducerImpl().getMqClientFactory();
     }
 
     /** Loads the classes that a first send needs. No broker has this name, so nothing is sent. */
@@ -75,6 +72,7 @@ final class LogicalClient {
     }
 
     void close() {
+        sender.shutdown();
         producer.shutdown();
         synchronized (consumers) {
             for (DefaultMQPullConsumer consumer : consumers.values()) {
@@ -95,7 +93,14 @@ final class LogicalClient {
         throws Exception {
         SendResult half = new SendResult(SendStatus.SEND_OK, id, offsetId, queue, offset);
         Message message = new Message(queue.getTopic(), new byte[0]);
-        producer.getDefaultMQProducerImpl().endTransaction(message, half, CheckBacks.state(decision), null);
+        DefaultMQProducerImpl inner = producer.getDefaultMQProducerImpl();
+        Method withMessage = AnyRelease.method(DefaultMQProducerImpl.class, 4, "endTransaction"); // from 4.9.0 on
+        if (withMessage != null) {
+            AnyRelease.call(inner, withMessage, message, half, CheckBacks.state(decision), null);
+        } else {
+            Method withoutMessage = AnyRelease.method(DefaultMQProducerImpl.class, 3, "endTransaction");
+            AnyRelease.call(inner, withoutMessage, half, CheckBacks.state(decision), null);
+        }
         return "{}";
     }
 
@@ -127,10 +132,10 @@ final class LogicalClient {
 
     /** The address of the group's master in the client's route, which is requested if it has none; null without one. */
     private String master(MessageQueue queue) {
-        String known = factory().findBrokerAddressInPublish(queue.getBrokerName());
+        String known = factory.findBrokerAddressInPublish(queue.getBrokerName());
         if (known == null) {
-            factory().updateTopicRouteInfoFromNameServer(queue.getTopic());
-            known = factory().findBrokerAddressInPublish(queue.getBrokerName());
+            factory.updateTopicRouteInfoFromNameServer(queue.getTopic());
+            known = factory.findBrokerAddressInPublish(queue.getBrokerName());
         }
         return known;
     }
@@ -150,11 +155,11 @@ final class LogicalClient {
     }
 
     String bounds(MessageQueue queue) throws Exception {
-        long low = factory().getMQAdminImpl().minOffset(queue);
-        return "{\"low\":" + low + ",\"high\":" + factory().getMQAdminImpl().maxOffset(queue) + "}";
+        long low = factory.getMQAdminImpl().minOffset(queue);
+        return "{\"low\":" + low + ",\"high\":" + factory.getMQAdminImpl().maxOffset(queue) + "}";
     }
 
-    private DefaultMQPullConsumer consumer(String group) throws MQClientException {
+    private DefaultMQPullConsumer consumer(String group) throws Exception {
         synchronized (consumers) {
             DefaultMQPullConsumer found = consumers.get(group);
             if (found == null) {

@@ -32,12 +32,12 @@ final class Settings {
     }
 
     /** Applies the settings to a producer or consumer; offsets are committed only when the lab requests it. */
-    void configure(ClientConfig config, String instance) {
+    void configure(ClientConfig config, String instance) throws Exception {
         config.setNamesrvAddr(text("names"));
         config.setClientIP(text("address"));
         config.setInstanceName(instance);
         config.setPollNameServerInterval(number("poll"));
-        config.setMqClientApiTimeout(number("timeout"));
+        AnyRelease.set(config, "setMqClientApiTimeout", number("timeout")); // always 3 s before 4.9.2
         config.setPersistConsumerOffsetInterval(NEVER_MS);
         config.setVipChannelEnabled(false);
     }

@@ -55,7 +55,8 @@ public final class Worker {
         BufferedReader in = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
         for (String line = in.readLine(); line != null; line = in.readLine()) {
             String[] args = line.split(" ");
-            threads.execute(() -> answer(args));
+            LogicalClient sending = args[1].equals("send-anywhere") ? clients.get(args[2]) : null;
+            (sending == null ? threads : sending.sender).execute(() -> answer(args));
         }
     }
 

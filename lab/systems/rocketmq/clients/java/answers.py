@@ -70,7 +70,8 @@ def sent(answer: Answer, queue: MessageQueue | None, now_s: float) -> SendResult
     if result is None:
         raise SendFailed(attempts or [_unsent(answer, name, number, now_s)])
     status = result.get("status")
-    answered = calls[-1] if calls else None
+    # If the retries after a weak status fail, the client returns that status.
+    answered = next((call for call in reversed(calls) if "error" not in call), None)
     if answered is None or SEND_STATUS.get(answered["code"]) != status:
         reason = f"the client says {status}, and its last request was answered with {answered and answered['code']}"
         attempt = Attempt("", name, number, Outcome.INFO, LocalCode.GARBLED_REPLY, reason, now_s, now_s)
@@ -187,12 +188,18 @@ def _failed(answer: Answer, call: Mapping[str, Any] | None, operation: str, kind
 
 
 def _attempt(answer: Answer, call: Mapping[str, Any], broker: str, queue_id: int, now_s: float) -> Attempt:
-    code = _connection_error(answer) if call["code"] is None else int(call["code"])
-    outcome = Outcome.INFO if call["code"] is None else write_outcome(code)
-    if outcome is Outcome.OK and "error" in answer:  # the answer came too late: the application got the exception
-        code = _connection_error(answer)
-        outcome = Outcome.INFO
-    reason = _error_text(answer) if outcome is not Outcome.OK else code_name(code)
+    """Return one attempt of a send. Its own exception takes precedence over that of the whole send."""
+    ending = call if "error" in call else answer
+    code: int
+    if call.get("unsent"):
+        code, is_certain = _before_sending(ending)
+        outcome = Outcome.FAIL if is_certain else Outcome.INFO
+    elif call["code"] is None or (call["code"] in SEND_STATUS and "error" in ending):  # no answer, or a late one
+        code, outcome = _connection_error(ending), Outcome.INFO
+    else:
+        code = int(call["code"])
+        outcome = write_outcome(code, call.get("remark", ""))
+    reason = _error_text(ending)
     if not broker and call.get("broker") and call.get("queue") is not None:  # the library has chosen the queue
         broker, queue_id = str(call["broker"]), int(call["queue"])
     return Attempt(

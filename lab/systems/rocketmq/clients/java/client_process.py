@@ -5,7 +5,7 @@ from __future__ import annotations
 from lab.plans.plan import PINNED
 from lab.plans.topology import Queue
 from lab.systems.rocketmq.clients.java.client import JavaClient, JavaClients
-from lab.systems.rocketmq.clients.process import RocketMQContext, RocketMQProcess, message_queue
+from lab.systems.rocketmq.clients.process import RocketMQContext, RocketMQProcess, java_guard_s, message_queue
 from lab.workloads.outcomes import Completion
 from nodes.client.results import SendResult
 
@@ -19,13 +19,13 @@ class JavaClientProcess(RocketMQProcess):
     ``fresh`` (for late clients and the drain) the client is replaced after any failure.
     """
 
-    guard_s = 6.0  # the Java client takes 3 s to give up a connection attempt, whatever its timeout is
     hides_attempts = True
     keeps_client = True
 
     def __init__(self, context: RocketMQContext, thread: int, clients: JavaClients, *, fresh: bool = False) -> None:
         super().__init__(context, thread)
         self.roams = context.plan.load.retries > 0 or context.plan.load.routing != PINNED
+        self.guard_s = java_guard_s(context.plan)
         self._clients = clients
         self._fresh = fresh
         self._java: JavaClient | None = None

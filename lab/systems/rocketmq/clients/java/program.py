@@ -10,17 +10,18 @@ from lab.errors import SetupError
 from lab.generator.faults import fault_schedule
 from lab.plans.duration import NS_PER_S
 from lab.plans.plan import JAVA_CLIENT, Plan
+from lab.systems.interface.versions import version_numbers
+from lab.systems.rocketmq.apache.jvm_programs import OPENED
 from lab.systems.rocketmq.apache.release import Release, ReleaseMissing, java, release
 from lab.systems.rocketmq.clients.process import PRODUCER_GROUP, is_orderly
-from lab.systems.rocketmq.producer_settings import producer_settings
+from lab.systems.rocketmq.producer_settings import producer_settings, system_properties
 from lab.systems.toolchains.java_compilation import compiled
 
 SOURCE: Final = Path(__file__).with_name("Worker.java")
 PARTS: Final = tuple(sorted(path for path in SOURCE.parent.glob("*.java") if path != SOURCE))
 HEAP_MB: Final = 256
-REBALANCE_MS: Final = 2000
-"""How often the queues of a group are distributed again, the same as for brokerlab's own push consumers. The Java
-client has no setter for it."""
+MODULES_KNOWN_SINCE: Final = (4, 9, 2)
+"""Older clients may have Netty 4.0, which needs internals of the JDK that Java 17 hides."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,8 +44,9 @@ class JavaWorker:
             "-XX:-UsePerfData",
             f"-Duser.home={home}",
             f"-Drocketmq.client.logRoot={home}",
-            *((f"-Drocketmq.client.rebalance.waitInterval={REBALANCE_MS}",) if load.pushes else ()),
             "-Drocketmq.client.logLevel=WARN",
+            *self._module_options(),
+            *(f"-D{name}={value}" for name, value in system_properties(plan).items()),
             "-cp",
             f"{self.classes}:{self.release.classpath}",
             SOURCE.stem,
@@ -61,6 +63,12 @@ class JavaWorker:
             f"poll={load.route_poll.ns // 1_000_000}",
             f"timeout={load.operation_timeout.ns // 1_000_000}",
         ]
+
+    def _module_options(self) -> list[str]:
+        if version_numbers(self.release.version) >= MODULES_KNOWN_SINCE:
+            return []
+        opened = [option.replace(" ", "=") for option in OPENED]
+        return ["-XX:+IgnoreUnrecognizedVMOptions", *opened]  # Java 8 has no modules
 
 
 def render_warning(plan: Plan) -> str:

@@ -1,10 +1,8 @@
 """A push consumer of the Java client, as a member of the consumer group.
 
 `Worker.java` reports the events of its consumer without being asked (class Member). Handler calls come from the
-listener. Commits come from an offset store that waits for the broker's answer, which the client's own store does not.
-The assignment of queues comes from the allocation strategy. The start of a queue comes from the offset store, which is
-asked for its first offset. Pulls come from the transport, because no hook of 4.9 is called with the answer to an
-asynchronous request.
+listener, and the assignment of queues from the allocation strategy. The start of a queue comes from the offset store,
+which is asked for its first offset. Pulls and commits come from the transport.
 """
 
 from __future__ import annotations
@@ -17,13 +15,14 @@ from lab.systems.rocketmq.clients.consumer_group_member import CLOSE_S, Consumer
 from lab.systems.rocketmq.clients.java import answers
 from lab.systems.rocketmq.clients.java.answers import Answer
 from lab.systems.rocketmq.clients.java.client import JavaRefused
+from lab.systems.rocketmq.clients.java.commit_confirmation import CommitConfirmation
 from lab.systems.rocketmq.clients.java.connection import JavaConnection, JavaEnded
 from lab.systems.rocketmq.clients.process import tag_expression
 from lab.workloads.flaws import OVERLOOKED_OFFSET, ClientFlaw
 from lab.workloads.load_clock import LoadClock
 from nodes.client.consumer_config import ConsumeResult
 from nodes.client.queues import MessageQueue
-from nodes.client.results import CommandFailed, Outcome, PullStatus
+from nodes.client.results import Outcome, PullStatus
 
 NOTHING: Final = -1
 """Replaces the offset that the listener overlooks if the plan does not plant this flaw."""
@@ -36,6 +35,7 @@ class JavaPushConsumer:
         self._connection = connection
         self._member = member
         self._name = f"m{member.pulls.number + 1}"
+        self._commits = CommitConfirmation(member)
         self._has_left = False
         self._failure: asyncio.Future[None] | None = None
 
@@ -69,11 +69,13 @@ class JavaPushConsumer:
             if not self._failure.done():
                 async with asyncio.timeout(CLOSE_S):
                     await self._connection.call("leave", self._name)
+                    await self._commits.wait()
         except (JavaEnded, TimeoutError):
             pass  # the lab already knows that the program ended; or brokers do not answer, and this process ends soon
         finally:
             stopped.cancel()
             self._has_left = True
+            await self._commits.close()
         if self._failure.done():
             self._failure.result()
 
@@ -112,12 +114,12 @@ class JavaPushConsumer:
             raise JavaRefused(f"the Java program reported an unknown event: {kind}")
 
     def _committed(self, queue: MessageQueue, offset: int, event: Answer) -> None:
-        try:
-            node = answers.commit(event, queue)
-        except CommandFailed as failure:
-            self._member.committed(queue, offset, failure.outcome)
+        if event["unsent"]:
+            self._member.committed(queue, offset, Outcome.FAIL)
+        elif self._has_left:
+            self._member.committed(queue, offset, Outcome.INFO)
         else:
-            self._member.committed(queue, offset, Outcome.OK, node)
+            self._commits.add(event["address"], queue, offset)
 
 
 def _queue(fields: tuple[str, str, int]) -> MessageQueue:

@@ -77,8 +77,8 @@ def test_the_program_is_told_what_the_plan_says(tmp_path: Path) -> None:
     ]
     tuned = worker.argv(plan(retries=2, route_poll="1s"), ("10.0.0.1:9876",), "10.0.0.9", tmp_path)
     assert {"retries=2", "poll=1000"} <= set(tuned)
-    pushing = worker.argv(plan(consume="push"), ("10.0.0.1:9876",), "10.0.0.9", tmp_path)
-    assert set(pushing) - set(argv) >= {"-Drocketmq.client.rebalance.waitInterval=2000"}
+    pushing = worker.argv(plan(consume="push"), ("10.0.0.1:9876", "10.0.0.2:9876"), "10.0.0.9", tmp_path)
+    assert pushing == argv, "a push consumer keeps its timers"
 
 
 def test_a_machine_without_the_client_says_what_brings_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -161,5 +161,5 @@ def test_a_client_that_polls_seldom_explains_a_longer_grace() -> None:
     assert progress(plan("master-slave"), {}) == {}
     pushing = plan(route_poll="1s", consume="push")
     expected = progress(pushing, values_of(pushing))
-    assert expected["grace_s"] == 7.0 + 38.0
+    assert expected["grace_s"] == 7.0 + 63.0
     assert "waits 30 s for the answer to a pull" in expected["because"]

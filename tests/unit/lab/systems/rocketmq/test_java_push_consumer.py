@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import sys
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any
 
@@ -21,6 +21,8 @@ from lab.systems.rocketmq.clients.java.connection import JavaConnection
 from lab.systems.rocketmq.clients.java.push_consumer import JavaPushConsumer
 from lab.systems.rocketmq.clients.process import RocketMQProcess
 from lab.workloads.load_clock import LoadClock
+from nodes.log import EventLog
+from nodes.remoting.server import RemotingServer
 from tests.unit.lab.systems.rocketmq.java_stand_in import __file__ as stand_in
 from tests.unit.lab.worker_contexts import worker_context
 
@@ -30,7 +32,7 @@ RETRY = ["%RETRY%readers", "broker-a", 0]
 MASTER = "10.0.0.4:10911"
 SLAVE = "10.0.0.5:10911"
 PULL = 11
-COMMIT = 15
+BROKER = "address of the broker that has offset 2"
 
 
 def event_line(event: str, **fields: object) -> dict[str, object]:
@@ -53,8 +55,14 @@ def pull(status: str, address: str, *messages: tuple[int, str], next_offset: int
     return event_line("pulled", queue=QUEUE_ROW, ok=ok, calls=[call(address, PULL, 0 if messages else 21, "2")])
 
 
-def commit(offset: int, outcome: Mapping[str, object], *calls: dict[str, object]) -> dict[str, object]:
-    return event_line("committed", queue=QUEUE_ROW, offset=offset, **outcome, calls=calls)
+def commit(offset: int, *, unsent: bool = False, queue=QUEUE_ROW) -> dict[str, object]:
+    return event_line("committed", queue=queue, offset=offset, address=BROKER, unsent=unsent)
+
+
+def answer_offset(connection, query):
+    """Only the group's own queue has an offset."""
+    is_known = (query.code, query.ext["consumerGroup"], query.ext["topic"]) == (14, "readers", "lab")
+    return query.reply(ext={"offset": "2"}) if is_known else query.reply(22)
 
 
 def run_member(
@@ -65,18 +73,22 @@ def run_member(
     **tables: Any,
 ) -> tuple[list[Event], list[str]]:
     """Return what the member recorded and which commands the program received, while ``story`` ran."""
-    context = worker_context(folder, {"client": "java", "consume": "push", "reconsume_share": 0.25}, **tables)
+    load = {"client": "java", "consume": "push", "reconsume_share": 0.25, "operation_timeout": "20s"}
+    context = worker_context(folder, load, **tables)
 
     async def whole() -> None:
         load_clock = LoadClock(0)
         member = ConsumerGroupMember(RocketMQProcess(context, 2), RocketMQProcess(context, 3), (QUEUE,))
-        argv = [sys.executable, stand_in, f"tell={json.dumps(lines)}", *arguments]
+        broker = RemotingServer(answer_offset, log=EventLog("fake"))
+        address = f"127.0.0.1:{await broker.start('127.0.0.1', 0)}"
+        argv = [sys.executable, stand_in, f"tell={json.dumps(lines).replace(BROKER, address)}", *arguments]
         line = await JavaConnection.start(argv, folder, lambda _: None)
         try:
             async with asyncio.timeout(60):
                 await asyncio.gather(JavaPushConsumer(line, member).run(load_clock), story(member, load_clock))
         finally:
             await line.close()
+            await broker.stop()
             context.journal.close()
 
     asyncio.run(whole())
@@ -105,7 +117,7 @@ def test_what_the_program_tells_is_journalled(tmp_path: Path) -> None:
         pull("FOUND", SLAVE, (0, "0123abcd/0/0 ..."), (1, "0123abcd/0/1 ..."), next_offset=2),
         event_line("handled", queue=QUEUE_ROW, messages=[message_row(0, "0123abcd/0/0 ..")], reconsume=0, taken=False),
         event_line("handled", queue=RETRY, messages=[message_row(0, "0123abcd/0/0 ..")], reconsume=1, taken=True),
-        commit(2, {"ok": {}}, call(MASTER, COMMIT, 0)),
+        commit(2),
     ]
     events, heard = run_member(tmp_path, lines, until_reached)
     assert heard[0].startswith("join m3 0123abcd-m3 readers lab 500 0.25 ")
@@ -123,25 +135,15 @@ def test_what_the_program_tells_is_journalled(tmp_path: Path) -> None:
     assert events[0]["seek"] == {"lab/broker-a/0": 0}
     assert (back["value"], back["reconsume"]) == ({"lab/broker-a/0": [[0, "0123abcd/0/0"]]}, 0)
     assert (redelivered["value"], redelivered["reconsume"]) == ({"%RETRY%readers/broker-a/0": [[0, "0123abcd/0/0"]]}, 1)
-    assert (committed["value"], committed["node"]) == (2, MASTER)
+    assert (committed["value"], committed["node"].partition(":")[0]) == (2, "127.0.0.1")
 
 
 @pytest.mark.slow
-def test_a_commit_counts_only_if_it_was_answered(tmp_path: Path) -> None:
-    """One that left and was not answered is unknown, one that never left did not happen, whatever the client threw."""
-    late = {"error": {"class": "RemotingTimeoutException", "code": 0, "text": "wait response"}}
-    unsent = {"error": {"class": "RemotingConnectException", "code": 0, "text": "connect to failed"}}
-    refused = {"error": {"class": "MQBrokerException", "code": 1, "text": "busy"}}
-    lines = [
-        event_line("assigned", queues=[QUEUE_ROW]),
-        commit(2, late, call(MASTER, COMMIT, None)),
-        commit(2, unsent),
-        commit(2, {"ok": {}}),
-        commit(2, refused, call(MASTER, COMMIT, 1)),
-        commit(2, {"ok": {}}, call(MASTER, COMMIT, 0)),
-    ]
-    events, _ = run_member(tmp_path, lines, until_reached)
-    assert [e["type"] for e in events if e["type"] != "invoke"] == ["info", "fail", "info", "info", "ok"]
+def test_a_commit_counts_only_if_its_broker_has_the_offset(tmp_path: Path) -> None:
+    commits = [commit(0, unsent=True), commit(5, queue=RETRY), commit(1), commit(3), commit(2)]
+    events, _ = run_member(tmp_path, [event_line("assigned", queues=[QUEUE_ROW]), *commits], until_reached)
+    outcomes = {event["value"]: event["type"] for event in events if event["type"] != "invoke"}
+    assert outcomes == {0: "fail", 5: "info", 1: "ok", 3: "info", 2: "ok"}
 
 
 def test_an_offset_that_a_broker_moved_is_told_as_such(tmp_path: Path) -> None:
@@ -151,7 +153,7 @@ def test_an_offset_that_a_broker_moved_is_told_as_such(tmp_path: Path) -> None:
         pull("FOUND", MASTER, (7, "0123abcd/0/7 ..."), next_offset=8),
         pull("OFFSET_ILLEGAL", MASTER, next_offset=1),
         pull("FOUND", MASTER, (1, "0123abcd/0/1 ..."), next_offset=2),
-        commit(2, {"ok": {}}, call(MASTER, COMMIT, 0)),
+        commit(2),
     ]
     events, _ = run_member(tmp_path, lines, until_reached)
     moved = events[3]
@@ -183,7 +185,7 @@ def test_a_consumer_that_does_not_start_is_named(tmp_path: Path) -> None:
 @pytest.mark.slow
 def test_the_flaw_and_the_choice_are_passed_on(tmp_path: Path) -> None:
     """One seed, one choice of what is consumed later."""
-    lines = [event_line("assigned", queues=[QUEUE_ROW]), commit(2, {"ok": {}}, call(MASTER, COMMIT, 0))]
+    lines = [event_line("assigned", queues=[QUEUE_ROW]), commit(2)]
     joins = []
     for name in ("one", "two"):
         (tmp_path / name).mkdir()

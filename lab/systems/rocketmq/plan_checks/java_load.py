@@ -1,0 +1,54 @@
+"""What a load with RocketMQ's Java client needs of the client's release, and of the plan."""
+
+import zipfile
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Final
+
+from msgspec.structs import replace
+
+from lab.errors import PlanError
+from lab.plans.duration import Duration
+from lab.plans.mistakes import Mistake
+from lab.plans.plan import Drain, Plan
+from lab.systems.interface.versions import version_numbers
+from lab.systems.rocketmq.producer_settings import java_client_version, system_properties
+from lab.systems.toolchains.java_releases import Release
+
+OLDEST_CLIENT: Final = "4.4.0"
+CONSUME_WITHIN: Final = Duration.seconds(90)
+"""A push consumer may need a route poll and a heartbeat, each every 30 s, and then a rebalancing, every 20 s."""
+_TOO_OLD: Final = f"the oldest Java client that the lab can run is {OLDEST_CLIENT}"
+
+
+def java_load_mistakes(plan: Plan) -> Iterator[Mistake]:
+    """Yield a mistake if the plan names a release of the client that the lab cannot run."""
+    if plan.load.client == "java" and java_client_version(plan) < version_numbers(OLDEST_CLIENT):
+        yield Mistake(f"load.client_version = {plan.load.client_version!r}: {_TOO_OLD}", ("load", "client_version"))
+
+
+def refuse_unfit_client(plan: Plan, client: Release) -> None:
+    """Raise PlanError if the jars are too old, or would silently ignore a system property of the plan."""
+    if (version := version_numbers(client.version)) and version < version_numbers(OLDEST_CLIENT):
+        raise PlanError(f"{client.lib} has the Java client {client.version}; {_TOO_OLD}")
+    for name in system_properties(plan):
+        if not any(_has_constant(jar, name) for jar in sorted(client.lib.glob("rocketmq-*.jar"))):
+            raise PlanError(f"client.{name}: the Java client {client.version} has no such system property")
+
+
+def _has_constant(jar: Path, name: str) -> bool:
+    """Return whether a class in the jar has this string, or a logging configuration this variable."""
+    in_class = len(name).to_bytes(4, "big")[-2:] + name.encode()  # the length precedes it
+    in_configuration = f"${{{name}:".encode()
+    try:
+        with zipfile.ZipFile(jar) as archive:
+            return any(in_class in data or in_configuration in data for data in map(archive.read, archive.namelist()))
+    except (OSError, zipfile.BadZipFile) as error:
+        raise PlanError(f"{jar} cannot be read: {error}") from None
+
+
+def with_java_needs(plan: Plan) -> Plan:
+    """Return the plan with a drain that outlasts the timers of Java push consumers, unless it sets its own limit."""
+    if plan.load.client == "java" and plan.load.pushes and plan.drain.consume_within == Drain().consume_within:
+        return replace(plan, drain=replace(plan.drain, consume_within=CONSUME_WITHIN))
+    return plan
