@@ -101,7 +101,7 @@ def test_both_producers_fare_alike(tmp_path, version, cases, route_poll, setting
     load |= {"client": "java", "client_version": version}
     apaches = asyncio.run(fared_in(cases, tmp_path / "java", load, settings))
     for case in cases:
-        print(*case, "ours:", *ours[case], "Apache's:", *apaches[case])
+        print(*case, "ours:", *ours[case], "Apache's:", *apaches[case])  # noqa: T201 - pytest -rP shows the figures
     for (failure, groups), java in apaches.items():
         assert java.sends_fail is (groups == 1 or failure in failing_with_two_groups), (failure, groups)
         alike = java._replace(downtime_s=pytest.approx(java.downtime_s, abs=1, rel=0.25))
