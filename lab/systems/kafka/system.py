@@ -30,6 +30,7 @@ from lab.systems.kafka.topic_changes import LIMIT, alter, offered_changes, repor
 from lab.systems.kafka.transactions import Transactor
 from lab.systems.kafka.voters import voters_of
 from lab.systems.system_files.api import Node, NoSuchTopic, Pending, Program, Promise, Role, Settings, Status, Words
+from lab.systems.system_files.consumer_promises import inheritable
 from nemesis.topic_lever import TopicChange
 
 SMALL_SEGMENT_BYTES = 1 << 20  # the least that Kafka 4 accepts
@@ -56,7 +57,7 @@ class System:
         return WithZooKeeper() if mode == ZOOKEEPER else self
 
     def promise(self, settings: Settings, node_count: int) -> Promise:
-        return promise_of(settings, node_count)
+        return inheritable(promise_of(settings, node_count))
 
     def program(self, node: Node) -> Program:
         check_settings(node.settings, node.role)

@@ -38,6 +38,7 @@ from lab.systems.system_files.api import (
     Status,
     Words,
 )
+from lab.systems.system_files.consumer_promises import inheritable
 from nemesis.topic_lever import TopicChange
 
 __all__ = ["Client", "Consumer", "System"]
@@ -62,7 +63,9 @@ class System:
     _clients_never_block = True  # this does not count in a subclass, whose clients may
 
     def promise(self, settings: Settings, node_count: int) -> Promise:
-        return promise_of(checked_values(settings), node_count, max(settings.labels, key=len, default=settings.topic))
+        return inheritable(
+            promise_of(checked_values(settings), node_count, max(settings.labels, key=len, default=settings.topic))
+        )
 
     def program(self, node: Node) -> Program:
         return server_program(node)

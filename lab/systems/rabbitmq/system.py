@@ -43,6 +43,7 @@ from lab.systems.rabbitmq.settings import DECLARED
 from lab.systems.rabbitmq.topic_changes import LIMIT, limit_expression, offered_changes
 from lab.systems.servers import server_folder
 from lab.systems.system_files.api import Node, NoSuchTopic, Pending, Program, Promise, Settings, Status, Words
+from lab.systems.system_files.consumer_promises import inheritable
 from nemesis.topic_lever import TopicChange
 
 EVALUATE_S = 5.0
@@ -68,7 +69,7 @@ class System:
     def promise(self, settings: Settings, node_count: int) -> Promise:
         values = self.values(settings)
         check(values, node_count)
-        return promise_of(values, node_count, has_consumers=bool(settings.group))
+        return inheritable(promise_of(values, node_count, has_consumers=bool(settings.group)))
 
     def program(self, node: Node) -> Program:
         libraries = server_folder("rabbitmq", node.version) / "lib"

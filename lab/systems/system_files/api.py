@@ -263,7 +263,7 @@ class Promise:
     that have its label; that needs `rebind`, one partition and no positions."""
     keeps_progress: bool = False
     """True if `Consumer.acknowledge` waits for the server's confirmation, and no kill or restart then brings the
-    message back. It needs `Delivery.position`. A subclass with its own ``consumer`` does not inherit it."""
+    message back. It needs `Delivery.position`. A subclass with its own ``consumer`` must set it itself."""
     to_retry_safely: Mapping[str, str] = field(default_factory=dict)
     """The settings with which the client repeats sends and the system drops the duplicates. Most runs of a search
     have them, unless the user has given one another value."""
@@ -271,7 +271,7 @@ class Promise:
     """The settings that shorten the consumers' timers to a few seconds. A search uses them likewise."""
     can_reject: bool = False
     """True if consumers have the method ``reject(delivery)``, after which the group gets the message again within
-    `redelivery_s`, however often it was rejected. A subclass with its own ``consumer`` does not inherit it."""
+    `redelivery_s`, however often it was rejected. A subclass with its own ``consumer`` must set it itself."""
     rerouting_s: float = 0.0
     """For how long the other nodes may pass sends on to a silent leader, even if they have elected another. A search
     keeps a leader paused or cut off for up to that much longer."""

@@ -46,7 +46,7 @@ def claims_of(
             reports_terms=True,
             one_leader_per_term=has_leaders,
             reads_committed=promise.reads_committed,
-            keeps_consumer_offsets=bool(promise.keeps_progress) and not _replaces_consumer(file),
+            keeps_consumer_offsets=bool(promise.keeps_progress),
             owes_progress=True,
             has_positions=file.has_positions,
             stores_need_evidence=True,
@@ -112,17 +112,7 @@ def promised_claims(promise: Promise, plan: Plan, replicas: int, successor: Succ
 
 def consumers_can_reject(file: SystemFile, plan: Plan) -> bool:
     """See `Claims.consumers_can_reject`."""
-    return plan.load.consumes and bool(file.promise(plan).can_reject) and not _replaces_consumer(file)
-
-
-def _replaces_consumer(file: SystemFile) -> bool:
-    """Return whether the system has a consumer() of which its inherited promise() does not know."""
-    for ancestor in type(file.system).__mro__:
-        if "promise" in vars(ancestor):
-            return False
-        if "consumer" in vars(ancestor):
-            return True
-    return False
+    return plan.load.consumes and bool(file.promise(plan).can_reject)
 
 
 def _consumer_timer(promise: Promise) -> ConsumerTimer | None:

@@ -25,6 +25,7 @@ from lab.systems.interface.words import Words
 from lab.systems.system_files.api import MessageSystem, Promise, Role, Settings
 from lab.systems.system_files.attribute_checks import ALL_FILES, START_S, attribute_needs, role_needs, switch_value
 from lab.systems.system_files.calls.workload import FileWorkload, workload_in_file
+from lab.systems.system_files.consumer_promises import stated_promise
 from lab.systems.system_files.failure_texts import CallFailedError as CallFailedError
 from lab.systems.system_files.failure_texts import FileSource, method_header, short, takes
 from lab.systems.system_files.method_signatures import LATER_NAMES, METHODS, OPTIONAL_METHODS, PARTITION_METHODS
@@ -295,7 +296,7 @@ class SystemFile(FileSource):
     def _promise(self, plan: Plan) -> Promise:
         settings = self.settings(plan)
         nodes = plan.cluster.replicas
-        promise: object = self.call_now("promise", lambda: with_plain_numbers(self.system.promise(settings, nodes)))
+        promise = self.call_now("promise", lambda: with_plain_numbers(stated_promise(self.system, settings, nodes)))
         place = f"{self.place(self.system.promise)}: promise()"
         if not isinstance(promise, Promise):
             raise PlanError(f"{place} returned {short(promise)}; a Promise is expected")

@@ -28,6 +28,7 @@ from lab.systems.system_files.api import (
     Status,
     Words,
 )
+from lab.systems.system_files.consumer_promises import inheritable
 from lab.systems.valkey import programs
 from lab.systems.valkey.before_redis_7 import REDIS_7
 from lab.systems.valkey.clients import Client, Consumer, ListClient, messages
@@ -81,7 +82,7 @@ class System:
         return WithoutSentinels() if mode == WITHOUT_SENTINELS else self
 
     def promise(self, settings: Settings, node_count: int) -> Promise:
-        return promise_of(checked_values(settings), node_count, self.election_s or 0.0)
+        return inheritable(promise_of(checked_values(settings), node_count, self.election_s or 0.0))
 
     def program(self, node: Node) -> Program:
         return node_program(node)
