@@ -65,11 +65,18 @@ def _with_warnings(cluster: TestCluster, claims: Claims) -> Claims:
 
 
 def _plan_caveats(cluster: TestCluster, claims: Claims) -> Iterator[str]:
-    """Yield warnings for the report: about Linux's slow TCP back-off, overridden settings, and long transactions."""
+    """Yield warnings about Linux's slow TCP back-off, settings without effect, and long transactions."""
     has_default_tcp_timers = cluster.plan.cluster.tcp != FAST_HEAL
     if has_default_tcp_timers:
         yield TCP_BACK_OFF_WARNING
     yield from shadowed_sentences(cluster.settings)
+    load = cluster.plan.load
+    # The claim leaves out POP and orderly consumers, which reject only in written plans.
+    do_consumers_reject = claims.consumers_can_reject or (
+        not claims.by and load.consumes and (load.pops or load.pushes)
+    )
+    if load.reconsume_share and not do_consumers_reject:
+        yield "load.reconsume_share was ignored: no consumer of this run can reject messages (`lab docs search`)."
     open_s = cluster.plan.load.transaction_time.s
     has_half_messages = claims.transactions == "checked-back"  # RocketMQ's kind of transactions
     if open_s and not has_half_messages:
