@@ -8,6 +8,8 @@ seed.
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Final, final
 
+from msgspec.structs import replace
+
 from lab.errors import LabBugError, NotSurveyedError, SetupError
 from lab.plan_checks.adaptive import outside_envelope, with_adaptive_defaults
 from lab.plan_checks.checks import mistakes_of
@@ -15,7 +17,7 @@ from lab.plan_checks.demands import idle_bounds
 from lab.plan_checks.rolls import roll_mistakes, roll_remarks
 from lab.plan_checks.seed_and_versions import resolve
 from lab.plans.mistakes import Mistake, Source, independent_mistakes, refusal
-from lab.plans.plan import LONGEST_WAIT, Plan
+from lab.plans.plan import DIGEST_KEY, LONGEST_WAIT, Plan
 from lab.plans.plan_from_tables import plan_from_tables, times_without_unit
 from lab.plans.planfile import with_located_system
 from lab.plans.spellings import as_meant
@@ -89,9 +91,11 @@ def plan_of_tables(tables: Mapping[str, Any], source: Source) -> Plan:
     The settings of a downloaded server are not checked, as in `refuse_mistakes`, and no system file is executed.
     """
     plan, unread = plan_from_tables(tables)
-    plan = product_of(plan).with_needs(plan)
-    refuse_mistakes(plan, unread, source, tables)
-    return with_located_system(plan, source)
+    plan = with_located_system(product_of(plan).with_needs(plan), source)
+    # With the digest that a stored plan has, the checks would take its system file for loaded, and call it.
+    versions = {name: version for name, version in plan.versions.items() if name != DIGEST_KEY}
+    refuse_mistakes(replace(plan, versions=versions), unread, source, tables)
+    return plan
 
 
 def plan_to_show(tables: Mapping[str, Any], source: Source) -> Plan:
@@ -112,14 +116,13 @@ def _checked(
     product = product_of(plan)
     bare_times = [*times_without_unit(plan, tables)]
     plan = with_masked_settings(plan, product.declared_settings())
-    plan = product.with_roles(product.with_needs(plan), source)
+    plan = with_located_system(product.with_roles(product.with_needs(plan), source), source)
     origins = added_by_lab(as_meant(tables), setting_tables(plan)) if tables else {}
     about_services: list[str] = []
     if product.survey is not None:
         refuse_mistakes(plan, unread, source, tables)  # before the survey, which takes long
-        plan, about_services = product.survey(with_located_system(plan, source), source, tables, may_start=may_start)
+        plan, about_services = product.survey(plan, source, tables, may_start=may_start)
     without_effect = refuse_mistakes(plan, unread, source, tables)
-    plan = with_located_system(plan, source)
     origins |= origins_in(source, tables)
     plan = without_replaced(plan, product.resolved_settings(plan, origins))
     review = product.installed_review(plan)  # before `resolve`, so that a missing download hides no mistake
