@@ -4,14 +4,15 @@ import contextlib
 import os
 import re
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import IO, Final
 
 from lab.cluster.privileges.permissions import open_below, regular_files
-from lab.cluster.processes.log_causes import cause_line, is_message, last_failure, last_line
+from lab.cluster.processes.log_causes import cause_line, first_error, is_message, last_failure, last_line
 
 MAX_READ_BYTES: Final = 1 << 20  # bytes of one file before the start, and after it
+MAX_FIRST_ERRORS: Final = 2  # of one node
 _NUMBER: Final = re.compile(r"[0-9a-f]*\d[0-9a-f]*")
 _PID_AND_TIME_PREFIX: Final = re.compile(r"^(\[\d+\] |\d+:[A-Z] \d+ [A-Z][a-z]{2} )?\d{4}[\d/:.,+TZ -]{12,} (# )?")
 """A process id and a time in front of a line."""
@@ -88,21 +89,32 @@ def _last_lines(file: IO[bytes], *, start: int, size: int) -> list[str]:
 def logged_lines(folders: Mapping[str, Path], patterns: Sequence[str]) -> list[tuple[str, str]]:
     """Return pairs (node, log line) that may explain why a cluster does not get ready. ``folders`` are by node.
 
+    A node's first error comes before its most telling one, which may be a mere consequence, even of the lab's probes.
     If no node has logged an error, their last lines are taken. Lines that differ only in numbers come once.
     """
-    # Without former sizes, the whole logs are searched.
-    errors = {node: cause_since(folder, patterns, sizes={}) for node, folder in folders.items()}
-    if any(errors.values()):
-        return _distinct_lines(errors)
+    errors = _distinct_lines((node, line) for node, folder in folders.items() for line in _errors(folder, patterns))
+    if errors:
+        return errors
     # With `has_exited`, the search falls back to a log's last line.
     last_lines = {node: cause_since(folder, patterns, sizes={}, has_exited=True) for node, folder in folders.items()}
-    return _distinct_lines(last_lines)
+    return _distinct_lines(last_lines.items())
 
 
-def _distinct_lines(lines: Mapping[str, str]) -> list[tuple[str, str]]:
-    """Return the non-empty ``lines`` as pairs (node, line). Of lines that differ only in numbers, keep the first."""
+def _errors(folder: Path, patterns: Sequence[str]) -> Iterator[str]:
+    """Yield the first error of each of a node's most important logs that has one, and then its most telling error."""
+    telling = cause_since(folder, patterns, sizes={})  # without former sizes, the whole logs are searched
+    first_errors = []
+    for path in log_sizes(folder, patterns):
+        with contextlib.suppress(OSError), open_below(folder, path, os.O_RDONLY) as file:
+            first_errors.append(_without_prefixes(first_error(file.read(MAX_READ_BYTES).decode(errors="replace"))))
+    yield from [line for line in first_errors if line and line not in telling][:MAX_FIRST_ERRORS]
+    yield telling
+
+
+def _distinct_lines(lines: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
+    """Return the pairs (node, line) whose line is not empty. Of lines that differ only in numbers, keep the first."""
     by_kind: dict[str, tuple[str, str]] = {}
-    for node, line in lines.items():
+    for node, line in lines:
         if line:
             by_kind.setdefault(_NUMBER.sub("", line), (node, line))
     return list(by_kind.values())

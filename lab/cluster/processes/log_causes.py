@@ -1,6 +1,7 @@
 """Finds the line of a server's output that says why it has ended. The last lines are often those of a stack trace."""
 
 import re
+from itertools import islice
 from typing import Final
 
 from checkers.node_logs.json_lines import readable_line
@@ -57,6 +58,13 @@ def cause_line(output: str) -> str:
         return _joined(below if inner is None else below[max(0, inner - 1) : inner + 1])
     has_exception = number + 1 < len(lines) and _EXCEPTION.match(lines[number + 1])
     return _joined([lines[number + 1 if has_exception else number]])
+
+
+def first_error(output: str) -> str:
+    """Return the first line of an output that has any sign of a cause, however long that is; empty if none has."""
+    lines = (readable_line(line.strip()) for line in _COLOUR.sub("", output).splitlines() if is_message(line))
+    errors = (line for line in lines if not _HARMLESS.search(line) and any(sign.search(line) for sign in _SIGNS))
+    return _joined(list(islice(errors, 1)))
 
 
 def last_line(output: str) -> str:

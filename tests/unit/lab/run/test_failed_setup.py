@@ -15,6 +15,7 @@ from tests.simulated import SMALL, simulate
         (["ERROR no peer 1", "ERROR no peer 2"], [("0", "ERROR no peer 1")]),
         (["started\nwaiting for a licence", ""], [("0", "waiting for a licence")]),
         ([""], []),
+        (["ERROR no quorum\n" + "ResetError: peer\n" * 5000], [("0", "ERROR no quorum"), ("0", "ResetError: peer")]),
     ],
 )
 def test_causes_are_quoted_once_and_else_the_last_lines(logs, quoted, tmp_path):
