@@ -37,7 +37,7 @@ def record_commit(folder: str) -> None:
 
 def copy_manual(folder: str) -> None:
     """Copy the manual into the package that is being built in this folder, where `lab docs` finds it."""
-    for pattern in ("*.md", "docs/**/*.md", "docs/*.png"):
+    for pattern in ("*.md", "docs/**/*.md", "docs/*.png", "checkers/**/*.md", "nodes/**/*.md", "examples/**/*.md"):
         for source in Path().glob(pattern):
             target = Path(folder, "lab/commands/manual", source)
             target.parent.mkdir(parents=True, exist_ok=True)

@@ -8,13 +8,19 @@ import click
 from lab.errors import SetupError
 
 PACKAGED: Final = Path(__file__).resolve().parent / "manual"
-"""The folder of a wheel into which setup.py copies README and docs/. A clone does not have it."""
+"""The folder of a wheel into which setup.py copies the manual. A clone does not have it."""
 REPOSITORY_ROOT: Final = Path(__file__).resolve().parents[2]
+FOLDERS_WITH_PAGES: Final = ("checkers", "nodes", "examples")
+"""The manual links to pages beside the sources in these folders."""
+
+
+def _root() -> Path:
+    return PACKAGED if PACKAGED.is_dir() else REPOSITORY_ROOT
 
 
 def chapter_files() -> dict[str, Path]:
     """Return the manual's Markdown files by their lowercase names without `.md`. Raises SetupError without a manual."""
-    root = PACKAGED if PACKAGED.is_dir() else REPOSITORY_ROOT
+    root = _root()
     paths = []
     for pattern in ("*.md", "docs/*.md", "docs/*/*.md"):
         paths += sorted(root.glob(pattern))
@@ -28,11 +34,17 @@ def chapter_file(reference: str) -> Path:
     from lab.plans.synonyms import nearest
 
     files = chapter_files()
-    without_anchor = reference.partition("#")[0]
-    name = Path(without_anchor).name.lower().removesuffix(".md")
-    if name not in files:
-        raise click.UsageError(f"the manual has no chapter {reference!r}{nearest(name, files, synonyms={})}")
-    return files[name]
+    wanted = [part for part in Path(reference.partition("#")[0].lower().removesuffix(".md")).parts if part != ".."]
+    linked_pages = [path for folder in FOLDERS_WITH_PAGES for path in sorted(_root().glob(f"{folder}/**/*.md"))]
+    for path in (*files.values(), *linked_pages):
+        parts = [part.lower() for part in path.with_suffix("").parts]
+        if parts[-len(wanted) :] == wanted:  # a link names only the end of a path
+            return path
+    name = wanted[-1] if wanted else ""
+    if "docs" in wanted and name in files and name != "readme":  # a URL, or the path of a chapter before it moved
+        return files[name]
+    hint = "" if name == "readme" else nearest(name, files, synonyms={})
+    raise click.UsageError(f"the manual has no chapter {reference!r}{hint}")
 
 
 def _contents_text() -> str:

@@ -76,6 +76,18 @@ def test_a_chapter_opens_by_its_name_or_by_a_link(name):
     assert lab("docs", name).output == (ROOT / "docs/rocketmq.md").read_text()
 
 
+def test_each_link_between_pages_opens_its_own_page():
+    links = {
+        (page.parent, link)
+        for page in ROOT.glob("docs/**/*.md")
+        for link in re.findall(r"\]\(([\w./-]+\.md)", page.read_text())
+    }
+    assert (ROOT / "docs", "../checkers/history/README.md") in links
+    for folder, link in links:
+        assert docs.chapter_file(link) == (folder / link).resolve()
+    assert lab("docs", "tests/released/README.md").exit_code == 2
+
+
 @pytest.mark.parametrize("name", ["rocketmg", "../setup.py"])
 def test_an_unknown_chapter_is_a_usage_error(name):
     result = lab("docs", name)
@@ -104,4 +116,5 @@ def test_a_built_package_has_all_chapters(tmp_path, monkeypatch):
     subprocess.run([sys.executable, "-c", copy_manual, tmp_path], cwd=ROOT, check=True)
     monkeypatch.setattr(docs, "PACKAGED", tmp_path / docs.PACKAGED.relative_to(ROOT))
     assert lab("docs").output == contents
-    assert lab("docs", "checks", "--path").output.startswith(str(tmp_path))
+    for page in ("checks", "../checkers/history/README.md", "../nodes/README.md", "../examples/etcd/README.md"):
+        assert lab("docs", page, "--path").output.startswith(str(tmp_path))
