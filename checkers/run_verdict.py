@@ -210,11 +210,14 @@ def _survival(c1: Record | None, valid: Validity, words: Words) -> list[str]:
     promised = counts.get("SEND_OK", 0)
     weak = counts.get("weaker status", 0)
     lost = counts.get("lost", 0) + counts.get("vanished", 0)
+    removed = counts.get("removed by a limit", 0) + counts.get("removed by a command", 0)
     weak_lost = counts.get("lost-weak (note)", 0)
     messages = f"messages {words.acknowledged}" if words.acknowledgement else "acknowledged messages"
     lines: list[str] = []
     if lost:
         lines.append(f"{lost} of {promised} {messages} are gone")
+    elif valid is Validity.VALID and removed:
+        lines.append(f"{removed} of {promised} {messages} were removed as allowed, and every required check passed")
     elif valid is Validity.VALID:
         lines.append(f"all {promised} {messages} were there at the end, in order, and every required check passed")
     if weak:

@@ -51,6 +51,7 @@ from checkers.explanation.upgrade_answers import limit_texts, way_texts, ways_of
 from checkers.explanation.window_text import window_texts
 from checkers.facts.crashes import Missing
 from checkers.facts.facts import Facts
+from checkers.facts.fates import Fate
 from checkers.facts.fault_effects import Effect
 from checkers.facts.held_messages import stuck_messages
 from checkers.facts.load_shortfall import shortfall_of
@@ -60,7 +61,7 @@ from checkers.facts.restarts import FAILED_START
 from checkers.history.columns import DRAIN, History
 from checkers.history.meta import Meta
 from checkers.programs.result import ACKNOWLEDGED_KEYS, LOST_KEYS
-from checkers.reasons import Reason, Sentence, SentenceKind, check_sentence, distinct_sentences, texts_of
+from checkers.reasons import Reason, ReasonKind, Sentence, SentenceKind, check_sentence, distinct_sentences, texts_of
 from checkers.remedy import Remedy, combined
 from checkers.summary import Cause, Way
 from checkers.text.formatting import joined, listed, many
@@ -112,6 +113,7 @@ def explain(
     )
     other_reasons, folded_sentence = separate_consequences(facts, records)
     unhandled = explain_unhandled(facts, records)
+    miscounts = [reason for _, reason in other_reasons if reason.kind is ReasonKind.MISCOUNTED]
     other_reasons = [pair for pair in other_reasons if not _has_own_explanation(*pair)]
     failures = failures_found(facts, records)
     ways = ways_of(facts, records, valid)
@@ -141,6 +143,7 @@ def explain(
     why: list[Sentence | str] = [
         counted or Sentence(SentenceKind.RESULT, result[0]),
         *result[1:],
+        *(Sentence(SentenceKind.CRASH, f"Please report a defect of brokerlab: {reason.text}.") for reason in miscounts),
         routes_sentence(facts),
         *differences_of(facts.history),
         *(() if valid is Validity.INVALID else riskless_fault_sentences(facts)),
@@ -217,6 +220,8 @@ def _explain_calls(
 
 def _has_own_explanation(record: Record, reason: Reason) -> bool:
     """Tell whether the sentences about unhandled messages, failed starts or vanished topics replace a reason."""
+    if reason.kind is ReasonKind.MISCOUNTED:
+        return True
     is_unhandled = record.checker == "delivery" and reason.finding in EXPLAINED_FINDINGS and not is_open(record, reason)
     return is_unhandled or reason.finding in (FAILED_START, *Missing)
 
@@ -423,8 +428,9 @@ def _result_text(facts: Facts, records: Sequence[Record], valid: Validity, unhan
         return f"{beginning} the cluster broke other promises: {checks}."
     if undecided and not facts.span.drained:
         return f"{missing} were not looked for: the cluster was not read back."
-    if not undecided and not facts.history.meta.consumer_groups and (expired := len(facts.lost.removed)):
-        return f"No message is known to be lost, but only the newest {promised - expired:,} could be read back."
+    if not undecided and not facts.history.meta.consumer_groups and len(facts.lost.removed):
+        read_back = np.count_nonzero(facts.fates[facts.is_acknowledged_by_send] == Fate.READ_BACK)
+        return f"No message is known to be lost, but only the newest {read_back:,} could be read back."
     if undecided:
         return f"{missing} are missing, and nothing proves them lost."
     if differences_of(facts.history):

@@ -101,7 +101,8 @@ def _problems(facts: Facts, records: Sequence[Record]) -> Iterator[tuple[Span, b
                 span = (min(during_load), max(times)) if during_load else (vague[0], max(times, default=vague[1]))
                 yield span, anomaly.severity is Severity.VIOLATION
             if not anomalies:
-                yield ANY_TIME if reason.kind in (ReasonKind.CRASHED, ReasonKind.OVER_BUDGET) else vague, False
+                has_lab_failed = reason.kind in (ReasonKind.CRASHED, ReasonKind.OVER_BUDGET, ReasonKind.MISCOUNTED)
+                yield ANY_TIME if has_lab_failed else vague, False
 
 
 def _losses(facts: Facts) -> Iterator[tuple[Span, bool]]:

@@ -21,8 +21,9 @@ import numpy as np
 
 from checkers.drain_rules import DrainRule
 from checkers.facts.drain import split_queue
+from checkers.facts.fates import LOST_FATES, Fate
 from checkers.facts.restarts import Hang
-from checkers.facts.run_facts import Facts, Lost, OperatorRestart
+from checkers.facts.run_facts import Facts, OperatorRestart, lost_sends
 from checkers.history.columns import Ends, Entries, History, Int, Mask, Reads, Sends
 from checkers.history.event import LAB, Event
 
@@ -75,9 +76,10 @@ def facts_with_restart(before: Facts, after: Facts, hangs: tuple[Hang, ...]) -> 
     before_restart = replace(before, restart=summary)
     if _is_less_conclusive(after, before_restart):
         return before_restart
-    return replace(
-        after, lost=_demote_losses_to_undecided(after, doubtful_mask), restart=summary, before_restart=before_restart
-    )
+    fates = after.fates.copy()
+    fates[doubtful_mask & np.isin(fates, LOST_FATES)] = Fate.UNDECIDED
+    lost = lost_sends(after.history, fates)
+    return replace(after, fates=fates, lost=lost, restart=summary, before_restart=before_restart)
 
 
 def _restart_summary(facts: Facts, hangs: tuple[Hang, ...], may_be_lost_by_restart: Mask) -> OperatorRestart:
@@ -98,27 +100,6 @@ def _is_less_conclusive(after: Facts, before: Facts) -> bool:
     if len(after.lost.undecided) > len(before.lost.undecided):
         return True
     return not np.isin(_proven_lost_sends(before), _proven_lost_sends(after)).all()
-
-
-def _demote_losses_to_undecided(facts: Facts, is_doubtful: Mask) -> Lost:
-    """Return a run's missing sends, with those in the mask `is_doubtful` moved from proven lost to undecided."""
-    missing = facts.lost
-    is_certain = ~is_doubtful
-    return replace(
-        missing,
-        # Acknowledged sends: `lost` ones were never read, and `vanished` ones were read before they disappeared.
-        lost=_rows_where(missing.never_read_sends, is_certain),
-        vanished=_rows_where(missing.read_then_lost_sends, is_certain),
-        undecided=np.union1d(missing.undecided, _rows_where(_proven_lost_sends(facts), is_doubtful)),
-        # The same for sends whose acknowledgement promised no durability.
-        weak=_rows_where(missing.weak, is_certain),
-        weak_undecided=np.union1d(missing.weak_undecided, _rows_where(missing.weak, is_doubtful)),
-    )
-
-
-def _rows_where(rows: Int, mask: Mask) -> Int:
-    """Return those of the row numbers at which a mask over the whole table is true."""
-    return rows[mask[rows]]
 
 
 def _proven_lost_sends(facts: Facts) -> Int:

@@ -9,7 +9,8 @@ import numpy as np
 
 from checkers.drain_rules import DrainRule
 from checkers.facts.client_absences import cluster_faults
-from checkers.facts.drain import Drain, queue_scopes, split_queue
+from checkers.facts.drain import Drain, promises, queue_scopes, split_queue
+from checkers.facts.fates import LOST_FATES, Fate, fates_of
 from checkers.facts.fault_windows import Phases, Window
 from checkers.facts.idle_time import IdleTime, idle_time
 from checkers.facts.node_answers import NodeAnswers
@@ -18,7 +19,7 @@ from checkers.facts.queue_logs import QueueLogs
 from checkers.facts.replica_dumps import Replicas
 from checkers.facts.restarts import Hang
 from checkers.facts.retention import Retention, judge_retention
-from checkers.history.columns import NEVER, History, Int, Mask
+from checkers.history.columns import NEVER, OK, History, Int, Mask
 from checkers.history.event import DAMAGED
 
 _NOT_GIVEN: Any = None
@@ -37,7 +38,8 @@ class OperatorRestart:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Lost:
-    """Sends whose messages did not survive, or may not have. Each field holds row numbers of `Sends`.
+    """Sends whose messages did not survive, or may not have. Each field holds row numbers of `Sends`, selected
+    by their fates.
 
     `lost` were promised (answered SEND_OK) and no reader ever got them. `vanished` were promised and read, and are no
     longer in the log at the end. Both are proven. `undecided` were promised and are missing at the end, read before or
@@ -64,6 +66,20 @@ class Lost:
         return self.vanished
 
 
+def lost_sends(history: History, fates: Int) -> Lost:
+    """Return the rows of the successful sends whose messages are missing, by their `Fate` and their answer."""
+    is_acknowledged = promises(history)
+    has_weaker_status = (history.sends.type == OK) & ~is_acknowledged
+    return Lost(
+        lost=np.flatnonzero(is_acknowledged & (fates == Fate.LOST)),
+        vanished=np.flatnonzero(is_acknowledged & (fates == Fate.VANISHED)),
+        undecided=np.flatnonzero(is_acknowledged & (fates == Fate.UNDECIDED)),
+        weak=np.flatnonzero(has_weaker_status & np.isin(fates, LOST_FATES)),
+        weak_undecided=np.flatnonzero(has_weaker_status & (fates == Fate.UNDECIDED)),
+        removed=np.flatnonzero(is_acknowledged & (fates == Fate.REMOVED_BY_LIMIT)),
+    )
+
+
 @dataclass(frozen=True, slots=True, weakref_slot=True, eq=False)
 class Facts:
     """A history with all that follows from it.
@@ -88,6 +104,7 @@ class Facts:
     restart: OperatorRestart | None = None  # of a cluster that did not recover
     before_restart: Facts | None = None  # None if these facts have nothing from after a restart
     model: Any = None  # the one that the caller gave for a workload without messages
+    fates: Int = _NOT_GIVEN  # the `Fate` of each send; derived if it is not given
     answers: NodeAnswers = field(init=False)
     cluster_windows: tuple[Window, ...] = field(init=False)  # without the faults that only take clients away
     idle: IdleTime = field(init=False)
@@ -96,6 +113,11 @@ class Facts:
         """Derive the fields that follow from the given ones. The class is frozen, so they are set through `object`."""
         if self.retention is _NOT_GIVEN:
             object.__setattr__(self, "retention", judge_retention(self.history, self.windows, self.drain, self.logs))
+        if self.fates is _NOT_GIVEN:
+            fates = fates_of(
+                self.history, self.windows, self.drain, self.logs, self.replicas, self.retention, self.send_queue
+            )
+            object.__setattr__(self, "fates", fates)
         object.__setattr__(self, "answers", NodeAnswers(self.history, self.observed))
         object.__setattr__(self, "cluster_windows", cluster_faults(self.history, self.windows))
         object.__setattr__(self, "idle", idle_time(self.history, self.span))
@@ -103,9 +125,7 @@ class Facts:
     @property
     def excused_count(self) -> int:
         """How many acknowledged messages were deleted by an operator's command that the plan allows to do so."""
-        is_acknowledged_send = self.promised
-        is_rightly_deleted = self.retention.by_commands.excused[self.history.sends.value]
-        return int(np.count_nonzero(is_acknowledged_send & is_rightly_deleted))
+        return int(np.count_nonzero(self.fates[self.promised] == Fate.REMOVED_BY_COMMAND))
 
     def queue_name(self, queue: int) -> str:
         """Return a queue's name, or "*" for an unknown number. Queues that occur only in replica dumps are numbered

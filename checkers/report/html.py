@@ -36,7 +36,7 @@ from checkers.report.outage_bands import outage_bands
 from checkers.report.queue_view import queue_views
 from checkers.report.run_description import RunDescription, Start, describe_run
 from checkers.report.series import idle_spans_s, read_series
-from checkers.report.tables import fault_names, tables
+from checkers.report.tables import fate_columns, fault_names, tables
 from checkers.report.terminal import (
     JUDGED_NOTHING,
     claims_text,
@@ -294,6 +294,7 @@ def render_html(
             claims=claims_text(verdict),
             summary=first_screen(verdict.summary, folder, downtime.label(verdict.words) if downtime else ""),
             promised=_promised(verdict),
+            fate_columns=fate_columns(_promised(verdict)),
             faults=[_fault(fault, verdict.words, folder) for fault in verdict.fault_rows],
             checks=[_check(history, record) for record in verdict.records],
             facts=_run_properties(history, verdict, description, changed),

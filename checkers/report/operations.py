@@ -13,6 +13,7 @@ import numpy as np
 
 from checkers.explanation.loss_faults import blames
 from checkers.facts.facts import Facts
+from checkers.facts.fates import KEPT_FATES, LOST_FATES, REMOVED_FATES, Fate
 from checkers.history.columns import FAIL, INFO, INVOKE, OK, History, Int, Mask
 from checkers.history.rare_operations import operations_of
 from checkers.report.call_columns import call_columns
@@ -20,7 +21,7 @@ from checkers.text.escaping import clipped
 
 OPERATIONS_MAX: Final = 250_000
 """How many operations a page holds, about 2 MB. If a run has more, the page first leaves out reads and other
-operations, then messages that survived; the remaining ones are spread evenly."""
+operations, then messages that were kept or removed; the remaining ones are spread evenly."""
 
 LATE_NS: Final = 100_000
 """The unit of the column `late`: how much later than scheduled a send was issued."""
@@ -29,31 +30,28 @@ NAME_CHARS: Final = (24, 1000)
 NAMES_CHARS: Final = 4_000_000
 """How many characters all values may have together. If there are many values, each is clipped to a shorter text."""
 
-FATES: Final = ("kept", "lost", "undecided", "weak kept", "weak lost", "weak undecided", "failed", "found", "missing")
-KEPT, LOST, UNDECIDED, WEAK_KEPT, WEAK_LOST, WEAK_UNDECIDED, FAILED, FOUND, MISSING = range(len(FATES))
-"""The fates of a message. The first three are for acknowledged messages, the next three for those
-stored with a weaker status. `failed` was certainly not stored; of an unknown outcome, `found` was seen later and
-`missing` never."""
+FATES: Final = (
+    "kept", "lost", "undecided", "weak kept", "weak lost", "weak undecided", "failed", "found", "missing", "removed",
+)  # fmt: skip
+KEPT, LOST, UNDECIDED, WEAK_KEPT, WEAK_LOST, WEAK_UNDECIDED, FAILED, FOUND, MISSING, REMOVED = range(len(FATES))
+"""How the page shows a `Fate` together with the answer to the send. The first three are for acknowledged messages, and
+the next three for those stored without an acknowledgement. `found` was kept although its send did not succeed. `failed`
+and `missing` were never seen, after an error and after an unknown outcome."""
 
 
 def fates(facts: Facts) -> Int:
     """Return the fate of the message of each send, as an index into `FATES`."""
-    sends = facts.history.sends
-    lost = facts.lost
-    is_found = facts.logs.in_final_read_by_value[sends.value] | facts.logs.was_read_by_value[sends.value]
-    fate = np.where(is_found, FOUND, MISSING)
-    fate[sends.type == FAIL] = FAILED
-    fate[facts.is_acknowledged_by_send] = KEPT
-    fate[facts.weak] = WEAK_KEPT
-    for rows, value in (
-        (lost.never_read_sends, LOST),
-        (lost.read_then_lost_sends, LOST),
-        (lost.undecided, UNDECIDED),
-        (lost.weak, WEAK_LOST),
-        (lost.weak_undecided, WEAK_UNDECIDED),
-    ):
-        fate[rows] = value
-    return fate
+    outcome = facts.history.sends.type
+    is_acknowledged = facts.is_acknowledged_by_send
+    shown_as: dict[tuple[Fate, ...], Int | int] = {
+        KEPT_FATES: np.select([is_acknowledged, facts.weak], [KEPT, WEAK_KEPT], FOUND),
+        REMOVED_FATES: REMOVED,
+        LOST_FATES: np.where(is_acknowledged, LOST, WEAK_LOST),
+        (Fate.NEVER_SEEN,): np.where(outcome == FAIL, FAILED, MISSING),
+        (Fate.NO_MESSAGE,): np.where(outcome == OK, KEPT, FAILED),  # this only decides which calls a full page omits
+    }
+    undecided = np.where(is_acknowledged, UNDECIDED, WEAK_UNDECIDED)
+    return np.select([np.isin(facts.fates, members) for members in shown_as], list(shown_as.values()), undecided)
 
 
 def _differences(numbers: Int) -> list[int]:
@@ -113,12 +111,13 @@ def _on_page(history: History, fate: Int) -> Mask:
     invocations: Mask = (events.type == INVOKE) & (events.process >= 0)
     if np.count_nonzero(invocations) <= OPERATIONS_MAX:
         return invocations
-    not_kept = np.zeros(len(events.time), dtype=bool)
-    not_kept[sends.invoked[fate != KEPT]] = True
-    kept = np.zeros(len(events.time), dtype=bool)
-    kept[sends.invoked[fate == KEPT]] = True
-    chosen = _thinned(not_kept, OPERATIONS_MAX)
-    for part in (kept & ~not_kept, invocations & ~not_kept & ~kept):
+    is_ordinary = np.isin(fate, (KEPT, REMOVED))
+    notable = np.zeros(len(events.time), dtype=bool)
+    notable[sends.invoked[~is_ordinary]] = True
+    ordinary = np.zeros(len(events.time), dtype=bool)
+    ordinary[sends.invoked[is_ordinary]] = True
+    chosen = _thinned(notable, OPERATIONS_MAX)
+    for part in (ordinary & ~notable, invocations & ~notable & ~ordinary):
         chosen |= _thinned(part, OPERATIONS_MAX - int(np.count_nonzero(chosen)))
     return chosen
 
@@ -167,7 +166,7 @@ def _proven_causes(facts: Facts, rows: Int) -> list[int]:
 
 def _sends(facts: Facts, rows: Int, fate: Int, place: Int) -> dict[str, Any]:
     sends = facts.history.sends
-    lost_rows = rows[np.isin(fate[rows], (LOST, UNDECIDED, WEAK_LOST, WEAK_UNDECIDED))]
+    lost_rows = rows[np.isin(fate[rows], (LOST, UNDECIDED, WEAK_LOST, WEAK_UNDECIDED)) & (sends.type[rows] == OK)]
     cause = np.full(len(sends), -1, dtype=np.int64)
     cause[lost_rows] = _proven_causes(facts, lost_rows)
     nodes, held = _holders(facts)

@@ -103,9 +103,17 @@ def _answers(details: Mapping[str, Any]) -> Table:
     )  # fmt: skip
 
 
+def fate_columns(rows: Sequence[Mapping[str, Any]], kept: str = "kept") -> list[str]:
+    """Return the columns in which a table counts fates, beginning with its name for `kept` messages. Two of them are
+    left out if they count nothing; verdicts of earlier releases lack these."""
+    empty = [name for name in ("removed", "never seen") if not any(row.get(name) for row in rows)]
+    return [name for name in (kept, "removed", "lost", "undecided", "never seen") if name not in empty]
+
+
 def _durability(verdict: Verdict) -> Table:
-    rows: Iterable[Mapping[str, Any]] = _details(verdict, CheckCode.ACKNOWLEDGEMENT_LEVELS_HOLD).get("durability", ())
+    rows: Sequence[Mapping[str, Any]] = _details(verdict, CheckCode.ACKNOWLEDGEMENT_LEVELS_HOLD).get("durability", ())
     promise = f"promise, as {verdict.claimed_by} claims" if verdict.claimed_by else "promise"
+    counted = ["acknowledged", *fate_columns(rows, kept="survived")]
     table_rows: list[tuple[str, ...]] = []
     bad: set[int] = set()
     is_brief = False
@@ -116,12 +124,12 @@ def _durability(verdict: Verdict) -> Table:
         is_brief = is_brief or bool(row["lost"] or row["undecided"]) or row["level"].startswith("replicated")
         table_rows.append(
             (row["group"], row["level"], row["promise"],
-             *(f"{row[name]:,}" for name in ("acknowledged", "survived", "lost", "undecided")), causes or "–")
+             *(f"{row[name]:,}" for name in counted), causes or "–")
         )  # fmt: skip
     return Table(
         "Acknowledgement levels: what each promised and what survived",
-        ("group", "level", promise, "acknowledged", "survived", "lost", "undecided", "lost by"),
-        tuple(table_rows), (3, 4, 5, 6), frozenset(bad),
+        ("group", "level", promise, *counted, "lost by"),
+        tuple(table_rows), tuple(range(3, 3 + len(counted))), frozenset(bad),
         "The loss of an acknowledged message always makes the run invalid, also if its level allows such a loss.",
         brief=is_brief,
     )  # fmt: skip

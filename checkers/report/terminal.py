@@ -12,7 +12,7 @@ from checkers.check_names import CheckCode, name_of
 from checkers.excuses import Excuse
 from checkers.facts.downtime import downtime_of
 from checkers.fault_row import FaultRow, Proof
-from checkers.report.tables import tables
+from checkers.report.tables import fate_columns, tables
 from checkers.risk import NO_RISK_CELL
 from checkers.summary import IDLE_CELL, RecoveryState, idle_suffix, outage_text, time_away
 from checkers.text.escaping import visible_line
@@ -65,19 +65,10 @@ def _render_promises(verdict: Verdict) -> list[str]:
     table: list[Mapping[str, Any]] = list(record.details.get("by status", ())) if record is not None else []
     if not table:
         return []
-    rows = [
-        [
-            str(row["status"]),
-            str(row["promise"]),
-            f"{row['sent']:,}",
-            f"{row['kept']:,}",
-            f"{row['lost']:,}",
-            f"{row['undecided']:,}",
-        ]
-        for row in table
-    ]
-    head = ["answer to a send", "promise", "sent", "kept", "lost", "undecided"]
-    return ["What was promised, and what held", *_render_table(head, rows, right=(2, 3, 4, 5)), ""]
+    counted = ["sent", *fate_columns(table)]
+    rows = [[str(row["status"]), str(row["promise"]), *(f"{row[name]:,}" for name in counted)] for row in table]
+    head = ["answer to a send", "promise", *counted]
+    return ["What was promised, and what held", *_render_table(head, rows, right=range(2, len(head))), ""]
 
 
 def count_label(name: str, words: Words) -> str:

@@ -143,7 +143,7 @@ def _why(judged: Judged) -> str:
     # A slow machine does not explain these bugs of the lab.
     assert all(sentence["kind"] != SentenceKind.CRASH for sentence in judged.verdict["sentences"]), str(judged)
     for reason in (reason for record in judged.verdict["records"] for reason in record["typed_reasons"]):
-        assert reason["kind"] != ReasonKind.CRASHED, str(judged)
+        assert reason["kind"] not in (ReasonKind.CRASHED, ReasonKind.MISCOUNTED), str(judged)
         assert reason["finding"] != "broken-history", str(judged)
     return " ".join(judged.verdict["why"])
 

@@ -23,6 +23,7 @@ from tests.released.findings import assert_no_release_overlooks
 
 NO_CAUSE = "unknown"
 ROUNDING_S = 0.001
+DEFECTS_OF_LAB = (ReasonKind.CRASHED, ReasonKind.MISCOUNTED)
 
 
 @dataclass(frozen=True)
@@ -93,7 +94,7 @@ def answer_about(run):
 def _crashes(verdict):
     yield from verdict.summary.sentences_of(SentenceKind.CRASH)
     for record in verdict.records:
-        yield from (reason for reason in record.typed_reasons if reason.kind is ReasonKind.CRASHED)
+        yield from (reason for reason in record.typed_reasons if reason.kind in DEFECTS_OF_LAB)
 
 
 def _is_excused_by_search(run):

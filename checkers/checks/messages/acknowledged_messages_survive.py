@@ -15,17 +15,18 @@ import numpy as np
 from checkers.check_names import CheckCode
 from checkers.checks.capped_findings import report_capped
 from checkers.checks.declaration import AfterRestart, Checker
-from checkers.checks.messages.missing_sends import possibly_lost_sends, proven_lost_sends
+from checkers.checks.messages.recounted_fates import compare_with_recount
 from checkers.checks.messages.removal_excuses import removal_excuses
 from checkers.checks.order.contradicting_offsets import events_of_row
 from checkers.drain_rules import DrainRule
 from checkers.explanation.loss_faults import causing_faults
 from checkers.facts.bound_queues import is_bound
 from checkers.facts.facts import Facts
+from checkers.facts.fates import Fate, counts_by_column, counts_by_fate
 from checkers.facts.group_deliveries import undelivered_loss_count
 from checkers.facts.queue_logs import first_seen
 from checkers.facts.text import names_text, send_text, value_text
-from checkers.history.columns import FAIL, INFO, OK, History, Int, Mask, mask_of
+from checkers.history.columns import FAIL, INFO, OK, History, Int, Mask
 from checkers.history.event import DAMAGED
 from checkers.history.rare_operations import operations_of
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
@@ -53,6 +54,7 @@ def check_acknowledged_survive(facts: Facts) -> Record:
     _report_differing_final_reads(facts, findings)
     _report_incomplete_restart(facts, findings)
     _report_unverified_queues(facts, findings)
+    compare_with_recount(facts, findings)
     findings.excuses += removal_excuses(facts)
     return findings.record()
 
@@ -130,47 +132,30 @@ def _count_sends(facts: Facts, findings: Findings) -> None:
     if (undelivered := undelivered_loss_count(facts)) is not None:
         findings.counts["lost and never delivered"] = undelivered
     findings.details["by status"] = status_table(facts)
-    is_judged = ~mask_of(lost.undecided, len(sends))
+    findings.details["fates"] = {fate.word: count for fate, count in counts_by_fate(facts.fates).items() if count}
+    is_judged = facts.fates != Fate.UNDECIDED
     if acknowledged_count := _count(facts.is_acknowledged_by_send):
         findings.coverage["promised messages"] = _count(facts.is_acknowledged_by_send & is_judged) / acknowledged_count
 
 
 def status_table(facts: Facts) -> list[dict[str, object]]:
-    """Return a table row for each status of sends, with the numbers of messages sent, kept, lost and undecided.
+    """Return a table row for each status of sends, with the number of sends and what became of their messages.
 
     "promise" says what the status guarantees: "must survive", "nothing" or "must not appear". Rows are in that order.
     """
-    is_kept, is_lost, is_undecided = _kept_lost_and_undecided(facts)
     table: list[dict[str, object]] = []
     for outcome, status, has_status in _sends_by_status(facts):
         is_promised = bool(facts.is_acknowledged_by_send[has_status].all())
-        lost_count = _count(has_status & is_lost) if outcome == OK else 0  # only a successful send can be lost
         table.append(
             {
                 "status": status,
                 "promise": _promise_text(outcome, is_promised),
                 "promised": is_promised,
                 "sent": _count(has_status),
-                "kept": _count(has_status & is_kept),
-                "lost": lost_count,
-                "undecided": _count(has_status & is_undecided),
+                **counts_by_column(facts.fates[has_status]),
             }
         )
     return sorted(table, key=lambda row: (_PROMISE_ORDER.index(row["promise"]), str(row["status"])))
-
-
-def _kept_lost_and_undecided(facts: Facts) -> tuple[Mask, Mask, Mask]:
-    """Return three masks by send: the message is still stored, is certainly lost, or is possibly lost.
-
-    A message that was never stored, or that an operator's command removed, does not count as still stored.
-    """
-    sends = facts.history.sends
-    is_lost = mask_of(proven_lost_sends(facts), len(sends))
-    is_undecided = mask_of(possibly_lost_sends(facts), len(sends))
-    is_removed_by_command = facts.retention.by_commands.excused[sends.value]
-    was_stored = facts.logs.was_read_by_value[sends.value] | (sends.type == OK)
-    is_kept = was_stored & ~(is_lost | is_undecided | is_removed_by_command)
-    return is_kept, is_lost, is_undecided
 
 
 def _sends_by_status(facts: Facts) -> Iterator[tuple[int, str, Mask]]:

@@ -22,6 +22,7 @@ from checkers.checks.messages.level_promises import LOCAL, REPLICATED, WEAK, Lev
 from checkers.checks.messages.missing_sends import doubt_undrained_queues, possibly_lost_sends, proven_lost_sends
 from checkers.explanation.loss_faults import blames, causing_faults, explained_losses
 from checkers.facts.facts import Facts
+from checkers.facts.fates import LOST_FATES, counts_by_column
 from checkers.facts.fault_effects import SILENCES, TAKES_STORE, Effect
 from checkers.facts.fault_windows import Window
 from checkers.facts.message_order import IN_FLIGHT_NS
@@ -29,7 +30,7 @@ from checkers.facts.splits import possible_splits
 from checkers.facts.term_leaders import acknowledgements
 from checkers.facts.text import send_text, value_text
 from checkers.facts.weaker_promises import weaker_promises
-from checkers.history.columns import NEVER, OK, Int, Mask, mask_of
+from checkers.history.columns import NEVER, OK, Int, Mask
 from checkers.history.meta import GroupMeta
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
 
@@ -51,9 +52,7 @@ def check_acknowledgement_levels(facts: Facts) -> Record:
     findings = Findings(NAME, TITLE)
     judge = _SurvivalJudge(facts)
     _report_losses(facts, judge, findings)
-    findings.details["durability"] = _durability_table(
-        facts, judge, proven_lost_sends(facts), possibly_lost_sends(facts)
-    )
+    findings.details["durability"] = _durability_table(facts, judge)
     _describe_promises(facts, findings)
     _report_missing_evidence(facts, judge, findings)
     return findings.record()
@@ -499,21 +498,17 @@ def _must_survive_majority_election(group: GroupMeta, destroyed: list[str]) -> t
     return True, f"{damage}, and every quorum of {quorum} still meets a holder"
 
 
-def _durability_table(facts: Facts, judge: _SurvivalJudge, lost_rows: Int, undecided_rows: Int) -> list[dict[str, Any]]:
-    """Return the report's table of how many acknowledged messages survived, by broker group and durability (`level`).
-
-    `lost_rows` and `undecided_rows` are the indices of the certainly and of the possibly lost sends.
-    """
+def _durability_table(facts: Facts, judge: _SurvivalJudge) -> list[dict[str, Any]]:
+    """Return the table of how many acknowledged messages survived, by broker group and durability (`level`)."""
     meta = facts.history.meta
-    is_lost = mask_of(lost_rows, len(facts.history.sends))
-    is_undecided = mask_of(undecided_rows, len(facts.history.sends))
-    has_survived = ~is_lost & ~is_undecided
+    is_lost = np.isin(facts.fates, LOST_FATES)
     send_masks = _sends_by_group_and_level(facts, judge)
     table: list[dict[str, Any]] = []
     for group_index, level in sorted(send_masks, key=_table_order):
         group_name = judge.group_names[group_index]
         is_selected = send_masks[group_index, level]
         lost_sends = np.flatnonzero(is_selected & is_lost)
+        counts = counts_by_column(facts.fates[is_selected])
         # A text that says which faults such a message must survive.
         promise = level_promise_text(level, meta.groups[group_name], meta.elects(group_name), meta.claims)
         table.append(
@@ -522,9 +517,10 @@ def _durability_table(facts: Facts, judge: _SurvivalJudge, lost_rows: Int, undec
                 "level": level.text,
                 "promise": promise,
                 "acknowledged": int(is_selected.sum()),
-                "survived": int((is_selected & has_survived).sum()),
-                "lost": len(lost_sends),
-                "undecided": int((is_selected & is_undecided).sum()),
+                "survived": counts["kept"],
+                "removed": counts["removed"],
+                "lost": counts["lost"],
+                "undecided": counts["undecided"],
                 "lost by fault": _losses_by_fault_kind(facts, lost_sends),
             }
         )

@@ -4,19 +4,20 @@ const LINES_SHOWN = 60;
 const RIM_S = 1;
 
 const FATE_WORDS = {
-  kept: ["kept", "Acknowledged, and there at the end."],
+  kept: ["kept", "Acknowledged, and there at the end, or until a consumer took it."],
+  removed: ["removed", "Stored, and then removed by a limit, a command or a delivery with auto-ack."],
   lost: ["lost", "Acknowledged, and gone at the end."],
   undecided: ["undecided", "Acknowledged and missing, but the queue was not read to its end."],
   "weak kept": ["kept", "Stored with a weaker status, which promises nothing; there at the end."],
-  "weak lost": ["weak", "Stored with a weaker status, which promises nothing; gone at the end."],
-  "weak undecided": ["undecided", "Stored with a weaker status and missing, but the queue was not read to its end."],
+  "weak lost": ["weak", "Stored without an acknowledgement, so nothing was promised; gone at the end."],
+  "weak undecided": ["undecided", "Stored without an acknowledgement and missing, but the queue was not read to its end."],
   failed: ["failed", "Certainly not stored: the client got an error."],
-  found: ["kept", "The client got no response; the message was found later."],
+  found: ["kept", "The client got an error or no response; the message was found later."],
   missing: ["failed", "The client got no response, and the message was never seen."],
 };
 
 const UNCONFIRMED = { [OK]: "", [FAIL]: ", which fails", [INFO]: ", with an unknown outcome" };
-const UNHANDLED = ["undecided", "Acknowledged, and there at the end, but no consumer has handled it."];
+const UNHANDLED = ["undecided", "Acknowledged, but no consumer has handled it."];
 
 class OperationDetails {
   constructor(run, element) {

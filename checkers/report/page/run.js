@@ -1,12 +1,13 @@
 // Unpacks the data that operations.py has packed: the run as columns. Times are seconds since the run began.
 
-const FATE = { kept: 0, lost: 1, undecided: 2, weakKept: 3, weakLost: 4, weakUndecided: 5, failed: 6, found: 7, missing: 8 };
+const FATE = { kept: 0, lost: 1, undecided: 2, weakKept: 3, weakLost: 4, weakUndecided: 5, failed: 6, found: 7, missing: 8, removed: 9 };
 const OK = 0, FAIL = 2, INFO = 3;
 const OUTCOME_WORDS = { [OK]: "acknowledged", [FAIL]: "refused", [INFO]: "no answer" }; // of a send whose answer has no name
 
 // The kinds of messages that the charts and the list distinguish, in the order in which bars are stacked.
 const KINDS = [
   { key: "kept", label: "kept", fates: [FATE.kept] },
+  { key: "removed", label: "removed", fates: [FATE.removed] },
   { key: "unpromised", label: "stored, not acknowledged", fates: [FATE.weakKept] },
   { key: "found", label: "stored, outcome unknown", fates: [FATE.found] },
   { key: "failed", label: "not stored", fates: [FATE.failed, FATE.missing] },

@@ -38,7 +38,7 @@ def test_the_made_up_run_ends_as_its_configuration_says(synchronous: bool, word:
     assert "Seed: 5" in text
     if synchronous:
         assert "messages were answered with a weaker status, which promises nothing" in text
-        assert re.search(r"SEND_OK +must survive +[\d,]+ +[\d,]+ +0 +0\n", text)
+        assert re.search(r"SEND_OK +must survive +[\d,]+ +[\d,]+ +0 +0 +0\n", text)
     else:
         assert re.search(r"\d+ of \d+ messages answered SEND_OK are gone", text)
         assert re.search(r"destroy.*\d+ SEND_OK, 2\.\d\d–3\.\d\d s", text)

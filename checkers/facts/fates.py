@@ -1,0 +1,127 @@
+"""Gives each send its one fate. Checks, tables, JSON and the report all count this array, `Facts.fates`.
+
+Each fate needs its own evidence, and a message without any is undecided. `checkers.recount` checks the result.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from enum import IntEnum, auto
+from typing import Final
+
+import numpy as np
+
+from checkers.facts.absence_proofs import decided_by_dumps, expected_in_final_read
+from checkers.facts.deliveries_under_way import caught_by_fault_of_consumer
+from checkers.facts.drain import Drain
+from checkers.facts.fault_windows import Window
+from checkers.facts.queue_logs import QueueLogs
+from checkers.facts.replica_dumps import Replicas
+from checkers.facts.retention import Retention
+from checkers.history.columns import OK, History, Int, Mask
+
+
+class Fate(IntEnum):
+    """What became of the message of a send. Whether that breaks a promise depends on the answer to the send."""
+
+    UNDECIDED = 0
+    READ_BACK = auto()  # the final read returned it
+    IN_DUMP = auto()  # the final read proves nothing, but the log of a replica has it
+    CONSUMED = auto()  # a consumer got it from a queue that deletes consumed messages
+    REMOVED_BY_LIMIT = auto()
+    REMOVED_BY_COMMAND = auto()
+    REMOVED_IN_DELIVERY = auto()  # with auto-ack, a fault hit its consumer; "delivery" counts it as never handled
+    LOST = auto()  # proven gone, and no reader ever got it
+    VANISHED = auto()  # proven gone after a reader got it
+    NEVER_SEEN = auto()  # its send failed or got no answer, and no reader ever got it
+    NO_MESSAGE = auto()  # a write of a workload without messages
+
+    @property
+    def word(self) -> str:
+        """The fate's name in results, such as "read back"."""
+        return self.name.lower().replace("_", " ")
+
+
+KEPT_FATES: Final = (Fate.READ_BACK, Fate.IN_DUMP, Fate.CONSUMED)
+REMOVED_FATES: Final = (Fate.REMOVED_BY_LIMIT, Fate.REMOVED_BY_COMMAND, Fate.REMOVED_IN_DELIVERY)
+LOST_FATES: Final = (Fate.LOST, Fate.VANISHED)
+
+_FATES_BY_COLUMN: Final[Mapping[str, tuple[Fate, ...]]] = {
+    "kept": KEPT_FATES,
+    "removed": REMOVED_FATES,
+    "lost": LOST_FATES,
+    "undecided": (Fate.UNDECIDED,),
+    "never seen": (Fate.NEVER_SEEN,),
+}
+
+
+def fates_of(
+    history: History,
+    faults: Sequence[Window],
+    drain: Drain,
+    logs: QueueLogs,
+    replicas: Replicas,
+    retention: Retention,
+    queue_of_send: Int,
+) -> Int:
+    """Return the `Fate` of each send: the first one in the table below for which there is evidence."""
+    if not history.meta.traits.sends_messages:
+        return np.full(len(history.sends), Fate.NO_MESSAGE, dtype=np.int8)
+    messages = history.sends.value
+    was_read = logs.was_read_by_value[messages]
+    is_consumed, is_removed_in_delivery = _taken_by_consumers(history, faults, queue_of_send)
+    is_decided_by_read = expected_in_final_read(history, drain, queue_of_send)
+    is_decided_by_dumps, is_in_no_dump = decided_by_dumps(history, drain, replicas, queue_of_send)
+    is_proven_gone = is_decided_by_read | is_in_no_dump
+    evidence = {
+        Fate.READ_BACK: logs.in_final_read_by_value[messages],
+        Fate.REMOVED_BY_COMMAND: retention.by_commands.excused[messages],
+        Fate.REMOVED_BY_LIMIT: retention.removed[messages],
+        Fate.CONSUMED: is_consumed,
+        Fate.REMOVED_IN_DELIVERY: is_removed_in_delivery,
+        Fate.NEVER_SEEN: (history.sends.type != OK) & ~was_read,
+        Fate.UNDECIDED: retention.doubtful[messages],  # it may have been removed, or lost
+        Fate.VANISHED: is_proven_gone & was_read,
+        Fate.LOST: is_proven_gone & ~was_read,
+        Fate.IN_DUMP: is_decided_by_dumps & ~is_in_no_dump,
+    }
+    return np.select(list(evidence.values()), list(evidence), default=Fate.UNDECIDED).astype(np.int8)
+
+
+def counts_by_fate(fates: Int) -> dict[Fate, int]:
+    """Return how often each fate occurs in an array of them."""
+    return dict(zip(Fate, np.bincount(fates, minlength=len(Fate)).tolist(), strict=True))
+
+
+def counts_by_column(fates: Int) -> dict[str, int]:
+    """Count fates for the columns of a table, such as {"kept": 2, "removed": 5, …}. Each message is in one column."""
+    counts = counts_by_fate(fates)
+    return {column: sum(counts[fate] for fate in members) for column, members in _FATES_BY_COLUMN.items()}
+
+
+def _taken_by_consumers(history: History, faults: Sequence[Window], queue_of_send: Int) -> tuple[Mask, Mask]:
+    """Return two masks of the sends that consuming may have removed from their queue: those that a consumer received,
+    and those that were on their way to one. Both are empty for a log, which keeps consumed messages."""
+    if not history.meta.claims.consuming_removes:
+        none = np.zeros(len(history.sends), dtype=bool)
+        return none, none
+    is_received = _received_by_consumers(history)
+    return is_received, _dropped_in_delivery(history, faults, queue_of_send, is_received)
+
+
+def _received_by_consumers(history: History) -> Mask:
+    """Mark the sends whose messages a member of a consumer group received."""
+    entries = history.entries  # a row for each message that a read returned
+    is_read_of_member = history.reads.group >= 0
+    return np.isin(history.sends.value, entries.value[is_read_of_member[entries.read]])
+
+
+def _dropped_in_delivery(history: History, faults: Sequence[Window], queue_of_send: Int, is_received: Mask) -> Mask:
+    """With auto-ack, mark the unreceived sends that may have been on their way to a consumer when a fault hit it."""
+    sends = history.sends
+    has_auto_ack = bool(history.meta.claims.to_acknowledge_late)  # settings to turn auto-ack off; empty if it is off
+    unreceived = np.flatnonzero((sends.type == OK) & sends.is_from_workload & ~is_received)
+    is_dropped = np.zeros(len(sends), dtype=bool)
+    if has_auto_ack and len(unreceived):
+        is_dropped[unreceived] = caught_by_fault_of_consumer(history, faults, queue_of_send, unreceived)
+    return is_dropped
