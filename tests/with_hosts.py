@@ -12,6 +12,7 @@ import sys
 import pytest
 
 from lab.cluster.privileges import userns
+from lab.commands.console import SYSTEM_TOOLS
 
 IN_NAMESPACE = """
 import os, sys
@@ -28,6 +29,7 @@ def main():
     parser = argparse.ArgumentParser(add_help=False)
     parser.add_argument("-m", dest="markers", default="")
     options, arguments = parser.parse_known_args()
+    os.environ["PATH"] = os.pathsep.join([os.environ["PATH"], *SYSTEM_TOOLS])
     command = [sys.executable, "-m", "pytest", *arguments, "-m"]
     if os.geteuid() == 0 or userns.may_make_hosts() or userns.refusal():
         os.execv(sys.executable, [*command, options.markers])

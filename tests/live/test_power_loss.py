@@ -5,7 +5,7 @@ import pytest
 from tests.examples import thorough
 from tests.live.judged import LIGHT, lab, with_few_polls
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.live("private-mounts", "loop-ext4")
 
 SELDOM = ("--set", "flushDiskType=ASYNC_FLUSH", "--set", "flushIntervalCommitLog=5000")
 """So that no cut comes right after a sync."""
