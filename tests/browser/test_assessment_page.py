@@ -14,6 +14,7 @@ SECRET = "hunter2"
 
 
 @pytest.mark.parametrize(("width", "media"), [(1280, "screen"), (400, "screen"), (720, "print")])
+@pytest.mark.slow
 def test_losses_and_advice_can_be_read_without_scrolling_sideways(open_page, tmp_path, width, media):
     one = advised()
     one = replace(one, configuration=replace(one.configuration, conditions=[f"{n} is assumed." for n in range(30)]))

@@ -5,6 +5,7 @@ from dataclasses import replace
 
 import pytest
 
+from tests.examples import sampled
 from tests.model.excuses import Pair, has_failed, judged_run, pair_of
 from tests.model.power_cut import POWER_CUT, with_summary
 from tests.model.scenario import FAR_LIMIT, STALL, STANDSTILL, TRIM_CONSUMED, TRIM_TO_LENGTH, CommandStep, Defect, Fault
@@ -55,7 +56,7 @@ HIDDEN_HARM = {
 }
 
 
-@pytest.mark.parametrize("first", range(0, SEEDS, SEEDS_OF_A_TEST))
+@pytest.mark.parametrize("first", sampled(range(0, SEEDS, SEEDS_OF_A_TEST), 1))
 def test_the_property_holds_for_the_first_seeds(first):
     wrong = {seed: pair_of(seed).wrong for seed in range(first, first + SEEDS_OF_A_TEST)}
     assert {seed: statements[0] for seed, statements in wrong.items() if statements} == {}

@@ -20,16 +20,7 @@ from tests.model.virtual_run import write_system_file
 from tests.model.virtual_try import model_trial
 
 
-@pytest.mark.parametrize(
-    "event",
-    [
-        "kill-leader",
-        *(
-            pytest.param(name, marks=pytest.mark.slow)
-            for name in ("isolate-leader", "pause-leader", "restart", "kill-consumer")
-        ),
-    ],
-)
+@pytest.mark.parametrize("event", ["kill-leader", "isolate-leader", "pause-leader", "restart", "kill-consumer"])
 def test_careful_programs_on_a_sound_broker_pass(tmp_path, event):
     assessment, missed = assessed_with(tmp_path, (event,))
     (row,) = assessment.rows

@@ -49,6 +49,7 @@ def recommended():
     return {folder.name: audit(folder) for folder in EXAMPLES.iterdir() if folder.is_dir()}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", WEAKER, ids=lambda case: "-".join(case[:4]))
 def test_a_weaker_setting_is_found_with_its_line(case, recommended, tmp_path):
     system, kind, level, line, *edits = case
