@@ -18,6 +18,7 @@ import msgspec
 
 from checkers.call_results import CallResult
 from checkers.check_names import code_of, name_of
+from checkers.client_departures import ClientDeparture, departures_json
 from checkers.excuses import Excuse
 from checkers.fault_row import FaultRow, parse_fault_rows
 from checkers.reasons import Reason, ReasonKind, Sentence, json_of, texts_of
@@ -365,6 +366,7 @@ class Verdict:
     logged: tuple[LoggedKind, ...] = ()  # evidence first, then warnings
     crashes: tuple[CrashReport, ...] = ()  # those after which a node did not start, or lacked a topic or a group
     unexplained_checks: tuple[str, ...] = ()  # by name: those with a violation that `known_losses` do not explain
+    client_departures: tuple[ClientDeparture, ...] = ()
 
     def __bool__(self) -> bool:
         """Tell whether the run is valid, so that `assert run("demo")` fails for an invalid or unknown run."""
@@ -474,6 +476,7 @@ class Verdict:
             "run": self.run,
             **({"simulated": True} if self.simulated else {}),
             "promise": self.promise,
+            **({"client_departures": departures_json(self.client_departures)} if self.client_departures else {}),
             "required": list(self.required),
             "not_applicable": dict(self.not_applicable),
             "faults": [dict(fault) for fault in self.faults],

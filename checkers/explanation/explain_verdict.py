@@ -260,7 +260,8 @@ def about_system(meta: Meta) -> dict[str, Any]:
     """Return the members of a verdict that describe the system."""
     claimed_by = meta.claims.by
     about = {"simulated": meta.simulated, "system": meta.system, "words": meta.words}
-    return about | {"claimed_by": claimed_by, "is_rocketmq": not claimed_by}
+    departures = () if meta.traits.from_programs else meta.client_departures  # a user's programs have their own clients
+    return about | {"claimed_by": claimed_by, "is_rocketmq": not claimed_by, "client_departures": departures}
 
 
 def _no_fault_text(facts: Facts, valid: Validity) -> str:

@@ -8,6 +8,7 @@ from typing import Any, Final
 import msgspec
 
 from checkers.claims import Abilities, Claims, with_typed_remedies
+from checkers.client_departures import ClientDeparture
 from checkers.history.event import FORMAT_VERSION, FORMAT_WITH_FEATURES
 from checkers.history.features import unknown_features
 from checkers.history.older_claims import Declared, Described, as_declared, translated
@@ -195,6 +196,7 @@ class Meta(msgspec.Struct, frozen=True, dict=True):
     workload: str = "queue"
     system: str = ""
     client: str = ""
+    client_departures: tuple[ClientDeparture, ...] = ()
     seed: Any = None
     groups: dict[str, GroupMeta] = msgspec.field(default_factory=dict)
     name_servers: list[str] = msgspec.field(default_factory=list)

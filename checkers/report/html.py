@@ -159,6 +159,7 @@ def _run_properties(
         ("seed", str(verdict.seed)),
         ("system", "brokerlab's own nodes" if meta.system == "python" else meta.system),
         ("clients", meta.client),
+        ("changed in the clients", "; ".join(departure.render() for departure in verdict.client_departures)),
         ("mode", meta.mode),
         ("workload", meta.workload),
         ("name servers", ", ".join(meta.name_servers)),

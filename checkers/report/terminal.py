@@ -44,6 +44,7 @@ def render_text(verdict: Verdict, *, width: int = WIDTH) -> str:
     lines += _render_tables(verdict, width)
     lines += _render_checks(verdict, width)
     lines += _render_excuses(verdict.excuses, width)
+    lines += _render_client_departures(verdict, width)
     lines += _render_verdict(verdict, width)
     return "\n".join(lines) + "\n"
 
@@ -193,6 +194,13 @@ def _render_excuses(excuses: Sequence[Excuse], width: int) -> list[str]:
     for excuse in excuses:
         rows += _wrap(visible_line(excuse.render()), width, "  • ", "    ")
     return ["Excuses", *rows, ""] if rows else []
+
+
+def _render_client_departures(verdict: Verdict, width: int) -> list[str]:
+    rows = []
+    for departure in verdict.client_departures:
+        rows += _wrap(visible_line(departure.render()), width, "  ", "    ")
+    return ["Where the clients depart from their library's defaults", *rows, ""] if rows else []
 
 
 def _render_logged(verdict: Verdict, width: int) -> list[str]:

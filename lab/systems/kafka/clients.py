@@ -14,8 +14,11 @@ from lab.systems.kafka.protocol import PORTS, log_ends
 from lab.systems.kafka.setting_names import jvm
 from lab.systems.kafka.settings import DECLARED, JAVA, is_on
 from lab.systems.system_files.api import Delivery, NeverComplete, Node, Settings, Stored
+from lab.workload_catalogue.lookup import workload_named
 
 STANDSTILL_S = 20.0  # so long stored() waits for the high watermark; by default a dead follower holds it for 9 s
+MEMBER_WAIT_MS = 100
+READER_WAIT_MS = 10
 BATCH = 20  # a consumer takes up to so many waiting messages at once
 
 
@@ -40,6 +43,20 @@ def client_settings(settings: Settings) -> dict[str, Any]:
     """
     load_uses_java = settings.library == JAVA
     return {} if load_uses_java else load_settings(settings)
+
+
+def fixed_options(settings: Settings, timeout_s: float) -> dict[str, tuple[object, object]]:
+    """Return what the load's clients set beyond the declared settings, each with the library's default."""
+    timeout_ms = round(timeout_s * 1000)
+    has_transactions = workload_named(settings.workload).traits.in_transactions
+    if settings.library == JAVA:
+        return {"request.timeout.ms": (timeout_ms, 30_000)} if has_transactions else {}
+    timeout, default_ms = ("socket.timeout.ms", 60_000) if has_transactions else ("message.timeout.ms", 300_000)
+    return {
+        timeout: (timeout_ms, default_ms),
+        "fetch.wait.max.ms": (MEMBER_WAIT_MS if settings.group else READER_WAIT_MS, 500),
+        "enable.partition.eof": (True, False),
+    }
 
 
 def java_client(nodes: Sequence[Node]) -> tuple[list[str], list[str], dict[str, str]]:
@@ -135,7 +152,8 @@ class Client:
     def reader(self) -> Any:
         if self.consumer is None:
             unmanaged = {"group.id": "brokerlab", "enable.auto.commit": False, "auto.offset.reset": "error"}
-            self.consumer = Consumer({"fetch.wait.max.ms": 10, "enable.partition.eof": True} | self.options | unmanaged)
+            prompt = {"fetch.wait.max.ms": READER_WAIT_MS, "enable.partition.eof": True}
+            self.consumer = Consumer(prompt | self.options | unmanaged)
         return self.consumer
 
     def close(self) -> None:
@@ -158,7 +176,7 @@ class Member:
         self.stores = not is_on(values, "enable.auto.offset.store")
         self.has_joined = False
         self.reached: dict[int, int] = {}  # the next offset of each partition, since it was assigned
-        given = {"client.id": name, "fetch.wait.max.ms": 100} | options(nodes) | client_settings(settings)
+        given = {"client.id": name, "fetch.wait.max.ms": MEMBER_WAIT_MS} | options(nodes) | client_settings(settings)
         self.consumer: Any = Consumer(given | {"group.id": group, "enable.partition.eof": True})
         self.consumer.subscribe([topic], on_assign=self.assigned, on_revoke=self.revoked)
 

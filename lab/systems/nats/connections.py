@@ -18,6 +18,7 @@ from lab.systems.system_files.api import (
 
 CLIENT_PORT: Final = 4222
 MONITORING_PORT: Final = 8222
+_ONCE: Final = {"allow_reconnect": False, "max_reconnect_attempts": 1, "reconnect_time_wait": 0, "connect_timeout": 1}
 _WITHOUT_PROXY: Final = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
@@ -27,9 +28,14 @@ async def connect(node: Node, **arguments: Any) -> Connection:
     async def ignore(error: Exception) -> None:
         """Keep the library from logging what the failed call raises, too."""
 
-    once = {"allow_reconnect": False, "max_reconnect_attempts": 1, "reconnect_time_wait": 0, "connect_timeout": 1}
     url = f"nats://{node.address}:{node.access.get('port', CLIENT_PORT)}"
-    return await nats.connect(url, error_cb=ignore, **(once | node.access.get("login", {}) | arguments))
+    return await nats.connect(url, error_cb=ignore, **(_ONCE | node.access.get("login", {}) | arguments))
+
+
+def fixed_options() -> dict[str, tuple[object, object]]:
+    """Return the arguments that `connect` changes, each with the default of the installed library."""
+    parameters = inspect.signature(Connection.connect).parameters
+    return {name: (value, parameters[name].default) for name, value in _ONCE.items()}
 
 
 class Connector:

@@ -18,7 +18,7 @@ from lab.plans.aging_table import CHECKPOINT, ROLLED_FILE, AgingSign
 from lab.systems.interface.programs import Habit, ProgramGuide
 from lab.systems.nats import members, programs
 from lab.systems.nats.clients import Client, Consumer, join_group, open_client, subject_of
-from lab.systems.nats.connections import CLIENT_PORT, connect, monitoring, request
+from lab.systems.nats.connections import CLIENT_PORT, connect, fixed_options, monitoring, request
 from lab.systems.nats.options import checked_values, stream_config
 from lab.systems.nats.pending import pending_messages
 from lab.systems.nats.promise import promise_of
@@ -141,6 +141,13 @@ class System:
         """A durable consumer has a Raft group of its own, whose leader delivers the messages."""
         info = await request(node, f"CONSUMER.INFO.{topic}.{group}", None, timeout_s=2)
         return bool(info.get("cluster", {}).get("leader") == node.access.get("server_name", node.name))
+
+    def client_departures(self, settings: Settings, timeout_s: float) -> dict[str, tuple[object, object]]:
+        options = fixed_options() | {"timeout of a request": (timeout_s, 5)}
+        if settings.group:
+            options["batch"] = (settings.resolved(DECLARED)["client.batch"], 1)
+            options["timeout of ack_sync"] = (2, 1)
+        return options
 
     def aging_signs(self, settings: Settings) -> dict[str, AgingSign]:
         """Return the files that show that a stream has rolled to a new block, or that its index was written as a

@@ -50,6 +50,7 @@ EVALUATE_S = 5.0
 RETURN_LOOKS = 50
 SMALL_WAL_BYTES = 2 << 20
 SMALL_SEGMENTS = {"raft.segment_max_entries": "128"}
+CONNECT_S = 3
 
 
 class System:
@@ -197,6 +198,18 @@ class System:
         finally:
             await client.close()
 
+    def client_departures(self, settings: Settings, timeout_s: float) -> dict[str, tuple[object, object]]:
+        """Unlike most libraries, aio-pika asks for confirms and sets mandatory by default."""
+        values = self.values(settings)
+        confirms = values.has("client.confirms", "true")
+        return {
+            "confirms": (confirms, True),
+            "mandatory": (values.has("client.mandatory", "true"), True),
+            "on_return_raises": (confirms, False),
+            "timeout of a connect": (CONNECT_S, None),
+            "timeout of a publish": (timeout_s, None),
+        }
+
     def aging_signs(self, settings: Settings) -> dict[str, AgingSign]:
         """Return the files that show that a node's store has rolled over; none for classic queues.
 
@@ -296,7 +309,7 @@ class System:
     async def connect(self, node: Node) -> Any:
         client = self.values(node.settings).table(Scope.CLIENT)
         options = {key: value for key, value in client.items() if key in CONNECTION_OPTIONS}
-        return await aio_pika.connect(f"{self.url(node)}?{urlencode(options)}", timeout=3)
+        return await aio_pika.connect(f"{self.url(node)}?{urlencode(options)}", timeout=CONNECT_S)
 
     def ask(self, node: Node, expression: str) -> Any:
         """Return the value of an Erlang expression on a node whose broker runs."""

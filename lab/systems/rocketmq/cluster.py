@@ -8,6 +8,7 @@ from typing import Any, Final
 import msgspec
 
 from checkers.claims import Claims
+from checkers.client_departures import departures_json
 from lab.infrastructure import Hosts, NodeSpec
 from lab.plans.load_routes import routes_of
 from lab.plans.plan import BROKER, CONTROLLER, DLEDGER, MASTER_SLAVE, ROCKETMQ, Plan
@@ -21,6 +22,7 @@ from lab.systems.interface.words import Words
 from lab.systems.rocketmq.calls import ReadsStores
 from lab.systems.rocketmq.changes import NodeChanges, weakest_plan
 from lab.systems.rocketmq.claims import claims_of
+from lab.systems.rocketmq.clients.departures import client_departures
 from lab.systems.rocketmq.consumer_group_state import ConsumerGroupState
 from lab.systems.rocketmq.description import description
 from lab.systems.rocketmq.dump import ReplicaLogs
@@ -165,7 +167,8 @@ class RocketMQ:
 
     def description(self, replicas: Mapping[str, Sequence[str]]) -> dict[str, Any]:
         """See `System`. Every node of a group is a replica."""
-        return description(self._promising, self._topology, self.nodes)
+        departures = departures_json(client_departures(self._plan))
+        return description(self._promising, self._topology, self.nodes) | {"client_departures": departures}
 
     def clients(self, say: Callable[[str], None]) -> ClientsFactory:
         """See `System`."""

@@ -4,6 +4,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from checkers.claims import Claims
+from checkers.client_departures import departures_json
 from checkers.text.formatting import many
 from checkers.text.passwords import masked_tables
 from lab.errors import PlanError
@@ -12,6 +13,7 @@ from lab.plans.plan import Plan
 from lab.plans.topology import Topology, majority
 from lab.systems.system_files.api import REPLICA, Promise
 from lab.systems.system_files.claims import stall_s
+from lab.systems.system_files.client_departures import client_departures
 from lab.systems.system_files.system_file import SystemFile
 
 WINDOW_S: Final = 3.0
@@ -43,6 +45,7 @@ def description(
     return {
         "mode": plan.cluster.mode,
         "client": f"the {library}client of {file.name}",
+        "client_departures": departures_json(client_departures(file, plan)),
         "groups": groups,
         "topics": _partitions_by_topic(topology),
         **({"consumer_groups": routes_of(plan.load).groups} if settings.group else {}),

@@ -19,6 +19,7 @@ OPTIONAL_METHODS: Final = {
     "coordinates": ("node", "topic", "group"),
     "begin_checkpoint": ("node",),
     "aging_signs": ("settings",),
+    "client_departures": ("settings", "timeout_s"),
     "version": ("node",),
     "read_settings": ("node", "topic"),
     "delete_topics": ("node",),
@@ -61,6 +62,6 @@ LATER_NAMES: Final = (
     "step_down", "why_unsupported", "features", "finalize", "coordinates", "begin_checkpoint",
     "promote", "leads", "version", "read_settings", "stored", "consumer", "publish", "delete_topics", "topics", "guide",
     "habits", "transactor", "in_mode", "aging_signs", "pending", "topic_changes", "alter_topic", "topic_value",
-    "extent", "filtered_consumer", "send_labelled", "rebind",
+    "extent", "filtered_consumer", "send_labelled", "rebind", "client_departures",
 )  # fmt: skip
 """A file for an earlier release may use these names for something else. They count only with the right arguments."""

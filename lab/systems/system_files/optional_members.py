@@ -138,6 +138,12 @@ class OptionalMethods(Protocol):
         disk. Return a name such as ``"a snapshot"``, or an empty string if the settings have no such write."""
         ...
 
+    def client_departures(self, settings: Settings, timeout_s: float) -> Mapping[str, tuple[object, object]]:
+        """Return the options that the file's code gives its client library, each as (value, the library's default).
+        Results list those that differ. A setting ``client.NAME`` replaces the value; ``timeout_s`` is that of a
+        send."""
+        ...
+
     def aging_signs(self, settings: Settings) -> Mapping[str, AgingSign]:
         """Return an `AgingSign` for ``"rolled-file"``, ``"checkpoint"`` or both. This enables ``aging.until`` in
         plans."""

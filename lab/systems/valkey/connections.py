@@ -1,5 +1,6 @@
 """Connects to one server or Sentinel, and asks it about its state."""
 
+import inspect
 from collections.abc import Mapping
 from typing import Any
 
@@ -14,13 +15,22 @@ from lab.systems.valkey.settings import may_evict
 
 PORT = 6379
 SENTINEL_PORT = 26379
+_TIMEOUTS = {"socket_timeout": 2, "socket_connect_timeout": 1}
 PING = b"PING\r\n"
 
 
 def connect(address: str, port: int, **arguments: Any) -> Any:
     """Return a client without the library's own retries, which could send a message twice."""
-    arguments = {"socket_timeout": 2, "socket_connect_timeout": 1} | arguments
+    arguments = _TIMEOUTS | arguments
     return redis.Redis(address, port, retry=Retry(NoBackoff(), 0), protocol=2, **arguments)
+
+
+def fixed_options() -> dict[str, tuple[object, object]]:
+    """Return the arguments that `connect` sets, each with the default of the installed library."""
+    defaults = {name: one.default for name, one in inspect.signature(redis.Redis.__init__).parameters.items()}
+    retries = defaults["retry"].get_retries() if defaults["retry"] else 0
+    timeouts = {name: (value, defaults[name]) for name, value in _TIMEOUTS.items()}
+    return {**timeouts, "retry": (0, retries), "protocol": (2, defaults["protocol"] or "")}
 
 
 def server_of(node: Node, **arguments: Any) -> Any:

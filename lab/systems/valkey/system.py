@@ -36,6 +36,7 @@ from lab.systems.valkey.connections import (
     PORT,
     SENTINEL_PORT,
     connect,
+    fixed_options,
     is_failing_over,
     keys_of_type,
     master_at,
@@ -206,6 +207,13 @@ class System:
         with server_of(node) as server:
             server.bgsave()
         return "a snapshot"
+
+    def client_departures(self, settings: Settings, timeout_s: float) -> dict[str, tuple[object, object]]:
+        values = settings.resolved(DECLARED)
+        options = fixed_options()
+        if settings.group and not uses_list(values):
+            options["count"] = (values["client.count"], "no limit")
+        return options
 
     def aging_signs(self, settings: Settings) -> dict[str, AgingSign]:
         """Return the file that shows the age of a server's store: a rewritten append-only file, or else a snapshot.

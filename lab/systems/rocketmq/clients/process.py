@@ -5,7 +5,7 @@ A retired process keeps only the cached route, as an application that is restart
 
 import asyncio
 import contextlib
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import cached_property, partial
 from typing import Any, ClassVar, Final
 
@@ -15,17 +15,17 @@ from lab.plans.topology import Queue
 from lab.recording.randomness import random_stream
 from lab.systems.rocketmq.clients.as_java import AsJavaClient, AsJavaProducer
 from lab.systems.rocketmq.clients.classify import not_sent, refused, rolled_back, sent, without_position
+from lab.systems.rocketmq.clients.configs import client_config, producer_config
 from lab.systems.rocketmq.clients.delays import levels_by_delay_s, requested_delay_s, timer_due_s
 from lab.systems.rocketmq.clients.library import Reader, Sender
 from lab.systems.rocketmq.clients.transactions import LocalTransactions, OpenTransaction
-from lab.systems.rocketmq.producer_settings import JAVA_HEARTBEAT_S, producer_settings
+from lab.systems.rocketmq.producer_settings import producer_settings
 from lab.systems.rocketmq.settings import DEFAULT_CONNECT_MS
 from lab.workloads.client_process import Batch, ClientProcess, Entries, Sentinel, WorkerContext
-from lab.workloads.flaws import ClientFlaw
 from lab.workloads.outcomes import Completion, broken
 from lab.workloads.reading import attempt, value_text
 from nodes.client.client import Client
-from nodes.client.config import ClientConfig, LatencyProfile
+from nodes.client.config import ClientConfig
 from nodes.client.messages import Message
 from nodes.client.producer import Producer
 from nodes.client.pull_consumer import BrokerChoice, PullConsumer
@@ -59,12 +59,6 @@ def tag_expression(labels: tuple[str, ...]) -> str:
     return "||".join(labels) or "*"
 
 
-def is_orderly(plan: Plan) -> bool:
-    """Return whether push consumers lock their queues, and handle one message after the other."""
-    # planted: CONCURRENT_LISTENER
-    return plan.load.traits.is_ordered and ClientFlaw.CONCURRENT_LISTENER not in plan.client_flaws
-
-
 def java_guard_s(plan: Plan) -> float:
     """Return by how much a Java client may exceed a timeout, which limits neither a connect nor a route query."""
     return max(DEFAULT_CONNECT_MS, producer_settings(plan).connect_timeout_ms) / 1000 + ROUTE_S
@@ -93,22 +87,10 @@ class RocketMQContext(WorkerContext):
 
     def config(self) -> ClientConfig:
         """Return the settings for the next client; every client has an instance name of its own."""
-        load = self.plan.load
         self.clients_made += 1
-        timeout = load.operation_timeout.s
-        return ClientConfig(
-            name_servers=self.name_servers,
-            client_ip=self.address,
-            instance=f"{self.run}-{self.clients_made}",
-            send_timeout_s=timeout,
-            api_timeout_s=timeout,
-            connect_timeout_s=min(1.0, timeout),
-            retries=load.retries,
-            compress_over_bytes=0,
-            auto_create_topics=False,
-            heartbeat_interval_s=5.0,
-            poll_name_server_interval_s=load.route_poll.s,
-        )
+        instance = f"{self.run}-{self.clients_made}"
+        defaults = ClientConfig(name_servers=self.name_servers, client_ip=self.address, instance=instance)
+        return client_config(self.plan, defaults)
 
 
 class RocketMQProcess(ClientProcess):
@@ -338,17 +320,7 @@ class RoamingProducer(RocketMQProcess):
     keeps_client = True
 
     def _config(self) -> ClientConfig:
-        settings = producer_settings(self.context.plan)
-        timeout_ms = settings.attempt_timeout_ms
-        config = super()._config()
-        return replace(
-            config,
-            connect_timeout_s=min(config.connect_timeout_s, settings.connect_timeout_ms / 1000),
-            retry_another_broker_when_not_store_ok=settings.retries_weak_answers,
-            latency_fault_enable=settings.avoids_failed_groups,
-            latency_profile=LatencyProfile.V5_3,
-            attempt_timeout_s=None if timeout_ms is None else timeout_ms / 1000,
-        )
+        return producer_config(self.context.plan, super()._config())
 
 
 class AsJavaProcess(RoamingProducer):
@@ -360,14 +332,6 @@ class AsJavaProcess(RoamingProducer):
     def __init__(self, context: RocketMQContext, thread: int) -> None:
         super().__init__(context, thread)
         self.guard_s = java_guard_s(context.plan)
-
-    def _config(self) -> ClientConfig:
-        return replace(
-            super()._config(),
-            only_polls_routes=True,
-            connect_timeout_s=producer_settings(self.context.plan).connect_timeout_ms / 1000,
-            heartbeat_interval_s=JAVA_HEARTBEAT_S,
-        )
 
 
 async def _answer_check_back(client: Client, transactions: LocalTransactions, broker: str, check: Command) -> None:

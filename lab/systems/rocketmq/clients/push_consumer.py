@@ -4,10 +4,11 @@ import asyncio
 from collections.abc import Sequence
 
 from lab.recording.randomness import random_stream
+from lab.systems.rocketmq.clients.configs import push_config
 from lab.systems.rocketmq.clients.consumer_group_member import CLOSE_S, ConsumerGroupMember
-from lab.systems.rocketmq.clients.process import is_orderly, tag_expression
+from lab.systems.rocketmq.clients.process import tag_expression
 from lab.workloads.load_clock import LoadClock
-from nodes.client.consumer_config import ConsumeResult, ConsumerHooks, PushConfig, StartFrom
+from nodes.client.consumer_config import ConsumeResult, ConsumerHooks
 from nodes.client.messages import Message
 from nodes.client.push_consumer import PushConsumer
 from nodes.client.queues import MessageQueue
@@ -23,21 +24,8 @@ class PushConsumerDriver:
     async def run(self, load_clock: LoadClock) -> None:
         """Be a member of the group while the membership lasts."""
         member = self._member
-        load = member.plan.load
         member.forget_queues()
         client = await member.pulls.client()
-        config = PushConfig(
-            start_from=StartFrom.FIRST_OFFSET,
-            persist_interval_s=load.commit_every.s,
-            commit_oneway=False,
-            pull_suspend_s=1.0,
-            pull_timeout_s=1.0 + load.operation_timeout.s,
-            pull_retry_s=0.1,
-            rebalance_interval_s=2.0,
-            rebalance_retry_s=0.2,
-            batch=1,
-            orderly=is_orderly(member.plan),
-        )
         hooks = ConsumerHooks(
             on_pulled=member.pulled,
             on_offset_reset=member.reset,
@@ -45,7 +33,7 @@ class PushConsumerDriver:
             on_commit=member.committed,
             on_assigned=member.assigned,
         )
-        consumer = PushConsumer(client, member.pulls.group, self._handle, config, hooks=hooks)
+        consumer = PushConsumer(client, member.pulls.group, self._handle, push_config(member.plan), hooks=hooks)
         for subscription in member.pulls.subscriptions:
             consumer.subscribe(subscription.topic, tag_expression(subscription.labels))
         await consumer.start()

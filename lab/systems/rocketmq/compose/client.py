@@ -2,14 +2,15 @@
 
 import asyncio
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Final
 
 from lab.systems.rocketmq.apache.system import HALF_READER, HALF_TOPIC, SCHEDULE_TOPIC, delayed_of, waiting_timers
+from lab.systems.rocketmq.clients.departures import DEFAULTS
 from lab.systems.rocketmq.clients.process import PRODUCER_GROUP
 from lab.systems.rocketmq.pending import pending_messages
 from lab.systems.system_files.api import NeverComplete, NotStored, Pending, Stored
 from nodes.client.client import Client as LibraryClient
-from nodes.client.config import ClientConfig
 from nodes.client.node_admin import NodeAdmin
 from nodes.client.producer import Producer
 from nodes.client.pull_consumer import PullConsumer
@@ -25,6 +26,14 @@ READ_BATCH: Final = 256
 READ_S: Final = 5.0
 ROUTE_POLL_S: Final = 5.0  # the library also asks after each failed or slow call
 DELAY_LEVELS: Final = 18
+CONFIG: Final = replace(
+    DEFAULTS,
+    retries=0,
+    compress_over_bytes=0,
+    connect_timeout_s=1.0,
+    auto_create_topics=False,
+    poll_name_server_interval_s=ROUTE_POLL_S,
+)
 
 
 def queue_of(topic: str, groups: Sequence[str], partition: int) -> MessageQueue:
@@ -36,10 +45,7 @@ class Client:
     """See `lab.systems.system_files.api.Client`. Only SEND_OK is an acknowledgement, and only masters are read."""
 
     def __init__(self, name_servers: tuple[str, ...], groups: Sequence[str], access_key: AccessKey | None) -> None:
-        config = ClientConfig(
-            name_servers=name_servers, access_key=access_key, retries=0, compress_over_bytes=0, connect_timeout_s=1.0,
-            auto_create_topics=False, poll_name_server_interval_s=ROUTE_POLL_S,
-        )  # fmt: skip
+        config = replace(CONFIG, name_servers=name_servers, access_key=access_key)
         self._groups = groups
         self._library = LibraryClient(config)
         self._producer = Producer(self._library, PRODUCER_GROUP)

@@ -13,7 +13,8 @@ from lab.plans.plan import JAVA_CLIENT, Plan
 from lab.systems.interface.versions import version_numbers
 from lab.systems.rocketmq.apache.jvm_programs import OPENED
 from lab.systems.rocketmq.apache.release import Release, ReleaseMissing, java, release
-from lab.systems.rocketmq.clients.process import PRODUCER_GROUP, is_orderly
+from lab.systems.rocketmq.clients.configs import is_orderly
+from lab.systems.rocketmq.clients.process import PRODUCER_GROUP
 from lab.systems.rocketmq.producer_settings import producer_settings, system_properties
 from lab.systems.toolchains.java_compilation import compiled
 
