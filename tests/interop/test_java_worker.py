@@ -122,9 +122,10 @@ info_ratio = 0.2
 
 
 @pytest.mark.thorough
-def test_java_push_consumers_get_every_message_through_a_kill(tmp_path: Path) -> None:
+@pytest.mark.parametrize("version", ["4.4.0", "5.3.3"])
+def test_java_push_consumers_get_every_message_through_a_kill(tmp_path: Path, version: str) -> None:
     """Two members share the queues; what they send back comes again; the drain waits for their commits."""
-    judged = run(tmp_path, "5.3.3", plan=PUSH)
+    judged = run(tmp_path, version, plan=PUSH)
     assert judged.code == 0, str(judged)
     counts = judged.record("delivery")["counts"]
     assert counts["readers handled"] == counts["readers required"] >= 100

@@ -17,8 +17,9 @@ def client_departures(file: SystemFile, plan: Plan) -> list[ClientDeparture]:
     options = _options_of_code(file, plan)
     values = file.resolved(plan)
     settings = masked_tables({f"client.{name}": text for name, text in values.table(Scope.CLIENT).items()})
+    spellings = {values.declared.name_of(f"client.{name}"): name for name in options}
     for key, text in settings.items():
-        name = key.removeprefix("client.")
+        name = spellings.get(values.declared.name_of(key), key.removeprefix("client."))
         declared_default = values.default(key)
         if name in options:
             options[name] = (text, options[name][1])

@@ -186,3 +186,35 @@ def test_a_commit_counts_when_it_was_answered() -> None:
     for calls in ([], [call(UPDATE, None)], [call(UPDATE, 1)]):
         with pytest.raises(CommandFailed):
             answers.commit({"ok": {}, "calls": calls}, QUEUE)
+
+
+@pytest.mark.parametrize(
+    ("remark", "is_certain"),
+    [
+        ("[TIMEOUT_CLEAN_QUEUE]broker busy", True),
+        ("[PCBUSY_CLEAN_QUEUE]broker busy", True),
+        ("[REJECTREQUEST]system busy", True),
+        ("[OVERLOAD]system busy", True),
+        ("[PC_SYNCHRONIZED]broker busy", False),  # DLedger says so after the append, too
+    ],
+)
+def test_a_busy_broker_has_certainly_stored_nothing_only_if_its_remark_says_so(remark, is_certain) -> None:
+    error = {"class": "MQBrokerException", "code": 2, "text": remark}
+    with pytest.raises(SendFailed) as caught:
+        answers.sent({"calls": [call(SEND, 2) | {"remark": remark}], "error": error}, None, 1.0)
+    assert caught.value.certain is is_certain
+
+
+@pytest.mark.parametrize(
+    ("code", "unsent", "exception", "outcome"),
+    [
+        (None, True, "RemotingConnectException", "fail"),
+        (None, False, "RemotingTimeoutException", "info"),
+        (0, False, "RemotingTimeoutException", "info"),
+    ],
+)
+def test_a_weak_status_stands_if_its_retry_fails(code, unsent, exception, outcome) -> None:
+    retry = call(SEND, code) | {"unsent": unsent, "error": {"class": exception, "code": 0, "text": ""}}
+    result = answers.sent({"calls": [call(SEND, 11), retry], **stored("SLAVE_NOT_AVAILABLE")}, None, 1.0)
+    assert result.status == "SLAVE_NOT_AVAILABLE"
+    assert [attempt.outcome for attempt in result.attempts] == ["ok", outcome]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import zipfile
 from pathlib import Path
 from typing import Any
 
@@ -15,6 +16,7 @@ from lab.plans.planfile import build_plan
 from lab.systems.rocketmq.apache.release import Release
 from lab.systems.rocketmq.clients.java.program import SOURCE, JavaWorker, java_worker, render_warning
 from lab.systems.rocketmq.description import progress, render_client
+from lab.systems.rocketmq.plan_checks.java_load import refuse_unfit_client
 from lab.systems.rocketmq.setting_values import values_of
 from lab.systems.toolchains.java_compilation import compiled
 
@@ -163,3 +165,44 @@ def test_a_client_that_polls_seldom_explains_a_longer_grace() -> None:
     expected = progress(pushing, values_of(pushing))
     assert expected["grace_s"] == 7.0 + 63.0
     assert "waits 30 s for the answer to a pull" in expected["because"]
+
+
+REBALANCE = "rocketmq.client.rebalance.waitInterval"
+CONNECT = "com.rocketmq.remoting.client.connect.timeout"
+
+
+def with_property(name, value, **load):
+    return build_plan({"load": {"client": "java", **load}, "client": {name: value}}, "plan.toml")
+
+
+@pytest.mark.parametrize("name", [REBALANCE, CONNECT])
+def test_a_system_property_reaches_the_jvm(tmp_path, name) -> None:
+    built = with_property(name, 500)
+    refuse_mistakes(built)
+    argv = JavaWorker(Release("5.3.3", tmp_path), tmp_path, "java").argv(built, (), "10.0.0.9", tmp_path)
+    assert argv.index(f"-D{name}=500") < argv.index("Worker")
+
+
+@pytest.mark.parametrize(
+    ("name", "value", "load", "words"),
+    [
+        (CONNECT, "1s", {}, "milliseconds"),
+        (CONNECT, 500, {"client_version": "4.9.0"}, "4.9.0 lacks it"),
+        (REBALANCE, 500, {"client": "python"}, "needs --client java"),
+        ("rocketmq.client.logRoot", "logs", {}, "sets this itself"),
+        ("java.class.path", "classes", {}, "no such setting"),
+    ],
+)
+def test_a_system_property_that_cannot_work_is_refused(name, value, load, words) -> None:
+    with pytest.raises(PlanError, match=words):
+        refuse_mistakes(with_property(name, value, **load))
+
+
+def test_the_jars_must_be_new_enough_and_know_each_property(tmp_path) -> None:
+    with zipfile.ZipFile(tmp_path / "rocketmq-client.jar", "w") as jar:
+        jar.writestr("RebalanceService.class", bytes([1, 0, len(REBALANCE)]) + REBALANCE.encode())
+    refuse_unfit_client(with_property(REBALANCE, 500), Release("4.4.0", tmp_path))
+    with pytest.raises(PlanError, match="no such system property"):
+        refuse_unfit_client(with_property(REBALANCE[:-1], 500), Release("4.4.0", tmp_path))
+    with pytest.raises(PlanError, match="oldest"):
+        refuse_unfit_client(plan(), Release("4.3.2", tmp_path))

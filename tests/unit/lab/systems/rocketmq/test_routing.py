@@ -46,3 +46,10 @@ def test_without_any_master_the_cluster_is_down(tmp_path):
     fault = observed(tmp_path, "kill:masters").faults["hit"]
     assert fault.producers_waited
     assert not fault.groups_down
+
+
+@pytest.mark.parametrize(("connect_ms", "sends_fail"), [(3000, True), (300, False)])
+def test_the_limit_of_an_attempt_does_not_limit_a_connect_to_a_silent_host(tmp_path, connect_ms, sends_fail):
+    client = {"sendMsgMaxTimeoutPerRequest": 300, "com.rocketmq.remoting.client.connect.timeout": connect_ms}
+    client["retryAnotherBrokerWhenNotStoreOK"] = True
+    assert bool(observed(tmp_path, "blackhole:broker-a/master", client).failed_sends) is sends_fail
