@@ -68,6 +68,7 @@ from checkers.explanation.window_losses import acknowledged_early
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import LOSES_DATA, TAKES_COPIES, Effect
 from checkers.facts.fault_windows import Window
+from checkers.facts.leaderships import leaderships
 from checkers.facts.serving_conditions import surely_down
 from checkers.facts.transactions import transactions_of
 from checkers.history.meta import GroupMeta
@@ -483,6 +484,8 @@ def corrupted(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | N
     nodes = sorted({node for flip in flips for node in flip.targets})
     if cuts and set(nodes) <= set(_replicas_with_all(facts, loss)):
         return None
+    if _is_beyond_reach_of(facts, loss, flips):
+        return None
     times = joined([at(flip.inject_end) for flip in flips])
     promise = f"{facts.history.meta.words.an_acknowledgement} meant {group.copies} of {len(group.nodes)} copies"
     others = f"No other fault damaged a store, and {promise}."
@@ -491,6 +494,14 @@ def corrupted(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | N
         others = f"The power was also cut at {cut_times}, but {promise}, all synced to disk."
     story = f"{sent_text(loss)}, and a bit was flipped in the store of {joined(nodes)} at {times}."
     return LossExplanation("corrupted", (story, others), faults=tuple(flips))
+
+
+def _is_beyond_reach_of(facts: Facts, loss: Loss, flips: list[Window]) -> bool:
+    """Tell whether the undamaged replicas lack the messages too, although only they have led since the flips."""
+    flipped = {node for flip in flips for node in flip.targets}
+    leaders = {period.node for period in leaderships(facts, loss.group) if period.before >= flips[0].inject_begin}
+    dumped = {dump.node for dump in facts.replicas.final.get(loss.group, ()) if dump.complete}
+    return bool(leaders) and leaders <= dumped - flipped and not _replicas_with_all(facts, loss)
 
 
 def gap_after_power_cut(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:

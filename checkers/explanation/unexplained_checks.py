@@ -183,6 +183,17 @@ def _defects_explain_outages(recognized: Sequence[LossTrace], unexplained_outcom
     return has_recognized_outage and unexplained_outcomes.isdisjoint(_OUTAGE_OUTCOMES)
 
 
+def _ends_of_outages_s(record: Record) -> Iterator[float]:
+    """Yield when each stall of a failed check ended, and each downtime that exceeds its bound and has an end."""
+    for obligation in record.details.get("obligations", ()):
+        yield from (end_s for what, _, end_s in obligation["stalls"] if what != "idle")
+    exceeded = {(one.fault, one.scope) for one in record.anomalies if one.severity is Severity.VIOLATION}
+    for recovery in record.details.get("recoveries", ()):
+        _, end_s = recovery["possible"]
+        if (recovery["fault"], recovery["scope"]) in exceeded and end_s is not None:
+            yield end_s
+
+
 class _DefectConsequences:
     """The findings that follow from the ``recognized`` traces. Of each of the ``unexplained_outcomes``, the run also
     has a trace without a defect."""
@@ -201,6 +212,10 @@ class _DefectConsequences:
         self._affected_servers = _AffectedServers(facts, recognized)
         self._explained_findings = _finding_types(recognized)
         self._explains_outages = _defects_explain_outages(recognized, unexplained_outcomes)
+        # A group's trace has only its longest stall, so the defect may have begun sooner.
+        self._first_harm_s = min(
+            (0 if trace.outcome in _OUTAGE_OUTCOMES else trace.first_sent / 1e9 for trace in recognized), default=0
+        )
         # (type of finding, event indices) for each time that a node went back on a commit, a term or a vote.
         self._regressions = {(trace.cause, trace.regression.events) for trace in recognized if trace.regression}
         self._unexplained_checks = {_CHECK_OF_OUTCOME.get(outcome) for outcome in unexplained_outcomes}
@@ -208,7 +223,7 @@ class _DefectConsequences:
     def explain(self, record: Record) -> bool:
         """Return whether known defects explain all violations of a failed check."""
         if record.checker in _AVAILABILITY_CHECKS:
-            return self._explains_outages
+            return self._explains_outages and all(end_s >= self._first_harm_s for end_s in _ends_of_outages_s(record))
         violations = [anomaly for anomaly in record.anomalies if anomaly.severity is Severity.VIOLATION]
         if record.checker in self._unexplained_checks or not violations:
             return False
@@ -219,7 +234,7 @@ class _DefectConsequences:
         if violation.type in REGRESSION_FINDINGS:  # a node went back on a commit, a term or a vote
             return (violation.type, violation.ops) in self._regressions
         return (
-            violation.type in self._explained_findings
+            (violation.type in self._explained_findings and check in _CHECK_OF_OUTCOME.values())
             or self._lost.covers(violation)
             or (bool(violation.values) and self._damaged_values.issuperset(violation.values))
             or self._offset_shift_times.explain(check, violation)

@@ -1,5 +1,6 @@
 """The outcome of one run, read from its stored verdict, for lists, comparisons and batches of runs."""
 
+from collections.abc import Collection
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Final
@@ -103,6 +104,13 @@ class Outcome(Summary):
             *(f"* To do: {markdown_cell(advice)}" for advice in (*self.edits, *self.advice)),
             *([f"* [The report of this run]({quote(report)})"] if report else []),
         ]
+
+    def failures_beside(self, accepted: Collection[str]) -> tuple[str, ...]:
+        """Return what is left of the run's failures if the known defects with these ids are accepted: the ids of its
+        other defects, and the names of the checks with a violation that no defect explains."""
+        if not self.known_losses:
+            return tuple(name_of(record.checker) for record in self.records if record.valid is False)
+        return (*(defect for defect in self.known_losses if defect not in accepted), *self.unexplained_checks)
 
     def check(self, code: str) -> Check:
         """Return the figures of a check; they are empty if the check did not run."""

@@ -121,11 +121,12 @@ class ExaminedRun(Outcome):
         """Return the run with the symptom that is left if the known defects with these ids are accepted."""
         if self.symptom is None or self.symptom.known_loss not in defects:
             return self
-        if unaccepted := [defect for defect in self.known_losses if defect not in defects]:
-            return dataclasses.replace(self, symptom=replace(self.symptom, known_loss=unaccepted[0]))
-        if self.other_symptom is None:
+        left = self.failures_beside(defects)
+        if left and left[0] in self.known_losses:
+            return dataclasses.replace(self, symptom=replace(self.symptom, known_loss=left[0]))
+        if self.other_symptom is None:  # that of the unexplained checks
             return dataclasses.replace(self, symptom=replace(self.symptom, is_accepted=True))
-        violations = {check: names for check, names in self.violations.items() if check in self.unexplained_checks}
+        violations = {check: names for check, names in self.violations.items() if check in left}
         return dataclasses.replace(
             self, symptom=self.other_symptom, evidence=self.other_evidence, violations=violations
         )

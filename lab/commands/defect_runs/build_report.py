@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from checkers.text.escaping import visible_line
 from checkers.text.formatting import listed, many
 from lab.batch.junit import Case, Problem, render_junit
+from lab.commands.defect_runs.endings import other_failures
 from lab.commands.defect_runs.results import DefectResult, Presence
 from lab.errors import ExitCode
 from lab.systems.interface.known_loss_texts import effect_sentence, versions_text
@@ -24,7 +25,8 @@ class BuildReport:
 
     @property
     def exit_code(self) -> ExitCode:
-        """1 if a defect was reproduced and --accept does not name it; else 3 if a result is undecided; else 0."""
+        """1 if a defect was reproduced and --accept does not explain its run; else 3 if a result is undecided, or a run
+        has failed in another way; else 0."""
         problems = {self._junit_status(result) for result in self.results}
         if Problem.FAILURE in problems:
             return ExitCode.INVALID
@@ -35,7 +37,7 @@ class BuildReport:
         width = max(len(result.defect.id) for result in self.results)
         for result in self.results:
             yield f"{result.defect.id:{width}}  {self._result_text(result)}"
-            yield from (f"  {visible_line(detail)}" for detail in _detail_lines(result))
+            yield from (f"  {visible_line(detail)}" for detail in self._all_details(result))
         if self.ruled_out:
             yield f"Not tried, since the release is outside their range: {listed([one.id for one in self.ruled_out])}."
 
@@ -43,7 +45,7 @@ class BuildReport:
         """Return JUnit XML with a test case for each defect."""
         cases = []
         for result in self.results:
-            details = "\n".join(_detail_lines(result))
+            details = "\n".join(self._all_details(result))
             cases.append(
                 Case(
                     _JUNIT_CLASS_NAME, result.defect.id, self._junit_status(result), self._result_text(result), details
@@ -59,13 +61,41 @@ class BuildReport:
         accepted_ids = {accepted.same_as or accepted.id for accepted in self.accepted}
         return (defect.same_as or defect.id) in accepted_ids
 
+    def _other_failures(self, result: DefectResult) -> dict[str, str]:
+        """Return what has failed in a defect's runs beside it and the accepted ones, each with the folder of a run."""
+        accepted_ids = {name for defect in self.accepted for name in (defect.id, defect.same_as) if name}
+        accepted_ids.update(other.defect.id for other in self.results if self._is_accepted(other.defect))
+        return {
+            failure: run.outcome.folder or ""
+            for run in result.tries
+            for failure in other_failures(result.defect, run.outcome, accepted_ids)
+        }
+
+    def _all_details(self, result: DefectResult) -> list[str]:
+        """Return the lines below a defect's row, with the folders of the runs that have failed in another way."""
+        folders = filter(None, self._other_failures(result).values())
+        return list(dict.fromkeys([*_detail_lines(result), *folders]))
+
     def _junit_status(self, result: DefectResult) -> Problem | None:
         """Return the JUnit status of a tried defect; None, which means passed, if it did not show."""
-        if result.presence is Presence.SHOWN:
-            return Problem.SKIPPED if self._is_accepted(result.defect) else Problem.FAILURE
+        is_shown = result.presence is Presence.SHOWN
+        if is_shown and not self._is_accepted(result.defect):
+            return Problem.FAILURE
+        if self._other_failures(result):  # only a defect's evidence proves that they are not its own
+            return Problem.FAILURE if is_shown and result.defect.evidence else Problem.ERROR
+        if is_shown:
+            return Problem.SKIPPED
         return Problem.ERROR if result.presence is Presence.UNDECIDED else None
 
     def _result_text(self, result: DefectResult) -> str:
+        """Return the row of a defect: whether it has shown, and what else has failed."""
+        text = self._presence_text(result)
+        is_row_enough = result.presence is Presence.SHOWN and not self._is_accepted(result.defect)
+        if not is_row_enough and (failures := self._other_failures(result)):
+            text += f"; unexplained: {listed(list(failures))}"
+        return text
+
+    def _presence_text(self, result: DefectResult) -> str:
         """Return in a few words whether the runs have reproduced ("shown") a defect."""
         if result.presence is Presence.SHOWN:
             return "shown (accepted)" if self._is_accepted(result.defect) else "shown"

@@ -7,7 +7,8 @@ from collections.abc import Collection
 from pathlib import Path
 from typing import Final
 
-from checkers.check_names import CheckCode
+from checkers.check_names import CheckCode, name_of
+from checkers.explanation.loss_consequences import FOLLOWS
 from checkers.explanation.loss_explanations import KNOWN_DEFECT
 from checkers.node_logs.reading import first_lines, log_files
 from lab.batch.bisection.release_runs import omission_of
@@ -48,6 +49,23 @@ def ending_on_build(defect: KnownLoss, outcome: Outcome) -> Ending:
     if defect.id not in outcome.known_losses and outcome.check(CheckCode.FAULTS_PROVEN).word != VALID:
         return Ending.OTHERWISE
     return ending_of_try(defect, outcome)
+
+
+def other_failures(defect: KnownLoss, outcome: Outcome, accepted: Collection[str]) -> list[str]:
+    """Return the other defects and the failed checks of a run that neither `defect` nor the `accepted` ids explain.
+
+    No verdict names a defect that has only a symptom. Such a defect explains the check of that symptom, but a loss only
+    if all of it has the symptom's cause: any other bug could have lost the messages as well.
+    """
+    left = outcome.failures_beside({defect.id, *accepted})
+    symptom = defect.symptom
+    explained: Collection[str] = ()
+    if defect.evidence is None and symptom is not None and symptom.fails_check and _has_symptom(outcome, symptom):
+        if symptom.check != SURVIVAL:
+            explained = [name_of(symptom.check)]
+        elif {cause.name for cause in outcome.causes} == {symptom.cause}:
+            explained = [name_of(check) for check in FOLLOWS]
+    return [failure for failure in left if failure not in explained]
 
 
 def ending_of_control(defect: KnownLoss, outcome: Outcome) -> Ending:

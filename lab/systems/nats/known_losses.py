@@ -8,7 +8,7 @@ from checkers.check_names import CheckCode
 from checkers.facts.crashes import Missing
 from checkers.facts.fault_effects import TAKES_STORE, Effect
 from checkers.node_logs.reading import LogEntry
-from checkers.node_logs.traces import FLIPPED_BIT, UNREACHABLE, LossTrace
+from checkers.node_logs.traces import FLIPPED_BIT, LOST, UNREACHABLE, LossTrace
 from checkers.node_logs.unusual import RESOLUTION_NS
 from checkers.remedy import Remedy
 from lab.systems.interface.known_losses import BY_DESIGN, UNBOUNDED, Category, KnownLoss, Promise, Versions
@@ -24,9 +24,13 @@ _ON_2_12_1: Final = Control(ControlKind.RELEASE, "--version 2.12.1")
 
 
 def _flip_on_one_node(trace: LossTrace) -> Sequence[LogEntry] | None:
-    """A flipped bit is the proven cause, and it hit only one of several copies."""
+    """A flipped bit hit only one of several copies. That no other cause is known does not suffice for a loss: the
+    damaged node must lack the messages, and another replica must still have all of them."""
     flipped = {node for fault in trace.faults if Effect.CORRUPTS_STORE in fault.effects for node in fault.targets}
     is_one_copy = len(flipped) == 1 and trace.claims.copies > 1
+    holders = {node for node, copies in trace.copies.items() if len(copies) >= trace.messages}
+    if trace.outcome == LOST and (not holders or holders & flipped):
+        return None
     return () if trace.cause == FLIPPED_BIT and is_one_copy and not trace.is_topic_gone else None
 
 

@@ -68,3 +68,13 @@ def test_each_commit_position_that_goes_back_needs_a_defect_of_its_own(matched, 
     regressions = list(regression_traces(facts, verdict, lambda _: ()))
     matches = [(trace, [Recognized("known", ())]) for trace in (loss, *regressions[:matched])]
     assert unexplained_checks(facts, verdict, matches) == (() if is_explained else ("positions-go-forward",))
+
+
+@pytest.mark.parametrize(("end_s", "unexplained"), [(9.0, ("progress-with-quorum",)), (30.0, ())])
+def test_a_defect_explains_no_stall_that_had_ended_before_it(end_s, unexplained):
+    details = {"obligations": [{"stalls": [["send", 2.0, end_s]]}]}
+    record = Record(CheckCode.PROGRESS_WITH_QUORUM, "", Validity.INVALID, details=details)
+    trace = LossTrace(outcome=LOST, cause="", first_sent=20 * 10**9, last_ack=21 * 10**9, is_topic_gone=True)
+    verdict = SimpleNamespace(causes=(), records=(record,))
+    facts = gather(failover().end().history())
+    assert unexplained_checks(facts, verdict, [(trace, [Recognized("gone", ())])]) == unexplained

@@ -30,6 +30,7 @@ NEITHER = Ending.OTHERWISE
 PLAN = "rocketmq/dledger-kill"
 ON_FIXED = Control(ControlKind.RELEASE, "--version 5.5.1")
 DEFECT = KnownLoss("It loses.", PLAN, ("5.3.3",), UNBOUNDED, id="mine", symptom=Symptom(SURVIVAL), control=ON_FIXED)
+BY_CAUSE = replace(DEFECT, symptom=Symptom(SURVIVAL, cause="taken-over"))
 NAMED = replace(DEFECT, symptom=None, evidence=lambda trace: None)
 
 
@@ -271,7 +272,8 @@ def check_build(campaign, tmp_path):
         ([], [VALID, VALID, UNKNOWN, NOT_RUN], 3, ["error"]),
         ([], [UNPROVEN_LOSS, UNPROVEN_LOSS], 3, ["error"]),
         ([], [VALID, KeyboardInterrupt()], 3, ["error"]),
-        (["--accept", "mine"], [LOST], 0, ["skipped"]),
+        (["--accept", "mine"], [LOST], 3, ["error"]),  # any bug has that symptom
+        ([], [VALID, outcome("invalid", REPEATING), VALID], 3, ["error"]),
         (["--accept", "mine"], [UNKNOWN, UNKNOWN], 3, ["error"]),
     ],
 )
@@ -280,8 +282,24 @@ def test_a_build_passes_only_after_all_tries_or_with_an_accepted_defect(check_bu
 
 
 def test_accepting_a_defect_covers_its_other_plans_and_no_other_defect(campaign, check_build):
-    campaign.table = [DEFECT, replace(DEFECT, id="same", same_as="mine"), replace(DEFECT, id="other")]
-    assert check_build("--accept", "mine", tries=[LOST]) == (1, ["skipped", "skipped", "failure"])
+    campaign.table = [BY_CAUSE, replace(BY_CAUSE, id="same", same_as="mine"), replace(BY_CAUSE, id="other")]
+    assert check_build("--accept", "mine", tries=[losing("taken-over")]) == (1, ["skipped", "skipped", "failure"])
+
+
+@pytest.mark.parametrize(
+    ("defect", "played", "code"),
+    [
+        (NAMED, losing("known-defect", known_losses=("mine",)), 0),
+        (NAMED, losing("unknown", known_losses=("mine",), unexplained_checks=("acknowledged-survive",)), 1),
+        (NAMED, losing("known-defect", known_losses=("mine", "another")), 1),
+        (BY_CAUSE, losing("taken-over", "unknown"), 3),
+        (replace(DEFECT, symptom=Symptom("delivery")), outcome("invalid", REPEATING), 0),
+        (replace(DEFECT, symptom=Symptom("delivery")), outcome("invalid", REPEATING, CRASHED), 3),
+    ],
+)
+def test_an_accepted_defect_hides_no_other_violation(campaign, check_build, defect, played, code):
+    campaign.table = [defect]
+    assert check_build("--accept", "mine", tries=[played])[0] == code
 
 
 def test_a_build_is_never_judged_by_the_runs_of_an_earlier_call(check_build):

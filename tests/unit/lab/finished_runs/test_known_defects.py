@@ -155,15 +155,23 @@ def test_the_defects_of_dledger(copies, lines, defects):
 
 SYNCED = Claims(replicas=3, copies=2, synced=True)
 FLIP = fault({Effect.CORRUPTS_STORE}, "a", 25, 30)
+ON_B = {"b": copy_at(0)["a"]}
 CATCHING_UP = (fault(KILL, "b", 10, 25), fault(POWER, "b", 26, 27))
 
 
 @pytest.mark.parametrize(
     ("system", "trace", "defects"),
     [
-        ("nats 2.12.1", loss("corrupted", claims=SYNCED, faults=(FLIP,)), ["nats-bit-flip"]),
-        ("nats 2.12.1", loss("corrupted", faults=(FLIP,)), []),
-        ("nats 2.12.1", loss("corrupted", claims=SYNCED, faults=(FLIP, replace(FLIP, targets=("b",)))), []),
+        ("nats 2.12.1", loss("corrupted", claims=SYNCED, faults=(FLIP,), copies=ON_B), ["nats-bit-flip"]),
+        ("nats 2.12.1", loss("corrupted", claims=SYNCED, faults=(FLIP,)), []),  # all replicas lack them
+        ("nats 2.12.1", loss("corrupted", claims=SYNCED, faults=(FLIP,), copies=ON_B, messages=2), []),
+        ("nats 2.12.1", loss("corrupted", claims=SYNCED, faults=(FLIP,), copies=copy_at(0)), []),
+        ("nats 2.12.1", loss("corrupted", faults=(FLIP,), copies=ON_B), []),
+        (
+            "nats 2.12.1",
+            loss("corrupted", claims=SYNCED, faults=(FLIP, replace(FLIP, targets=("c",))), copies=ON_B),
+            [],
+        ),
         ("nats 2.15.3", loss("gap-after-power-cut", claims=SYNCED, faults=CATCHING_UP), ["nats-catch-up"]),
         ("nats 2.15.3", loss("gap-after-power-cut", claims=SYNCED, faults=CATCHING_UP[1:]), []),
         ("nats 2.15.3", loss("power-lost", claims=SYNCED, faults=CATCHING_UP), []),
