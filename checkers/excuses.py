@@ -50,17 +50,38 @@ class ExcuseKind(StrEnum):
     """A node does not start, or a topic or a group has vanished, in one of the cases of the next table. A failed start
     still leaves the run unknown."""
     NODE_EXIT = "node-exit"
-    """A node exits during a fault of its machine, or a supervised node during or shortly after any fault."""
+    """A node exits during a fault of its machine, or a supervised node during or shortly after a fault that may
+    have disturbed it."""
     NO_PROMISE = "no-promise"
     """What the system never promised to keep is gone: a message without an acknowledgement, its position, or after a
     fault a consumer offset that is not durable."""
     RETRY = "retry"
     """A message is stored twice, and its send had several attempts, or the client is declared to repeat sends."""
+    REPEATED_RELEASE = "repeated-release"
+    """A delayed or transactional message is stored twice. RocketMQ moves it into its topic at least once."""
+    CLOCK = "clock"
+    """A delayed message comes too early. While it waited, the clock of a node that may have led its group was wrong by
+    at least that much."""
+    BACKLOG = "backlog"
+    """A queue waits while a consumer works off other messages, and does not alternate between other queues for newer
+    ones. Beyond `consumer_rto_s`, all consumers must be busy, and one of them must get no newer messages at all."""
+    PREFETCH = "prefetch"
+    """A message comes again after its confirmed acknowledgement, from a client that may have held it since before. If a
+    fault came in between, the message must have been due for a redelivery before the confirmation."""
+    OLDER_COMMIT = "older-commit"
+    """Such a message comes again after the group has acknowledged an older one, which may move a committed position
+    back. No fault came in between."""
+    FAILOVER = "failover"
+    """A gRPC consumer gets a message twice or out of order within 30 s of an election or a fault. The kill of a client,
+    or of a follower that a majority can spare, does not count; nor does a follower's clock."""
 
 
 _REMEDY_BY_KIND: Final = {
     ExcuseKind.MAY_REMOVE: "Run again without that command.",
     ExcuseKind.RETENTION: "Run again without that limit.",
+    ExcuseKind.CLOCK: "Run again without that step.",
+    ExcuseKind.PREFETCH: "Run again with a shorter load.handling.",
+    ExcuseKind.OLDER_COMMIT: "Run again with one consumer.",
     ExcuseKind.COMMAND: "Run again without that command.",
 }
 

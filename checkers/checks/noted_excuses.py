@@ -1,10 +1,12 @@
-"""Summarizes the findings that a check tolerated as notes, and that would otherwise be violations."""
+"""Summarizes the findings that a check tolerated, and that would otherwise be violations."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from itertools import chain
 from typing import Final
+
+import msgspec
 
 from checkers.excuses import LISTED, Excuse, ExcuseKind, span_s
 from checkers.facts.facts import Facts
@@ -27,6 +29,7 @@ _FINDING_TYPES_BY_EXCUSE: Final = {
 _REASON_BY_EXCUSE: Final = {
     ExcuseKind.NODE_EXIT: "a fault at that time",
     ExcuseKind.RETRY: "a repeated send",
+    ExcuseKind.REPEATED_RELEASE: "the broker's at-least-once release of held messages",
     ExcuseKind.NO_PROMISE: "the lack of a promise",
 }
 
@@ -42,7 +45,39 @@ def noted_excuses(facts: Facts, record: Record) -> Iterator[Excuse]:
         for finding_type in finding_types:
             notes_of_type = [note for note in notes if note.type == finding_type]
             if notes_of_type:
-                yield _summarize_notes(facts, record, excuse_kind, notes_of_type)
+                is_by_broker = excuse_kind is ExcuseKind.RETRY and _has_copies_of_broker(facts, notes_of_type)
+                kind = ExcuseKind.REPEATED_RELEASE if is_by_broker else excuse_kind
+                yield _summarize_notes(facts, record, kind, notes_of_type)
+
+
+def _has_copies_of_broker(facts: Facts, duplicates: list[Anomaly]) -> bool:
+    """Tell whether brokers release messages later, and one of these duplicates was sent only once."""
+    history = facts.history
+    if not history.meta.brokers_enqueue_later or history.meta.client_resends:
+        return False
+    repeated = {history.values[number] for number in history.sends.value[history.sends.attempts > 1].tolist()}
+    return any(repeated.isdisjoint(duplicate.values) for duplicate in duplicates)
+
+
+def merged_excuses(facts: Facts, excused: Iterable[tuple[Anomaly, Excuse]]) -> Iterator[Excuse]:
+    """Merge the excuses of single findings that differ only in their evidence. Each result has the number of its
+    findings, their messages and their span of time."""
+    by_reason: dict[tuple[Excuse, bool], list[tuple[Anomaly, Excuse]]] = {}
+    for finding, excuse in excused:
+        reason = msgspec.structs.replace(excuse, evidence=())
+        by_reason.setdefault((reason, excuse.holds), []).append((finding, excuse))
+    for (reason, _), alike in by_reason.items():
+        values = dict.fromkeys(chain.from_iterable(finding.values for finding, _ in alike))
+        events = [index for finding, _ in alike for index in finding.ops]
+        evidence = sorted({index for _, excuse in alike for index in excuse.evidence})
+        yield msgspec.structs.replace(
+            reason,
+            harm=f"{len(alike):,} × {reason.harm}",
+            evidence=tuple(evidence[:LISTED]),
+            messages=len(values),
+            values=tuple(values)[:LISTED],
+            span_s=span_s(facts.history.time_of(min(events)), facts.history.time_of(max(events))),
+        )
 
 
 def _summarize_notes(facts: Facts, record: Record, kind: ExcuseKind, examples: list[Anomaly]) -> Excuse:

@@ -19,6 +19,7 @@ from checkers.checks.consumers.unhandled_messages import (
     NOT_RECEIVED,
     RECEIVED,
     REFUSED,
+    STUCK,
     Unhandled,
 )
 from checkers.drain_rules import DrainRule
@@ -40,7 +41,7 @@ from checkers.remedy import Remedy
 from checkers.text.formatting import at, joined, many
 from checkers.verdict import Record
 
-EXPLAINED_FINDINGS: Final = ("skipped", "unfinished")
+EXPLAINED_FINDINGS: Final = ("skipped", "unfinished", STUCK)
 """The findings of the check "delivery" that these sentences replace, if they are violations."""
 
 
@@ -237,6 +238,8 @@ def _unhandled_text(facts: Facts, alike: Sequence[MessageCause]) -> str:
         return f"A consumer received {messages} and did not handle {them}, and none got {them} again."
     if name == REFUSED:
         return f"A handler refused {messages}, and no consumer got {them} again."
+    if name == STUCK:
+        return f"A handler refused {messages}, and the retries are stuck in the delay queues of a healthy broker."
     if name == NOT_IN_FINAL_READ:
         return f"The final read from the leader lacks {messages}. The replicas differed, so another may have {them}."
     if name == DIFFERING_FILTERS:

@@ -26,10 +26,11 @@ class Vacancy:
 
 @dataclass(frozen=True, slots=True)
 class FilterPeriod:
-    """Until this time, these were the labels to which some member of a group subscribed."""
+    """Between these times, these were the labels to which some member of a group subscribed."""
 
     labels: frozenset[str]
     until: int
+    since: int = 0
 
 
 def member_changes(history: History, group: str | None = None) -> list[MemberChange]:
@@ -58,17 +59,19 @@ def vacancies(history: History, group: str) -> Iterator[Vacancy]:
 
 
 def filter_periods(history: History, group: str, first_labels: Sequence[str]) -> list[FilterPeriod]:
-    """Return how a consumer group's filter on the load's first topic changed: each set of tags with its end time.
+    """Return how a consumer group's filter on the load's first topic changed: each set of tags with its times.
 
     The filter is the union over all members, including stopped ones that will return. The last period ends at NEVER.
     """
     labels = frozenset(first_labels)
+    since = 0
     periods = []
     for change, next_labels in _labels_after_each_change(history, group):
         if next_labels != labels:
-            periods.append(FilterPeriod(labels, until=_known_to_brokers_at(history, change)))
+            periods.append(FilterPeriod(labels, until=_known_to_brokers_at(history, change), since=since))
+            since = change.time
             labels = next_labels
-    return [*periods, FilterPeriod(labels, until=int(NEVER))]
+    return [*periods, FilterPeriod(labels, until=int(NEVER), since=since)]
 
 
 def _labels_after_each_change(history: History, group: str) -> Iterator[tuple[MemberChange, frozenset[str]]]:

@@ -17,6 +17,14 @@ MAX_POLL_BACKOFF_NS: Final = 500_000_000
 """A member that got nothing, and asks again within this time, counts as asking all the while."""
 
 
+class Receipts(NamedTuple):
+    """The messages that one member has polled, in that order."""
+
+    received_at: Int
+    sent_at: Int
+    queue: Int
+
+
 @dataclass(frozen=True, slots=True, eq=False)
 class Members:
     """For each member that polls and handles in turn, the beginnings and ends of the spans in which it did not ask,
@@ -24,6 +32,24 @@ class Members:
 
     occupied: tuple[tuple[Int, Int], ...] = ()
     in_vain: tuple[Int, ...] = ()
+    received: tuple[Receipts, ...] = ()
+
+    def newest_received_ns(self, begin: int, end: int) -> list[int]:
+        """Return for each consumer when the newest message that it polled within a span was sent; 0 without one."""
+        newest = []
+        for received_at, sent_at, _ in self.received:
+            newest.append(int(sent_at[(begin < received_at) & (received_at < end)].max(initial=0)))
+        return newest or [0]
+
+    def alternated_between_queues(self, begin: int, end: int) -> list[bool]:
+        """Tell for each consumer whether it returned to a queue after another one. Only the messages count that were
+        both sent and polled within the span."""
+        alternated = []
+        for received_at, sent_at, queue in self.received:
+            queues = queue[(begin < sent_at) & (received_at < end)]
+            changes = int(np.count_nonzero(np.diff(queues)))
+            alternated.append(changes >= len(np.unique(queues)) > 1)
+        return alternated or [False]
 
     def in_vain_ns(self, begin: int, end: int) -> list[int]:
         """Return for each consumer the time from its first to its last fruitless poll in a span; [0] without consumers.
@@ -63,7 +89,26 @@ def members_of(history: History, threads: frozenset[int] | None = None) -> Membe
             for consumer in consumers
         ),
         in_vain=tuple(history.events.time[consumer.polls_without_backlog] for consumer in consumers),
+        received=tuple(_receipts(history, consumer.polls) for consumer in consumers),
     )
+
+
+def handlings_during(history: History, begin: int, end: int) -> tuple[int, ...]:
+    """Return the invocation events of the handlings that overlap a span."""
+    reads = history.reads
+    overlaps = (history.events.time[reads.invoked] < end) & (history.events.time[reads.returned] > begin)
+    return tuple(reads.invoked[(reads.kind == HANDLE) & overlaps].tolist())
+
+
+def _receipts(history: History, polls: Int) -> Receipts:
+    """Return the messages that the polls with these invocation events returned."""
+    entries = history.entries
+    send_events = _send_event_by_value(history)[entries.value]
+    is_wanted = np.isin(history.reads.invoked, polls)[entries.read] & (send_events >= 0)
+    time = history.events.time
+    rows = entries.read[is_wanted]
+    queues = history.reads.queue[rows].astype(np.int64)
+    return Receipts(time[history.reads.returned[rows]], time[send_events[is_wanted]], queues)
 
 
 class _ConsumerOperations(NamedTuple):

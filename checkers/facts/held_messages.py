@@ -7,6 +7,7 @@ from typing import Final
 
 import numpy as np
 
+from checkers.drain_rules import DrainRule
 from checkers.facts.facts import Facts
 from checkers.facts.group_deliveries import TIMER_PRECISION_NS
 from checkers.facts.replica_dumps import Dump
@@ -41,6 +42,12 @@ def ready_times(history: History) -> Int:
         if message >= 0 and event.value["answer"] == "commit":
             committed_at_by_message[message] = event.time
     return np.maximum(delay_ends_at, committed_at_by_message[history.sends.value])
+
+
+def is_cluster_healed(facts: Facts) -> bool:
+    """Tell whether all faults were healed and all nodes ran at the end of the run."""
+    whole_run = ("*", "")  # the scopes of the steps that concern all nodes
+    return all(facts.drain.step(rule, whole_run) for rule in (DrainRule.HEALED, DrainRule.ALL_RUNNING))
 
 
 def stuck_messages(facts: Facts) -> list[StuckMessages]:

@@ -33,27 +33,30 @@ def named_queues(history: History) -> Int:
 def unsubscribed_values(history: History, group: str) -> Mask:
     """Mark the messages (by value number) that a consumer group need not get: it does not subscribe to their topic, or
     at least one of its filters since the send rejects them. Nothing is marked in a run without subscriptions."""
-    return _filtered_out_messages(history, group, np.any)
+    return _filtered_out_messages(history, group, np.any, np.full(len(history.values), NEVER))
 
 
-def forbidden_values(history: History, group: str) -> Mask:
+def forbidden_values(history: History, group: str, received_at_by_value: Int) -> Mask:
     """Mark the messages that a consumer group must not get: those of topics that it does not subscribe to, and those
-    that every version of its filter since the send rejects."""
-    return _filtered_out_messages(history, group, np.all)
+    that every version of its filter from the send to the first receipt rejects."""
+    return _filtered_out_messages(history, group, np.all, received_at_by_value)
 
 
-def _filtered_out_messages(history: History, group: str, combine: Callable[..., Mask]) -> Mask:
+def _filtered_out_messages(
+    history: History, group: str, combine: Callable[..., Mask], received_at_by_value: Int
+) -> Mask:
     """Mark the messages that a consumer group's subscriptions filter out, by topic or by label.
 
-    A filter may change during the run. With `combine=np.any`, a message is marked if any version since its send
-    excludes it; with `np.all`, only if every version does.
+    A filter may change during the run. With `combine=np.any`, a message is marked if any version from its send to its
+    receipt excludes it; with `np.all`, only if every version does.
     """
     is_filtered_out = np.zeros(len(history.values), dtype=bool)
     routes = history.meta.traits.routes
     if routes is None or group not in routes.groups:
         return is_filtered_out
     for topic in routes.topics:
-        for message_indices, is_excluded in _TopicMessages(history, routes, topic).rejections(group, combine):
+        messages = _TopicMessages(history, routes, topic, received_at_by_value)
+        for message_indices, is_excluded in messages.rejections(group, combine):
             is_filtered_out[message_indices] = is_excluded
     return is_filtered_out
 
@@ -61,12 +64,13 @@ def _filtered_out_messages(history: History, group: str, combine: Callable[..., 
 class _TopicMessages:
     """The messages that were sent to one topic. All masks have an element for each of its `values`."""
 
-    def __init__(self, history: History, routes: Routes, topic: LoadTopic) -> None:
+    def __init__(self, history: History, routes: Routes, topic: LoadTopic, received_at_by_value: Int) -> None:
         self._history = history
         self._routes = routes
         self._topic = topic
         self._send_rows = np.flatnonzero(np.isin(named_queues(history), queues_of_topic(history, topic.name)))
         self.values: Int = history.sends.value[self._send_rows]
+        self._received_at = received_at_by_value[self.values]
 
     def rejections(self, group: str, combine: Callable[..., Mask]) -> Iterator[_FilterDecision]:
         """Yield pairs (message indices, is filtered out) for a consumer group and this topic. The second part is a
@@ -85,20 +89,20 @@ class _TopicMessages:
     ) -> Iterator[_FilterDecision]:
         """Yield pairs (messages, is rejected) under a subscription's label filter. Later pairs take precedence.
 
-        The filter may change during the run, and each version in force at or after a send counts. `combine` is `np.any`
+        The filter may change during the run, and each version from a send to its receipt counts. `combine` is `np.any`
         if one rejecting version suffices, and `np.all` if all must reject.
         """
         filters = _filters_over_time(self._history, self._routes, self._topic, subscription)
         rejects = _rejections_by_filter(self._history, self._topic, self.values, filters)  # [filter, message]
-        yield self.values, combine(rejects, axis=0, where=self._sent_before_end_of(filters))
+        yield self.values, combine(rejects, axis=0, where=self._waited_during(filters))
         # Behind an exchange, as in RabbitMQ, a message routed before any change is subject only to the first filter.
         if self._topic.name in self._routes.bound:
             yield from self._routed_and_marker_overrides(subscription, first_filter_rejects=rejects[0])
 
-    def _sent_before_end_of(self, filters: list[FilterPeriod]) -> Mask:
-        """Return a matrix, indexed by [filter, message], that is set where the send came before the filter's end."""
+    def _waited_during(self, filters: list[FilterPeriod]) -> Mask:
+        """Return a matrix, indexed by [filter, message], of the filters in force between send and receipt."""
         sent_at = self._history.events.time[self._history.sends.invoked[self._send_rows]]
-        return np.array([sent_at < period.until for period in filters])
+        return np.array([(sent_at < period.until) & (period.since <= self._received_at) for period in filters])
 
     def _routed_and_marker_overrides(
         self, subscription: Subscription, first_filter_rejects: Mask

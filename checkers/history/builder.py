@@ -61,6 +61,9 @@ SET_READ: Final = "read of a set"
 REGISTER_READ: Final = "read of a register"
 """The key in `History.other_events` of reads that name a `key`."""
 
+FIRST_POLL: Final = "first poll of a member"
+"""The key in `History.other_events` of the invocations that are the first to name a `member`."""
+
 _SHAPE_ERRORS: Final = (TypeError, ValueError, KeyError, IndexError, AttributeError, OverflowError, StructError)
 """The exceptions that reading a value of the wrong shape can raise."""
 
@@ -97,6 +100,7 @@ class HistoryBuilder:
         # Few histories have these two columns, so the compiled reader leaves their lines to `add`.
         self._key_of_invocation: dict[int, int] = {}
         self._orderly_completions: list[int] = []
+        self._members: set[str] = set()  # it also leaves the lines that name one
         self._sends = RowTable(
             "value invoked process requested_queue sentinel intended batch "
             "returned type queue offset status ack flushed node epoch attempts error"
@@ -347,6 +351,10 @@ class HistoryBuilder:
         from_offset = invoked.value if kind == READ and isinstance(invoked.value, dict) else {}
         if event.orderly or invoked.orderly:
             self._orderly_completions.append(index)
+        if isinstance(invoked.member, str) and invoked.member not in self._members:
+            self._members.add(invoked.member)
+            invoked.index = invoked_index
+            self._other_events.setdefault(FIRST_POLL, []).append(invoked)
         queue_names = dict.fromkeys(batches)
         if single := event.queue or invoked.queue:
             queue_names[single] = None

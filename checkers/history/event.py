@@ -94,6 +94,7 @@ class Event(msgspec.Struct, gc=False, omit_defaults=True):
     round: int | None = None
     complete: bool | None = None
     orderly: bool | None = None
+    member: Any = None
 
 
 class HistoryError(Exception):

@@ -134,6 +134,8 @@ FEATURES: Final = (
         when=lambda ack: "queue" in ack,
         claim="abilities.keeps_consumer_offsets",
     ),
+    # Rejected messages that a healthy broker never delivers again are a violation.
+    Feature(name="held-retries", events=("group-final",), when=has_key("held_retries")),
     # The workload's traits decide which checks apply, and do not follow from its name.
     Feature(name="workload-traits", events=("meta",), when=_has_new_traits),
 )

@@ -167,6 +167,12 @@ def test_a_broker_that_forgets_the_confirmed_acknowledgements_of_one_group_is_in
     assert violations(answer) == {"forgotten-acknowledgement"}
 
 
+def test_a_later_filter_does_not_excuse_earlier_deliveries(tmp_path):
+    widen = Fault("deploy:roll,group=readers,filter=paid+packed+returned", 4.0, 0.0)
+    answer, _ = answer_and_record(tmp_path, replace(SOUND, faults=(), steps=(widen,)), Router(unfiltered="readers"))
+    assert violations(answer) == {"misrouted"}
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize(("on_new_filter", "verdict"), [("", "valid"), ("reset", "invalid")])
 def test_a_label_of_a_work_queue_moves_to_another_group_once_it_is_free(tmp_path, on_new_filter, verdict):

@@ -1,24 +1,28 @@
 """Did a group get a message again after the server had confirmed its acknowledgement? A part of C11.
 
-A delivery may have waited in a client library since before the acknowledgement. So it counts only if its process began
-later, or had already got a message of that queue that was sent later. A group that commits positions may also have
-moved its own progress back, by acknowledging an older message.
+Each such delivery is a finding, and the consumers themselves may give two excuses. It may have waited in a client
+library since before the acknowledgement, unless that client began later, or had already got a message of that queue
+that was sent later. And a group that commits positions may move its progress back, by acknowledging an older message.
 """
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 import numpy as np
 
 from checkers.checks.consumers.progress_excuses import ProgressExcuses, Redelivery
+from checkers.checks.noted_excuses import merged_excuses
+from checkers.excuses import Excuse
 from checkers.facts.facts import Facts
 from checkers.facts.group_deliveries import reads_of
 from checkers.facts.text import seconds_text
+from checkers.history.builder import FIRST_POLL
 from checkers.history.columns import OK, POLL, History
 from checkers.history.rare_operations import Operation, operations_of
-from checkers.verdict import Anomaly, Findings
+from checkers.verdict import Anomaly, Findings, Severity
 
 FORGOTTEN: Final = "forgotten-acknowledgement"
 MAX_UNANSWERED_ACK_DELAY_NS: Final = 60_000_000_000
@@ -30,6 +34,7 @@ class _Delivery(NamedTuple):
 
     value: str
     position: int
+    asked: int  # the invocation of the poll
     received: int
     after_event: int
 
@@ -51,49 +56,56 @@ def judge_acknowledgements(facts: Facts, findings: Findings) -> None:
     for ack in operations_of(history, "ack"):
         acks_by_group_and_queue.setdefault((ack.field("group"), ack.field("queue")), []).append(ack)
     findings.counts["acknowledgements"] = sum(map(len, acks_by_group_and_queue.values()))
+    excused = []
     for (group, queue), acks in acks_by_group_and_queue.items():
-        excuses = ProgressExcuses(facts, queue)
-        for ack, delivery in _forgotten_acks(history, group, queue, acks):
-            findings.found(_forgotten_ack_anomaly(history, group, queue, ack, delivery, excuses))
-
-
-def _forgotten_ack_anomaly(
-    history: History, group: str, queue: str, ack: Operation, delivery: _Delivery, excuses: ProgressExcuses
-) -> Anomaly:
-    """Return the finding for a message that was delivered again after its confirmed `ack`. The `excuses` (faults that
-    may have erased the acknowledgement) decide its severity."""
-    redelivery = Redelivery(
-        ack_sent_ns=ack.invoked.time,
-        ack_confirmed_ns=history.time_of(ack.ops[-1]),
-        delivered_after_ns=history.time_of(delivery.after_event),
-        received_ns=history.time_of(delivery.received),
-    )
-    severity, reason = excuses.judge(redelivery)
-    text = (
-        f"group {group} got {ack.argument} again at {seconds_text(redelivery.received_ns)}; the server had confirmed "
-        f"its acknowledgement at {seconds_text(redelivery.ack_confirmed_ns)}{reason}"
-    )
-    ops = (*ack.ops, delivery.received)
-    return Anomaly(FORGOTTEN, severity, text, scope=queue, values=(ack.argument,), ops=ops, core=ops)
+        for anomaly, excuse in _forgotten_acks(facts, group, queue, acks):
+            if excuse is None:
+                findings.found(anomaly)
+            else:
+                excused.append((anomaly, excuse))
+    findings.excuses += merged_excuses(facts, excused)
 
 
 def _forgotten_acks(
-    history: History, group: str, queue: str, acks: list[Operation]
-) -> Iterator[tuple[Operation, _Delivery]]:
-    """Yield (acknowledgement, redelivery) for each message that a group got again after the server confirmed its ack.
-
-    Two cases are legal and left out: the queue stores the message twice, or the group acknowledged an older message in
-    between. An ack of offset 3 after one of offset 7 may rewind the group, so that 7 comes again.
-    """
+    facts: Facts, group: str, queue: str, acks: list[Operation]
+) -> Iterator[tuple[Anomaly, Excuse | None]]:
+    """Yield a finding for each delivery to a poll that began after the server had confirmed the group's ack of that
+    message, with the excuse that the consumers give for it, if any. A message has at most one finding without one."""
+    history = facts.history
     deliveries = list(_polled_deliveries(history, group, queue))
     offsets_by_message = _offsets_by_message(deliveries)
-    ack_lookup = _AckTable(history, acks, offsets_by_message)
-    for ack, redelivery in _deliveries_after_confirmation(
-        acks, _without_duplicated_messages(deliveries, offsets_by_message)
-    ):
-        received_ns = history.time_of(redelivery.received)  # `received` is the index of an event
-        if not ack_lookup.has_ack_below(redelivery.position, begin_ns=ack.invoked.time, end_ns=received_ns):
-            yield ack, redelivery
+    ack_table = _AckTable(history, acks, offsets_by_message)
+    excuses = ProgressExcuses(facts, queue)
+    ack_by_value = _first_confirmed_by_value(acks)
+    first_receipt_by_value: dict[str, int] = {}
+    for delivery in _without_duplicated_messages(deliveries, offsets_by_message):
+        first_receipt = first_receipt_by_value.setdefault(delivery.value, delivery.received)
+        ack = ack_by_value.get(delivery.value)
+        if ack is None or max(delivery.asked, delivery.after_event) < ack.ops[-1]:
+            continue
+        redelivery = Redelivery(
+            first_received_ns=history.time_of(first_receipt),
+            ack_sent_ns=ack.invoked.time,
+            ack_confirmed_ns=history.time_of(ack.ops[-1]),
+            delivered_after_ns=history.time_of(delivery.after_event),
+            received_ns=history.time_of(delivery.received),
+        )
+        severity, reason = excuses.judge(redelivery)
+        excuse = None
+        if delivery.after_event <= ack.ops[-1]:
+            excuse = excuses.by_prefetch(redelivery, FORGOTTEN, evidence=(delivery.after_event, *ack.ops))
+        elif older_ack := ack_table.older_ack_before(delivery.position, redelivery):
+            excuse = excuses.by_older_commit(redelivery, FORGOTTEN, evidence=older_ack.ops)
+        if excuse is None or (severity is Severity.NOTE and not excuse.holds):
+            excuse = None
+            del ack_by_value[delivery.value]
+            ack_table.ignore_repeated_acks(delivery.position, since_ns=redelivery.ack_confirmed_ns)
+        text = (
+            f"group {group} got {delivery.value} again at {seconds_text(redelivery.received_ns)}; the server had "
+            f"confirmed its acknowledgement at {seconds_text(redelivery.ack_confirmed_ns)}{reason}"
+        )
+        ops = (*ack.ops, delivery.received)
+        yield Anomaly(FORGOTTEN, severity, text, scope=queue, values=(delivery.value,), ops=ops, core=ops), excuse
 
 
 class _AckTable:
@@ -102,14 +114,26 @@ class _AckTable:
     def __init__(self, history: History, acks: list[Operation], positions_by_value: dict[str, set[int]]) -> None:
         """Store for each acknowledgement its message's lowest position, and when it may have taken effect."""
         unknown = {-1}  # lower than any real position
+        self._acks = acks
         self._positions = np.array([min(positions_by_value.get(ack.argument, unknown)) for ack in acks])
         self._earliest_ns = np.array([ack.invoked.time for ack in acks])
         self._latest_ns = np.array([_latest_effect_ns(history, ack) for ack in acks])
+        self._is_confirmed = np.array([ack.type == "ok" for ack in acks])
+        self._may_excuse = np.ones(len(acks), dtype=bool)
 
-    def has_ack_below(self, position: int, *, begin_ns: int, end_ns: int) -> bool:
-        """Tell whether an acknowledgement of a lower position may have taken effect between two times."""
-        is_in_between = (self._latest_ns >= begin_ns) & (self._earliest_ns <= end_ns)
-        return bool((is_in_between & (self._positions < position)).any())
+    def ignore_repeated_acks(self, position: int, since_ns: int) -> None:
+        """Let the later acknowledgements of a message whose first one was forgotten excuse nothing."""
+        self._may_excuse &= (self._positions != position) | (self._earliest_ns < since_ns)
+
+    def older_ack_before(self, position: int, redelivery: Redelivery) -> Operation | None:
+        """Return an acknowledgement of a lower position that may have been the last to take effect before the message
+        at `position` came again, or None. An ack of offset 3 after one of offset 7 may bring 7 back."""
+        is_older = self._positions < position
+        has_moved_past = self._is_confirmed & ~is_older & (self._latest_ns < redelivery.delivered_after_ns)
+        since_ns = self._earliest_ns[has_moved_past].max(initial=redelivery.ack_sent_ns)
+        is_in_between = (self._latest_ns >= since_ns) & (self._earliest_ns <= redelivery.received_ns)
+        rows = np.flatnonzero(is_older & is_in_between & self._may_excuse)
+        return self._acks[int(rows[-1])] if len(rows) else None
 
 
 def _without_duplicated_messages(
@@ -119,18 +143,6 @@ def _without_duplicated_messages(
     return [
         delivery for delivery in deliveries if delivery.position >= 0 and len(offsets_by_message[delivery.value]) == 1
     ]
-
-
-def _deliveries_after_confirmation(
-    acks: list[Operation], deliveries: list[_Delivery]
-) -> Iterator[tuple[Operation, _Delivery]]:
-    """Pair each message's first confirmed acknowledgement with the first delivery that certainly came after it."""
-    unpaired_acks = _first_confirmed_by_value(acks)
-    for delivery in deliveries:
-        if delivery.value in unpaired_acks:
-            confirmation_event = unpaired_acks[delivery.value].ops[-1]
-            if delivery.after_event > confirmation_event:  # `after_event` is known to precede the delivery
-                yield unpaired_acks.pop(delivery.value), delivery
 
 
 def _first_confirmed_by_value(acks: list[Operation]) -> dict[str, Operation]:
@@ -162,14 +174,18 @@ def _polled_deliveries(history: History, group: str, queue: str) -> Iterator[_De
     Clients prefetch, so the server may have delivered a message before the poll. But it did so after the client
     started, and after the sends of all messages that the client got earlier. The latest of these events is used.
     """
-    preceding_event_by_process = _client_start_events(history)
+    starts_by_thread = _client_starts_by_thread(history)
+    newest_send_by_thread: dict[int, int] = {}
     send_event_by_value = dict(zip(history.sends.value.tolist(), history.sends.invoked.tolist(), strict=True))
     for entry in _polled_entries(history, group, queue):
-        process = int(history.reads.process[history.entries.read[entry]])  # the client that made the poll
-        preceding_event = preceding_event_by_process[process]
+        poll = history.entries.read[entry]
+        thread = _thread_of(history, int(history.reads.process[poll]))
+        starts = starts_by_thread[thread]
+        client_start = starts[bisect_right(starts, int(history.reads.invoked[poll])) - 1]
+        newest_send = newest_send_by_thread.get(thread, -1)
         send_event = send_event_by_value.get(int(history.entries.value[entry]), -1)  # -1: never sent
-        preceding_event_by_process[process] = max(preceding_event, send_event)  # for the client's next message
-        yield _delivery_of(history, entry, preceding_event)
+        newest_send_by_thread[thread] = max(newest_send, send_event)  # for the client's next message
+        yield _delivery_of(history, entry, max(client_start, newest_send))
 
 
 def _delivery_of(history: History, entry: int, after_event: int) -> _Delivery:
@@ -178,6 +194,7 @@ def _delivery_of(history: History, entry: int, after_event: int) -> _Delivery:
     return _Delivery(
         value=str(history.values[int(entries.value[entry])]),
         position=int(entries.offset[entry]),
+        asked=int(history.reads.invoked[entries.read[entry]]),
         received=int(history.reads.returned[entries.read[entry]]),
         after_event=after_event,
     )
@@ -194,16 +211,23 @@ def _polled_entries(history: History, group: str, queue: str) -> list[int]:
     return rows
 
 
-def _client_start_events(history: History) -> dict[int, int]:
-    """Return for each logical process the index of its first event, or -1 if it may have inherited an older client.
+def _thread_of(history: History, process: int) -> int:
+    """Return a process's thread. As in Jepsen, one whose call got no answer goes on as process `number + threads`."""
+    return process % history.meta.threads if history.meta.threads else process
 
-    As in Jepsen, a thread whose call got no answer ("info") goes on as process `number + threads`. After an unanswered
-    acknowledgement it may keep its client.
+
+def _client_starts_by_thread(history: History) -> dict[int, list[int]]:
+    """Return for each thread the sorted indices of the events with which it began to use a new client.
+
+    These are the first poll of each named member, and the first event of each process. But the process that follows an
+    unanswered acknowledgement may keep the client.
     """
+    heirs = {int(ack.process) + history.meta.threads for ack in history.lab("ack") if ack.type == "info"}
     processes, first_events = np.unique(history.events.process, return_index=True)
-    start_events = dict(zip(processes.tolist(), first_events.tolist(), strict=True))
-    for ack in history.lab("ack"):
-        if ack.type == "info":
-            next_process = int(ack.process) + history.meta.threads
-            start_events[next_process] = -1
-    return start_events
+    starts_by_thread: dict[int, list[int]] = {}
+    for process, event in zip(processes.tolist(), first_events.tolist(), strict=True):
+        if process >= 0:
+            starts_by_thread.setdefault(_thread_of(history, process), []).append(0 if process in heirs else event)
+    for poll in history.lab(FIRST_POLL):
+        starts_by_thread[_thread_of(history, int(poll.process))].append(poll.index)
+    return {thread: sorted(starts) for thread, starts in starts_by_thread.items()}

@@ -487,7 +487,8 @@ class _GroupQueueOffsets:
         if meta.offsets.durable or (meta.offsets.durable is None and meta.abilities.keeps_consumer_offsets):
             return False
         fetched_ns = self.facts.history.time_of(fetch.invoked.index)
-        return any(fault.inject_begin <= fetched_ns for fault in _faults_of_queue(self.facts, self.queue))
+        faults = _faults_of_queue(self.facts, self.queue)
+        return any(fault.inject_begin <= fetched_ns and fault.may_disturb_service() for fault in faults)
 
     def _forgot_without_fault(self, stored: Operation, fetch: Operation) -> bool:
         """Tell whether nothing excuses the loss of an offset between the operation that `stored` it and a `fetch`.

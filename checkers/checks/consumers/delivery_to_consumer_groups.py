@@ -13,8 +13,10 @@ import numpy as np
 
 from checkers.check_names import CheckCode
 from checkers.checks.consumers.redeliveries import count_redeliveries
+from checkers.checks.consumers.stuck_retries import stuck_retries
 from checkers.checks.consumers.unhandled_messages import (
     NEVER_HANDLED,
+    STUCK,
     Unhandled,
     cause_rows,
     is_overdue,
@@ -32,6 +34,7 @@ from checkers.facts.drain import Step, split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.group_deliveries import RECEIVERS, deliveries_to, occurrences, reads_of
 from checkers.facts.message_order import passed_by_consumers
+from checkers.facts.rivals import end_of
 from checkers.facts.subscriptions import subscribed_sends
 from checkers.facts.text import names_text
 from checkers.history.columns import HANDLE, POLL, History, Int, Mask, mask_of
@@ -169,13 +172,21 @@ def _judge_group(facts: Facts, group: str, final: dict[str, Any] | None, finding
     Counts, and reasons why the check cannot decide, go to `findings`. `final` is the group's state after the run.
     """
     is_for_group = _sends_for_group(facts, group, final)  # a mask of the sends
-    has_caught_up = _judge_catching_up(facts, findings, group, final, is_for_group)
+    queues = delivering_queues(facts.history, facts.send_queue, group)[is_for_group]
+    why_behind = _why_not_caught_up(facts, group, final, queues)
+    findings.coverage[group] = float(not why_behind)  # the share that can be checked: all or nothing
     _doubt_unmatched_subscriptions(facts, findings, group, is_for_group)  # if no message at all was for it
     # Some messages need not be handled, such as those that the broker lost.
     is_required = is_for_group & ~_exempt_sends(facts, _waited_until_ns(facts, group))
     unhandled_sends = _count_and_find_unhandled(facts, findings, group, final, is_required)
     _report_retries_never_sent(facts, findings, group, final)
-    return _report_undecided_and_keep_proven(facts, findings, group, unhandled_sends, has_caught_up=has_caught_up)
+    proven = _report_undecided_and_keep_proven(
+        facts, findings, group, final, unhandled_sends, has_caught_up=not why_behind
+    )
+    is_violated = len(proven) > (facts.history.meta.bounds.never_handled or 0)
+    if why_behind and not is_violated:  # stuck retries are proven although the group has not caught up
+        findings.doubt(f"group {group}: {why_behind}")
+    return proven
 
 
 def _sends_for_group(facts: Facts, group: str, final_state: dict[str, Any] | None) -> Mask:
@@ -205,7 +216,7 @@ def _count_and_find_unhandled(
 
 
 def _report_undecided_and_keep_proven(
-    facts: Facts, findings: Findings, group: str, send_rows: Int, *, has_caught_up: bool
+    facts: Facts, findings: Findings, group: str, final: dict[str, Any] | None, send_rows: Int, *, has_caught_up: bool
 ) -> list[Unhandled]:
     """Return those of a group's unhandled messages that will never come, and report the others as undecided.
 
@@ -214,26 +225,14 @@ def _report_undecided_and_keep_proven(
     """
     waited_until = _waited_until_ns(facts, group)
     never_coming, undecided = _proven_and_undecided(facts, group, send_rows, waited_until, has_caught_up=has_caught_up)
+    if not is_broken(facts.history) and (stuck := stuck_retries(facts, group, final, undecided, waited_until)):
+        never_coming += stuck
+        stuck_rows = {message.row for message in stuck}
+        undecided = [message for message in undecided if message.row not in stuck_rows]
     report_unhandled(facts, findings, group, undecided, Severity.UNDECIDED)
     if has_caught_up and not all(is_overdue(facts, message, waited_until) for message in undecided):
         findings.doubt(f"group {group}: the run ended before the time for a redelivery (redelivery_s) had passed")
     return never_coming
-
-
-def _judge_catching_up(
-    facts: Facts, findings: Findings, group: str, final_state: dict[str, Any] | None, is_for_group: Mask
-) -> bool:
-    """Tell whether a consumer group read all queues with messages for it (`is_for_group`, by send) to the end.
-
-    `final_state` has the group's lag after the run. If the answer is no, the check becomes undecided (`doubt`).
-    """
-    queue_by_send = delivering_queues(facts.history, facts.send_queue, group)
-    reason = _why_not_caught_up(facts, group, final_state, queues=queue_by_send[is_for_group])
-    if reason:
-        findings.doubt(f"group {group}: {reason}")
-    has_caught_up = not reason
-    findings.coverage[group] = float(has_caught_up)  # the share that can be checked: all or nothing
-    return has_caught_up
 
 
 def _doubt_unmatched_subscriptions(facts: Facts, findings: Findings, group: str, is_for_group: Mask) -> None:
@@ -294,13 +293,13 @@ def _sends_matching_subscription(facts: Facts, group: str) -> Mask:
     """Mark the sends that a consumer group must get according to its topics and its filter.
 
     A deployment may change the filter. A message must then match every filter since its send. But if the group had
-    skipped it well before the first fault or deployment, the initial filter alone decides.
+    skipped it well before the first deployment, the initial filter alone decides.
     """
     matches = subscribed_sends(facts.history, group)  # by every filter since the send
     initial_routes = facts.history.meta.traits.routes
     if initial_routes is None or initial_routes.bound or not deployments(facts.windows):
         return matches  # no filters, the bindings of an exchange (`bound`), or no change of filters
-    for send in _skipped_before_first_fault(facts, group, is_candidate=~matches).tolist():
+    for send in _skipped_before_deployment(facts, group, is_candidate=~matches).tolist():
         topic, value = _topic_and_value(facts, send)
         matches[send] = initial_routes.is_for(group, topic, value)
     return matches
@@ -313,8 +312,8 @@ def _topic_and_value(facts: Facts, send_row: int) -> tuple[str, str]:
     return split_queue(queue).topic, str(facts.history.values[value_number])
 
 
-def _skipped_before_first_fault(facts: Facts, group: str, is_candidate: Mask) -> Int:
-    """Return the indices of the candidate sends that a group skipped well before the first fault or deployment.
+def _skipped_before_deployment(facts: Facts, group: str, is_candidate: Mask) -> Int:
+    """Return the indices of the candidate sends that a group skipped well before the first deployment.
 
     A message is skipped if it was acknowledged, the group read beyond it, and the group never received it.
     """
@@ -322,8 +321,12 @@ def _skipped_before_first_fault(facts: Facts, group: str, is_candidate: Mask) ->
     read_past_ns = passed_by_consumers(facts.history, facts.send_queue, send_rows, group)  # a time for each send
     # A message may still come within the redelivery timeout, which counts as at least one second.
     margin_ns = max(1.0, facts.history.meta.claims.redelivery_s or 0) * 1e9
-    first_fault_or_deployment = facts.windows[0]
-    return send_rows[read_past_ns < first_fault_or_deployment.inject_begin - margin_ns]
+    overdue_ns = read_past_ns + margin_ns
+    for fault in facts.windows:  # one that begins before that time delays the redelivery
+        if fault.may_disturb_service():
+            delayed_ns = np.maximum(overdue_ns, end_of(fault) + facts.history.meta.recovery_ns + margin_ns)
+            overdue_ns = np.where(fault.inject_begin <= overdue_ns, delayed_ns, overdue_ns)
+    return send_rows[overdue_ns < deployments(facts.windows)[0].inject_begin]
 
 
 def _is_never_received(facts: Facts, group: str) -> Mask:
@@ -475,6 +478,8 @@ CHECKER: Final = Checker(
         "It may have expired by a limit of the topic; the finding then names that limit.",
         "unfinished": "A consumer had received the message and was killed before it had handled it; the message "
         "was never redelivered. Up to the bound `never_handled`, this and `skipped` are notes.",
+        STUCK: "A consumer had rejected the message, and a healthy broker still held it back long after its retry was "
+        "due.",
         MISROUTED: "A group got a message of a topic that it does not subscribe to, or one that its filter rejects.",
         "redelivered-exceeded": "More messages were redelivered than the bound `redelivered` allows.",
         "perhaps-handled": "Note: a handler got the message and did not report the outcome. The run is unknown if "

@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
 
+from checkers.excuses import Excuse, ExcuseKind
 from checkers.facts.command_effects import command_effects
 from checkers.facts.commands import MAX_EFFECT_DELAY_NS
 from checkers.facts.drain import split_queue
@@ -25,8 +26,9 @@ _DATA_DESTROYING_EFFECTS: Final = (*TAKES_STORE, Effect.CORRUPTS_STORE)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Redelivery:
-    """The times of an acknowledgement, and those between which the server delivered its message again."""
+    """When a message first came, when it was acknowledged, and between which times it was delivered again."""
 
+    first_received_ns: int
     ack_sent_ns: int
     ack_confirmed_ns: int
     delivered_after_ns: int
@@ -54,6 +56,30 @@ class ProgressExcuses:
         if reason := next(self._possible_causes(redelivery), ""):
             return Severity.UNDECIDED, f", but {reason}"
         return Severity.VIOLATION, ""
+
+    def by_prefetch(self, redelivery: Redelivery, finding: str, evidence: tuple[int, ...]) -> Excuse:
+        """Return the excuse that a client had got the message a second time before the confirmation.
+
+        A fault that came afterwards is a rival, unless a timeout or an earlier fault had made that delivery due.
+        """
+        unacknowledged = (redelivery.first_received_ns, redelivery.ack_confirmed_ns)
+        timeout_s = self._meta.claims.redelivery_s
+        has_timed_out = timeout_s and unacknowledged[1] - unacknowledged[0] >= timeout_s * 1e9
+        was_due = has_timed_out or self._faults_between(*unacknowledged)
+        rivals = () if was_due else self._faults_between(redelivery.ack_confirmed_ns, redelivery.received_ns)
+        source = "the buffer of a client library"
+        return Excuse(kind=ExcuseKind.PREFETCH, source=source, harm=finding, evidence=evidence, rivals=rivals)
+
+    def by_older_commit(self, redelivery: Redelivery, finding: str, evidence: tuple[int, ...]) -> Excuse:
+        """Return the excuse that the group has moved its own position back. Any fault in between is a rival."""
+        rivals = self._faults_between(redelivery.ack_confirmed_ns, redelivery.received_ns)
+        source = "the acknowledgement of an older message"
+        return Excuse(kind=ExcuseKind.OLDER_COMMIT, source=source, harm=finding, evidence=evidence, rivals=rivals)
+
+    def _faults_between(self, begin_ns: int, end_ns: int) -> tuple[str, ...]:
+        """Return the ids of the faults that may disturb the servers, and were injected in a span of time."""
+        injected = (fault for fault in self._faults if begin_ns <= fault.inject_end and fault.inject_begin <= end_ns)
+        return tuple(fault.id for fault in injected if fault.may_disturb_service())
 
     def _proven_causes(self, redelivery: Redelivery) -> Iterator[str]:
         """Yield a text for each proven reason why the server was allowed to forget an acknowledgement: destroyed

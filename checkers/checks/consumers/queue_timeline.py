@@ -74,12 +74,13 @@ def was_undisturbed_master(facts: Facts, queue: str, address: str, begin_ns: int
     """Tell whether the broker at `address` was the only master of a queue between two times, without any fault.
 
     Only an answered send shows who is master, so the span begins at the broker's last one before `begin_ns`. Any fault
-    counts, since it can lead clients to a slave.
+    that may disturb the service counts, since it can lead clients to a slave.
     """
     own_sends_ns, other_sends_ns = _times_of_answered_sends(facts, queue, address)
     since_ns = int(own_sends_ns[own_sends_ns < begin_ns].max(initial=-1))  # -1: since the start of the run
     had_other_master = ((other_sends_ns > since_ns) & (other_sends_ns < end_ns)).any()
-    return not had_other_master and not any(_overlaps(fault, since_ns, end_ns) for fault in facts.windows)
+    faults = [fault for fault in facts.windows if fault.may_disturb_service()]
+    return not had_other_master and not any(_overlaps(fault, since_ns, end_ns) for fault in faults)
 
 
 def _overlaps(fault: Window, begin_ns: int, end_ns: int) -> bool:

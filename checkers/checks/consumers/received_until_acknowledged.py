@@ -8,16 +8,19 @@ predecessor is acknowledged. An acknowledged message may come again; that is onl
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
+from dataclasses import replace
 from itertools import pairwise
 from typing import Final
 
 import numpy as np
 
 from checkers.check_names import CheckCode
+from checkers.checks.consumers.failover_excuses import FailoverExcuses
 from checkers.checks.consumers.unhandled_messages import NEVER_HANDLED
 from checkers.checks.declaration import AfterRestart, Checker, has_events
 from checkers.checks.messages.due_times import TIMING_FINDINGS, Delivery, report_early, report_lateness
+from checkers.checks.noted_excuses import merged_excuses
 from checkers.checks.soundness.history_sound import is_broken
 from checkers.facts.facts import Facts
 from checkers.facts.group_deliveries import TIMER_PRECISION_NS
@@ -28,11 +31,11 @@ from checkers.verdict import Anomaly, Findings, Record, Severity
 NAME: Final = CheckCode.RECEIVED_UNTIL_ACKNOWLEDGED
 TITLE: Final = "messages come until they are acknowledged"
 
-SECOND_NS: Final = 1_000_000_000
-GRACE_PERIOD_NS: Final = 30 * SECOND_NS
-"""How long after a fault or an election a master may still lack what its predecessor knew of deliveries."""
 MIN_QUIET_TIMEOUTS: Final = 3
 """No more messages are expected once consumers have got nothing for this many visibility timeouts."""
+
+_TimedViolation = tuple[Anomaly, int, int]
+"""A violation, and the times between which it came about."""
 
 
 class _Consumption:
@@ -110,18 +113,18 @@ def check_received(facts: Facts) -> Record:
     """
     findings = Findings(NAME, TITLE)
     consumption = _Consumption(facts)
-    is_undisturbed = _undisturbed_predicate(facts)
     _report_never_sent(facts, consumption, findings)
     # Unreadable messages have the key None, and are left out.
     first_deliveries = {value: deliveries[0] for value, deliveries in consumption.deliveries.items() if value}
     report_early(facts, first_deliveries, findings)
     _report_missing(facts, consumption, findings)
     report_lateness(facts, first_deliveries, findings)
-    _report_wrong_redeliveries(facts, consumption, is_undisturbed, findings)
+    violations = list(_overlaps(facts, consumption, findings))
     if facts.history.meta.traits.is_ordered:
-        _report_overtaking(facts, consumption, is_undisturbed, findings)
+        violations += _overtakings(facts, consumption)
+    _report_unless_failover(facts, violations, findings)
     _record_counts(consumption, findings)
-    if None in _election_times(facts):
+    if any(ballot.event == "elected" and ballot.time is None for ballot in facts.observed.ballots):
         findings.doubt("an election has no time, so it is not known which redeliveries it explains")
     if not consumption.acknowledged_ns:
         findings.doubt("no consumer acknowledged a message")
@@ -137,47 +140,20 @@ def _record_counts(consumption: _Consumption, findings: Findings) -> None:
     findings.counts["acknowledged"] = len(consumption.acknowledged_ns)
 
 
-def _election_times(facts: Facts) -> list[int | None]:
-    """Return the time of each leader election; None for one whose logged time cannot be mapped to the run's clock."""
-    return [ballot.time for ballot in facts.observed.ballots if ballot.event == "elected"]
+def _report_unless_failover(facts: Facts, violations: list[_TimedViolation], findings: Findings) -> None:
+    """Report the violations. Those that a fault or an election excuses become notes."""
+    failovers = FailoverExcuses(facts)
+    excused = []
+    for anomaly, begin_ns, end_ns in violations:
+        if excuse := failovers.excuse(anomaly.type, begin_ns, end_ns):
+            excused.append((anomaly, excuse))
+        findings.found(replace(anomaly, severity=Severity.NOTE) if excuse else anomaly)
+    findings.excuses += merged_excuses(facts, excused)
 
 
-def _undisturbed_predicate(facts: Facts) -> Callable[[int, int], bool]:
-    """Return a function that tells whether a span of time avoids all faults, elections and their grace periods."""
-    disturbances = [*_fault_spans(facts), *_election_spans(facts)]
-
-    def is_undisturbed(begin_ns: int, end_ns: int) -> bool:
-        return all(end_ns < since or begin_ns > until + GRACE_PERIOD_NS for since, until in disturbances)
-
-    return is_undisturbed
-
-
-def _fault_spans(facts: Facts) -> Iterator[tuple[int, int]]:
-    """Yield (begin, end) of each fault. A permanent one is never healed, so only its injection counts.
-
-    Kills of clients are left out, since a broker's guarantees hold in spite of them. Pauses of clients count, since
-    they may reorder answers.
-    """
-    for fault in facts.windows:
-        is_client_kill = fault.only_kills and fault not in facts.cluster_windows
-        if not is_client_kill:
-            yield fault.inject_begin, fault.inject_end if fault.permanent else fault.heal_end
-
-
-def _election_spans(facts: Facts) -> Iterator[tuple[int, int]]:
-    """Yield (begin, end) of each election since the load began. One at an unknown time spans the whole run."""
-    for elected_ns in _election_times(facts):
-        if elected_ns is None:
-            yield 0, facts.span.end
-        elif elected_ns > facts.span.load_begin:
-            yield elected_ns, elected_ns
-
-
-def _report_message(
-    findings: Findings, kind: str, severity: Severity, value: str, text: str, ops: tuple[int, ...]
-) -> None:
-    """Add a finding about the message `value`. `ops` are the events that prove it."""
-    findings.found(Anomaly(kind, severity, f"{value} {text}", values=(value,), ops=ops, core=ops))
+def _message_anomaly(kind: str, severity: Severity, value: str, text: str, ops: tuple[int, ...]) -> Anomaly:
+    """Return a finding about the message `value`. `ops` are the events that prove it."""
+    return Anomaly(kind, severity, f"{value} {text}", values=(value,), ops=ops, core=ops)
 
 
 def _report_never_sent(facts: Facts, consumption: _Consumption, findings: Findings) -> None:
@@ -189,7 +165,8 @@ def _report_never_sent(facts: Facts, consumption: _Consumption, findings: Findin
         row = send_row_by_value.get(value) if value is not None else None
         if value is None or row is None or sends.type[row] == FAIL:
             text = "was received, although nobody sent it or it was rolled back"
-            _report_message(findings, "never-sent", Severity.VIOLATION, value or "an unreadable body", text, first.ops)
+            name = value or "an unreadable body"
+            findings.found(_message_anomaly("never-sent", Severity.VIOLATION, name, text, first.ops))
 
 
 def _report_missing(facts: Facts, consumption: _Consumption, findings: Findings) -> None:
@@ -240,13 +217,8 @@ def _stored_sends(facts: Facts) -> Iterator[tuple[int, str]]:
         yield row, facts.history.values[int(sends.value[row])]
 
 
-def _report_wrong_redeliveries(
-    facts: Facts, consumption: _Consumption, is_undisturbed: Callable[[int, int], bool], findings: Findings
-) -> None:
-    """Report messages that were redelivered within their visibility timeout, or after their acknowledgement.
-
-    The first is a violation, unless a fault or an election was near. The second is only a note.
-    """
+def _overlaps(facts: Facts, consumption: _Consumption, findings: Findings) -> Iterator[_TimedViolation]:
+    """Yield the redeliveries within a visibility timeout. Other ones after an acknowledgement are only noted."""
     visibility_timeout_ns = facts.history.meta.invisible_ns
     for value, deliveries in _redelivered_and_stored_once(facts, consumption):
         for earlier, later in pairwise(deliveries):
@@ -255,13 +227,11 @@ def _report_wrong_redeliveries(
             begin_ns = min(earlier.begin_ns, later.begin_ns)
             max_gap_ns = later.end_ns - begin_ns
             if max_gap_ns < visibility_timeout_ns - TIMER_PRECISION_NS:
-                severity = Severity.VIOLATION if is_undisturbed(begin_ns, later.end_ns) else Severity.NOTE
                 text = f"came twice within {max_gap_ns / 1e9:.1f} s, less than its invisible time"
-                _report_message(findings, "overlap", severity, value, text, events)
+                yield _message_anomaly("overlap", Severity.VIOLATION, value, text, events), begin_ns, later.end_ns
             elif value in consumption.acknowledged_ns and consumption.acknowledged_ns[value] < later.begin_ns:
-                _report_message(
-                    findings, "acknowledged-again", Severity.NOTE, value, "came after its acknowledgement", events
-                )
+                text = "came after its acknowledgement"
+                findings.found(_message_anomaly("acknowledged-again", Severity.NOTE, value, text, events))
 
 
 def _redelivered_and_stored_once(facts: Facts, consumption: _Consumption) -> Iterator[tuple[str, list[Delivery]]]:
@@ -280,22 +250,17 @@ def _redelivered_and_stored_once(facts: Facts, consumption: _Consumption) -> Ite
             yield message, deliveries
 
 
-def _report_overtaking(
-    facts: Facts, consumption: _Consumption, is_undisturbed: Callable[[int, int], bool], findings: Findings
-) -> None:
-    """Report messages that were delivered before a consumer had acknowledged the producer's previous message.
-
-    Near a fault or an election this is only a note.
-    """
+def _overtakings(facts: Facts, consumption: _Consumption) -> Iterator[_TimedViolation]:
+    """Yield the messages that were delivered before a consumer had acknowledged the producer's previous message."""
     arrival_rank = {
         message: rank for rank, message in enumerate(consumption.deliveries)
     }  # keys are in order of arrival
     for message, previous, previous_sent_ns in _with_predecessors(facts):
         if message in arrival_rank and _came_before_ack_of_previous(consumption, message, previous, arrival_rank):
             delivery = consumption.deliveries[message][0]
-            severity = Severity.VIOLATION if is_undisturbed(previous_sent_ns, delivery.end_ns) else Severity.NOTE
             text = f"came before {previous} was acknowledged"
-            _report_message(findings, "overtook", severity, message, text, ops=delivery.ops)
+            anomaly = _message_anomaly("overtook", Severity.VIOLATION, message, text, delivery.ops)
+            yield anomaly, previous_sent_ns, delivery.end_ns
 
 
 def _came_before_ack_of_previous(

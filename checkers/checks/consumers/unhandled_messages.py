@@ -22,6 +22,7 @@ NEVER_HANDLED: Final = "never handled"
 
 KILLED: Final = "consumer killed"
 REFUSED: Final = "refused"
+STUCK: Final = "stuck"  # refused, and its retry is overdue; also the name of that finding
 RECEIVED: Final = "received"
 NOT_RECEIVED: Final = "not received"
 EXPIRED: Final = "expired"
@@ -167,10 +168,11 @@ def _may_be_at_consumer(facts: Facts, message: Unhandled) -> bool:
 def report_unhandled(
     facts: Facts, findings: Findings, group: str, messages: list[Unhandled], severity: Severity
 ) -> None:
-    """Add a finding for each message that a group did not handle: "unfinished" after a kill, and else "skipped"."""
+    """Add a finding for each message that a group did not handle: "unfinished", "stuck" or "skipped"."""
     unfinished = [message for message in messages if message.kill is not None]
-    skipped = [message for message in messages if message.kill is None]
-    for kind, of_kind in (("unfinished", unfinished), ("skipped", skipped)):
+    skipped = [message for message in messages if message.kill is None and message.cause != STUCK]
+    stuck = [message for message in messages if message.cause == STUCK]
+    for kind, of_kind in (("unfinished", unfinished), ("skipped", skipped), (STUCK, stuck)):
         for message in of_kind[:KEPT_PER_TYPE]:
             findings.found(_unhandled_anomaly(facts, kind, severity, group, message))
         findings.count_beyond_kept(kind, severity, total=len(of_kind))
@@ -197,6 +199,9 @@ def _unhandled_anomaly(facts: Facts, kind: str, severity: Severity, group: str, 
         text += f"{retention_setting} removed it; "
     if severity is Severity.UNDECIDED:
         text += f"group {group} has not been seen to handle it"
+    elif message.cause == STUCK:
+        events += (message.last_seen,)
+        text += f"group {group} rejected it, and a healthy broker never released its retry"
     else:
         text += f"group {group} has caught up and never handled it"
     value = value_text(history, int(sends.value[row]))

@@ -11,7 +11,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.message_order import receipts
 from checkers.facts.subscriptions import forbidden_values, named_queues
 from checkers.facts.text import value_text
-from checkers.history.columns import Int
+from checkers.history.columns import NEVER, Int
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Severity
 
 MISROUTED: Final = "misrouted"
@@ -37,7 +37,9 @@ def _misrouted_sends(facts: Facts, group: str) -> tuple[Int, Int]:
     history = facts.history
     send_rows, read_rows = receipts(history, group)  # one element for each time that the group got a message
     received_values = history.sends.value[send_rows]
-    is_misrouted = forbidden_values(history, group)[received_values]
+    received_at_by_value = np.full(len(history.values), NEVER)
+    np.minimum.at(received_at_by_value, received_values, history.events.time[history.reads.returned[read_rows]])
+    is_misrouted = forbidden_values(history, group, received_at_by_value)[received_values]
     misrouted_sends, first_receipts = np.unique(send_rows[is_misrouted], return_index=True)
     return misrouted_sends, read_rows[is_misrouted][first_receipts]
 

@@ -7,8 +7,9 @@ from typing import Final, NamedTuple
 
 import numpy as np
 
+from checkers.checks.clock_shifts import ClockShifts
+from checkers.checks.noted_excuses import merged_excuses
 from checkers.facts.facts import Facts
-from checkers.facts.fault_effects import Effect
 from checkers.facts.group_deliveries import TIMER_PRECISION_NS
 from checkers.facts.machine_pauses import machine_pauses, pause_excuse
 from checkers.history.columns import FAIL, History
@@ -36,6 +37,7 @@ class _Arrival(NamedTuple):
     """A timer message: the earliest time at which it was due, when it first came, and the events that show both."""
 
     value: str
+    send_row: int
     due_ns: int
     received_ns: int
     ops: tuple[int, ...]
@@ -53,46 +55,58 @@ class _Arrival(NamedTuple):
         most_ns = max(0, self.late_ns)
         return round(least_ns / 1e9, 3), round(most_ns / 1e9, 3)
 
+    def anomaly(self, kind: str, severity: Severity, text: str) -> Anomaly:
+        """Return a finding about this message; `text` follows its value."""
+        return Anomaly(kind, severity, f"{self.value} {text}", values=(self.value,), ops=self.ops, core=self.ops)
+
 
 def report_early(facts: Facts, first_deliveries: Mapping[str, Delivery], findings: Findings) -> None:
-    """Report delayed messages that were delivered before they were due, unless a fault shifted a clock."""
-    if not facts.history.meta.delay_ns or any(fault.has(Effect.SHIFTS_CLOCK) for fault in facts.windows):
+    """Report delayed messages that were delivered before they were due, except those that a wrong clock excuses."""
+    if not facts.history.meta.delay_ns:
         return
+    shifts = ClockShifts(facts)
+    excused = []
     for arrival in _all_arrivals(facts.history, first_deliveries):
         early_ns = arrival.due_ns - arrival.received_ns
-        if early_ns > TIMER_PRECISION_NS:
-            text = f"was received {early_ns / 1e9:.1f} s before its time"
-            _report_message(findings, "too-early", Severity.VIOLATION, value=arrival.value, text=text, ops=arrival.ops)
+        if early_ns <= TIMER_PRECISION_NS:
+            continue
+        anomaly = arrival.anomaly(
+            "too-early", Severity.VIOLATION, f"was received {early_ns / 1e9:.1f} s before its time"
+        )
+        if excuse := shifts.excuse(anomaly.type, arrival.send_row, arrival.received_ns, early_ns - TIMER_PRECISION_NS):
+            excused.append((anomaly, excuse))
+        else:
+            findings.found(anomaly)
+    findings.excuses += merged_excuses(facts, excused)
 
 
 def _all_arrivals(history: History, first_deliveries: Mapping[str, Delivery]) -> Iterator[_Arrival]:
     """Yield when each delivered message of the workload was due and when it came. All have the same delay."""
-    send_event_by_value = _send_event_by_value(history)
-    for value, delivery in first_deliveries.items():
-        send_event = send_event_by_value.get(value)
-        if send_event is not None:
-            due_ns = history.time_of(send_event) + history.meta.delay_ns
-            yield _Arrival(value, due_ns, received_ns=delivery.end_ns, ops=(send_event, *delivery.ops))
-
-
-def _send_event_by_value(history: History) -> dict[str, int]:
-    """Return the index of the event that sent each message of the workload, except for failed sends."""
     sends = history.sends
-    is_selected = (sends.type != FAIL) & sends.is_from_workload
-    values = [history.values[number] for number in sends.value[is_selected].tolist()]
-    return dict(zip(values, sends.invoked[is_selected].tolist(), strict=True))
+    rows = np.flatnonzero((sends.type != FAIL) & sends.is_from_workload).tolist()
+    row_by_value = {history.values[int(sends.value[row])]: row for row in rows}
+    for value, delivery in first_deliveries.items():
+        if (row := row_by_value.get(value)) is not None:
+            send_event = int(sends.invoked[row])
+            due_ns = history.time_of(send_event) + history.meta.delay_ns
+            yield _Arrival(value, row, due_ns, received_ns=delivery.end_ns, ops=(send_event, *delivery.ops))
 
 
 def report_lateness(facts: Facts, first_deliveries: Mapping[str, Delivery], findings: Findings) -> None:
     """Record the largest and the median lateness of delayed messages, and report those above the plan's limit.
 
-    Nothing is measured if no message was due during the load and delivered, or if a fault shifted a clock. With a limit
-    (`bound`), the check is then undecided.
+    Only messages count that were due during the load, were delivered, and never waited under a wrong clock. A limit
+    (`bound`) is undecided if there are none, or if a message under a wrong clock may have exceeded it.
     """
     bound = facts.history.meta.bounds.timer_lateness_s
-    arrivals = _arrivals_under_load(facts, first_deliveries)
-    is_clock_shifted = any(window.has(Effect.SHIFTS_CLOCK) for window in facts.windows)
-    if not arrivals or is_clock_shifted:
+    shifts = ClockShifts(facts)
+    arrivals = []
+    for arrival in _arrivals_under_load(facts, first_deliveries):
+        if not shifts.while_held(arrival.send_row, arrival.received_ns):
+            arrivals.append(arrival)
+        elif bound is not None and arrival.late_ns > bound * 1e9:
+            findings.doubt("timer_lateness_s is undecided for the messages that waited while a fault changed a clock")
+    if not arrivals:
         if bound is not None:
             findings.doubt(
                 "timer_lateness_s was not measured: no message was due under load, or a fault changed a clock"
@@ -123,7 +137,7 @@ def _arrivals_under_load(facts: Facts, first_deliveries: Mapping[str, Delivery])
         delivery = first_deliveries.get(value)
         if delivery is not None and due_ns < facts.span.load_end:
             received_ns = min(delivery.end_ns, facts.span.load_end)
-            arrivals.append(_Arrival(value, due_ns, received_ns, (invoked, *delivery.ops)))
+            arrivals.append(_Arrival(value, row, due_ns, received_ns, (invoked, *delivery.ops)))
     return arrivals
 
 
@@ -143,13 +157,6 @@ def _report_too_late(facts: Facts, findings: Findings, worst_first: list[_Arriva
             excuse = "too close to tell"
         text = f"came {outage_text((least_s, most_s))} after its time, allowed are {bound_s:g} s"
         if excuse:
-            _report_message(findings, "too-late", Severity.UNDECIDED, arrival.value, f"{text} ({excuse})", arrival.ops)
+            findings.found(arrival.anomaly("too-late", Severity.UNDECIDED, f"{text} ({excuse})"))
         else:
-            _report_message(findings, "too-late", Severity.VIOLATION, arrival.value, text, arrival.ops)
-
-
-def _report_message(
-    findings: Findings, kind: str, severity: Severity, value: str, text: str, ops: tuple[int, ...]
-) -> None:
-    """Add a finding about the message `value`. `ops` are the events that prove it."""
-    findings.found(Anomaly(kind, severity, f"{value} {text}", values=(value,), ops=ops, core=ops))
+            findings.found(arrival.anomaly("too-late", Severity.VIOLATION, text))

@@ -12,12 +12,11 @@ import numpy as np
 
 from checkers.check_names import CheckCode
 from checkers.checks.capped_findings import report_capped
+from checkers.checks.clock_shifts import ClockShifts
 from checkers.checks.declaration import Checker
 from checkers.checks.messages.due_times import TIMING_FINDINGS, Delivery, report_early, report_lateness
-from checkers.drain_rules import DrainRule
 from checkers.facts.facts import Facts
-from checkers.facts.fault_effects import Effect
-from checkers.facts.held_messages import StuckMessages, stuck_messages
+from checkers.facts.held_messages import StuckMessages, is_cluster_healed, stuck_messages
 from checkers.history.columns import DRAIN, History, Int
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
 
@@ -77,10 +76,13 @@ def _first_entry_of_each_value(history: History) -> Int:
 def _report_stuck(facts: Facts, findings: Findings) -> None:
     """Report messages that a broker still held back long after they were due or committed.
 
-    It is only undecided if the cluster was not healthy at the end, or if a fault shifted a clock.
+    It is only undecided if the cluster was not healthy at the end, or if one of a group's messages waited while its
+    leader's clock was wrong. The later ones may then wait behind it.
     """
-    severity = Severity.VIOLATION if _could_release_on_time(facts) else Severity.UNDECIDED
+    shifts = ClockShifts(facts)
     for stuck in stuck_messages(facts):
+        is_clock_shifted = any(shifts.while_held(row, facts.span.end) for row in stuck.rows.tolist())
+        severity = Severity.VIOLATION if is_cluster_healed(facts) and not is_clock_shifted else Severity.UNDECIDED
         anomalies = (_stuck_anomaly(facts.history, severity, stuck, row) for row in stuck.rows.tolist())
         report_capped(findings, anomalies, total=len(stuck.rows))
 
@@ -92,14 +94,6 @@ def _stuck_anomaly(history: History, severity: Severity, stuck: StuckMessages, s
     text = f"{value} still waited inside {stuck.group}, which had been healthy for {stuck.waited_s:.0f} s"
     events = (int(sends.invoked[send_row]), int(sends.returned[send_row]), stuck.event)
     return Anomaly("stuck", severity, text, scope=stuck.group, values=(value,), ops=events, core=events)
-
-
-def _could_release_on_time(facts: Facts) -> bool:
-    """Tell whether all faults were healed and all nodes ran at the end of the run, and no clock was ever shifted."""
-    whole_run = ("*", "")  # the scopes of the steps that concern all nodes
-    is_healed = all(facts.drain.step(rule, whole_run) for rule in (DrainRule.HEALED, DrainRule.ALL_RUNNING))
-    is_clock_shifted = any(fault.has(Effect.SHIFTS_CLOCK) for fault in facts.windows)
-    return is_healed and not is_clock_shifted
 
 
 def _note_repeated_releases(facts: Facts, findings: Findings) -> None:

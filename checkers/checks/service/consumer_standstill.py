@@ -69,7 +69,7 @@ class Standstills:
         return self._instance_by_threads[scope.members]
 
     @cached_property
-    def _consumer_activity(self) -> Members:
+    def members(self) -> Members:
         """When each of the selected consumers was busy, and when it polled in vain."""
         return members_of(self._facts.history, self._threads)
 
@@ -93,7 +93,7 @@ class Standstills:
         load = (self._facts.span.load_begin, self._facts.span.load_end)
         counted = []
         for outage in outages(scope, self._facts.windows, load):
-            if self._is_only_backlog(scope, outage):
+            if self.are_all_busy(scope, outage):
                 continue
             excuse = self._pending_redelivery_excuse(scope, outage)
             if excuse is None:
@@ -124,7 +124,7 @@ class Standstills:
         is_in_last_second = load_end - STALL_THRESHOLD_NS < outage.certain_begin and load_end < outage.possible_end
         return is_in_last_second and all(period.end < outage.certain_begin for period in self._fault_periods)
 
-    def _is_only_backlog(self, scope: ScopeOperations, outage: Outage) -> bool:
+    def are_all_busy(self, scope: ScopeOperations, outage: Outage) -> bool:
         """Tell whether an apparent outage was only a backlog: every consumer was busy for nearly all of its proven
         span. Always False for an outage measured from failed reads, which no backlog explains."""
         is_measured_from_reads = scope.may_wait  # set only for reads, which may wait for a message
@@ -136,7 +136,7 @@ class Standstills:
         fault_overlaps_ns = (
             min(end, fault.heal_end) - max(begin, fault.inject_begin) for fault in self._consumer_host_faults
         )
-        return max(*self._consumer_activity.asking_ns(begin, end), *fault_overlaps_ns, 0)
+        return max(*self.members.asking_ns(begin, end), *fault_overlaps_ns, 0)
 
     def began_before(self, outage: Outage, window: Window) -> bool:
         """Tell whether consumers had already stalled when a fault (`window`) was injected.
@@ -235,7 +235,7 @@ class Standstills:
     def _have_all_polled_long_enough(self, outage: Outage) -> bool:
         """Tell whether every consumer polled in vain (`asking_ns`) for long enough during an outage to rule out that it
         was just busy. The time must reach both a fixed minimum and a share of the outage."""
-        shortest_polling_ns = min(self._consumer_activity.asking_ns(*outage.certain_span))
+        shortest_polling_ns = min(self.members.asking_ns(*outage.certain_span))
         is_long_enough_for_stall = shortest_polling_ns >= STALL_THRESHOLD_NS
         return is_long_enough_for_stall and shortest_polling_ns >= _required_spare_ns(outage)
 

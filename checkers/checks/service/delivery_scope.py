@@ -20,7 +20,7 @@ from checkers.facts.outages import (
 from checkers.facts.send_answers import (
     answers_of,
 )
-from checkers.history.columns import INFO, NEVER, OK, Int, Mask, mask_of
+from checkers.history.columns import FAIL, HANDLE, INFO, NEVER, OK, Int, Mask, mask_of
 
 
 def delivery_scope(facts: Facts) -> ScopeOperations:
@@ -31,6 +31,12 @@ def delivery_scope(facts: Facts) -> ScopeOperations:
     load_pauses = _idle_time_of_readers(facts, is_delivered_entry)
     rows = np.flatnonzero(is_consumer_read & _got_new_message_or_failed(facts, is_delivered_entry, load_pauses))
     return _as_operations(facts, _one_row_per_call(facts, rows), load_pauses)
+
+
+def _delivery_outcomes(facts: Facts) -> Int:
+    """Return the outcome of each read as a delivery. A message that a handler has rejected was delivered."""
+    reads = facts.history.reads
+    return np.where((reads.kind == HANDLE) & (reads.type == FAIL), OK, reads.type)
 
 
 def _entries_of(facts: Facts, is_selected_read: Mask) -> Mask:
@@ -46,7 +52,7 @@ def _got_new_message_or_failed(facts: Facts, is_delivered_entry: Mask, idle: Idl
     A failure does not count if the lab cancelled the read at the end of the load, or the load was paused (`idle`).
     """
     reads = facts.history.reads
-    is_ok = reads.type == OK
+    is_ok = _delivery_outcomes(facts) == OK
     is_excused = _was_cancelled_at_load_end(facts) | idle.is_idle_at(facts.history.events.time[reads.invoked])
     marked: Mask = (is_ok & _has_new_message(facts, is_delivered_entry)) | (~is_ok & ~is_excused)
     return marked
@@ -64,7 +70,8 @@ def _as_operations(facts: Facts, read_rows: Int, idle: IdleTime) -> ScopeOperati
     reads = facts.history.reads
     begin = facts.history.events.time[reads.invoked[read_rows]]
     end = facts.history.events.time[reads.returned[read_rows]]
-    return ScopeOperations(DELIVERY, begin, end, answers_of(reads.type[read_rows]), may_wait=True, idle=idle)
+    outcomes = _delivery_outcomes(facts)[read_rows]
+    return ScopeOperations(DELIVERY, begin, end, answers_of(outcomes), may_wait=True, idle=idle)
 
 
 def _reads_of_consumers(facts: Facts) -> Mask:

@@ -297,7 +297,7 @@ def _report_group_stalls(facts: Facts, group: str, findings: Findings) -> tuple[
     spans in which it had to serve, and all stalls, including the unreported ones without any request."""
     sends = GroupSends(facts, group)
     findings.excuses += sends.excused_silences()
-    stalls = [*sends.stalls(), *stalls_of_all_readers(facts, group, sends.allowed_silence_ns)]
+    stalls = [*sends.stalls(), *stalls_of_all_readers(facts, group, sends.allowed_silence_ns, findings.excuses)]
     with_requests = [stall for stall in stalls if stall.what != "idle"]  # "idle": clients requested nothing
     _report_longest_first(facts, with_requests, findings)
     return sends.long_obligations(), stalls
@@ -321,6 +321,8 @@ def _report_stall(facts: Facts, stall: Stall, pauses: Sequence[Span], findings: 
 
 def _other_cause_text(facts: Facts, stall: Stall, pauses: Sequence[Span]) -> str:
     """Return a clause about the first cause outside the brokers that may explain a stall; empty if none does."""
+    if stall.were_consumers_busy:
+        return "; but the consumers were busy with newer messages of other queues: shorten load.handling"
     return (
         starvation_excuse(facts, stall)
         or machine_pause_excuse(facts, stall, pauses)

@@ -25,6 +25,7 @@ from checkers.checks.service.consumer_standstill import (
 from checkers.checks.service.deregistration_time import Deregistration, deregistrations, longest_listing
 from checkers.checks.service.fault_recoveries import recoveries, service_recovery, single_queue_rows
 from checkers.checks.service.idle_topics import without_pauses_of_idle_topics
+from checkers.checks.service.long_waits import report_long_waits
 from checkers.checks.service.other_groups import drop_outages_of_other_groups
 from checkers.checks.service.outage_scopes import ALL_SENDS, producers_choose_queues, scopes
 from checkers.checks.service.recovery import Recovery, span_seconds, with_unseen_margins
@@ -82,19 +83,24 @@ def check_recovery_time(facts: Facts) -> Record:
     findings = Findings(NAME, TITLE)
     if not facts.windows:
         findings.judged_nothing = "the run had no fault"  # availability is still measured
-    operation_sets, recovery_times = _measure_outages(facts, findings)
+    consumer_waits = waiting_scopes(facts)
+    operation_sets, recovery_times = _measure_outages(facts, consumer_waits, findings)
     if started := new_clients(facts.history):  # clients that started during the load
         findings.details["new clients"] = msgspec.to_builtins(started)
     _report_recoveries(facts, operation_sets, recovery_times, findings)
+    allowed_s = facts.history.meta.bounds.consumer_rto_s
+    if allowed_s is not None and findings.record().valid:  # otherwise a fault's downtime would be reported twice
+        report_long_waits(facts, consumer_waits, allowed_s, findings)
     return replace(findings.record(), version=RECOVERY_VERSION)
 
 
-def _measure_outages(facts: Facts, findings: Findings) -> tuple[list[ScopeOperations], list[Recovery]]:
+def _measure_outages(
+    facts: Facts, consumer_waits: Sequence[ScopeOperations], findings: Findings
+) -> tuple[list[ScopeOperations], list[Recovery]]:
     """Measure each fault's recovery time in each scope: a set of operations, such as the sends to one queue.
 
     Returns (scopes, recovery times). Consumer outages (stalls) that are blamed on no fault go into `findings`.
     """
-    consumer_waits = waiting_scopes(facts)  # how long messages waited for consumers
     stall_classifier = Standstills(facts)  # decides which fault, if any, caused a stall
     all_scopes = scopes(facts, consumer_waits)
     _record_stall_without_fault(stall_classifier, consumer_waits, findings)
@@ -467,5 +473,8 @@ CHECKER: Final = Checker(
     check=check_recovery_time,
     question="For how long after each fault was no send acknowledged (RTO)?",
     runs="every run",
-    findings={"rto-exceeded": "The time is longer than the bound `rto_s` or `consumer_rto_s`."},
+    findings={
+        "rto-exceeded": "The time is longer than the bound `rto_s` or `consumer_rto_s`. A longer wait for consumers "
+        "that is no fault's downtime leaves that bound undecided."
+    },
 )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import Final
 
 import numpy as np
@@ -17,10 +18,11 @@ from checkers.checks.service.stalls import (
     Stall,
 )
 from checkers.checks.service.waiting_consumers import Readers, readers_of
-from checkers.excuses import Excuse
+from checkers.excuses import LISTED, Excuse, ExcuseKind, span_s
 from checkers.facts.client_absences import disturbed
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
+from checkers.facts.group_members import handlings_during
 from checkers.facts.idle_time import IdleTime
 from checkers.facts.machine_pauses import clip_spans, subtract_spans
 from checkers.facts.send_answers import groups_without_promises, has_slave
@@ -43,10 +45,11 @@ def _allowed_silence_ns(facts: Facts, send_times: Int) -> int:
     return max(round(facts.history.meta.progress.window_s * 1e9), round(MIN_STALL_SEND_INTERVALS * send_interval_ns))
 
 
-def stalls_of_all_readers(facts: Facts, group: str, allowed_ns: int) -> Iterator[Stall]:
+def stalls_of_all_readers(facts: Facts, group: str, allowed_ns: int, excuses: list[Excuse]) -> Iterator[Stall]:
     """Yield the stalls of a replica group's deliveries to each consumer group, and to the other readers.
 
-    A stall is a wait for an available message that exceeds `allowed_ns` plus the usual duration of a read.
+    A stall is a wait for an available message that exceeds `allowed_ns` plus the usual duration of a read. Those that a
+    backlog explains are added to `excuses` instead.
     """
     meta = facts.history.meta
     if not meta.traits.sends_messages:
@@ -55,7 +58,7 @@ def stalls_of_all_readers(facts: Facts, group: str, allowed_ns: int) -> Iterator
         allowed_ns += round((meta.claims.redelivery_s or 0) * 1e9)
     for readers in readers_of(facts, queues_of(facts, group)):
         usual_read_ns = readers.usual_ns
-        yield from _delivery_stalls(facts, group, readers, allowed_ns + usual_read_ns)
+        yield from _delivery_stalls(facts, group, readers, allowed_ns + usual_read_ns, excuses)
 
 
 class GroupSends:
@@ -122,7 +125,9 @@ def _strictly_between(sorted_times: Int, begin: int, end: int) -> Int:
     return sorted_times[np.searchsorted(sorted_times, begin, side="right") : np.searchsorted(sorted_times, end)]
 
 
-def _delivery_stalls(facts: Facts, group: str, readers: Readers, allowed_ns: int) -> Iterator[Stall]:
+def _delivery_stalls(
+    facts: Facts, group: str, readers: Readers, allowed_ns: int, excuses: list[Excuse]
+) -> Iterator[Stall]:
     """Yield the stalls in which a broker group had to deliver, but its waiting readers got nothing.
 
     A stall is a gap between deliveries in which the readers waited for longer than `allowed_ns`.
@@ -133,6 +138,24 @@ def _delivery_stalls(facts: Facts, group: str, readers: Readers, allowed_ns: int
             waiting_since, backlog = readers.waited(gap_begin, gap_end, allowed_ns)
             if gap_end - waiting_since > allowed_ns:
                 yield _delivery_stall(group, readers, begin=waiting_since, end=gap_end, backlog=backlog)
+            elif gap_end - (due_since := readers.due_since(gap_begin, gap_end)) > allowed_ns:
+                stall = _delivery_stall(group, readers, begin=due_since, end=gap_end, backlog=backlog)
+                if readers.were_passed_over(due_since, gap_end, allowed_ns):
+                    yield replace(stall, were_consumers_busy=True)
+                else:
+                    excuses += _backlog_excuses(facts, stall)
+
+
+def _backlog_excuses(facts: Facts, stall: Stall) -> Iterator[Excuse]:
+    """Yield the excuse for a stall in which consumers were busy. Those that neither worked nor asked need none."""
+    if handlings := handlings_during(facts.history, stall.begin, stall.end):
+        yield Excuse(
+            kind=ExcuseKind.BACKLOG,
+            source="the consumers' work on other messages",
+            harm=f"that {stall.group} delivered nothing to {stall.consumer_group}",
+            evidence=handlings[:LISTED],
+            span_s=span_s(stall.begin, stall.end),
+        )
 
 
 def _delivery_stall(group: str, readers: Readers, *, begin: int, end: int, backlog: int) -> Stall:

@@ -84,6 +84,19 @@ class Readers:
         due_count = int(np.count_nonzero(self.acked[is_undelivered] < high))
         return self._waiting_since(is_undelivered, begin=low, end=high, allowed_ns=window), due_count
 
+    def due_since(self, begin: int, end: int) -> int:
+        """Return from when on a message was due for subscribers in a span without deliveries; `end` if none was."""
+        if self.asked is not None:
+            return end
+        return max(begin, int(self.acked[self.first >= end].min(initial=end)))
+
+    def were_passed_over(self, begin: int, end: int, allowed_ns: int) -> bool:
+        """Tell whether no backlog explains that messages waited during a span: each member either asked in vain, or
+        alternated between other queues for messages that were sent when the wait was already too long."""
+        have_alternated = self._members.alternated_between_queues(begin + allowed_ns, end)
+        by_member = zip(self._members.asking_ns(begin, end), have_alternated, strict=True)
+        return all(asking_ns > allowed_ns or has_alternated for asking_ns, has_alternated in by_member)
+
     def _waiting_since(self, is_undelivered: Mask, begin: int, end: int, allowed_ns: int) -> int:
         """Return when readers began an overlong wait for the undelivered messages; `end` if there was no such wait.
 

@@ -133,7 +133,7 @@ def _classify_exit(facts: Facts, node: str, event: Event, has_machine_fault: boo
     """Return the type of finding, the severity and the likely cause of an exit that the lab had not ordered.
     `has_machine_fault` tells whether a fault was acting on the node's machine."""
     fields = _fields(event)
-    if node in facts.history.meta.supervised and (fault := _recent_fault_title(facts, event.time)):
+    if node in facts.history.meta.supervised and (fault := _recent_fault_title(facts, node, event.time)):
         return "supervised-exit", Severity.NOTE, f"during or shortly after {fault}; its supervisor starts it again"
     if fields.get("code") in CLEAN_EXITS and (command := _recent_command_title(facts, event.time)):
         return "exit-after-command", Severity.NOTE, f"during or shortly after {command}"
@@ -208,13 +208,14 @@ def _failed_start_severity(facts: Facts, failure: FailedStart, *, is_excused: bo
     return Severity.VIOLATION if has_exited and not supervisor_may_retry else Severity.UNDECIDED
 
 
-def _recent_fault_title(facts: Facts, time: int) -> str:
+def _recent_fault_title(facts: Facts, node: str, time: int) -> str:
     """Return the title and id of the last fault that acted at `time`, or had ended at most a grace period before; empty
-    if there is none. A fault ends when its restarted nodes are ready."""
+    if there is none. A fault ends when its restarted nodes are ready. A harmless one counts only on `node`."""
     grace_ns = round(facts.history.meta.progress.grace_s * 1e9)
     node_starts = restarts(facts)
     for fault in reversed(facts.cluster_windows):
-        if fault.inject_begin <= time <= _recovered_at(fault, node_starts) + grace_ns:
+        may_be_cause = fault.may_disturb_service() or fault.touches([node])
+        if may_be_cause and fault.inject_begin <= time <= _recovered_at(fault, node_starts) + grace_ns:
             return f"{fault.title} ({fault.id})"
     return ""
 

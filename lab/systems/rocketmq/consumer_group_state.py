@@ -13,6 +13,7 @@ from lab.plans.plan import Plan
 from lab.plans.topology import Group, Queue, Topology
 from lab.systems.interface.contract import RunningCluster
 from lab.systems.rocketmq.calls import NodeStatus, System
+from lab.systems.rocketmq.clients.delays import retry_delays_s
 from lab.systems.rocketmq.dump import Dump
 from lab.workloads.client_process import Sentinel
 
@@ -37,6 +38,8 @@ class ConsumerGroupState:
         self._nodes = nodes
         self._dumps = dumps
         self._consumers_deadline_ns: int | None = None
+        # By broker group whose master lacks only the release of delayed messages: when that was first and last so.
+        self._holding_ns_by_group: dict[str, tuple[int, int]] = {}
 
     async def settle(self, cluster: RunningCluster, goal: Mapping[Queue, int], deadline_ns: int) -> tuple[bool, str]:
         """Wait until every message that the group sent back was handled again; return whether this was so before the
@@ -47,6 +50,7 @@ class ConsumerGroupState:
         push consumers no message is ever sent back.
         """
         self._consumers_deadline_ns = deadline_ns
+        self._holding_ns_by_group.clear()
         if self._plan.load.pops:
             return True, "POP consumers send nothing back"
         if self._plan.load.consume != "push":
@@ -74,6 +78,8 @@ class ConsumerGroupState:
         in a delay queue before their commit, and messages that left the delay queues before the status was read are in
         the retry topic of that status.
         """
+        now_ns = cluster.clock.monotonic_ns()
+        holding_since_ns, _ = self._holding_ns_by_group.pop(group.name, (now_ns, now_ns))
         master = await self._current_master(cluster, group)
         if master is None:
             return [f"{group.name} has no single master"]
@@ -94,12 +100,13 @@ class ConsumerGroupState:
             return [f"{master.node} does not answer as master"]
         if after.delayed is None:
             return [f"{master.node} does not say how many messages are delayed"]
-        if after.delayed:
-            return [f"{after.delayed} messages wait in the delay queues of {master.node}"]
         for name, bounds in after.queues.items():
             topic, _, queue_id = name.rpartition("@")
             if topic == f"%RETRY%{self._group}" and bounds["max"] > 0 and (handled.get(queue_id) or 0) < bounds["max"]:
                 return [f"{name} of {master.node} is handled to {handled.get(queue_id)}, not {bounds['max']}"]
+        if after.delayed:
+            self._holding_ns_by_group[group.name] = (holding_since_ns, now_ns)
+            return [f"{after.delayed} messages wait in the delay queues of {master.node}"]
         return []
 
     async def _current_master(self, cluster: RunningCluster, group: Group) -> NodeStatus | None:
@@ -143,7 +150,15 @@ class ConsumerGroupState:
             "dead": dead,
             "topics": self._topics,
             "ok": ok,
+            **self._held_retries(),
         }
+
+    def _held_retries(self) -> dict[str, Any]:
+        """Return the key ``held_retries`` of the ``group-final`` event; {} if no master held retries back."""
+        spans = self._holding_ns_by_group.items()
+        waited_s = {group: round((last_ns - first_ns) / 1e9, 1) for group, (first_ns, last_ns) in spans}
+        delays_s = retry_delays_s(self._plan)
+        return {"held_retries": {"waited_s": waited_s, "delays_s": delays_s}} if waited_s and delays_s else {}
 
     async def _lag(
         self, cluster: RunningCluster, group: Group, master: str, sentinel: Sentinel | None, is_over: Callable[[], bool]

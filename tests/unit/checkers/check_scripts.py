@@ -122,7 +122,14 @@ class Script:
             for anomaly in self.record.anomalies
         ]
         record = self.record
-        tables = (record.counts, record.metrics, record.coverage, record.details, {"findings": subjects})
+        excuses = [[excuse.kind, *excuse.steps] for excuse in record.excuses]
+        tables = (
+            record.counts,
+            record.metrics,
+            record.coverage,
+            record.details,
+            {"findings": subjects, "excuses": excuses},
+        )
         entries = [table[name] for table in tables if name in table] or [None]
         rows = [row for entry in entries for row in (entry if isinstance(entry, list) and entry else [entry])]
         return [f"  {name}: {json.dumps(rounded(row), ensure_ascii=False)}" for row in rows]

@@ -10,18 +10,18 @@ from tests.unit.checkers.story import GROUP, MS, QUEUE, Story
 THREADS = 10
 
 
-def anomalies(steps, **claims):
-    """Each step has a process, an operation, a message and its position. `lost-ack` gets no answer. Other steps
-    inject or heal a fault with an effect on some nodes, let a node lead in a term, or wait."""
+def judged(steps, **claims):
+    """Each step has a process, an operation, a message, its position and perhaps a member. `lost-ack` gets no answer.
+    Other steps inject or heal a fault with an effect on some nodes, let a node lead in a term, or wait."""
     story = Story(claims={"replicas": 3, "copies": 2, "abilities": {"reports_terms": True}, **claims})
     story.events[0].value["threads"] = THREADS
     for step in steps.split(", "):
         if not step[0].isdigit():
             add_lab_step(story, *step.split())
             continue
-        process, name, value, position = step.split()
+        process, name, value, position, *member = step.split()
         f = name.removeprefix("lost-")
-        extras = {"group": "g", "queue": QUEUE}
+        extras = {"group": "g", "queue": QUEUE, "member": "".join(member) or None}
         story.now += MS
         story.add(int(process), "invoke", f, None if f == "poll" else value, **extras)
         story.now += MS
@@ -29,7 +29,7 @@ def anomalies(steps, **claims):
         story.add(int(process), "ok" if f == name else "info", f, result, **extras)
     findings = Findings("C11", "")
     judge_acknowledgements(gather(story.history()), findings)
-    return findings.record().anomalies
+    return findings.record()
 
 
 def add_lab_step(story, action, subject, *more):
@@ -46,7 +46,7 @@ def add_lab_step(story, action, subject, *more):
 
 
 def violations(steps):
-    return [one.values[0] for one in anomalies(steps) if one.severity is Severity.VIOLATION]
+    return [one.values[0] for one in judged(steps).anomalies if one.severity is Severity.VIOLATION]
 
 
 @pytest.mark.parametrize(
@@ -99,4 +99,29 @@ def fault(effect, nodes="x"):
     ],
 )
 def test_a_step_excuses_only_what_it_is_shown_to_have_caused(steps, claims, severity):
-    assert [one.severity for one in anomalies(", ".join(steps), **claims)] == [severity]
+    assert [one.severity for one in judged(", ".join(steps), **claims).anomalies] == [severity]
+
+
+KILL = fault("ends-process")
+AT_WORK = "1 poll a 0 old, 1 ack a 0, 1 poll b 1 old, 1 ack b 1, 1 poll c 2 old"
+OLDER_ACK = "3 poll a 0, 1 poll b 1, 1 ack b 1, 3 ack a 0"
+
+
+@pytest.mark.parametrize(
+    ("steps", "verdict", "forgotten", "excuses"),
+    [
+        ([AT_WORK, KILL, "1 lost-ack c 2, 11 poll a 0 new, 11 ack a 0, 11 poll b 1 new"], "invalid", 2, []),
+        ([AT_WORK, KILL, "1 poll a 0 new"], "invalid", 1, []),
+        ([AT_WORK, KILL, "1 lost-ack c 2, 11 poll a 0 old"], "unknown", 0, ["prefetch"]),
+        ([ACK, "0 send c 2, 1 poll c 2", KILL, "1 lost-ack c 2, 11 poll b 1"], "invalid", 1, []),
+        ([AT_WORK, "1 poll a 0 old"], "valid", 0, ["prefetch"]),
+        (["1 poll b 1, wait 6, 1 ack b 1", KILL, "1 poll b 1"], "valid", 0, ["prefetch"]),
+        ([OLDER_ACK, AGAIN], "valid", 0, ["older-commit"]),
+        ([OLDER_ACK, KILL, AGAIN], "unknown", 0, ["older-commit"]),
+        ([OLDER_ACK, "1 poll c 2, 1 ack c 2", KILL, AGAIN], "invalid", 1, []),
+    ],
+)
+def test_a_consumer_at_work_excuses_a_redelivery_only_with_evidence(steps, verdict, forgotten, excuses):
+    record = judged(", ".join(steps), redelivery_s=5)
+    assert (record.valid.word, len(record.anomalies)) == (verdict, forgotten)
+    assert [excuse.kind for excuse in record.excuses] == excuses

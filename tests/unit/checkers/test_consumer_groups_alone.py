@@ -21,16 +21,16 @@ def told(story, text):
     return story
 
 
-def consumed(serves, *, handling_ns=MS, names_partition=True):
-    """Return 20 s in which two partitions get ten messages a second each, which a reader sees at once. One member gets
+def consumed(serves, *, handling_ns=MS, names_partition=True, partitions=2):
+    """Return 20 s in which the partitions get ten messages a second each, which a reader sees at once. One member gets
     the messages of the first partition with a backlog for which `serves(second, partition)` holds."""
     story = declared_story()
     meta = story.events[0].value
     (group,) = meta["groups"].values()
-    names = ["partition-0", "partition-1"]
+    names = [f"partition-{number}" for number in range(partitions)]
     meta |= {"groups": dict.fromkeys(names, group), "topics": {"t": dict.fromkeys(names, 1)}, "consumer_groups": ["g"]}
     queues = [f"t/{name}/0" for name in names]
-    backlog = [[], []]
+    backlog = [[] for _ in names]
     free_at = 0
     for step in range(200):
         story.now = step * STEP
@@ -44,7 +44,7 @@ def consumed(serves, *, handling_ns=MS, names_partition=True):
         while (now := max(free_at, step * STEP)) < (step + 1) * STEP:
             story.now = now
             asking = {"mode": "subscribe", "group": "g"}
-            partition = next((one for one in (0, 1) if backlog[one] and serves(now / 1e9, one)), None)
+            partition = next((one for one in range(partitions) if backlog[one] and serves(now / 1e9, one)), None)
             story.add(MEMBER, "invoke", "poll", **asking)
             if partition is None:
                 story.add(MEMBER, "ok", "poll", {}, **asking)
@@ -87,8 +87,16 @@ def test_a_partition_that_the_group_never_gets_again_is_a_stall_without_an_end()
 
 def test_a_member_that_is_busy_with_another_partition_is_no_stall():
     story = consumed(lambda second, partition: True, handling_ns=110 * MS)
-    assert stalls(story)[0] == []
+    groups, record = stalls(story)
+    assert (groups, [excuse.kind for excuse in record.excuses]) == ([], ["backlog"])
     assert judge(story.events, only=["C14"]).summary.consumer_standstill_s is None
+
+
+def test_a_busy_member_that_alternates_between_other_partitions_leaves_the_stall_undecided():
+    _, record = stalls(consumed(lambda second, partition: partition < 2, handling_ns=51 * MS, partitions=3))
+    assert [(one.scope, one.severity) for one in record.anomalies if one.type == "stall"] == [
+        ("partition-2", "undecided")
+    ]
 
 
 def test_a_delivery_need_not_name_its_partition():

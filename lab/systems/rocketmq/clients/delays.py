@@ -6,6 +6,7 @@ from lab.plans.plan import Plan
 from lab.systems.rocketmq.setting_values import values_of
 from lab.workloads.client_process import WorkerContext
 from lab.workloads.flaws import TIMER_EXCESS_S, ClientFlaw
+from nodes.client.retry_sender import FIRST_RETRY_LEVEL
 from nodes.config.broker import DELAY_LEVELS_MS
 from nodes.config.values import delay_levels
 
@@ -23,9 +24,20 @@ def timer_due_s(context: WorkerContext, delay_s: int) -> int:
 
 def levels_by_delay_s(plan: Plan) -> dict[int, int]:
     """Map each delay of the brokers' messageDelayLevel, in seconds, to its level from 1 on; {} if it is invalid."""
+    return {delay_s: level for level, delay_s in enumerate(_level_delays_s(plan), start=1)}
+
+
+def retry_delays_s(plan: Plan) -> list[int]:
+    """Return how long a rejected message waits for its first retry, its second, and so on. The last delay repeats."""
+    delays_s = _level_delays_s(plan)
+    return delays_s[FIRST_RETRY_LEVEL - 1 :] or delays_s[-1:]
+
+
+def _level_delays_s(plan: Plan) -> list[int]:
+    """Return the delays of the brokers' messageDelayLevel; [] if it is invalid."""
     given = values_of(plan).get("messageDelayLevel")
     try:
         levels_ms = DELAY_LEVELS_MS if given is None else delay_levels(given)
     except ValueError:
-        return {}
-    return {delay_ms // 1000: level for level, delay_ms in enumerate(levels_ms, start=1)}
+        return []
+    return [delay_ms // 1000 for delay_ms in levels_ms]

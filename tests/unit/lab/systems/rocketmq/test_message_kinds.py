@@ -84,6 +84,7 @@ def test_an_orderly_consumer_keeps_the_order_while_it_retries(tmp_path):
     [
         ({"workload": "timers"}, {"flaws": ["skip-release"]}, {"lost"}),
         ({"workload": "timers"}, {"flaws": ["stop-releasing"]}, {"stuck"}),
+        ({"consume": "push", "reconsume_share": 0.5}, {"flaws": ["stop-releasing"]}, {"stuck"}),
         ({"workload": "timers"}, {"flaws": ["release-early"]}, {"too-early"}),
         ({"workload": "timers"}, {"flaws": ["release-twice"]}, {"repeated"}),
         ({"workload": "timers", "consume": "push"}, {"client_flaws": ["overlook"]}, {"skipped"}),
@@ -95,6 +96,17 @@ def test_each_flaw_has_its_own_finding(tmp_path, load, flaws, kinds):
     verdict = simulate(tables(load, **flaws), tmp_path).verdict
     assert kinds_found(verdict) == kinds
     assert verdict.valid is (Validity.VALID if kinds == {"repeated"} else Validity.INVALID)
+    if kinds == {"repeated"}:
+        assert {excuse.kind for excuse in verdict.excuses} == {"repeated-release"}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("delay_by", "step"), [("level", "-20s"), ("timer", "20s")])
+def test_a_wrong_clock_of_the_leader_excuses_the_messages_that_it_releases_early(tmp_path, delay_by, step):
+    clock = {"kind": f"clock:leader,step={step}", "at": "3s", "for": "2s"}
+    verdict = simulate(tables({"workload": "timers", "delay_by": delay_by}, fault=[clock]), tmp_path).verdict
+    assert verdict.valid is Validity.VALID, verdict.why
+    assert "clock" in {excuse.kind for excuse in verdict.excuses}
 
 
 @pytest.mark.parametrize(

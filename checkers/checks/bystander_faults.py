@@ -1,0 +1,26 @@
+"""Tells the faults of followers and name servers from those that can have changed what a leader does."""
+
+from __future__ import annotations
+
+from checkers.facts.facts import Facts
+from checkers.facts.fault_windows import Window
+from checkers.facts.leaderships import leaderships
+
+
+def hits_only_bystanders(facts: Facts, fault: Window) -> bool:
+    """Tell whether all targets of a fault are name servers, or replicas that are shown not to have led during it."""
+    if not fault.targets or fault.is_command or fault.loses_packets:
+        return False
+    meta = facts.history.meta
+    return all(node in meta.name_servers or _was_follower(facts, node, fault) for node in fault.targets)
+
+
+def _was_follower(facts: Facts, node: str, fault: Window) -> bool:
+    """Tell whether a node is a replica, and only other nodes said that they led its groups during a fault."""
+    groups = [name for name, group in facts.history.meta.groups.items() if node in group.nodes]
+    for group in groups:
+        periods = leaderships(facts, group)
+        leaders = {one.node for one in periods if one.after <= fault.heal_end and fault.inject_begin <= one.before}
+        if not leaders or node in leaders:
+            return False
+    return bool(groups)

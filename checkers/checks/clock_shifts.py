@@ -1,0 +1,46 @@
+"""Which faults of clocks can have changed the time at which a broker released a message?"""
+
+from __future__ import annotations
+
+from checkers.checks.bystander_faults import hits_only_bystanders
+from checkers.excuses import Excuse, ExcuseKind
+from checkers.facts.clock_errors import UNBOUNDED_NS, largest_clock_error_ns
+from checkers.facts.facts import Facts
+from checkers.facts.fault_effects import Effect
+from checkers.facts.fault_groups import groups_hit
+from checkers.facts.fault_windows import Window
+from checkers.text.formatting import joined
+
+
+class ClockShifts:
+    """The faults of a run that have shifted a clock on which due times depend. A follower releases no message."""
+
+    def __init__(self, facts: Facts) -> None:
+        self._facts = facts
+        shifts = [fault for fault in facts.windows if fault.has(Effect.SHIFTS_CLOCK)]
+        self._shifts = [shift for shift in shifts if not hits_only_bystanders(facts, shift)]
+
+    def while_held(self, send_row: int, until_ns: int) -> list[Window]:
+        """Return the shifts in a message's group that were active at some time from its send until `until_ns`."""
+        history = self._facts.history
+        sent_ns = history.time_of(int(history.sends.invoked[send_row]))
+        active = [shift for shift in self._shifts if shift.inject_begin <= until_ns and sent_ns <= shift.heal_end]
+        queue = int(self._facts.send_queue[send_row])
+        if queue < 0:
+            return active
+        return [shift for shift in active if self._facts.group_of(queue) in groups_hit(history.meta, shift)]
+
+    def excuse(self, finding: str, send_row: int, received_ns: int, error_ns: int) -> Excuse | None:
+        """Return the excuse for a message that missed its time by `error_ns`; None if the shifts were too small."""
+        shifts = self.while_held(send_row, received_ns)
+        shifted_ns = largest_clock_error_ns(shifts)
+        if shifted_ns < error_ns:
+            return None
+        is_proven = shifted_ns < UNBOUNDED_NS and all(shift.is_injection_proven for shift in shifts)
+        return Excuse(
+            kind=ExcuseKind.CLOCK,
+            source=f"a wrong clock ({joined([shift.id for shift in shifts])})",
+            harm=finding,
+            evidence=tuple(index for shift in shifts for index in shift.ops) if is_proven else (),
+            steps=tuple(shift.id for shift in shifts),
+        )

@@ -1,0 +1,52 @@
+"""Holds every wait for a consumer against `consumer_rto_s`, also one that is no fault's downtime. A part of C14."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from checkers.checks.service.consumer_standstill import STALL_THRESHOLD_NS, Standstills
+from checkers.excuses import LISTED, Excuse, ExcuseKind, span_s
+from checkers.facts.facts import Facts
+from checkers.facts.group_members import handlings_during
+from checkers.facts.outages import Outage, ScopeOperations, outages
+from checkers.facts.text import seconds_text
+from checkers.verdict import Anomaly, Findings, Severity
+
+
+def report_long_waits(facts: Facts, waits: Sequence[ScopeOperations], allowed_s: float, findings: Findings) -> None:
+    """Leave the bound undecided if nothing of a queue was handled for longer than `allowed_s` while messages waited
+    there, unless a backlog excuses that. It is no violation, since no fault is shown to be the cause."""
+    standstills = Standstills(facts)
+    for scope in waits:
+        for wait in outages(scope, facts.windows, (facts.span.load_begin, facts.span.load_end)):
+            waited_s = scope.idle.non_idle_seconds(wait.certain_span)
+            if waited_s <= allowed_s:
+                continue
+            queue = scope.name.partition(" ")[2] or "any queue"
+            harm = f"nothing of {queue} was handled for {waited_s:.1f} s from {seconds_text(wait.certain_begin)} on"
+            if excuse := _backlog_excuse(facts, standstills.for_scope(scope), scope, wait, harm):
+                findings.excuses.append(excuse)
+            else:
+                text = f"{harm}, allowed are {allowed_s:g} s (neither a fault nor a backlog is shown to be the cause)"
+                findings.found(Anomaly("rto-exceeded", Severity.UNDECIDED, text, scope=scope.name))
+
+
+def _backlog_excuse(
+    facts: Facts, standstills: Standstills, scope: ScopeOperations, wait: Outage, harm: str
+) -> Excuse | None:
+    """Return the excuse for a wait in which all consumers were busy; None if they were not, or if each of them got
+    messages that were much newer than the oldest waiting one."""
+    if scope.due is None or not standstills.are_all_busy(scope, wait):
+        return None
+    members = standstills.members
+    until = wait.certain_end - STALL_THRESHOLD_NS  # the poll that ends the wait may also bring newer messages
+    oldest_due_ns = int(scope.due[scope.end > wait.certain_begin].min())
+    if min(members.newest_received_ns(wait.certain_begin, until)) > oldest_due_ns + STALL_THRESHOLD_NS:
+        return None
+    return Excuse(
+        kind=ExcuseKind.BACKLOG,
+        source="a backlog of older messages",
+        harm=f"that {harm}",
+        evidence=handlings_during(facts.history, *wait.certain_span)[:LISTED],
+        span_s=span_s(*wait.certain_span),
+    )
