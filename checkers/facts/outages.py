@@ -26,9 +26,9 @@ overlap it. All times are nanoseconds. docs/reference/verdicts.md publishes thes
 * The wait of a send in the window before a fault counts from that fault.
 * The outage of a nearly idle topic ends half a second after its last unserved send, and not with its next message.
 * For consumers, a read with a new message takes the place of an acknowledgement, and a read that waits is not unserved.
-* With a system file, with `load.handling` and with faults of clients, consumers instead count as stalled if a message
-  waits for half a second while nothing in its queue is handled. With gRPC, all queues count as one. Such a stall
-  belongs to a fault only if it began with that fault.
+* With a system file, with push consumers, with `load.handling` and with faults of clients, consumers instead count as
+  stalled if a message waits for half a second while nothing in its queue is handled. With gRPC, all queues count as
+  one. Such a stall belongs to a fault only if it began with that fault.
 * If all faults are over and the newest message is handled in the last second of the load, an older one that is
   delivered during the drain shows no stall, if it was delivered before or was on its way during a fault.
 """

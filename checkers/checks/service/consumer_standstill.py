@@ -38,7 +38,7 @@ from checkers.facts.outages import (
 )
 from checkers.facts.send_answers import PROMISED
 from checkers.facts.subscriptions import is_nearly_idle, member_threads, subscribed_sends
-from checkers.history.columns import FAIL, HANDLE, NEVER, Int, Mask
+from checkers.history.columns import FAIL, HANDLE, MODE_SUBSCRIBE, NEVER, Int, Mask
 
 DELIVERY: Final = "delivery"
 
@@ -330,7 +330,13 @@ def reads_show_outages(facts: Facts) -> bool:
         return True
     # A consumer that is busy or stopped does not read, and so records no failure.
     always_reads = meta.handling_ns is None and not _are_clients_ever_stopped(facts)
-    return meta.abilities.consumers_read_in_order and always_reads
+    return meta.abilities.consumers_read_in_order and always_reads and not _has_push_consumers(facts)
+
+
+def _has_push_consumers(facts: Facts) -> bool:
+    """Tell whether a library pulls by itself and calls a handler. Its failed pulls are not recorded."""
+    reads = facts.history.reads
+    return bool((reads.mode == MODE_SUBSCRIBE).any() and (reads.kind == HANDLE).any())
 
 
 def _are_clients_ever_stopped(facts: Facts) -> bool:
