@@ -181,7 +181,7 @@ class DrivenRun:
             self._pool,
             self._show,
             time_limit_ns=None,
-            is_open_ended=True,
+            awaits_recovery=True,
             on_refusal=self._note_failure,
         )
         self._meta = self._load_meta(typed_command)

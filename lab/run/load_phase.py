@@ -101,7 +101,7 @@ class LoadPhase:
     """The load of one run. Call `await_clients`, then `begin`, and in the end `drain_run`.
 
     ``time_limit_ns`` is for the status line, and None if nobody knows when the load will end.
-    With ``is_open_ended``, the load goes on after the last healing for as long as the system may take to recover.
+    With ``awaits_recovery``, the load goes on after the last healing for as long as the system may take to recover.
     ``on_refusal`` gets the error if the cluster refuses all sends before any fault.
     """
 
@@ -113,12 +113,12 @@ class LoadPhase:
         show: Show,
         *,
         time_limit_ns: int | None,
-        is_open_ended: bool,
+        awaits_recovery: bool,
         on_refusal: Callable[[SetupError], None],
     ) -> None:
         """Set up the watchers of the clients' load, and connect the cluster to the client workers. Nothing starts yet.
 
-        With ``is_open_ended``, the load waits for the last fault and for the recovery from it. ``on_refusal`` is called
+        With ``awaits_recovery``, the load waits for the recovery from any kind of fault. ``on_refusal`` is called
         if the cluster refuses all sends before any fault.
         """
         declaration = cluster.system.declaration
@@ -142,7 +142,7 @@ class LoadPhase:
         self._overtime = Overtime(  # prolongs the load until enough sends show the recovery
             self.acknowledged,
             now_ns=cluster.clock.monotonic_ns,
-            recover_s=declaration.recover_s if is_open_ended else None,
+            recover_s=declaration.recover_s if awaits_recovery else None,
         )
         self._connect_cluster_to_workers()
 

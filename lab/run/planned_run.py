@@ -102,7 +102,7 @@ class Run:
             pool,
             self.show,
             time_limit_ns=self.plan.time_limit.ns,
-            is_open_ended=self.plan.is_open_ended,
+            awaits_recovery=self.plan.is_open_ended or product_of(self.plan).recovers_slowly,
             on_refusal=self._fail,
         )
 

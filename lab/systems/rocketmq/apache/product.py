@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 from msgspec.structs import replace
 
 from lab.errors import PlanError, SetupError
-from lab.plans.duration import Duration
+from lab.plans.duration import NS_PER_S, Duration
 from lab.plans.mistakes import Mistake
 from lab.plans.plan import AS_JAVA, DLEDGER, ROCKETMQ, Plan
 from lab.settings.declared import Declarations
@@ -43,8 +43,8 @@ OWN_CLIENT: Final = (
 )
 AS_JAVA_CLIENT: Final = (
     "Like RocketMQ's Java client, the producers retry at another broker group, and ask for routes every {poll}. So a "
-    "downtime includes up to {poll} in which they do not know the new master. The lab's consumers ask as soon as a "
-    "request fails; Java's may need so much longer."
+    "downtime includes the wait for their next request. The lab's consumers ask as soon as a request fails; Java's "
+    "wait too, and before 5.3.0 they may need minutes if the old master's address is silent."
 )
 METRICS_WAIT: Final = IdleFeature(
     "most of the busy wait for the first flush of transaction metrics", "transactionMetricFlushInterval", "300", "3000"
@@ -60,6 +60,8 @@ class ApacheRocketMQ(RocketMQProduct):
 
     usual_routing = AS_JAVA
     has_costly_start = True
+    overtime_ns = 120 * NS_PER_S
+    recovers_slowly = True
     reuses_queue_offsets = True
     start_note = ARCHIVED_START
     timer_slack = Duration.seconds(0.04)
