@@ -4,13 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
+from checkers.programs.failed_sends import failure_counts, failures_finding
 from checkers.programs.faults import FaultTimes
 from checkers.programs.flow import FlowJudgement
 from checkers.programs.handling import stall_finding, unhandled_finding, unhandled_keys
 from checkers.programs.observations import (
     Awaited,
+    FailedSends,
     FaultsEnd,
     Flow,
     Habits,
@@ -29,6 +32,7 @@ from checkers.programs.result import (
     RESTARTED,
     UNPROVEN,
     WEAK_ACKNOWLEDGEMENT,
+    FailureCounts,
     FlowFigures,
     ProgramFinding,
     ProgramsResult,
@@ -63,6 +67,10 @@ def judge_programs(recording: Recording, faults_with_risk: float = 1) -> Program
         judged = FlowJudgement(recording, flow, lines=last_key.lines, reading=readings[-1], earlier=findings, hang=hang)
         judgements.append(judged)
         findings += judged.findings
+    failed_sends: FailureCounts | UnsetType = UNSET
+    for failures in recording.all(FailedSends):
+        failed_sends = failure_counts(recording, failures)
+        findings.append(failures_finding(recording, failed_sends, failures.bound))
     # Gaps in the evidence are reported only if the run would otherwise pass.
     if _are_only_notes(findings):
         findings += _unchecked_doubts(recording, unread)
@@ -76,6 +84,7 @@ def judge_programs(recording: Recording, faults_with_risk: float = 1) -> Program
     return ProgramsResult(
         findings=tuple(sorted(dict.fromkeys(findings), key=lambda finding: list(Severity).index(finding.severity))),
         flows=_with_missing_keys(figures, recording.all(MissingKeys)),
+        failed_sends=failed_sends,
     )
 
 

@@ -123,6 +123,14 @@ class Flow(Observation, frozen=True, kw_only=True):
     restarts: bool = False  # a program that exits is started again
 
 
+class FailedSends(Observation, frozen=True, kw_only=True):
+    """The lab has searched a producer's output for the lines that report a failed send."""
+
+    program: str
+    ages_ns: tuple[int, ...] = ()  # how long before ``t_ns`` each was printed
+    bound: int | None = None  # how many the user allows from the first fault on
+
+
 class LastKey(Observation, frozen=True, kw_only=True):
     """A flow's keys are those in the first ``lines`` lines with keys. A producer that also consumes prints more."""
 
@@ -215,6 +223,7 @@ EVENTS: Final[dict[type[Observation], str]] = {
     Obstacle: "program-obstacle",
     UnprovenStore: "program-unproven-store",
     Flow: "program-flow",
+    FailedSends: "program-failed-sends",
     LastKey: "program-last-key",
     TopicReading: "program-reading",
     MissingKeys: "program-missing-keys",

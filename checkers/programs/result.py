@@ -18,8 +18,10 @@ STANDSTILL: Final = "standstill"
 IDLE_CONSUMER: Final = "idle-consumer"
 STANDBY_CONSUMER: Final = "standby-consumer"
 WEAK_ACKNOWLEDGEMENT: Final = "weak-acknowledgement"
+FAILED_SENDS: Final = "failed-sends"
 RESTARTED: Final = "restarted"
 UNPROVEN: Final = "unproven"
+FAILED_SEND_COUNT: Final = "failed sends"
 ACKNOWLEDGED_KEYS: Final = "acknowledged keys"
 LOST_KEYS: Final = "lost keys"
 """Two counts of the record in a run with the lab's own load. Without one, the keys are the sends of the history."""
@@ -63,12 +65,25 @@ class FlowFigures(msgspec.Struct, frozen=True, kw_only=True):
     kills_with_messages: int = 0  # those of `KillAtWork` at which the consumer provably held one
 
 
+class FailureCounts(msgspec.Struct, frozen=True, kw_only=True):
+    """How many sends a producer has reported as failed. `by_fault` has the ids of the faults as keys."""
+
+    before_faults: int
+    by_fault: dict[str, int]
+
+    @property
+    def total(self) -> int:
+        """The number of all failed sends."""
+        return self.before_faults + sum(self.by_fault.values())
+
+
 class ProgramsResult(msgspec.Struct, frozen=True, kw_only=True):
     """The findings, the worst first, and the figures of each topic that programs have sent to."""
 
     findings: tuple[ProgramFinding, ...] = ()
     flows: tuple[FlowFigures, ...] = ()
     shared_topic: str = ""  # why no check can judge the topic of the lab's own load, if programs have used it
+    failed_sends: FailureCounts | msgspec.UnsetType = msgspec.UNSET  # unset if they were not counted
 
 
 def parse_programs_result(details: Mapping[str, Any]) -> ProgramsResult:

@@ -2,6 +2,7 @@
 which the producer regards as stored is there or was handled."""
 
 import os
+import re
 import time
 from collections.abc import Mapping, Sequence
 from functools import partial
@@ -12,7 +13,7 @@ import msgspec
 from msgspec.structs import replace
 
 from checkers.check_names import CheckCode
-from checkers.programs.observations import Flow, Obstacle
+from checkers.programs.observations import FailedSends, Flow, Obstacle
 from checkers.programs.result import FlowFigures, ProgramFinding, parse_programs_result
 from checkers.verdict import Severity
 from lab.cluster_server.cluster import Cluster
@@ -85,8 +86,12 @@ def refuse_mistakes(application: Application) -> None:
     """Raise PlanError for a program that does not exist or a pattern that is none, before any cluster starts."""
     for command in (application.command, *application.consumers):
         command_of(command[0], command[1:], Path.cwd(), os.environ.get("PATH"))
-    for option in ("acknowledged", "handled", "key"):
+    for option in ("acknowledged", "handled", "key", "failed"):
         compiled(option, getattr(application, option))
+    if application.failed is None and application.max_failed is not None:
+        raise PlanError("--max-failed needs --failed PATTERN, which finds the lines that report a failed send")
+    if application.failed is not None and re.search(application.failed, ""):
+        raise PlanError(f"--failed {application.failed!r} matches even an empty line")
 
 
 def try_program(
@@ -156,6 +161,11 @@ def _record_programs(cluster: Cluster, plan: Plan, application: Application, sho
         record_stores(cluster)
     except (ProgramError, UnprovenError) as error:
         cluster.note(Obstacle(t_ns=time.monotonic_ns(), text=str(error)))
+    if application.failed is not None:
+        producer = programs.producer
+        now_ns = time.monotonic_ns()
+        ages_ns = tuple(now_ns - t_ns for t_ns in producer.line_times_ns(application.failed))
+        cluster.note(FailedSends(t_ns=now_ns, program=producer.name, ages_ns=ages_ns, bound=application.max_failed))
 
 
 def _started_programs(cluster: Cluster, application: Application, return_s: float, show: Show) -> FaultedPrograms:

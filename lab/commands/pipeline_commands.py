@@ -38,6 +38,10 @@ class _WithFolder(click.Command):
 @click.option(
     "--acknowledged", required=True, metavar="PATTERN", help="Matches the key of an acknowledged message in its output."
 )
+@click.option("--failed", metavar="PATTERN", help="Matches a line that reports a failed send; counted for each fault.")
+@click.option(
+    "--max-failed", type=click.IntRange(0), metavar="N", help="Fail if more sends fail from the first fault on."
+)
 @click.option("--topic", required=True, help="The topic of its messages.")
 @click.option("--key", metavar="PATTERN", help="Matches the key in a message's body, if the message has no key.")
 @click.option(
@@ -80,6 +84,8 @@ class _WithFolder(click.Command):
 def try_(
     command: tuple[str, ...],
     acknowledged: str,
+    failed: str | None,
+    max_failed: int | None,
     topic: str,
     key: str | None,
     consumers: tuple[str, ...],
@@ -119,14 +125,28 @@ def try_(
     resume_s = None if resume_within is None else seconds_of(resume_within, "--resume-within")
     commands = [words_of(consumer, "--consumer") for consumer in consumers]
     application = Application(
-        command, acknowledged, topic, key, commands, handled, once, no_create_topic, resume_s, restart
+        command,
+        acknowledged,
+        topic,
+        key,
+        commands,
+        handled,
+        once,
+        no_create_topic,
+        resume_s,
+        restart,
+        failed,
+        max_failed,
     )
     refuse_mistakes(application)
     options = RunOptions(
         system=system, version=version, mode=mode, settings=settings, nemesis=nemesis, time_limit=time_limit, seed=seed
     )
     checked, written = checked_trial(*tables_of_trial(plan, options, application), application)
-    trial = try_program(checked, application, out, progress_display(), written)
+    show = progress_display()
+    if failed is None:
+        show.line("failed sends are not counted without --failed PATTERN")
+    trial = try_program(checked, application, out, show, written)
     end(VERDICT_EXIT[trial.verdict], f"{trial.verdict}: {trial.explanation}")
 
 

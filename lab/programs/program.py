@@ -65,6 +65,7 @@ class Program:
         self._folder = folder
         self._lines_to_last_key = 0  # how many lines there are up to the last one with an acknowledged key
         self._lines: list[str] = []
+        self._lines_ns: list[int] = []  # when each was read
         self._lines_searched = 0  # how many lines `wait_for` has searched
         self._changed = threading.Condition()
         self._bytes_read = 0  # of the output file, to which a restarted program appends
@@ -219,6 +220,11 @@ class Program:
         with self._changed:
             return [*self._observations, *exits]
 
+    def line_times_ns(self, pattern: str) -> list[int]:
+        """Return when each line was read that matches this pattern, by the same clock as `times`."""
+        with self._changed:
+            return [t_ns for line, t_ns in zip(self._lines, self._lines_ns, strict=True) if re.search(pattern, line)]
+
     # --- internal
 
     def _note_start(self) -> None:
@@ -300,6 +306,7 @@ class Program:
         with self._changed:
             for line in lines:
                 self._lines.append(line)
+                self._lines_ns.append(now_ns)
                 if acknowledged := self._acknowledged.add(line, now_ns, cut=cut):
                     self._lines_to_last_key = len(self._lines)
                     self.last_key_seen_ns = None

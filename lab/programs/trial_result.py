@@ -22,6 +22,8 @@ class Application:
     creates_topic: bool = False
     resume_s: float | None = None
     restarts: bool = False  # a program that exits is started again
+    failed: str | None = None  # matches a line in which the command reports a failed send
+    max_failed: int | None = None  # more of them from the first fault on are a failure
 
 
 @dataclass(frozen=True, slots=True)

@@ -71,6 +71,7 @@ class Programs:
         self._scenario = shop.scenario
         self._numbers = itertools.count()
         self.placed = []
+        self.failed_sends = 0
         self.billed = Counter()
 
     async def produce(self, say, stop):
@@ -80,6 +81,8 @@ class Programs:
             try:
                 batch = [await self._send(client) for _ in range(shop.batch)]
             except (OSError, NotStored):
+                self.failed_sends += not stop.is_set()
+                say("the send failed")
                 if shop.flaw == GIVES_UP:
                     await stop.wait()
                 if shop.flaw == EXITS:

@@ -19,7 +19,15 @@ from checkers.programs.judge import judge_programs
 from checkers.programs.keys import keys_text
 from checkers.programs.observations import EVENTS
 from checkers.programs.recording import Recording, parse_observation
-from checkers.programs.result import ACKNOWLEDGED_KEYS, LOST, LOST_KEYS, UNPROVEN, FlowFigures, ProgramsResult
+from checkers.programs.result import (
+    ACKNOWLEDGED_KEYS,
+    FAILED_SEND_COUNT,
+    LOST,
+    LOST_KEYS,
+    UNPROVEN,
+    FlowFigures,
+    ProgramsResult,
+)
 from checkers.programs.shared_topic import has_foreign_value, shared_topic_text
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
@@ -56,6 +64,8 @@ def check_programs(facts: Facts) -> Record:
     findings = Findings(NAME, TITLE)
     result = _judge_recorded_programs(facts)
     _copy_findings(findings, result)
+    if result.failed_sends is not msgspec.UNSET:
+        findings.counts[FAILED_SEND_COUNT] = result.failed_sends.total
     _add_message_counts(findings, result, is_beside_load=_has_lab_load(facts))
     _add_findings_stored_in_old_history(findings, facts)
     return findings.record()
@@ -187,6 +197,7 @@ CHECKER: Final = Checker(
         "idle-consumer": "One of several consumers handled nothing after the last fault, so it may hang.",
         "stored-twice": "Several messages have one key; a note unless `--once stored` is given.",
         "handled-twice": "A key was handled several times; a note unless `--once handled` is given.",
+        "failed-sends": "The producer printed lines that match `--failed`; a note unless they exceed `--max-failed`.",
         "standstill": "Undecided: a producer that still ran, or consumers that had work, did not go on in time.",
         "weak-acknowledgement": "Note: a program's connections show that it can lose messages, as with `acks=1`.",
         "restarted": "Note: a program exited, and `--restart` started it again.",
