@@ -85,6 +85,8 @@ class HazardKind(StrEnum):
     DUPLICATES = "duplicates"
     FAILED_MESSAGE_DROPPED = "failed-message-dropped"  # attempts
     HANDLING_TIME = "little-handling-time"  # seconds for one message
+    COMMITS_DELAY_ROUTES = "commits-delay-routes"
+    SILENT_NAMESRV_KEPT = "silent-namesrv-kept"
 
 
 class ScaledLimit(msgspec.Struct, frozen=True):

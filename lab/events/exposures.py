@@ -82,7 +82,7 @@ def all_exposures_of(users: Configured, advice: Mapping[str, str], upgrade_to: s
         _exposure(loss, users, advice, versions)
         for loss in product_named(product.server_system(plan)).known_losses()
         if loss.fits_mode(_mode_of(users)) and any(version in loss.affects for version in versions)
-        if users.claims.replicas >= loss.least_replicas
+        if users.claims.replicas >= loss.least_replicas and not loss.library
     )
 
 

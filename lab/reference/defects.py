@@ -29,6 +29,7 @@ _SEARCH: Final = {True: "`lab search` has found it.", False: "`lab search` has n
 _REPOSITORIES: Final = {
     "nats": "nats-io/nats-server",
     "rocketmq": "apache/rocketmq",
+    "dledger": "openmessaging/dledger",
     "rabbitmq": "rabbitmq/rabbitmq-server",
     "ra": "rabbitmq/ra",
     "valkey": "valkey-io/valkey",
@@ -64,7 +65,8 @@ def parts() -> Iterator[Table | Section]:
 
 def _row(system: str, defect: KnownLoss) -> tuple[str, ...]:
     loses = "yes" if defect.loses_messages else "no"
-    return _link_to(defect.id), system, range_text(defect.affects), loses, defect.effective_category
+    releases = f"{defect.library} {range_text(defect.affects)}".lstrip()
+    return _link_to(defect.id), system, releases, loses, defect.effective_category
 
 
 def _link_to(defect_id: str) -> str:
@@ -95,8 +97,9 @@ def _joined(*sentences: str) -> str:
 
 def _affected_text(defect: KnownLoss) -> str:
     mode = f"Only in the mode {code(defect.mode)}." if defect.mode else ""
+    free_mode = f"Not in the mode {code(defect.not_in_mode)}." if defect.not_in_mode else ""
     fix = f"It is fixed in {defect.first_fixed}." if defect.first_fixed else ""
-    return _joined(f"{versions_text(defect)}.", fix, mode)
+    return _joined(f"{versions_text(defect)}.", fix, mode, free_mode)
 
 
 def _advice_text(defect: KnownLoss) -> str:

@@ -72,3 +72,23 @@ LITTLE_HANDLING_TIME = HazardRule(
     about="consumers",
     problem="with {setting} the handling of one message may take at most {amount}",
 )
+
+COMMITS_DELAY_ROUTES = HazardRule(
+    id="commits-delay-routes",
+    finds="a consumer with RocketMQ's Java client before 5.3.0",
+    severity=Severity.RISK,
+    cost="with many queues, it may get nothing for minutes after a master's address goes silent, as when a pod moves",
+    change="upgrade the library",
+    about="consumers",
+    problem="a consumer asks for no routes while its commits wait ({setting})",
+)
+
+SILENT_NAMESRV_KEPT = HazardRule(
+    id="silent-namesrv-kept",
+    finds="a producer with RocketMQ's Java client before 4.9.1",
+    severity=Severity.RISK,
+    cost="it learns of no new master, so its sends fail after a failover",
+    change="upgrade the library",
+    about="producers",
+    problem="a producer stays with a name server that has gone silent ({setting})",
+)

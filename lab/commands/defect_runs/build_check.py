@@ -60,8 +60,9 @@ def _checked_build(version: str, defects: Sequence[KnownLoss]) -> Build:
 
 
 def _may_have_defect(build: Build, defect: KnownLoss) -> bool:
-    """Return whether a build may have a defect. A user's own build always may, since a patch can bring one back."""
-    return build.is_own or build.version in defect.affects
+    """Return whether a server may have a defect. A user's own build may have any but those of client libraries, since a
+    patch can bring one back."""
+    return not defect.library and (build.is_own or build.version in defect.affects)
 
 
 def listing(selection: Selection) -> str:

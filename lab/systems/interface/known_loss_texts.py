@@ -22,7 +22,7 @@ def effect_sentence(loss: KnownLoss) -> str:
 
 def versions_text(loss: KnownLoss) -> str:
     """Return which versions have a loss, and in which it was seen: "from 2.15; seen in 2.15.3"."""
-    return f"{range_text(loss.affects)}; seen in {', '.join(loss.seen_in)}"
+    return f"{loss.library} {range_text(loss.affects)}; seen in {', '.join(loss.seen_in)}".lstrip()
 
 
 def range_text(affects: Versions) -> str:

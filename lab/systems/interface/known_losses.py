@@ -144,6 +144,10 @@ class KnownLoss:
     then does `evidence` get such traces."""
     shifts_positions: bool = False
     """True if a queue is rebuilt without the lost messages, so that the defect also explains its wrong offsets."""
+    library: str = ""
+    """The client library that has the defect. `seen_in` and `affects` are then its releases, and not the servers'."""
+    not_in_mode: str = ""
+    """A mode that is known to be free of the loss."""
 
     def __post_init__(self) -> None:
         if not self.source:
@@ -215,7 +219,7 @@ class KnownLoss:
 
     def fits_mode(self, mode: str) -> bool:
         """Return whether the entry may be about a cluster in this mode, which is empty if it is not known."""
-        return not mode or self.mode in ("", mode)
+        return not mode or (self.mode in ("", mode) and mode != self.not_in_mode)
 
     def remedies_work_in(self, version: str) -> bool:
         """Return whether this version is known to obey the remedies. Older ones may take a setting and ignore it."""

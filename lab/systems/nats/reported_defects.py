@@ -11,7 +11,7 @@ from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import LOST, NEVER_HANDLED, UNREACHABLE, LossTrace
 from checkers.node_logs.unusual import RESOLUTION_NS
 from checkers.remedy import Remedy
-from lab.systems.interface.known_losses import UNBOUNDED, Category, KnownLoss, Promise, Versions
+from lab.systems.interface.known_losses import Category, KnownLoss, Promise, Versions
 from lab.systems.interface.reproductions import Control, ControlKind, Frequency
 
 _WITH_ALL_FIXES: Final = Control(ControlKind.RELEASE, "--version 2.15.4")
@@ -185,10 +185,10 @@ REPORTED_DEFECTS: Final = (
         "the backlog of a subject in a work queue, after that subject is added to an existing consumer's filter",
         "nats-widened-filter",
         seen_in=("2.12.1", "2.15.4"),
-        affects=UNBOUNDED,
+        affects=Versions(first="2.9.16"),
         source="no public report known; #7268 says that skipping the backlog is intended",
-        mechanism="The consumer keeps its position. After a failover, the server takes all messages below it that "
-        "match the new filter for acknowledged, and removes them.",
+        mechanism="The consumer keeps its position. After a failover, and about every two minutes without one, "
+        "the server takes messages below it that match the new filter for acknowledged, and removes them.",
         mitigation="Read the backlog with a new consumer before you widen the filter.",
         breaks=Promise.STORED,
         evidence=_removed_below_widened_filter,

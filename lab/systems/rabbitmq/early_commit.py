@@ -153,7 +153,7 @@ EARLY_COMMIT: Final = KnownLoss(
     "rabbitmq-early-commit",
     seen_in=("4.2.5",),
     affects=Versions(last="4.3.2"),
-    remedies=(Remedy(version="4.3.3"),),
+    remedies=(Remedy(version="4.3.3", drawback="The 4.2 series has no backport up to 4.2.9."),),
     mode=QUORUM,
     reports=("ra #637",),
     mechanism="A follower that overwrites uncommitted entries still reports the former end of its log as written. "

@@ -11,6 +11,7 @@ from lab.systems.config_parsing.libraries import (
     Option,
     OwnClient,
     Side,
+    Since,
     SourceRule,
 )
 from lab.systems.config_parsing.source_queries import DISCARDED_IN_JAVA, GO, JAVA, argument, call, java_call, node
@@ -18,7 +19,9 @@ from lab.systems.config_parsing.source_queries import DISCARDED_IN_JAVA, GO, JAV
 START: Final = "client.consumeFromWhere"
 CONSUME_TIMEOUT: Final = "client.consumeTimeout"  # in minutes
 ONE_WAY: Final = "client.sendOneway"
-"""Only the audit knows these three settings."""
+BLOCKING_COMMITS: Final = "client.blockingCommits"
+KEEPS_SILENT_SOCKET: Final = "client.keepsSilentSocket"
+"""Only the audit knows these five settings."""
 FIRST = "CONSUME_FROM_FIRST_OFFSET"
 LAST = "CONSUME_FROM_LAST_OFFSET"
 BROADCASTS: Final = "a broadcasting consumer"
@@ -120,6 +123,20 @@ ROCKETMQ_CLIENT: Final = Library(
             own_clients=(_NEW_CONSUMER,),
             set_by=r"setConsumeFromWhere\((?![\w.]*CONSUME_FROM)",
         ),
+        Option(
+            Side.CONSUMER,
+            BLOCKING_COMMITS,
+            Since({(): "true", (5, 3): None}),
+            "rocketmq-client 5.3.0 or newer",
+            meaning="rocketmq-client before 5.3.0",
+        ),
+        Option(
+            Side.PRODUCER,
+            KEEPS_SILENT_SOCKET,
+            Since({(): "true", (4, 9, 1): None}),
+            "rocketmq-client 4.9.1 or newer",
+            meaning="rocketmq-client before 4.9.1",
+        ),
     ),
     rules=(STATUS_IGNORED, SENDS_ONE_WAY, STARTS_AT_END, BROADCASTING, SHORT_TIMEOUT),
     source="RocketMQ, DefaultMQProducer.java and DefaultMQPushConsumer.java",
@@ -152,6 +169,7 @@ ROCKETMQ_SPRING: Final = Library(
     ),
     source="rocketmq-spring, RocketMQTemplate.java and RocketMQProperties.java",
     base=ROCKETMQ_CLIENT,
+    base_versions={(2,): (4, 3, 2), (2, 2, 1): (4, 9, 1), (2, 3, 1): (5, 3, 0)},
 )
 
 CLOUD_STREAM: Final = Library(

@@ -11,7 +11,7 @@ from lab.plans.topology import NAMESRV, majority
 from lab.settings.resolved import Resolved
 from lab.systems.config_parsing.client_hazards import library_hazards, whole_number
 from lab.systems.rocketmq import availability
-from lab.systems.rocketmq.libraries import CONSUME_TIMEOUT, FIRST, ONE_WAY, START
+from lab.systems.rocketmq.libraries import BLOCKING_COMMITS, CONSUME_TIMEOUT, FIRST, KEEPS_SILENT_SOCKET, ONE_WAY, START
 
 FLUSH_INTERVAL: Final = "flushCommitLogThoroughInterval"
 NO_RETENTION: Final = ScaledLimit(
@@ -24,6 +24,11 @@ NO_RETENTION: Final = ScaledLimit(
     delay_s=65.0,
 )
 """The unit is an hour. A broker deletes whole files, and first looks for them a minute after its start."""
+CLIENT_DEFECT_SETTINGS: Final = {
+    HazardKind.COMMITS_DELAY_ROUTES: BLOCKING_COMMITS,
+    HazardKind.SILENT_NAMESRV_KEPT: KEEPS_SILENT_SOCKET,
+}
+"""Each kind has the name of a known defect of the Java client, and of its plan."""
 SOURCES: Final = {
     "replication": "RocketMQ, CommitLog.java; docs/en/QuorumACK.md",
     "quorum": "RocketMQ, docs/en/QuorumACK.md and docs/en/controller/deploy.md",
@@ -75,6 +80,9 @@ def _hazards(plan: Plan, values: Resolved) -> Iterator[Hazard]:
         yield Hazard(HazardKind.NEW_GROUP_SKIPS, START, Remedy({START: FIRST}))
     if minutes := whole_number(values, CONSUME_TIMEOUT):  # only a short one is read
         yield Hazard(HazardKind.HANDLING_TIME, CONSUME_TIMEOUT, Remedy({CONSUME_TIMEOUT: "15"}), 60 * minutes)
+    for kind, key in CLIENT_DEFECT_SETTINGS.items():
+        if values.has(key, "true"):
+            yield Hazard(kind, key, Remedy({key: "false"}), run=f"rocketmq/{kind}")
     if hours := values.get("fileReservedTime"):
         yield Hazard(HazardKind.AGE_LIMIT, "fileReservedTime", amount=3600 * int(hours), scaled=NO_RETENTION)
     if not values.has(key := "cleanFileForciblyEnable", "false"):

@@ -156,7 +156,7 @@ DLEDGER_DEFECTS: Final = (
         affects=UNBOUNDED,
         mode="dledger",
         least_replicas=3,
-        source=UNREPORTED,
+        source=f"{UNREPORTED} of this cause; dledger #316 reports a log that was truncated below the commit index",
         mechanism="`EntryDispatcher.changeState` keeps `compareIndex` for a follower that did not answer in the "
         "earlier term, and the leader takes all entries after it for uncommitted.",
         breaks=Promise.COPIED,

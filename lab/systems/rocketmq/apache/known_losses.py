@@ -7,6 +7,7 @@ from checkers.remedy import Remedy
 from lab.systems.interface.known_losses import BY_DESIGN, UNBOUNDED, UNREPORTED, Category, KnownLoss, Promise, Versions
 from lab.systems.interface.reproductions import Control, ControlKind, Frequency, Symptom
 from lab.systems.rocketmq.apache import controller_defects, slave_defects, store_defects
+from lab.systems.rocketmq.apache.client_defects import CLIENT_DEFECTS
 from lab.systems.rocketmq.apache.defects_without_loss import DEFECTS_WITHOUT_LOSS
 from lab.systems.rocketmq.apache.dledger_defects import DLEDGER_DEFECTS
 from lab.systems.rocketmq.apache.progress_defect import PROGRESS_DEFECTS
@@ -284,4 +285,5 @@ KNOWN_LOSSES: Final = (
     *ROLE_CHANGE_DEFECTS,
     *DLEDGER_DEFECTS,
     *REPORTED_DEFECTS,
+    *CLIENT_DEFECTS,
 )

@@ -12,7 +12,7 @@ from checkers.checks.consumers.unhandled_messages import REFUSED
 from checkers.explanation.unreleased_messages import HELD_BACK
 from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import LOST, NEVER_HANDLED, LogBounds, LossTrace
-from lab.systems.interface.known_losses import UNBOUNDED, UNREPORTED, KnownLoss, Promise
+from lab.systems.interface.known_losses import UNBOUNDED, UNREPORTED, Category, KnownLoss, Promise
 from lab.systems.interface.reproductions import Control, ControlKind, Frequency
 
 CopyLines = Mapping[str, re.Pattern[str] | None]
@@ -139,7 +139,8 @@ _LOST_DELAYS_DEFECT: Final = KnownLoss(
     least_replicas=2,
     source=UNREPORTED,
     mechanism="The master releases a message without waiting for a slave, and the slave copies the master's progress "
-    "apart from the log.",
+    "apart from the log, that of timers every 3 s.",
+    not_in_mode="dledger",
     breaks=Promise.COPIED,
     is_only_named=True,
     evidence=partial(progress_ahead_of_log, _DELAY_COPY_PATTERNS),
@@ -168,10 +169,12 @@ PROGRESS_DEFECTS: Final = (
         "may have rejected during the lag",
         least_replicas=2,
         source=UNREPORTED,
-        mechanism="The master confirms a retry without waiting for a slave, and the consumer then goes past the "
-        "message.",
+        mechanism="The master turns the wait for a slave off when it stores a retry, and the consumer then goes past "
+        "the message.",
         breaks=Promise.COPIED,
         is_only_named=True,
+        not_in_mode="dledger",
+        category=Category.PITFALL,
         evidence=retries_not_copied,
         control=Control(ControlKind.NONE, reason="No release has a fix, and no plan carries out the procedure."),
         frequency=Frequency(3, 3),

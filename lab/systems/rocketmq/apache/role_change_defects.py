@@ -149,9 +149,11 @@ ROLE_CHANGE_DEFECTS: Final = (
         affects=Versions(first="5.0"),
         mode="controller",
         least_replicas=2,
-        source=UNREPORTED,
+        source=f"{UNREPORTED}; #7689 has the same trigger",
         mechanism="`AutoSwitchHAService.changeToMaster` replaces the entry of the current epoch with one that begins "
         "at the end of the log.",
+        mitigation="The plan loses nothing, but the source code suggests two worse cases that the lab has not run: in "
+        "the first epoch a slave cannot rejoin, and a slave that is elected while it copies again loses messages.",
         loses_messages=False,
         evidence=moved_epoch,
         damages=True,

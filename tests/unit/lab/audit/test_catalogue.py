@@ -17,6 +17,7 @@ from lab.audit.sources import AuditOptions, audit_source
 from lab.commands.cli import main
 from lab.reference.pages import FOLDER, render_page
 from lab.systems.rocketmq.deployment.cluster import read_cluster
+from tests.unit.lab.audit.applications import pom
 from tests.unit.lab.audit.clusters import AUDITED, EXAMPLES, audit_of_running, audited, edited
 from tests.unit.lab.audit.container_files import MASTER, SLAVE, written
 from tests.unit.lab.audit.rocketmq_files import GROUP, PAIR, written_after
@@ -154,6 +155,8 @@ OF_FILES = {
     "little-handling-time": "--- consumer.properties\ngroup.id=g\nmax.poll.interval.ms=1000",
     "failed-message-dropped": f"{RABBIT}--- application.properties\nspring.rabbitmq.listener.simple.retry.enabled=true",
     "ignored-send-result": f"{MASTER}{SLAVE}--- application.properties\nrocketmq.producer.retry-next-server=true",
+    "commits-delay-routes": f"{MASTER}{SLAVE}--- pom.xml\n{pom('org.apache.rocketmq:rocketmq-client:5.2.0')}",
+    "silent-namesrv-kept": f"{MASTER}{SLAVE}--- pom.xml\n{pom('org.apache.rocketmq:rocketmq-client:4.9.0')}",
     "code-not-read": "--- Shop.kt\nval producer = KafkaProducer(settings)",
     "ephemeral-store": RABBIT,
     "changing-node-name": RABBIT,

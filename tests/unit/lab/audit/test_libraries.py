@@ -20,6 +20,8 @@ from tests.unit.lab.audit.spring_clients import DUPLICATES, EARLY, IGNORED, NONE
 
 STREAM = "org.springframework.cloud:spring-cloud-stream-binder-kafka"
 STARTER = "org.apache.rocketmq:rocketmq-spring-boot-starter:2.3.4"
+CLIENT = "org.apache.rocketmq:rocketmq-client"
+STALLS = "commits-delay-routes"
 SARAMA = {"shop/go.mod": "module shop\nrequire github.com/IBM/sarama v1.62.0\n"}
 SERVERS = "spring.kafka.bootstrap-servers=a:9092\n"
 DROPS = "failed-message-dropped"
@@ -101,6 +103,14 @@ CASES = {  # the system, the files of its application, and the findings in them
     ),
     "Rabbit binder": ("rabbitmq", {PROPERTIES: f"{BINDINGS}spring.rabbitmq.publisher-confirm-type=simple"}, {DROPS}),
     "rocketmq-spring": ("rocketmq", {"pom.xml": pom(STARTER)}, {IGNORED, SKIPS, DUPLICATES}),
+    "rocketmq-spring 2.3.0": (
+        "rocketmq", {"pom.xml": pom(STARTER.replace("2.3.4", "2.3.0"))}, {IGNORED, SKIPS, DUPLICATES, STALLS},
+    ),
+    "rocketmq-client 4.9.0": (
+        "rocketmq", {"pom.xml": pom(f"{CLIENT}:4.9.0")}, {SKIPS, DUPLICATES, STALLS, "silent-namesrv-kept"},
+    ),
+    "rocketmq-client 4.9.1": ("rocketmq", {"pom.xml": pom(f"{CLIENT}:4.9.1")}, {SKIPS, DUPLICATES, STALLS}),
+    "rocketmq-client 5.3.0": ("rocketmq", {"pom.xml": pom(f"{CLIENT}:5.3.0")}, {SKIPS, DUPLICATES}),
 }  # fmt: skip
 
 
