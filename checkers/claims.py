@@ -14,6 +14,7 @@ import msgspec
 from checkers.loss_bounds import Outlook, Purpose, Quorum
 from checkers.remedy import Remedy as Remedy
 from checkers.remedy import RemedyTable
+from checkers.vendor_differences import VendorClaims
 
 Successor = Literal["majority", "in-sync", "any", "by-hand", "never", "leaderless"]
 """Who leads after a leader has failed: a replica that has all that a majority has, one that is in sync, or any replica;
@@ -238,6 +239,8 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     """For each advised setting that no option changes, a sentence with the line to add to the user's files."""
     vendor_advice: dict[str, str] = msgspec.field(default_factory=dict)
     """For each advised setting against which the vendor advises, a sentence with what the vendor recommends."""
+    needed_releases: dict[str, str] = msgspec.field(default_factory=dict)
+    """For each advised setting that only some releases of the servers or clients have, a clause that names them."""
     restart_hazards: dict[str, str] = msgspec.field(default_factory=dict)
     """For each KEY=VALUE that loses messages if a restart deploys it, a clause with the harm and what avoids it."""
 
@@ -250,6 +253,8 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     """Sentences about the cluster or the run that every reader of the verdict must know."""
     differences: list[str] = msgspec.field(default_factory=list)
     """Sentences that say why the tested cluster is not the one that the user described. With any, no run is valid."""
+    vendor: VendorClaims | None = None
+    """Set if the nodes only imitate a vendor's servers."""
 
     # --- What only assessments, audits and searches read, and a history does not store.
     leads_after_restart: bool | None = None
@@ -329,7 +334,7 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
         del stored["to_retry_safely"], stored["to_redeliver_sooner"], stored["consumers_can_reject"]
         del stored["rerouting_s"], stored["start_needs_last_node"]
         optional = ("ephemeral", "may_split", "followers_restart_empty", "idle_limit", "groups_expire", "repairs")
-        for name in (*optional, "cleanup", "periodic_copy"):
+        for name in (*optional, "cleanup", "periodic_copy", "needed_releases", "vendor"):
             if not stored[name]:
                 del stored[name]
         if self.metadata_synced is None:

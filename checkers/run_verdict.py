@@ -15,11 +15,13 @@ from checkers.checks.soundness.history_sound import is_broken
 from checkers.explanation.explain_verdict import Explanation, about_system, differences_of, explain, names_of_undecided
 from checkers.explanation.promise import promise_text, weakest_promise_text
 from checkers.explanation.service_explanations import service_remarks
+from checkers.explanation.vendor_servers import vendor_differences
 from checkers.facts.backlogs import backlogs
 from checkers.facts.facts import Facts
 from checkers.facts.fault_risks import fault_risks
 from checkers.facts.fault_sends import fault_sends
 from checkers.facts.fault_windows import phases
+from checkers.facts.follower_reads import follower_reads
 from checkers.facts.leaderships import failovers_s
 from checkers.fault_row import UNKNOWN_OUTCOME, FaultRow, Period
 from checkers.history.columns import History
@@ -116,6 +118,8 @@ def verdict_of(facts: Facts, records: Sequence[Record], required: tuple[str, ...
         edits=explanation.edits,
         causes=explanation.causes,
         ways=explanation.ways,
+        needed_releases=explanation.needed_releases,
+        vendor_differences=vendor_differences(facts, folder),
     )
 
 
@@ -244,6 +248,7 @@ def fault_table(facts: Facts, records: Sequence[Record]) -> list[FaultRow]:
     met = fault_sends(facts)
     gaps = _risk_gaps(facts, records)
     failovers = failovers_s(facts)
+    from_followers = follower_reads(facts)
     return [
         FaultRow(
             id=window.id,
@@ -266,6 +271,7 @@ def fault_table(facts: Facts, records: Sequence[Record]) -> list[FaultRow]:
             noticed=notices.get(window.id),
             backlog=waiting.get(window.id),
             failover_s=failovers.get(window.id),
+            follower_reads=from_followers.get(window.id),
             no_risk=gaps.get(window.id),
             outcome=UNKNOWN_OUTCOME if window.has_unknown_outcome else None,
         )

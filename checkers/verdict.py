@@ -35,6 +35,7 @@ from checkers.summary import (
     worst_recovery,
 )
 from checkers.text.escaping import visible_line
+from checkers.vendor_differences import VendorDifferences
 from checkers.words import Words
 
 _Row = TypeVar("_Row")
@@ -367,6 +368,8 @@ class Verdict:
     crashes: tuple[CrashReport, ...] = ()  # those after which a node did not start, or lacked a topic or a group
     unexplained_checks: tuple[str, ...] = ()  # by name: those with a violation that `known_losses` do not explain
     client_departures: tuple[ClientDeparture, ...] = ()
+    needed_releases: tuple[str, ...] = ()  # a sentence for each setting in `advice` that only some releases have
+    vendor_differences: VendorDifferences | None = None  # of nodes that imitate a vendor's servers
 
     def __bool__(self) -> bool:
         """Tell whether the run is valid, so that `assert run("demo")` fails for an invalid or unknown run."""
@@ -377,6 +380,7 @@ class Verdict:
         result, *reasons = self.told or self.why or (self.headline,)
         lines = [f"{self.valid.word}: {result}", *reasons, *self.edits]
         lines += (f"Try: {command}" for command in self.advice)
+        lines += self.needed_releases
         if self.folder:
             lines.append(f"run: {self.folder}")
         return "\n".join(map(visible_line, lines))
@@ -477,6 +481,8 @@ class Verdict:
             **({"simulated": True} if self.simulated else {}),
             "promise": self.promise,
             **({"client_departures": departures_json(self.client_departures)} if self.client_departures else {}),
+            **({"needed_releases": list(self.needed_releases)} if self.needed_releases else {}),
+            **({"vendor_differences": self.vendor_differences.to_json()} if self.vendor_differences else {}),
             "required": list(self.required),
             "not_applicable": dict(self.not_applicable),
             "faults": [dict(fault) for fault in self.faults],

@@ -60,11 +60,11 @@ from checkers.facts.processor_waits import processor_wait_text
 from checkers.facts.restarts import FAILED_START
 from checkers.history.columns import DRAIN, History
 from checkers.history.meta import Meta
-from checkers.programs.result import ACKNOWLEDGED_KEYS, LOST_KEYS
+from checkers.programs.result import ACKNOWLEDGED_KEYS, FAILED_SENDS, LOST_KEYS
 from checkers.reasons import Reason, ReasonKind, Sentence, SentenceKind, check_sentence, distinct_sentences, texts_of
 from checkers.remedy import Remedy, combined
 from checkers.summary import Cause, Way
-from checkers.text.formatting import joined, listed, many
+from checkers.text.formatting import joined, listed, many, sentence
 from checkers.text.passwords import MASK
 from checkers.verdict import Record, Severity, Validity, excuses_of
 from checkers.workload_traits import ModelTraits
@@ -88,6 +88,7 @@ class Explanation:
     causes: tuple[Cause, ...] = ()
     ways: tuple[Way, ...] = ()
     undecided_checks: tuple[str, ...] = ()
+    needed_releases: tuple[str, ...] = ()
 
     @property
     def why(self) -> tuple[str, ...]:
@@ -189,7 +190,9 @@ def explain(
     advice, edits = _advice(facts.history.meta, changes, folder)
     causes = totals(facts, causes_of_lost(facts), "lost") if explained else []
     causes += totals(facts, unhandled.messages, "never handled")
-    return Explanation(distinct_sentences(why), advice, edits, tuple(causes), ways, undecided_checks)
+    needs = facts.history.meta.claims.needed_releases if advice else {}
+    releases = tuple(sentence(needs[setting]) for setting in combined(changes).settings if setting in needs)
+    return Explanation(distinct_sentences(why), advice, edits, tuple(causes), ways, undecided_checks, releases)
 
 
 def _explain_calls(
@@ -422,6 +425,8 @@ def _result_text(facts: Facts, records: Sequence[Record], valid: Validity, unhan
         if failing == [MONITORING]:
             return f"{beginning} the monitoring did not keep its bound."
         if failing == [CheckCode.PROGRAMS_GO_ON]:
+            if _has_too_many_failed_sends(records):
+                return f"{beginning} more sends failed than allowed."
             return f"{beginning} the programs did not handle or store each message as often as demanded."
         if are_transactions_broken(facts, records):
             return f"{beginning} transactions are broken."
@@ -437,6 +442,11 @@ def _result_text(facts: Facts, records: Sequence[Record], valid: Validity, unhan
     if differences_of(facts.history):
         return "No acknowledged message is known to be lost, but a part of the cluster was missing."
     return "No acknowledged message is known to be lost, but the run proves nothing."
+
+
+def _has_too_many_failed_sends(records: Sequence[Record]) -> bool:
+    anomalies = (anomaly for record in records for anomaly in record.anomalies)
+    return any(anomaly.type == FAILED_SENDS and anomaly.severity is Severity.VIOLATION for anomaly in anomalies)
 
 
 def _planted_flaws_text(facts: Facts) -> str:

@@ -10,6 +10,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.group_outages import avoided_group_outages
 from checkers.facts.new_clients import new_clients
 from checkers.reasons import Sentence, SentenceKind
+from checkers.summary import time_away
 from checkers.verdict import Record
 
 LONG_S: Final = 3.0
@@ -57,10 +58,13 @@ def _longest_group_outage(facts: Facts, recoveries: Mapping[str, Any]) -> Iterat
     """Yield a sentence about the longest outage of a group that producers avoided, since the downtime of their sends
     does not show it. `recoveries` has the recovery time of each fault."""
     outages = [outage for rto in recoveries.values() for outage in avoided_group_outages(rto)]
-    if outages:
-        longest = max(outages, key=lambda outage: outage.seconds)
-        yield Sentence(
-            SentenceKind.GROUP_DOWN,
-            f"{longest.group} acknowledged nothing for {longest.seconds:.1f} s. The {facts.history.meta.words.topic} "
-            f"stayed available: other groups acknowledged {longest.acknowledged_by_others:,} sends in that time.",
-        )
+    if not outages:
+        return
+    longest = max(outages, key=lambda outage: outage.seconds)
+    was_noticed = any(time_away(rto)[0] for rto in recoveries.values())
+    others = "Other groups" if was_noticed else f"The {facts.history.meta.words.topic} stayed available: other groups"
+    yield Sentence(
+        SentenceKind.GROUP_DOWN,
+        f"{longest.group} acknowledged nothing for {longest.seconds:.1f} s. "
+        f"{others} acknowledged {longest.acknowledged_by_others:,} sends in that time.",
+    )

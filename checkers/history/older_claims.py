@@ -61,7 +61,6 @@ class _OlderMeta(msgspec.Struct, frozen=True):
     system: str = ""
     groups: dict[str, _OlderGroup] = msgspec.field(default_factory=dict)
     roles: dict[str, list[str]] = msgspec.field(default_factory=dict)
-    settings: dict[str, str] | None = None
     weakened: list[str] = msgspec.field(default_factory=list)
     progress: _OlderProgress = msgspec.field(default_factory=_OlderProgress)
     declared: Declared | None = None
@@ -196,5 +195,4 @@ def _to_copy(meta: _OlderMeta, group: _OlderGroup) -> Remedy | None:
 def _every_copy(meta: _OlderMeta, replicas: int, change: dict[str, str]) -> dict[str, str]:
     if meta.system.startswith("rocketmq 4."):
         return change if replicas == 2 else {}
-    waits_for_one = meta.system == "python" and meta.settings is not None and "inSyncReplicas" not in meta.settings
-    return change if replicas == 2 and change and waits_for_one else {**change, "inSyncReplicas": str(replicas)}
+    return {**change, "inSyncReplicas": str(replicas)}

@@ -29,6 +29,7 @@ class Change:
     hunks: tuple[Hunk, ...] = ()  # the lines of the patch, or else the setting in the syntax of its native file
     needs_of_clients: str = ""  # of another mode: what the application must change with it
     restart_warning: str = ""  # a sentence, if a restart that deploys the change loses messages
+    needed_release: str = ""  # a sentence, if only some releases of the servers or clients have the setting
 
     def __str__(self) -> str:
         """Return "setting=value", or a phrase such as "3 replicas" for a change of the topology."""
@@ -49,6 +50,7 @@ class Change:
             "lines": [{"where": hunk.where, "removed": hunk.removed, "added": hunk.added} for hunk in self.hunks],
             "needs_of_clients": self.needs_of_clients or None,
             "restart_warning": self.restart_warning or None,
+            "needed_release": self.needed_release or None,
         }
 
 

@@ -38,6 +38,7 @@ from checkers.summary import IDLE_CELL, RecoveryState, Summary, idle_suffix, out
 from checkers.text.escaping import visible, visible_line
 from checkers.text.formatting import many
 from checkers.text.tables import column_widths
+from checkers.vendor_differences import VendorDifferences
 from checkers.verdict import Validity, Verdict
 from checkers.words import Words
 from lab.finished_runs.expectation import is_expected_verdict
@@ -68,6 +69,7 @@ PROMISE_ROWS: Final = 7  # the longest promise that the settings of a release ha
 NAME_COLUMNS: Final = 9
 NOTICEABLE_S: Final = 0.5
 """A shorter time between two successful sends is not shown as downtime if no send failed."""
+LATE_ROUTE_S: Final = 5.0
 COLOUR: Final = {Validity.VALID: "green", Validity.UNKNOWN: "yellow", Validity.INVALID: "red"}
 
 
@@ -132,6 +134,7 @@ def render_screen(
     advice = [line for edit in summary.edits for line in _edit_lines(screen, edit)]
     heading = "Then try:" if summary.edits else "Try:"
     advice += [line for command in summary.advice for line in (heading, *_command_lines(screen, command))]
+    advice += [line for text in verdict.needed_releases for line in screen.wrapped(text, "  ")]
     footer = list(_footer(verdict, summary, screen, expected, complete=complete))
     example = example_lines(summary.operations) if verdict.valid is Validity.INVALID else []
     if complete:
@@ -359,10 +362,14 @@ def _footer(verdict: Verdict, summary: Summary, screen: Screen, expected: str, *
         yield screen.styled("promise:", dim=True) + " " + first.lstrip()
         yield from more_lines
     rows["system"] = verdict.system if OWN_VERSION.search(verdict.system) else own_nodes_text(verdict) or None
+    if (vendor := verdict.vendor_differences) is not None:
+        rows["differs"] = vendor.render() if complete else _brief_differences(vendor, screen)
+        rows["try it"] = vendor.command
     rows["assumed"] = claims_text(verdict) or None
     rows["sends"] = _answers_text(verdict)
     rows["calls"] = _calls_text(summary)
-    rows["reading"] = _consumers_text(summary)
+    rows["elected"] = _election_text(verdict)
+    rows["reading"] = _consumers_text(verdict, summary)
     if summary.timer_lateness_s is not None:
         rows["timers"] = f"the latest came {outage_text(summary.timer_lateness_s, digits=1)} after its time"
     if summary.second_copies:
@@ -384,7 +391,28 @@ def _footer(verdict: Verdict, summary: Summary, screen: Screen, expected: str, *
     for name, text in rows.items():
         if text is not None:
             shown_text = text.replace(current_folder, "", 1) if current_folder else text
-            yield f"{screen.styled(f'{name}:', dim=True)}{' ' * (NAME_COLUMNS - 1 - len(name))}{visible(shown_text)}"
+            first, *more_lines = (
+                screen.wrapped(text, " " * NAME_COLUMNS) if name == "differs" else [visible(shown_text)]
+            )
+            yield f"{screen.styled(f'{name}:', dim=True)}{' ' * (NAME_COLUMNS - 1 - len(name))}{first.lstrip()}"
+            yield from more_lines
+
+
+def _brief_differences(vendor: VendorDifferences, screen: Screen) -> str:
+    """Render where the vendor's servers are weaker, with as many names of defects as fit into two rows."""
+    texts = (vendor.render(count) for count in range(len(vendor.defects), 1, -1))
+    fitting = (text for text in texts if len(screen.wrapped(text, " " * NAME_COLUMNS)) <= SENTENCE_ROWS)
+    return next(fitting, vendor.render(1))
+
+
+def _election_text(verdict: Verdict) -> str | None:
+    """Render the time to a new leader after a run's only fault, if producers needed much longer to use that leader."""
+    faults = verdict.fault_rows
+    if len(faults) != 1 or faults[0].failover_s is None or not faults[0].rto:
+        return None
+    if time_away(faults[0].rto)[0] < faults[0].failover_s + LATE_ROUTE_S:
+        return None
+    return f"a new {verdict.words.leader} within {faults[0].failover_s:.1f} s of the fault"
 
 
 def _skipped_text(verdict: Verdict) -> str | None:
@@ -401,11 +429,13 @@ def _calls_text(summary: Summary) -> str | None:
     return ", ".join(f"{count:,} {outcome}" for outcome, count in counts.items())
 
 
-def _consumers_text(summary: Summary) -> str | None:
+def _consumers_text(verdict: Verdict, summary: Summary) -> str | None:
     """Render the figures of the consumers; None if they got every message once and never stalled for certain."""
     parts = [f"{summary.never_handled:,} never handled"] if summary.never_handled else []
     if summary.redelivered:
         parts.append(f"{summary.redelivered:,} redelivered")
+    if count := sum(fault.follower_reads or 0 for fault in verdict.fault_rows):
+        parts.append(f"{count:,} from a {verdict.words.follower}")
     if summary.longest_standstill_s is not None:
         parts.append(f"stalled for {outage_text(summary.longest_standstill_s, digits=1)}")
     return ", ".join(parts) or None

@@ -220,10 +220,11 @@ class Subject:
         return None
 
     def needs_of_clients(self, remedy: Remedy) -> str:
-        """Return what the application must change if a remedy has another mode, as a clause."""
+        """Return what the application needs for a remedy's mode and settings, as clauses."""
         name = remedy.topology.get(MODE)
         mode = mode_named(product_of(self.shape).modes(), name) if name else None
-        return mode.needs_of_clients if mode else ""
+        releases = (self.claims.needed_releases.get(setting) for setting in remedy.settings)
+        return "; ".join(filter(None, (mode.needs_of_clients if mode else "", *releases)))
 
 
 def subject_of(

@@ -30,6 +30,8 @@ class Fault(msgspec.Struct, frozen=True):
     title: str = ""
     rto: dict[str, Any] | None = None
     rpo: dict[str, Any] | None = None
+    failover_s: float | None = None
+    follower_reads: int = 0
 
 
 class Check(msgspec.Struct, frozen=True):

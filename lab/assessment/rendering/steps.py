@@ -126,6 +126,7 @@ def _limit_texts(candidate: Candidate, step: AdviceStep, effect: AdviceEffect) -
         where = f" {events}" if len(step.unpromised) <= NAMED else ""
         yield f"This only reduces the risk{where}. {step.limit}".strip()
     yield from (f"About `{change.setting}`: {change.vendor}" for change in step.changes if change.vendor)
+    yield from (change.needed_release for change in step.changes if change.needed_release)
     if effect.only_needed_for:
         yield _single_benefit_text(candidate, effect.only_needed_for)
 

@@ -196,6 +196,7 @@ def _describe_change(candidate: CandidateRuns, setting: str, value: str) -> Chan
         places=_setting_locations(candidate, setting),
         edit=baseline.claims.edits.get(setting, ""),
         vendor=baseline.claims.vendor_advice.get(setting, ""),
+        needed_release=sentence(baseline.claims.needed_releases.get(setting, "")),
         restart_warning=sentence(restart_warning(baseline.checked.settings, {setting: value})),
         kind=kind,
         hunks=native_hunks(candidate.configuration, baseline.plan, baseline.checked.settings, setting, value),

@@ -8,14 +8,15 @@ from checkers.remedy import GROUPS, MODE, REPLICAS, Remedy
 from lab.plans.plan import CONTROLLER, DLEDGER, MASTER_SLAVE, ROCKETMQ, Plan
 from lab.settings.resolved import Resolved
 from lab.systems.rocketmq.migration import OF_CONTROLLERS_SAMPLES, brokers_after_move, controllers_after_move
-from lab.systems.rocketmq.producer_settings import can_choose_queues, can_limit_attempts
+from lab.systems.rocketmq.producer_settings import can_choose_queues, can_limit_attempts, can_limit_connects
 from lab.systems.rocketmq.send_ok import MASTER_AND_ONE_SLAVE
 from lab.systems.rocketmq.setting_values import seconds_of, values_of
-from lab.systems.rocketmq.settings import ATTEMPT_TIMEOUT, AVOIDS_FAILED, RETRIES_WEAK
+from lab.systems.rocketmq.settings import ATTEMPT_TIMEOUT, AVOIDS_FAILED, CONNECT_TIMEOUT, RETRIES_WEAK
 
 REGISTRATION: Final = "registerNameServerPeriod"
 SHORTEST_REGISTRATION_S: Final = 10
 ATTEMPT_MS: Final = 1000  # a third of the default sendMsgTimeout
+CONNECT_MS: Final = 500
 CONTROLLERS_SINCE: Final = (5, 1, 1)
 SKIPPED_INDEX_SINCE: Final = (5, 3, 1)
 SKIPPED_INDEX: Final = (
@@ -54,6 +55,8 @@ def _to_use_other_nodes(plan: Plan, values: Resolved, claims: Claims) -> Iterato
     yield AVOIDS_FAILED, "true"
     if can_limit_attempts(plan) and values.has(ATTEMPT_TIMEOUT, "-1"):  # or a silent broker takes all of a send's time
         yield ATTEMPT_TIMEOUT, str(ATTEMPT_MS)
+    if can_limit_connects(plan) and values.has(CONNECT_TIMEOUT, "3000"):  # the limit of an attempt does not cover it
+        yield CONNECT_TIMEOUT, str(CONNECT_MS)
 
 
 def alternatives(plan: Plan, values: Resolved) -> tuple[Remedy, ...]:

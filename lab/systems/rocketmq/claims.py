@@ -15,12 +15,20 @@ from lab.systems.rocketmq.promise import send_ok_promise
 from lab.systems.rocketmq.refused_changes import refused_changes
 from lab.systems.rocketmq.send_ok import MASTER_AND_ONE_SLAVE
 from lab.systems.rocketmq.setting_values import resolved, settings_of, values_of
+from lab.systems.rocketmq.settings import ATTEMPT_TIMEOUT, AVOIDS_FAILED, CONNECT_TIMEOUT
 from nemesis.effects import Need
 from nemesis.vocabulary import kinds_with
 
 VENDOR_ADVICE: Final = {
     "flushDiskType": "RocketMQ's manual recommends ASYNC_FLUSH for its speed, and relies on replication for safety."
 }
+CLIENT_RELEASES: Final = {
+    ATTEMPT_TIMEOUT: "`sendMsgMaxTimeoutPerRequest` needs the Java client 5.3.3 or newer",
+    CONNECT_TIMEOUT: "the connect timeout is a system property (`-D`), and needs the Java client 4.9.1 or newer",
+    AVOIDS_FAILED: "before the Java client 5.1.4, `sendLatencyFaultEnable` avoids a failed group for ten minutes",
+}
+SERVER_RELEASES: Final = {"inSyncReplicas": "only RocketMQ 5.x has inSyncReplicas; leave it out for 4.x"}
+"""For the advice on our own nodes. That on Apache's servers already fits their release."""
 CLIENT_EXPIRY: Final = "channelExpiredTimeout"
 DEFAULT_CLIENT_EXPIRY_MS: Final = 120_000
 REBALANCE_S: Final = 30.0
@@ -78,6 +86,7 @@ def claims_of(plan: Plan) -> Claims:
         consumer_timer=_consumer_timer(plan),
         consumers_can_reject=plan.load.pushes and not plan.load.traits.is_ordered,  # an orderly one retries by itself
         vendor_advice=dict(VENDOR_ADVICE),
+        needed_releases=CLIENT_RELEASES | ({} if is_release else SERVER_RELEASES),
         retention_setting="fileReservedTime",
         limits=[Limit(f"fileReservedTime={hours}", age_s=int(hours) * 3600)] if hours.isdecimal() else [],
         replaces_former_store=mode == MASTER_SLAVE,

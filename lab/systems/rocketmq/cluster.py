@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from functools import cached_property
 from pathlib import Path
 from typing import Any, Final
 
@@ -9,6 +10,7 @@ import msgspec
 
 from checkers.claims import Claims
 from checkers.client_departures import departures_json
+from checkers.vendor_differences import VendorClaims
 from lab.infrastructure import Hosts, NodeSpec
 from lab.plans.load_routes import routes_of
 from lab.plans.plan import BROKER, CONTROLLER, DLEDGER, MASTER_SLAVE, ROCKETMQ, Plan
@@ -19,6 +21,7 @@ from lab.systems.interface.contract import Abilities, Declaration, NodeRole, Sta
 from lab.systems.interface.programs import ProgramGuide
 from lab.systems.interface.topic_changes import step_refusal
 from lab.systems.interface.words import Words
+from lab.systems.rocketmq.apache_differences import apache_claims
 from lab.systems.rocketmq.calls import ReadsStores
 from lab.systems.rocketmq.changes import NodeChanges, weakest_plan
 from lab.systems.rocketmq.claims import claims_of
@@ -162,8 +165,14 @@ class RocketMQ:
     def claims(self, replicas: Mapping[str, Sequence[str]]) -> Claims:
         """See `System`."""
         claims = claims_of(self._promising)
+        if self._plan.cluster.system != ROCKETMQ:
+            return msgspec.structs.replace(claims, vendor=self._apache_claims)
         untested = untested_text(ROCKETMQ, self._plan.versions.get(ROCKETMQ, ""))
         return msgspec.structs.replace(claims, caveats=[*claims.caveats, untested]) if untested else claims
+
+    @cached_property
+    def _apache_claims(self) -> VendorClaims:
+        return apache_claims(self._promising, claims_of(self._promising))
 
     def description(self, replicas: Mapping[str, Sequence[str]]) -> dict[str, Any]:
         """See `System`. Every node of a group is a replica."""

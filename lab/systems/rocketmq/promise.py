@@ -125,7 +125,7 @@ def _enough_copies(plan: Plan, settings: Mapping[str, str], change: dict[str, st
     enough, unless the plan promotes a slave without regard to its log.
 
     RocketMQ 4.9 always waits for one slave. RocketMQ 5.x waits for as many replicas as inSyncReplicas says, by default
-    for no slave. Our own nodes wait for one slave by default.
+    for no slave. Our own nodes wait for one slave by default, but their advice must also hold for 5.x.
     """
     copies = max(plan.cluster.nodes) if _promotes_any_slave(plan) else MASTER_AND_ONE_SLAVE
     is_release = plan.cluster.system == ROCKETMQ
@@ -133,7 +133,7 @@ def _enough_copies(plan: Plan, settings: Mapping[str, str], change: dict[str, st
         return change if copies == MASTER_AND_ONE_SLAVE else {}
     if not change and copies_of(settings) >= copies:
         return {}
-    waits_for_enough = copies == MASTER_AND_ONE_SLAVE and "inSyncReplicas" not in settings
+    waits_for_enough = is_release and copies == MASTER_AND_ONE_SLAVE and "inSyncReplicas" not in settings
     return change if waits_for_enough else {**change, "inSyncReplicas": str(copies)}
 
 

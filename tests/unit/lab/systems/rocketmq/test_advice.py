@@ -38,7 +38,7 @@ def test_the_remedies_give_two_copies_and_a_second_group_that_producers_turn_to(
     claims = claims_of(tables)
     assert (claims.copies, claims.replicas, claims.outlook.independent_groups) == (2, max(2, replicas), 2)
     assert DESTROY.is_promised(claims)
-    assert producer_settings(build_plan(tables, "test")) == ProducerSettings(True, True, 1000)
+    assert producer_settings(build_plan(tables, "test")) == ProducerSettings(True, True, 1000, 500)
 
 
 @pytest.mark.parametrize(("target", "copies"), [("slave", "3"), ("longest-log", "2")])
