@@ -13,6 +13,7 @@ from checkers.check_names import NAMES, CheckCode, code_of, name_of
 from checkers.checks.consumers.unhandled_messages import NEVER_HANDLED
 from checkers.checks.soundness.history_sound import is_broken
 from checkers.explanation.explain_verdict import Explanation, about_system, differences_of, explain, names_of_undecided
+from checkers.explanation.log_linearizability import linearizability_of
 from checkers.explanation.promise import promise_text, weakest_promise_text
 from checkers.explanation.service_explanations import service_remarks
 from checkers.explanation.vendor_servers import vendor_differences
@@ -25,12 +26,13 @@ from checkers.facts.follower_reads import follower_reads
 from checkers.facts.leaderships import failovers_s
 from checkers.fault_row import UNKNOWN_OUTCOME, FaultRow, Period
 from checkers.history.columns import History
-from checkers.history.meta import ODD_SETTING
+from checkers.history.meta import ODD_SETTING, Bounds
+from checkers.linearizability_result import Linearizability
 from checkers.programs.result import parse_programs_result
 from checkers.reasons import Sentence, SentenceKind, check_sentence, distinct_sentences
 from checkers.risk import RiskGap
 from checkers.text.crashes import crash_text
-from checkers.verdict import Record, Validity, Verdict, worst
+from checkers.verdict import ALLOWED, MEASURED, Record, Validity, Verdict, worst
 from checkers.words import Words
 
 INTERRUPTED: Final = "the run was interrupted; what there was until then is judged"
@@ -54,6 +56,9 @@ _WITHOUT_MESSAGES: Final = frozenset(
     }
 )
 """The checks that can judge a workload without messages."""
+
+_ROLLBACKS: Final = ("unacked-dirty-read", "unacked-vanished-read", "inconsistent-offsets")
+"""The findings that deny the title of their check even as notes."""
 
 
 def not_applicable(history: History) -> dict[str, str]:
@@ -97,7 +102,7 @@ def verdict_of(facts: Facts, records: Sequence[Record], required: tuple[str, ...
     return Verdict(
         valid=valid,
         why=plain.why,
-        records=tuple(records),
+        records=tuple(replace(record, remark=_remark(record, history.meta.bounds)) for record in records),
         promise=weakest_promise_text(facts),
         faults=tuple(row.to_json() for row in fault_table(facts, records)),
         seed=history.meta.seed,
@@ -120,7 +125,31 @@ def verdict_of(facts: Facts, records: Sequence[Record], required: tuple[str, ...
         ways=explanation.ways,
         needed_releases=explanation.needed_releases,
         vendor_differences=vendor_differences(facts, folder),
+        linearizable=_linearizability(facts, records),
     )
+
+
+def _linearizability(facts: Facts, records: Sequence[Record]) -> Linearizability | None:
+    """Return whether the logs were linearizable. A crash leaves that unknown, and the verdict as it is."""
+    try:
+        return linearizability_of(facts, records)
+    except Exception as error:
+        return Linearizability(reason=f"its evaluation crashed: {crash_text(error)}")
+
+
+def _remark(record: Record, bounds: Bounds) -> str:
+    """Return the word for a valid check that is no pass (see `Record.remark`); empty for all others."""
+    if not record.valid or record.judged_nothing:
+        return ""
+    bounds_of_measurements: dict[str, tuple[object, ...]] = {
+        CheckCode.RECOVERY_TIME: (bounds.rto_s, bounds.consumer_rto_s),
+        CheckCode.LOSS_PER_FAULT: (bounds.rpo_count, bounds.rpo_s, bounds.lost_weak),
+        CheckCode.LATENCY: (*bounds.send_ms.values(), *bounds.delivery_ms.values()),
+        CheckCode.MONITORING_NOTICES: (bounds.detect_s,),
+    }
+    if record.checker in bounds_of_measurements:
+        return MEASURED if all(bound is None for bound in bounds_of_measurements[record.checker]) else ""
+    return ALLOWED if any(anomaly.type in _ROLLBACKS for anomaly in record.anomalies) else ""
 
 
 def _has_loss(facts: Facts, records: Sequence[Record]) -> bool:

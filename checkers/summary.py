@@ -9,6 +9,7 @@ from enum import IntEnum
 from typing import TYPE_CHECKING, Any, Final
 
 from checkers.call_results import CallResult
+from checkers.linearizability_result import Linearizability
 from checkers.reasons import Sentence, SentenceKind, json_of
 
 if TYPE_CHECKING:
@@ -271,6 +272,11 @@ class Summary:
     have `text`, `process`, `node`, `begin_s`, `end_s` and `faults`."""
     unexplained_checks: tuple[str, ...] = ()
     """Beside `known_losses`: the names of the checks with a violation that none of these defects explains."""
+    linearizable: Linearizability | None = None
+    """For a system with logs: whether `sends` and `reads` were linearizable (`yes`, `no`, `not tested`, or `unknown`
+    with a `reason`), the line as `text`, and the numbers of `empty_reads` and of messages `not_read_back`. Each of the
+    `anomalies` has `of`, `kind`, `count`, `queues`, `stale_s`, a `text` and an `example` as in `operations`.
+    `is_allowed` says that the settings allow an anomaly, or all of them."""
 
     def __post_init__(self) -> None:
         """Keep `sentences` in step with `why`, which a caller may give or replace alone."""
@@ -326,6 +332,7 @@ class Summary:
             **({"crashes": [asdict(report) for report in self.crashes]} if self.crashes else {}),
             **({"ways": [asdict(way) for way in self.ways]} if self.ways else {}),
             **({"operations": asdict(self.operations)} if self.operations else {}),
+            **({"linearizable": self.linearizable.to_json()} if self.linearizable else {}),
             "lost_undelivered": self.lost_undelivered,
             "weaker_promises": [asdict(promise) for promise in self.weaker_promises],
             "new_clients": [asdict(client) for client in self.new_clients],

@@ -21,6 +21,7 @@ from checkers.check_names import code_of, name_of
 from checkers.client_departures import ClientDeparture, departures_json
 from checkers.excuses import Excuse
 from checkers.fault_row import FaultRow, parse_fault_rows
+from checkers.linearizability_result import Linearizability
 from checkers.reasons import Reason, ReasonKind, Sentence, json_of, texts_of
 from checkers.summary import (
     VERDICT_EXIT,
@@ -39,6 +40,9 @@ from checkers.vendor_differences import VendorDifferences
 from checkers.words import Words
 
 _Row = TypeVar("_Row")
+
+MEASURED: Final = "measured"
+ALLOWED: Final = "allowed"
 
 KEPT_PER_TYPE: Final = 32
 """How many anomalies of one type a record keeps, worst first; the counts stay exact."""
@@ -159,6 +163,9 @@ class Record:
     """`reasons` with the kind of each."""
     excuses: tuple[Excuse, ...] = ()
     """What the check has not counted as a violation, and why."""
+    remark: str = ""
+    """Stands in place of a pass: `measured` if the check has only figures without a bound, and `allowed` if it has
+    found what it looks for, but the settings allow that."""
 
     def __post_init__(self) -> None:
         """Keep `typed_reasons` in step with `reasons`, which a user's own check may give or replace alone."""
@@ -211,6 +218,8 @@ class Record:
         }
         if self.judged_nothing:
             record["judged_nothing"] = self.judged_nothing
+        if self.remark:
+            record["remark"] = self.remark
         if with_cost:
             record["cost"] = {
                 "wall_ms": round(self.cost.wall_ms, 1),
@@ -370,6 +379,7 @@ class Verdict:
     client_departures: tuple[ClientDeparture, ...] = ()
     needed_releases: tuple[str, ...] = ()  # a sentence for each setting in `advice` that only some releases have
     vendor_differences: VendorDifferences | None = None  # of nodes that imitate a vendor's servers
+    linearizable: Linearizability | None = None  # None unless the lab's load has sent messages to logs
 
     def __bool__(self) -> bool:
         """Tell whether the run is valid, so that `assert run("demo")` fails for an invalid or unknown run."""
@@ -440,6 +450,7 @@ class Verdict:
             logged=self.logged,
             crashes=self.crashes,
             ways=self.ways,
+            linearizable=self.linearizable,
             interrupted=self.interrupted,
             undecided_checks=self.undecided_checks,
             sentences=self.sentences,

@@ -14,6 +14,7 @@ from typing import Final
 import click
 from msgspec.structs import replace
 
+from checkers.linearizability_result import Linearizability
 from checkers.text.tables import render_columns
 from lab.batch.executors import cores
 from lab.batch.suite import FILE, Execution, Suite, TableRuns
@@ -82,6 +83,15 @@ def _described(cell: Cell, outcome: Outcome) -> str:
     return f"{cell.scenario} {cell.configuration}: {render_outcome(outcome)}{effects}"
 
 
+def _answers_text(result: Linearizability) -> str:
+    return f"{result.sends}, {result.reads}{' (allowed)' if result.is_allowed else ''}"
+
+
+def _grid(table: Table, heading: str, texts: dict[tuple[str, str], str]) -> list[str]:
+    rows = [(shape, *(texts.get((shape, role), "") for role in table.configurations)) for shape, _, _ in table.rows]
+    return [line.rstrip() for line in render_columns([(heading, *table.configurations), *rows])]
+
+
 def render_matrix(matrix: Matrix, page: Path) -> str:
     """Render the matrix for a terminal, with the command that repeats each cell which is not as expected."""
     table = matrix.table
@@ -89,12 +99,14 @@ def render_matrix(matrix: Matrix, page: Path) -> str:
     texts = {
         cell.cell.key: cell.marked + (f" {SUCCESSOR}" if cell.cell.key in failovers else "") for cell in table.cells
     }
-    rows = [(shape, *(texts.get((shape, role), "") for role in table.configurations)) for shape, _, _ in table.rows]
+    logs = {cell.cell.key: _answers_text(cell.linearizable) for cell in table.cells if cell.linearizable}
     unexpected = [cell for cell in table.cells if cell.state is not State.EXPECTED]
     summary = f"{len(table.cells) - len(unexpected)} of {len(table.cells)} cells are as expected"
     return "\n".join(
         [
-            *(line.rstrip() for line in render_columns([(LABELS.rows, *table.configurations), *rows])),
+            *_grid(table, "linearizable: sends, reads", logs),
+            "",
+            *_grid(table, LABELS.rows, texts),
             "",
             *([f"{SUCCESSOR} another broker became master or leader during the cut"] if failovers else []),
             f"{summary} (simulated)" if table.simulated else summary,

@@ -10,7 +10,7 @@
 enum {
     INDEX, TIME, PROCESS, TYPE, F, VALUE, ERROR, QUEUE, QUEUES, NODE, ROLE, EPOCH, CLIENT, ID, STATUS, ACK, FLUSHED,
     OFFSET, ATTEMPTS, INTENDED, SENTINEL, KEY, MODE, GROUP, POSITIONS, SEEK, MOVED, FILTERED, REBALANCE, RECONSUME,
-    ROUND, COMPLETE, ORDERLY, MEMBERS
+    ROUND, COMPLETE, ORDERLY, TRIES, MEMBERS
 };
 
 #define TEXT_ (TEXT | NOTHING)
@@ -24,7 +24,7 @@ static const member table[MEMBERS] = {
     {"ack", TEXT_},        {"flushed", TRUTH_},   {"offset", WHOLE_},    {"attempts", WHOLE_}, {"intended", WHOLE_},
     {"sentinel", TRUTH | WHOLE_}, {"key", NOTHING}, {"mode", TEXT_},     {"group", TEXT_},     {"positions", ANY},
     {"seek", NOTHING},     {"moved", TRUTH_},     {"filtered", TRUTH_},  {"rebalance", NOTHING}, {"reconsume", WHOLE_},
-    {"round", WHOLE_},     {"complete", TRUTH_},  {"orderly", NOTHING},
+    {"round", WHOLE_},     {"complete", TRUTH_},  {"orderly", NOTHING}, {"tries", NOTHING},
 };
 
 enum { INVOKE, OK, FAIL, INFO };
@@ -57,6 +57,7 @@ typedef struct {
     int count;
     entry *entries;
     int64_t used, room;
+    int64_t nothing_at; /* the position of an answer without messages, or -1 */
 } answer;
 
 static int is_word(const cell *c, const char *word) {
@@ -206,6 +207,23 @@ static int read_answer(const cell *value, const char *end, answer *x) {
     }
 }
 
+/* Reads {queue: offset} for an answer about one queue. Returns 0 if the positions are anything else. */
+static int read_position(const cell *positions, const char *end, answer *x) {
+    cursor c = {positions->text, positions->text, end};
+    cell queue, offset;
+    if (x->count != 1 || positions->kind != OTHER || *c.at++ != '{') return 0;
+    if (x->used) return 1;
+    skip_space(&c);
+    if (*c.at != '"' || !read_cell(&c, &queue) || queue.kind != TEXT) return 0;
+    skip_space(&c);
+    if (!has_queue(x, queue.text, queue.length) || *c.at++ != ':') return 0;
+    skip_space(&c);
+    if (!read_cell(&c, &offset) || offset.kind != WHOLE || offset.number < 0 || offset.number > TIME_LIMIT) return 0;
+    skip_space(&c);
+    x->nothing_at = offset.number;
+    return *c.at == '}';
+}
+
 static int mode_of(const cell *mode) { return is_word(mode, "assign") ? 1 : is_word(mode, "subscribe") ? 2 : 0; }
 
 static int add_reads(state *s, const cell *a, const cell *e, int kind, const answer *x) {
@@ -231,7 +249,7 @@ static int add_reads(state *s, const cell *a, const cell *e, int kind, const ans
             a[INDEX].number, e[INDEX].number, OK, kind, e[PROCESS].number, queue, start,
             start + x->queues[i].stop - x->queues[i].start, mode_of(first_text(&e[MODE], &a[MODE])), 0, group, node, -1,
             round ? round : number_or(&a[ROUND], 0), e[COMPLETE].number,
-            e[SENTINEL].kind == WHOLE ? e[SENTINEL].number : -1, either_true(&e[FILTERED], &a[FILTERED]),
+            e[SENTINEL].kind == WHOLE ? e[SENTINEL].number : -1, either_true(&e[FILTERED], &a[FILTERED]), x->nothing_at,
         };
         done = append(s->reads, row, sizeof row);
     }
@@ -245,6 +263,7 @@ static int complete_read(state *s, const cell *a, const cell *e, int kind, const
     const cell *value = is_in_invocation ? &a[VALUE] : &e[VALUE];
     x->count = 0;
     x->used = 0;
+    x->nothing_at = -1;
     if (kind == READ && a[VALUE].kind == OTHER) return 0;
     if (e[MOVED].number || !(is_null(value) || value->kind == OTHER)) return 0;
     if (!is_null(value)) {
@@ -255,6 +274,7 @@ static int complete_read(state *s, const cell *a, const cell *e, int kind, const
     if (single->kind == TEXT && single->length && !has_queue(x, single->text, single->length) &&
         !add_queue(x, single->text, single->length))
         return 0;
+    if (!is_null(&e[POSITIONS]) && !read_position(&e[POSITIONS], end, x)) return 0;
     return add_event(s, e, OK, a[INDEX].number) && add_reads(s, a, e, kind, x) ? 1 : -1;
 }
 

@@ -12,7 +12,7 @@ static PyMethodDef methods[] = {
 static struct PyModuleDef module = {PyModuleDef_HEAD_INIT, "_core", NULL, 0, methods, NULL, NULL, NULL, NULL};
 
 /* Must change, here and in checkers/history/compiled_reader.py, with each change of the tables or their rows. */
-#define LAYOUT 2
+#define LAYOUT 3
 
 PyMODINIT_FUNC PyInit__core(void) {
     PyObject *made = PyModule_Create(&module);

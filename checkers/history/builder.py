@@ -36,7 +36,7 @@ from checkers.history.columns import (
     Sends,
 )
 from checkers.history.compiled_reader import COMPILED_READER, CompiledReader, Tables
-from checkers.history.event import Event, HistoryError
+from checkers.history.event import TIME_MAX, Event, HistoryError
 from checkers.history.files import read_lines
 from checkers.history.meta import Meta, MetaError, NewerFormatError, parse_meta
 from checkers.history.row_tables import RowTable, end_columns, entry_columns, event_columns, read_columns, send_columns
@@ -97,17 +97,18 @@ class HistoryBuilder:
         self._groups = NameTable()
         self._functions = NameTable()
         self._keys = NameTable()
-        # Few histories have these two columns, so the compiled reader leaves their lines to `add`.
+        # Few histories have these columns, so the compiled reader leaves their lines to `add`.
         self._key_of_invocation: dict[int, int] = {}
         self._orderly_completions: list[int] = []
         self._members: set[str] = set()  # it also leaves the lines that name one
+        self._other_attempts: dict[int, list[str | None]] = {}
         self._sends = RowTable(
             "value invoked process requested_queue sentinel intended batch "
             "returned type queue offset status ack flushed node epoch attempts error"
         )
         self._reads = RowTable(
             "invoked returned type kind process queue start stop mode clear group node requested_offset round complete "
-            "sentinel gaps_allowed"
+            "sentinel gaps_allowed nothing_at"
         )
         self._ends = RowTable("queue length invoked returned node")
         self.malformed: list[int] = []
@@ -314,6 +315,8 @@ class HistoryBuilder:
             self.malformed.append(max(index, invoked_index))
         if invoked.key is not None:
             self._key_of_invocation[invoked_index] = self._keys[invoked.key]
+        if event.tries and index >= 0 and kind != FAIL:
+            self._other_attempts[invoked_index] = _queues_of_other_attempts(event)
         self._sends.buffer += self._sends.pack(
             self._values[value],
             invoked_index,
@@ -385,6 +388,7 @@ class HistoryBuilder:
                 event.round or invoked.round or 0, int(bool(event.complete)),
                 -1 if event.sentinel is None or isinstance(event.sentinel, bool) else event.sentinel,
                 int(bool(event.filtered or invoked.filtered or name in (event.rebalance or ()))),
+                -1 if batch or moved else _position_in(event.positions, name),
             )  # fmt: skip
             self._reads.add(row)
 
@@ -420,6 +424,7 @@ class HistoryBuilder:
             value_numbers=self._values,
             queue_numbers=self._queues,
             keys=self._keys.names,
+            other_attempts=self._other_attempts,
         )
 
     def _check_values(self, sends: Sends) -> None:
@@ -438,6 +443,21 @@ class HistoryBuilder:
             parts = name.rsplit("/", 2)
             if len(parts) == 3 and parts[1].isdigit() and parts[2].isdigit() and parts[0] != run:
                 self._breach(RULE_KNOWN_RUN, -1, f"the value {name} belongs to run {parts[0]}, this is run {run}")
+
+
+def _queues_of_other_attempts(completion: Event) -> list[str | None]:
+    """Return the queues of a send's `tries` that did not certainly fail, without the one that gave its answer."""
+    attempts = [attempt for attempt in completion.tries if attempt.get("outcome") != "fail"]
+    answered = [attempt for attempt in attempts if attempt.get("outcome") == "ok"]
+    if completion.type == "ok" and answered:
+        attempts.remove(answered[-1])
+    return [str(attempt["queue"]) if attempt.get("queue") else None for attempt in attempts]
+
+
+def _position_in(positions: Any, queue: str) -> int:
+    """Return the offset that the `positions` of an answer have for a queue, or -1."""
+    position = positions.get(queue) if isinstance(positions, dict) else None
+    return position if type(position) is int and 0 <= position <= TIME_MAX else -1
 
 
 def _decode_pending(pending: _Pending) -> tuple[int, Event]:

@@ -179,7 +179,8 @@ class Reads:
     changed by an explicit seek or by the broker; checks then do not compare it with earlier reads. `requested_offset`
     is the offset that a `read` or a seek names; -1 if there is none, or if the broker moved the consumer elsewhere.
     `gaps_allowed` is set if messages were filtered, or the queue came from another consumer by a rebalance.
-    `orderly` is set for the handler of an orderly consumer.
+    `orderly` is set for the handler of an orderly consumer. `nothing_at` is the recorded position of an answer without
+    messages that did not move the consumer, else -1.
     """
 
     invoked: Small
@@ -202,6 +203,7 @@ class Reads:
     sentinel: Int
     gaps_allowed: npt.NDArray[np.int8]
     orderly: npt.NDArray[np.int8]
+    nothing_at: Int
 
     def __len__(self) -> int:
         return len(self.queue)
@@ -248,6 +250,8 @@ class History:
 
     `other_events` has the events that have no columns, by their `f`: those of the lab, and of rare client operations.
     `damage` says why the file could not be read to its end, `breaches` where the history breaks the rules of C0.
+    `other_attempts` has, by the invocation of each send with `tries`, the queues (None: not told) of the attempts that
+    may have stored its message, without the one whose answer the send has.
     """
 
     meta: Meta
@@ -273,6 +277,7 @@ class History:
     value_numbers: Mapping[Any, int] = field(default_factory=dict, repr=False)
     queue_numbers: Mapping[Any, int] = field(default_factory=dict, repr=False)
     keys: Sequence[str] = ()
+    other_attempts: Mapping[int, Sequence[str | None]] = field(default_factory=dict, repr=False)
 
     def __len__(self) -> int:
         return len(self.events.time)

@@ -45,7 +45,7 @@ class CompiledReader(Protocol):
         ...
 
 
-LAYOUT: Final = 2
+LAYOUT: Final = 3
 """The version of the tables and rows. A compiled reader that was built for another version is not used."""
 
 

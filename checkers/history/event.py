@@ -74,6 +74,7 @@ class Event(msgspec.Struct, gc=False, omit_defaults=True):
     flushed: bool | None = None
     offset: int | list[int] | None = None
     attempts: int | None = None
+    tries: Any = None
     intended: int | None = None
     sentinel: bool | int | None = None
     key: str | None = None

@@ -149,6 +149,7 @@ def read_columns(table: RowTable, events: Events, orderly_completions: list[int]
         complete=get("complete", np.int8),
         sentinel=get("sentinel"),
         gaps_allowed=get("gaps_allowed", np.int8),
+        nothing_at=get("nothing_at"),
         orderly=np.isin(returned, orderly_completions).astype(np.int8),
     )
 

@@ -31,6 +31,7 @@ from checkers.report.history_page.run_calls import call_section, example_of_run
 from checkers.report.history_page.run_queues import queue_section
 from checkers.report.leaders_and_faults import faults, leaders
 from checkers.report.log_lines import log_lines
+from checkers.report.log_result import log_result, settings_text
 from checkers.report.operations import operations
 from checkers.report.outage_bands import outage_bands
 from checkers.report.queue_view import queue_views
@@ -106,21 +107,11 @@ def _number_text(number: Any) -> str:
     return str(number)
 
 
-def _remark_in_place_of_result(history: History, record: Record) -> str:
-    """Return what a check shows instead of "valid" if it has judged nothing, or has only counted a loss."""
-    if record.judged_nothing:
-        return JUDGED_NOTHING
-    bounds = history.meta.bounds
-    has_bound = bounds.rpo_count is not None or bounds.rpo_s is not None
-    has_counted_loss = record.checker == CheckCode.LOSS_PER_FAULT and record.counts.get("lost SEND_OK")
-    return "measured" if record.valid and has_counted_loss and not has_bound else ""
-
-
 def _check(history: History, record: Record) -> dict[str, Any]:
     findings = _findings(history, record)
     words = history.meta.words
     finding_counts = tuple(f"{finding['count']} × {finding['type']}" for finding in findings)
-    remark = _remark_in_place_of_result(history, record)
+    remark = JUDGED_NOTHING if record.judged_nothing else record.remark
     return {
         "name": record.name,
         "code": record.checker,
@@ -279,6 +270,7 @@ def render_html(
     facts = gather(history, folder, model)
     description = describe_run(history, folder)
     downtime = longest_downtime(fault.rto for fault in verdict.fault_rows)
+    logs = log_result(verdict.linearizable)
     data = _page_data(verdict, facts, folder, description.start)
     return (
         templates()
@@ -304,7 +296,9 @@ def render_html(
             waived=[(name_of(code), reason) for code, reason in verdict.not_applicable.items()],
             queues=queue_views(verdict, facts) if verdict.has_messages else [],
             linearizability=queue_section(facts) if verdict.has_messages else call_section(verdict, facts),
-            example=example_of_run(verdict),
+            example=logs.picture if logs else example_of_run(verdict),
+            logs=logs,
+            settings=shorten(settings_text(history.meta), 2 * SETTINGS_SHOWN, placeholder=" …"),
             tables=tables(verdict),
             chart=timeline(
                 read_series(history, np.concatenate([facts.lost.never_read_sends, facts.lost.read_then_lost_sends]))

@@ -31,6 +31,7 @@ FAULT_CHECKS: Final = (CheckCode.RECOVERY_TIME, CheckCode.LOSS_PER_FAULT, CheckC
 
 _CALL_COUNTS: Final = ("call ok", "call info", "call fail")
 _MARK: Final = {Validity.VALID: "✓", Validity.UNKNOWN: "?", Validity.INVALID: "✗"}
+OWN_NODES: Final = "brokerlab's own nodes, not Apache RocketMQ"
 JUDGED_NOTHING: Final = "not exercised"
 
 
@@ -42,6 +43,7 @@ def render_text(verdict: Verdict, *, width: int = WIDTH) -> str:
     lines += _render_crashes(verdict, width)
     lines += _render_logged(verdict, width)
     lines += _render_tables(verdict, width)
+    lines += _render_log_anomalies(verdict, width)
     lines += _render_checks(verdict, width)
     lines += _render_excuses(verdict.excuses, width)
     lines += _render_client_departures(verdict, width)
@@ -81,7 +83,7 @@ def count_label(name: str, words: Words) -> str:
 
 def own_nodes_text(verdict: Verdict) -> str:
     """Return what keeps a result of the lab's own nodes from being taken for Apache's; empty for other systems."""
-    return "brokerlab's own nodes, not Apache RocketMQ" if verdict.system == "python" else ""
+    return OWN_NODES if verdict.system == "python" else ""
 
 
 def claims_text(verdict: Verdict) -> str:
@@ -179,6 +181,14 @@ def example_lines(result: CallResult | None) -> list[str]:
     return lines
 
 
+def _render_log_anomalies(verdict: Verdict, width: int) -> list[str]:
+    rows = []
+    for anomaly in verdict.linearizable.anomalies if verdict.linearizable else ():
+        text = f"{anomaly.of}: {anomaly.render()}{' (allowed)' if anomaly.is_allowed else ''}. {anomaly.text}"
+        rows += _wrap(visible_line(text), width, "  • ", "    ")
+    return ["What is not linearizable", *rows, ""] if rows else []
+
+
 def _render_crashes(verdict: Verdict, width: int) -> list[str]:
     rows = [
         row
@@ -228,6 +238,7 @@ def render_check(verdict: Verdict, record: Record, meanings: Mapping[str, str], 
     """Return the full result of one check: its findings with their `meanings` and examples, its figures, and its
     tables."""
     result = f"{JUDGED_NOTHING}: {record.judged_nothing}" if record.judged_nothing else record.valid.word
+    result += f" ({record.remark})" if record.remark else ""
     lines = [f"{record.name}: {result}", f"  {record.title}{f' ({record.mode})' if record.mode else ''}", ""]
     kinds = dict.fromkeys((anomaly.type, anomaly.severity) for anomaly in record.anomalies)
     for kind, severity in kinds:
@@ -328,6 +339,8 @@ def _render_checks(verdict: Verdict, width: int) -> list[str]:
         if record.judged_nothing:
             head = f"  – {record.name} {JUDGED_NOTHING}"
             summary = record.judged_nothing
+        elif record.remark:
+            head = f"  – {record.name} {record.remark}"
         lines += _wrap(head + (f": {summary}" if summary else ""), width, "", " " * 13)
     left_out = "is not judged" if verdict.simulated else "does not apply"
     for name, reason in verdict.not_applicable.items():

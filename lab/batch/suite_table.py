@@ -9,6 +9,7 @@ from typing import Final
 
 from markupsafe import Markup
 
+from checkers.linearizability_result import Linearizability
 from checkers.safe_files import replace_file
 from checkers.text.escaping import clipped, markdown_cell, visible_line
 from checkers.text.tables import render_columns, render_markdown
@@ -49,6 +50,7 @@ class TableCell:
     colour: str
     command: str
     report: str
+    linearizable: Linearizability | None = None
 
     @property
     def marked(self) -> str:
@@ -92,6 +94,7 @@ def build_table(
             verdict if verdict in (VALID, INVALID) else "unknown",
             shlex.join(command(cell, run)),
             (run.outcome.report if run else None) or "",
+            run.outcome.linearizable if run else None,
         )
         rows.setdefault(cell.scenario, (cell.text, {}))[1][cell.configuration] = table_cell
     configurations = tuple(dict.fromkeys(cell.configuration for cell in cells))

@@ -39,7 +39,7 @@ from checkers.text.escaping import visible, visible_line
 from checkers.text.formatting import many
 from checkers.text.tables import column_widths
 from checkers.vendor_differences import VendorDifferences
-from checkers.verdict import Validity, Verdict
+from checkers.verdict import ALLOWED, MEASURED, Validity, Verdict
 from checkers.words import Words
 from lab.finished_runs.expectation import is_expected_verdict
 from lab.plans.judge_table import expectation_text
@@ -361,6 +361,9 @@ def _footer(verdict: Verdict, summary: Summary, screen: Screen, expected: str, *
         first, *more_lines = screen.wrapped(verdict.promise, " " * NAME_COLUMNS, None if complete else PROMISE_ROWS)
         yield screen.styled("promise:", dim=True) + " " + first.lstrip()
         yield from more_lines
+    if summary.linearizable is not None:
+        line = visible_line(summary.linearizable.render())
+        yield from textwrap.wrap(line, screen.columns, subsequent_indent=" " * NAME_COLUMNS)
     rows["system"] = verdict.system if OWN_VERSION.search(verdict.system) else own_nodes_text(verdict) or None
     if (vendor := verdict.vendor_differences) is not None:
         rows["differs"] = vendor.render() if complete else _brief_differences(vendor, screen)
@@ -499,10 +502,14 @@ def _unheard_text(verdict: Verdict) -> str | None:
 
 def _checks_text(verdict: Verdict) -> str | None:
     names = {Validity.INVALID: "fail", Validity.UNKNOWN: "undecided", Validity.VALID: "pass"}
-    counts = Counter(JUDGED_NOTHING if record.judged_nothing else names[record.valid] for record in verdict.records)
-    counts_text = ", ".join(f"{counts[name]} {name}" for name in (*names.values(), JUDGED_NOTHING) if counts[name])
+    counts = Counter(
+        JUDGED_NOTHING if record.judged_nothing else record.remark or names[record.valid] for record in verdict.records
+    )
+    order = (*names.values(), ALLOWED, MEASURED, JUDGED_NOTHING)
+    counts_text = ", ".join(f"{counts[name]} {name}" for name in order if counts[name])
     if verdict.simulated and counts_text:
         counts_text += f", {len(verdict.not_applicable)} not judged"
     hint = " (in full: lab show, or lab show NAME)"
     hint = hint if len(counts_text + hint) <= COLUMNS - NAME_COLUMNS else " (lab show)"
+    hint = hint if len(counts_text + hint) <= COLUMNS - NAME_COLUMNS else ""
     return counts_text + hint if counts_text else None

@@ -174,9 +174,11 @@ def test_the_first_screen_says_what_when_why_and_what_to_change(
     for part in (".word", ".system", "h1", "h1 + p", ".advice", ".node.down .node-state"):
         expect(page.locator(part).first).to_be_in_viewport(ratio=1)
     if screen["width"] > 1000:  # a phone has the charts below the cluster
-        for part in ("#drawing", "#legend", "#timeline"):
+        for part in ("#drawing", "#linearizable", "#counter-example"):
             expect(page.locator(part)).to_be_in_viewport(ratio=1)
-        expect(page.locator("#rate")).to_be_in_viewport(ratio=0.7)
+        expect(page.locator("#timeline")).to_be_in_viewport(ratio=0.7)
+    assert f"sends no ({lost.count:,} lost)" in page.locator("#linearizable").inner_text()
+    expect(page.locator("#counter-example .who")).to_contain_text(["at broker-a-0", "at broker-a-1"])
     assert "own nodes, not Apache RocketMQ" in page.locator(".system").inner_text()
     assert f"{lost.count:,} of " in page.locator("h1").inner_text()
     assert "because brokerRole=ASYNC_MASTER" in page.locator("h1 + p").inner_text()

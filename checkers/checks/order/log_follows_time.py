@@ -141,7 +141,7 @@ def _appends_with_log_bounds(facts: Facts) -> Ranged:
     """
     sends = facts.history.sends
     log_rows, send_rows = _stored_messages_and_sends(facts)  # parallel: each stored message and its send
-    is_acknowledged = _is_acknowledged_copy(facts, log_rows, send_rows)
+    is_acknowledged = is_acknowledged_copy(facts, log_rows, send_rows)
     offsets = facts.logs.offset[log_rows]
     log_size = _log_size_during_append(offsets)  # exact, so it is both the lower (`lo`) and the upper bound (`hi`)
     return Ranged(
@@ -155,7 +155,7 @@ def _appends_with_log_bounds(facts: Facts) -> Ranged:
     )
 
 
-def _is_acknowledged_copy(facts: Facts, log_rows: Int, send_rows: Int) -> Mask:
+def is_acknowledged_copy(facts: Facts, log_rows: Int, send_rows: Int) -> Mask:
     """Mark the stored messages whose send was acknowledged at that queue and offset. The two arrays are parallel.
 
     Retries can store a message several times, but the acknowledgement is for only one of the copies.

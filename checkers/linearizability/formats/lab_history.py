@@ -1,9 +1,9 @@
 """Reads the lab's own histories as operations on one log, or one queue, for each message queue.
 
-As append-log, every send is an append, every message in an answer a read of its offset, `end` a read at the end of the
-log, and an offset that a complete drain skipped a read that found nothing there. As fifo-queue, the first delivery of a
-message dequeues it, since reading a log removes nothing. A send that was answered with another status than SEND_OK is
-pending. An empty poll is left out, since a broker may return nothing while there are messages.
+As append-log, each attempt of a send is an append, and every message in an answer a read of its offset. An empty answer
+(see `checkers.facts.log_operations`) and an offset that a complete drain skipped are reads that found nothing there. As
+fifo-queue, the first delivery of a message dequeues it, since reading a log removes nothing. A send that was answered
+with another status than SEND_OK is pending.
 
 Positions may begin anywhere and have gaps: if messages were seen at 1, 2 and 5, they get the offsets 0, 1 and 2. Both
 `lab check --model append-log` and the page of a run take their operations from `as_logs`.
@@ -21,11 +21,15 @@ from typing import Any, Final
 import msgspec
 import numpy as np
 
-from checkers.drain_rules import DrainRule
-from checkers.facts.commands import removing_commands
-from checkers.facts.fault_windows import phases, windows
+from checkers.facts.log_operations import (
+    empty_reads,
+    entries_read,
+    rows_by_queue,
+    skipped_by_drains,
+    stored_by_attempts,
+)
 from checkers.history.builder import REGISTER_READ, RULE_RETIRED, SET_READ, HistoryBuilder
-from checkers.history.columns import DRAIN, FAIL, HANDLE, INFO, OK, History
+from checkers.history.columns import ALIAS_TOPICS, FAIL, INFO, OK, History
 from checkers.history.compiled_reader import COMPILED_READER, CompiledReader
 from checkers.history.event import SEND_OK, Event, HistoryError
 from checkers.history.files import decode_block
@@ -88,40 +92,18 @@ def read(
     return as_logs(history, lines) if model == "append-log" else LabOperations(history, _fifo(history), lines)
 
 
-def why_no_logs(history: History) -> str:
-    """Return why the queues of a run cannot be judged as logs; empty if they can."""
-    meta = history.meta
-    sends = history.sends
-    if meta.brokers_enqueue_later or (meta.client_resends and _has_copies(history)):
-        return "a message of this run may be stored more than once, unlike one of a log"
-    if not (sends.offset >= 0).any() and ((sends.type == OK).any() or not len(history.entries.offset)):
-        return f"the answers to sends have no {meta.words.position}"
-    if ((sends.queue < 0) & (sends.type != FAIL)).any():
-        return "some sends of this run do not name their queue"
-    return ""
-
-
-def _has_copies(history: History) -> bool:
-    """Return whether some message was seen at two places."""
-    rows, _ = _log(history)
-    placed = rows.at(np.flatnonzero((rows.offset != NULL) & (rows.value != NULL)))
-    by_value = placed.at(np.argsort(placed.value))
-    is_elsewhere = (np.diff(by_value.offset) != 0) | (np.diff(by_value.queue) != 0)
-    return bool((is_elsewhere & (np.diff(by_value.value) == 0)).any())
-
-
 def as_logs(history: History, lines: Sequence[int] | None = None) -> LabOperations:
     """Return the operations of a loaded history on logs without gaps. `lines` has the line of each event."""
-    rows, positions = _log(history)
+    rows, positions, names = _log(history)
     offsets = rows.offset.copy()
     renumbered = {}
-    for queue, places in _places_by_queue(rows.queue).items():
+    for queue, places in rows_by_queue(rows.queue).items():
         known = positions.get(queue, np.zeros(0, np.int64))
         if len(known) and known[-1] >= len(known):
             placed = places[offsets[places] != NULL]
             offsets[placed] = np.searchsorted(known, offsets[placed])
             renumbered[history.queues[queue]] = _renumbering_text(known, history.meta.words.position)
-    return LabOperations(history, replace(rows, offset=offsets), lines or range(1, len(history) + 1), renumbered)
+    return LabOperations(history, replace(rows, offset=offsets), lines or range(1, len(history) + 1), renumbered, names)
 
 
 def _renumbering_text(positions: Int, word: str) -> str:
@@ -159,7 +141,7 @@ def _out_of_range(history: History, model: str) -> list[int]:
     reads = history.reads
     entries = history.entries
     ends = history.ends
-    is_log = model == "append-log"  # `why_no_logs` then deals with missing queues and positions
+    is_log = model == "append-log"  # a send then needs no queue, and `why_no_logs` deals with missing positions
     lowest = -1 if is_log and history.meta.claims.by else 0  # a system file need not tell positions
     lacks_queue = (sends.queue < 0) & (not is_log)
     is_invalid = (entries.offset < lowest) | (entries.offset >= NEVER)
@@ -169,12 +151,6 @@ def _out_of_range(history: History, model: str) -> list[int]:
         ends.returned[(ends.queue < 0) | (ends.length < 0) | (ends.length >= NEVER)],
     )
     return [int(events.min()) for events in invalid_events if len(events)]
-
-
-def _untrimmed_scope(event: Event) -> str | None:
-    """Return the scope in which an event of the lab says that nothing was trimmed (rule D10), None for other events."""
-    step = event.value if event.f == "drain-step" and isinstance(event.value, dict) else {}
-    return str(step.get("scope")) if step.get("rule") == DrainRule.RETAINED and step.get("ok") is True else None
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -223,73 +199,77 @@ def _sends(history: History, code: Code) -> _Rows:
     )  # fmt: skip
 
 
-def _log(history: History) -> tuple[_Rows, dict[int, Int]]:
-    """Return the operations with their recorded positions, and by queue all positions that have had a message."""
-    reads = history.reads
+def _log(history: History) -> tuple[_Rows, dict[int, Int], Sequence[str]]:
+    """Return the operations with their recorded positions, by queue all positions that have had a message, and the
+    names of the values. Queues in which brokers keep copies, such as those for retries, are left out."""
     entries = history.entries
-    ends = history.ends
-    usable = np.flatnonzero(((reads.type != FAIL) & (reads.kind != HANDLE))[entries.read] & (entries.offset >= 0))
-    read = entries.read[usable]
-    messages_read = _Rows.of(
-        code=int(Code.LOG_READ), outcome=OK, queue=reads.queue[read], call=reads.invoked[read],
-        event=reads.returned[read], value=entries.value[usable], offset=entries.offset[usable], node=reads.node[read],
-    )  # fmt: skip
-    ends_read = _Rows.of(
-        code=int(Code.LOG_END), outcome=OK, queue=ends.queue, call=ends.invoked, event=ends.returned, value=NULL,
-        offset=ends.length, node=ends.node,
-    )  # fmt: skip
+    usable = entries_read(history)
+    messages_read = _reads(history, Code.LOG_READ, entries.read[usable], entries.value[usable], entries.offset[usable])
     appends = _sends(history, Code.APPEND)
-    positions = _positions([appends, messages_read])
-    drain, missing = _skipped(history, positions)
-    skipped = _Rows.of(
-        code=int(Code.LOG_END), outcome=OK, queue=reads.queue[drain], call=reads.invoked[drain],
-        event=reads.returned[drain], value=NULL, offset=missing, node=reads.node[drain],
+    attempts, messages_read, names = _further_attempts(history, appends, messages_read)
+    empty = empty_reads(history)
+    ends_read = _Rows.of(
+        code=int(Code.LOG_END), outcome=OK, queue=empty.queue, call=empty.invoked, event=empty.returned, value=NULL,
+        offset=empty.offset, node=empty.node,
     )  # fmt: skip
-    rows = _in_order([appends, messages_read, ends_read, skipped])
-    return rows.at(np.flatnonzero(rows.queue >= 0)), positions
+    positions = _positions([appends, messages_read])
+    skipped = [
+        _reads(history, Code.LOG_END, np.full(len(missing), drain)[:SKIPPED_MAX], NULL, missing[:SKIPPED_MAX])
+        for drain, missing in skipped_by_drains(history, positions).items()
+    ]
+    rows = _in_order([appends, attempts, messages_read, ends_read, *skipped])
+    logs = [number for number, name in enumerate(history.queues) if not name.startswith(ALIAS_TOPICS)]
+    return rows.at(np.flatnonzero(np.isin(rows.queue, logs))), positions, names
 
 
-def _places_by_queue(queue: Int) -> dict[int, Int]:
-    """Return for each queue number the places at which a column has it."""
-    order = np.argsort(queue, kind="stable")
-    spans = np.split(order, np.flatnonzero(np.diff(queue[order])) + 1)
-    return {int(queue[span[0]]): span for span in spans if len(span)}
+def _reads(history: History, code: Code, read: Int, value: Int | int, offset: Int) -> _Rows:
+    """Return an operation for each of these rows of `history.reads`."""
+    reads = history.reads
+    return _Rows.of(
+        code=int(code), outcome=OK, queue=reads.queue[read], call=reads.invoked[read], event=reads.returned[read],
+        value=value, offset=offset, node=reads.node[read],
+    )  # fmt: skip
+
+
+def _further_attempts(history: History, appends: _Rows, reads: _Rows) -> tuple[_Rows, _Rows, Sequence[str]]:
+    """Return a pending append for each copy that was read and that a further attempt explains, then the reads, and the
+    names of the values. `appends` has one row for each send. An attempt that nobody saw need not have happened.
+
+    Several pending appends of one value to one queue would need a search, so the second gets the value "… (copy 2)",
+    and so do its reads.
+    """
+    send_by_value = np.full(len(history.values) + 1, -1)  # the last is for an unreadable value, -1
+    send_by_value[appends.value] = np.arange(len(appends.value))
+    sent = np.flatnonzero(send_by_value[reads.value] >= 0)
+    send = send_by_value[reads.value[sent]]
+    is_elsewhere = (appends.queue[send] != reads.queue[sent]) | (appends.offset[send] != reads.offset[sent])
+    unexplained = sent[is_elsewhere]
+    places = np.stack([send[is_elsewhere], reads.queue[unexplained], reads.offset[unexplained]])
+    (send, queue, _), copy_by_read = np.unique(places, axis=1, return_inverse=True)
+    is_stored = stored_by_attempts(history, send, queue, appends.offset != NULL)
+
+    send_and_queue = send * len(history.queues) + queue  # sorted
+    earlier_copies = np.arange(len(send)) - np.searchsorted(send_and_queue, send_and_queue)
+    value = appends.value[send]
+    renamed = np.flatnonzero(is_stored & (earlier_copies > 0))
+    names = [f"{history.values[value[copy]]} (copy {earlier_copies[copy] + 1})" for copy in renamed]
+    value[renamed] = len(history.values) + np.arange(len(renamed))
+    values_read = reads.value.copy()
+    values_read[unexplained] = value[copy_by_read.ravel()]
+
+    has_append = (earlier_copies == 0) & (appends.offset[send] == NULL) & (appends.queue[send] == queue)
+    attempts = _Rows.of(
+        code=int(Code.APPEND), outcome=INFO, queue=queue, call=appends.call[send], event=appends.event[send],
+        value=value, offset=NULL, node=-1,
+    ).at(np.flatnonzero(is_stored & ~has_append))  # fmt: skip
+    return attempts, replace(reads, value=values_read), [*history.values, *names]
 
 
 def _positions(parts: Sequence[_Rows]) -> dict[int, Int]:
     """Return for each queue the distinct positions of these operations, in ascending order."""
     queue = np.concatenate([part.queue[part.offset != NULL] for part in parts])
     offset = np.concatenate([part.offset[part.offset != NULL] for part in parts])
-    return {number: np.unique(offset[places]) for number, places in _places_by_queue(queue).items()}
-
-
-def _may_be_trimmed(history: History) -> bool:
-    """Return whether a limit, a consumer or a command was allowed to remove the beginning of a log."""
-    claims = history.meta.claims
-    return bool(claims.limits or claims.consuming_removes or removing_commands(windows(history, phases(history))))
-
-
-def _skipped(history: History, positions: Mapping[int, Int]) -> tuple[Int, Int]:
-    """Return the rows of complete drains, and for each a position that it skipped although a message was there."""
-    reads = history.reads
-    entries = history.entries
-    lab_events = [*history.nemesis, *history.lab("drain-step")]
-    untrimmed = {_untrimmed_scope(event) for event in lab_events if isinstance(event.process, str)} - {None}
-    if _may_be_trimmed(history):  # the lab does not ask a system file what it has trimmed
-        untrimmed.clear()
-    drains: list[Int] = []
-    skipped: list[Int] = []
-    is_complete = (reads.kind == DRAIN) & (reads.type == OK) & (reads.complete == 1) & (reads.stop > reads.start)
-    for row in np.flatnonzero(is_complete).tolist():
-        offsets = entries.offset[reads.start[row] : reads.stop[row]]
-        first = 0 if untrimmed & {"*", history.queues[reads.queue[row]]} else int(offsets.min())
-        known = positions.get(int(reads.queue[row]), offsets[:0])
-        passed = known[np.searchsorted(known, first) : np.searchsorted(known, offsets.max())]
-        missing = passed[~np.isin(passed, offsets)][:SKIPPED_MAX]
-        drains.append(np.full(len(missing), row, np.int64))
-        skipped.append(missing)
-    no_rows = [np.zeros(0, np.int64)]
-    return np.concatenate(drains or no_rows), np.concatenate(skipped or no_rows)
+    return {number: np.unique(offset[places]) for number, places in rows_by_queue(queue).items()}
 
 
 def _fifo(history: History) -> _Rows:
@@ -317,12 +297,19 @@ def _fifo(history: History) -> _Rows:
 class LabOperations(LazyOperations):
     """The operations of a history of the lab in the order of their invocations, made when they are accessed.
 
-    `renumbered` has a sentence for each queue whose offsets are not its recorded positions.
+    `renumbered` has a sentence for each queue whose offsets are not its recorded positions. `values` names the
+    values of the rows, if they have more than the history.
     """
 
     def __init__(
-        self, history: History, rows: _Rows, lines: Sequence[int], renumbered: Mapping[str, str] | None = None
+        self,
+        history: History,
+        rows: _Rows,
+        lines: Sequence[int],
+        renumbered: Mapping[str, str] | None = None,
+        values: Sequence[str] = (),
     ) -> None:
+        self._values = values or history.values
         self.renumbered = renumbered or {}
         self.history = history
         self._lines = lines
@@ -332,13 +319,13 @@ class LabOperations(LazyOperations):
         """Return the columns of each queue, in the order in which the queues first occur."""
         rows = self._rows
         queues = self.history.queues
-        spans = sorted(_places_by_queue(rows.queue).values(), key=lambda span: int(span[0]))
+        spans = sorted(rows_by_queue(rows.queue).values(), key=lambda span: int(span[0]))
         return {queues[rows.queue[span[0]]]: self._columns(span) for span in spans}
 
     def _columns(self, span: Int) -> Operations:
         kept = span[self._rows.outcome[span] != FAIL]
         rows = self._rows.at(kept)
-        value, names = _renumber(rows.value, self.history.values)
+        value, names = _renumber(rows.value, self._values)
         return Operations(
             call=rows.call,
             ret=np.where((rows.outcome == INFO) | (rows.event < 0), NEVER, rows.event),
@@ -363,7 +350,7 @@ class LabOperations(LazyOperations):
         number = int(rows.value[place])
         at = int(rows.offset[place])
         node = int(rows.node[place])
-        value = None if number == NULL else history.values[number]
+        value = None if number == NULL else self._values[number]
         offset = None if at == NULL else at
         argument: Any = None
         result: Any = None

@@ -238,6 +238,7 @@ def _objects(source: Source, fields: Fields, *, whole_structs: bool) -> RawHisto
 
 
 def _lab(source: Source, model: str | None) -> Imported:
+    from checkers.facts.log_operations import empty_reads, why_no_logs
     from checkers.linearizability.formats import lab_history  # a third of all imports, which only runs of the lab need
 
     lab_operations = lab_history.read(source, model)
@@ -247,11 +248,13 @@ def _lab(source: Source, model: str | None) -> Imported:
         doubts = "; ".join(lab_operations.doubts)
         return Imported(path, "lab", [] if doubts else calls, None, len(calls), not_judged=doubts)
     count = len(lab_operations)
-    if model == "append-log" and (reason := lab_history.why_no_logs(lab_operations.history)):
+    if model == "append-log" and (reason := why_no_logs(lab_operations.history)):
         return Imported(path, "lab", [], None, count, not_judged=reason)
     notes = [f"{queue}: {text}" for queue, text in lab_operations.renumbered.items()]
     if len(notes) > RENUMBERED_NOTES:
         notes = [f"the offsets of {len(notes)} queues are counted from 0 and without gaps, unlike the recorded ones"]
+    if model == "append-log" and not len(empty_reads(lab_operations.history).queue):
+        notes.append("freshness was not tested: no recorded answer says that there is nothing at an offset")
     if count >= COLUMNS_FROM:
         return Imported(path, "lab", lab_operations, None, count, lab_operations.parts(), notes=notes)
     return Imported(path, "lab", list(lab_operations), None, count, notes=notes)

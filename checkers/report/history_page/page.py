@@ -68,6 +68,7 @@ def render_page(
         .render(
             word=decision.verdict,
             name=Path(history.path).name or "history",
+            system=_system_text(history) if history.format == "lab" and faults is not None else "",
             verdict_text=_verdict_text(decision),
             headline=example.finding.name if example else _headline(decision),
             sentence=example.finding.sentence if example else _sentence(checked, viewer),
@@ -84,6 +85,16 @@ def render_page(
         )
     )
     return page.encode(errors="replace")
+
+
+def _system_text(history: History) -> str:
+    """Return the system and the settings of one of the lab's runs, whose file can be read a second time."""
+    from checkers.history.builder import load_history  # only the lab's own histories need these slow imports
+    from checkers.report.log_result import settings_text
+    from checkers.report.terminal import OWN_NODES
+
+    meta = load_history(history.path).meta
+    return "; ".join(filter(None, (OWN_NODES if meta.system == "python" else meta.system, settings_text(meta))))
 
 
 def _verdict_text(decision: Decision) -> str:

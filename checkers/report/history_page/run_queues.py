@@ -15,9 +15,10 @@ from markupsafe import Markup
 
 from checkers.api import Decision, History, Operation, check
 from checkers.facts.facts import Facts
+from checkers.facts.log_operations import why_no_logs
 from checkers.linearizability.checker import decide
 from checkers.linearizability.decision import Budget
-from checkers.linearizability.formats.lab_history import as_logs, why_no_logs
+from checkers.linearizability.formats.lab_history import as_logs
 from checkers.linearizability.operations import NULL, Code, Int, Operations
 from checkers.report.assets import pack_data
 from checkers.report.history_page.checked import CheckedHistory

@@ -243,7 +243,8 @@ class RocketMQProcess(ClientProcess):
         )  # fmt: skip
         role = "master" if result.broker_id == 0 else "slave"
         extras: dict[str, object] = {"node": result.address, "role": role, "epoch": result.epoch}
-        is_at_end = result.status is PullStatus.NO_NEW_MSG and result.next_offset == offset >= result.min_offset
+        has_nothing = result.status is PullStatus.NO_NEW_MSG or offset > result.max_offset  # as on a lagging slave
+        is_at_end = has_nothing and result.next_offset == offset >= result.min_offset
         if result.messages or is_at_end or _is_moved(result, offset):  # any other answer says nothing about the log
             extras["positions"] = {str(queue): result.next_offset}
         if labels:

@@ -69,7 +69,8 @@ LOGS = {
     "a consumed beginning": (SENT, {"claims": {"consuming_removes": True}}, [5000, 5003], "valid"),
     "positions go back": (f"{SENT} 0>s(d) 0<s(d)@7", {}, [], "invalid"),
     "resends without a copy": (SENT, RESENDS, [1, 5000, 5003], "valid"),
-    "resends with a copy": (f"{SENT} 1>poll 1<poll=[5002:c]", RESENDS, [], "unknown"),
+    "resends with a copy": (f"{SENT} 1>poll 1<poll=[5002:c]", RESENDS, [], "valid"),
+    "a copy without resends": (f"{SENT} 1>poll 1<poll=[5002:c]", {}, [], "invalid"),
     "transactions": (SENT, {"workload": "transactions"}, [], "unknown"),
 }
 

@@ -73,7 +73,9 @@ def test_a_drill_is_accepted_for_apaches_servers_with_the_defaults_of_its_produc
 @pytest.mark.parametrize("name", [name for name in DRILLS if name not in ONLY_REAL])
 def test_a_simulated_drill_gives_its_answer(name, tmp_path):
     plan = plan_of(DRILLS[name].plan, QUICKER)
-    figures = figures_of(read_outcome(carry_out(plan, tmp_path).folder.verdict))
+    outcome = read_outcome(carry_out(plan, tmp_path).folder.verdict)
+    assert outcome.linearizable.sends == ("no" if outcome.lost else "yes")
+    figures = figures_of(outcome)
     assert figures.verdict == expected_verdict(plan.judge.expect)
     assert ANSWERS[name](figures), figures
 

@@ -36,6 +36,8 @@ def test_a_cell_draws_its_cut_and_links_to_the_report_of_its_run(tmp_path: Path)
     assert "1 of 1 cells are as expected (simulated)" in result.stdout
     assert result.stdout.endswith(f"page: {out / 'matrix.html'}\n")
     page = (out / "matrix.html").read_text()
+    assert re.search(r"^replication +yes, yes$", result.stdout, re.MULTILINE)
+    assert "linearizable: sends yes; reads yes" in page
     assert "<title>cut: master and slave</title>" in page
     assert (page.count('class="cut"'), page.count('class="one-way"')) == (1, 0)
     (link,) = re.findall(r'<a [^>]*href="([^"]+)">valid', page)

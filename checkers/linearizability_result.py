@@ -1,0 +1,102 @@
+"""Whether the queues of a run were linearizable logs, as verdicts store it, and as one line of text."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Any, Final
+
+from checkers.call_results import ExampleOperation
+
+SENDS: Final = "sends"
+READS: Final = "reads"
+
+YES: Final = "yes"
+NO: Final = "no"
+NOT_TESTED: Final = "not tested"
+UNKNOWN: Final = "unknown"
+
+LOST: Final = "lost"
+DISPLACED: Final = "displaced"
+ROLLED_BACK: Final = "rolled back"
+UNWRITTEN: Final = "unwritten"
+OUT_OF_ORDER: Final = "out of order"
+SKIPPED: Final = "skipped"
+STALE: Final = "stale"
+
+
+@dataclass(frozen=True, slots=True)
+class LogAnomaly:
+    """`count` anomalies of one `kind`, `of` the sends or the reads. `stale_s` is the age of the oldest message that a
+    stale read has missed. `text` explains one of them, and `example` has its operations."""
+
+    of: str
+    kind: str
+    count: int
+    is_allowed: bool = False
+    stale_s: float | None = None
+    text: str = ""
+    example: tuple[ExampleOperation, ...] = ()
+    queues: tuple[str, ...] = ()  # those with such messages; none for anomalies that count reads
+
+    def render(self) -> str:
+        """Return a text such as "64 stale, by up to 9.6 s"."""
+        age = "" if self.stale_s is None else f", by up to {age_text(self.stale_s)}"
+        return f"{self.count:,} {self.kind}{age}"
+
+
+def age_text(seconds: float) -> str:
+    """Return a duration in a unit in which it is not rounded to 0."""
+    return f"{seconds:.1f} s" if seconds >= 0.0995 else f"{seconds * 1000:.2g} ms"
+
+
+@dataclass(frozen=True, slots=True)
+class Linearizability:
+    """`sends` answers for the sends with the final read, and `reads` for these together with all other reads.
+
+    `empty_reads` counts the answers that there is nothing at an offset, which alone test freshness. `not_read_back`
+    counts the acknowledged messages whose fate is undecided. `reason` says why both answers are unknown.
+    """
+
+    sends: str = UNKNOWN
+    reads: str = UNKNOWN
+    anomalies: tuple[LogAnomaly, ...] = ()
+    empty_reads: int = 0
+    not_read_back: int = 0
+    reason: str = ""
+
+    @property
+    def is_allowed(self) -> bool:
+        """Whether there are anomalies, and the settings allow all of them."""
+        return bool(self.anomalies) and all(anomaly.is_allowed for anomaly in self.anomalies)
+
+    def allows_all_in(self, queue: str) -> bool:
+        """Tell whether the run was judged, and no message of a queue has an anomaly that the settings rule out."""
+        return not self.reason and all(anomaly.is_allowed for anomaly in self.anomalies if queue in anomaly.queues)
+
+    @property
+    def worst(self) -> LogAnomaly | None:
+        """The anomaly to explain first."""
+        return min(self.anomalies, key=lambda anomaly: (anomaly.is_allowed, not anomaly.example), default=None)
+
+    def render(self) -> str:
+        """Return the line, such as "linearizable: sends yes; reads no (3 rolled back), which these settings allow"."""
+        if self.reason:
+            return f"linearizable: {UNKNOWN}, since {self.reason}"
+        sends = self._answer_text(SENDS, self.sends)
+        if self.sends == YES and self.not_read_back:
+            sends += f" (but {self.not_read_back:,} not read back)"
+        reads = self._answer_text(READS, self.reads) + (", which these settings allow" if self.is_allowed else "")
+        if not self.empty_reads:
+            reads = "freshness of reads not tested" if self.reads == NOT_TESTED else f"{reads}; freshness not tested"
+        return f"linearizable: {sends}; {reads}"
+
+    def _answer_text(self, of: str, answer: str) -> str:
+        counts = "; ".join(anomaly.render() for anomaly in self.anomalies if anomaly.of == of)
+        return f"{of} {answer} ({counts})" if counts else f"{of} {answer}"
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the result as plain JSON values, with its line as `text`."""
+        import msgspec  # imported late, since `lab --help` does without it
+
+        fields: dict[str, Any] = msgspec.json.decode(msgspec.json.encode(self))  # lists in place of tuples
+        return {"text": self.render(), "is_allowed": self.is_allowed, **fields}
