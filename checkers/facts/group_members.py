@@ -41,12 +41,12 @@ class Members:
             newest.append(int(sent_at[(begin < received_at) & (received_at < end)].max(initial=0)))
         return newest or [0]
 
-    def alternated_between_queues(self, begin: int, end: int) -> list[bool]:
-        """Tell for each consumer whether it returned to a queue after another one. Only the messages count that were
-        both sent and polled within the span."""
+    def alternated_between_queues(self, begin: int, end: int, sent_after: int) -> list[bool]:
+        """Tell for each consumer whether it returned to a queue after another one within a span. Only the messages
+        count that were `sent_after` a time."""
         alternated = []
         for received_at, sent_at, queue in self.received:
-            queues = queue[(begin < sent_at) & (received_at < end)]
+            queues = queue[(sent_after < sent_at) & (begin < received_at) & (received_at < end)]
             changes = int(np.count_nonzero(np.diff(queues)))
             alternated.append(changes >= len(np.unique(queues)) > 1)
         return alternated or [False]
