@@ -27,8 +27,10 @@ def answer_with(holder, workload, folder):
     system_file.write_text("from tests.model.kinds_system import SystemWithKinds as System\n")
     tables = FAILOVER.plan_tables(system_file)
     tables["load"]["workload"] = workload
+    # RocketMQ, the only real system with these workloads, requires their checks too.
+    tables.setdefault("judge", {})["add"] = [RELEASED if workload == "timers" else "handled-in-order"]
     if workload == "timers":
-        tables.setdefault("judge", {}).setdefault("bounds", {})["timer_lateness_s"] = 3
+        tables["judge"].setdefault("bounds", {})["timer_lateness_s"] = 3
     with replaced(ADDITIONS):
         run, _ = recorded_plan(FAILOVER, check_tables(tables, NOWHERE), folder)
     answer = answer_about(run)
