@@ -428,6 +428,8 @@ def minimal(
         raise ValueError(f"only an invalid history has a counter-example; this one is {decision.verdict}")
     witness = decision.witness
     anomaly = None if witness is None or not decision.counts.get(witness.anomaly) else witness.anomaly
+    if model == "kv" and decision.assumed_init is not DEFAULT:
+        anomaly = None  # a part that needs no initial values is decided by another method, which has other classes
 
     permissive, contract = complete.most_permissive(delivery)
 

@@ -151,6 +151,8 @@ class Decision:
     _explanation: Explanation | None = None
     is_vacuous: bool = False
     """Whether the verdict is valid only because no operation observed the object."""
+    assumed_init: Any = DEFAULT
+    """The initial state under which the witnesses were found, if none was stated and the first reads show one."""
 
     def __bool__(self) -> bool:
         """Tell whether it is valid: `assert check(…)` must not pass for an object that is merely there."""

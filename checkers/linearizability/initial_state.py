@@ -6,7 +6,7 @@ import json
 import shlex
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from itertools import chain, islice, product
+from itertools import islice, product
 from time import monotonic
 from typing import Any, Final
 
@@ -64,19 +64,15 @@ def _possible_initial_values(
         return [_initial_registers(operations, judge, by_key=model == "kv")]
     if model == "multi-register":
         return _initial_multi_registers(operations)
-    observed: dict[Hashable, dict[Hashable, KeyAndValue]] = {}
+    first_observed: InitialValues = {}
     observe = {COUNTER: _initial_counters, TEXTS: _initial_texts}.get(model, _initial_transaction_values)
     for key, value in observe(operations):
-        observed.setdefault(hashable(key), {})[hashable(value)] = key, value
-    return [{key: next(iter(values.values())) for key, values in observed.items() if len(values) == 1}]
+        first_observed.setdefault(hashable(key), (key, value))
+    return [first_observed]
 
 
 def _initial_registers(operations: Sequence[Operation], judge: DecideInitialState, *, by_key: bool) -> InitialValues:
-    """Return initial values of registers that cannot have begun without a value.
-
-    The values that the first operations of a register observed are tried one after the other. If none explains all,
-    one that nobody wrote is taken, which explains at least its own reads.
-    """
+    """Return initial values of the registers whose operations are explained better with one than without."""
     objects: dict[Hashable, tuple[Any, Sequence[Operation]]] = {None: (None, operations)}
     if (
         by_key or not isinstance(operations, LazyOperations) or operations.keyed
@@ -88,28 +84,37 @@ def _initial_registers(operations: Sequence[Operation], judge: DecideInitialStat
         objects = dict(by_object)
     initial_values = {}
     for name, (key, object_operations) in objects.items():
-        values = _first_observed(object_operations)
-        if not values or (len(objects) > 1 and judge(None, object_operations).validity is not Validity.INVALID):
-            continue  # without an initial value it is legal, or nothing explains it
-        judged_operations = None if len(objects) == 1 else object_operations
-        value = next(
-            chain(
-                (value for value in values if judge(value, judged_operations).validity is not Validity.INVALID),
-                (value for value in values if value is not OTHER and not _is_written(value, object_operations)),
-            ),
-            None,
+        value = _best_initial_value(
+            _first_observed(object_operations), object_operations if len(objects) > 1 else None, judge
         )
         if value is not None:
             initial_values[name] = key, value
     return initial_values
 
 
-def _is_written(value: Any, operations: Sequence[Operation]) -> bool:
-    """Tell whether any operation on a register tried to write a value."""
-    written = (
-        op.argument if op.f == "write" else op.argument[1] for op in operations if op.f in ("write", "put", "cas")
-    )
-    return hashable(value) in map(hashable, written)
+def _best_initial_value(
+    values: Sequence[Any], operations: Sequence[Operation] | None, judge: DecideInitialState
+) -> Any:
+    """Return the initial value under which a register stays legal for longest: None, or one of `values`."""
+    best = None
+    latest_violation = -NEVER
+    for value in (None, *values) if values else ():
+        decision = judge(value, operations)
+        if decision.validity is not Validity.INVALID:
+            return value
+        if (violation := _first_violation(decision)) > latest_violation:
+            best, latest_violation = value, violation
+    return best
+
+
+def _first_violation(decision: Decision) -> int:
+    """Return the time of the answer that completes the earliest anomaly of an invalid decision."""
+    times = [] if decision.prefix is None else [decision.prefix.event]
+    for witness in decision.witnesses:
+        returns = [time for time in decision.operations.ret[list(witness.rows)].tolist() if time != NEVER]
+        is_before_its_write = witness.anomaly == "future"  # such a read is illegal as soon as it returns
+        times += sorted(returns)[:1] if is_before_its_write else sorted(returns)[-1:]
+    return min(times, default=NEVER)
 
 
 def _first_observed(operations: Sequence[Operation]) -> list[Any]:
@@ -241,11 +246,11 @@ def with_possible_initial_state(
             state_text = json.dumps(state, separators=(",", ":"))
             if judged.validity is not Validity.INVALID:
                 return _question(decision, model, _reason(model, values[0]), state_text, judged.verdict)
-            if _explains_more(judged, best):
+            if _explains_as_much(judged, best, model):
                 note = (
                     f"judged with --init {shlex.quote(state_text)}, as the first reads show; it is invalid without too"
                 )
-                best = replace(judged, notes=(*judged.notes, note))
+                best = replace(judged, notes=(*judged.notes, note), assumed_init=state)
     return best
 
 
@@ -319,11 +324,12 @@ def _question(decision: Decision, model: str, reason: str, state_text: str, verd
     return unknown_decision(decision, (reason,), readings)
 
 
-def _explains_more(decision: Decision, other: Decision) -> bool:
-    """Tell whether an invalid decision has fewer reads of unwritten values than another, or its search got further."""
-    if unexpected := other.counts.get("unexpected"):
+def _explains_as_much(decision: Decision, other: Decision, model: str) -> bool:
+    """Tell whether an invalid decision finds its first anomaly no earlier than another. For transactions, which need
+    not have times, the number of reads of unwritten values decides if there are any."""
+    if model in TRANSACTIONS and (unexpected := other.counts.get("unexpected")):
         return decision.counts.get("unexpected", 0) < unexpected
-    return other.prefix is not None and (decision.prefix is None or decision.prefix.event > other.prefix.event)
+    return _first_violation(decision) >= _first_violation(other)
 
 
 def initial_states_by_object(state: Any, keys: Iterable[Hashable]) -> dict[Hashable, Any]:

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from checkers.api import Decision, Minimal, Operation, minimal, witness_operations
+from checkers.linearizability.decision import DEFAULT
 from checkers.linearizability.encoding import is_pending
 from checkers.linearizability.formats import etcd_revisions
 from checkers.linearizability.subhistory import prefix_until
@@ -98,6 +99,8 @@ def _described(
     """Describe the first witness of a decision about some operations, which were cut from `context`."""
     witness = decision.witness
     assert witness is not None
+    if decision.assumed_init is not DEFAULT:
+        checked = replace(checked, options={**checked.options, "init": decision.assumed_init})
     evidence = Evidence(
         checked.model_name, witness, decision.operations, example, _failing(decision, example), context,
         checked.history.operations, checked.own_init(example[-1]) if example else None,
