@@ -47,6 +47,8 @@ class RiskGap(StrEnum):
     """All messages at stake are gone, as a command's `may_remove` allows."""
     ALL_EXPIRED = "all-expired"
     """A limit of the topic has removed all messages at stake, and none was seen after the fault had struck."""
+    NO_DEPENDENT_ANSWER = "no-dependent-answer"
+    """In a workload without messages, no answer after the fault depends on a change before it."""
 
 
 class Hit(Enum):
@@ -83,6 +85,7 @@ _CLAUSES: Final = {
     RiskGap.NO_SPACE_NEEDED: "may have put no message at risk: no target logged a lack of space, and no send suffered",
     RiskGap.ALL_EXCUSED: "could show no loss: all messages at stake are gone, as the plan allows with may_remove",
     RiskGap.ALL_EXPIRED: "could show no loss: all messages at stake had expired before the next read",
+    RiskGap.NO_DEPENDENT_ANSWER: "put nothing at risk: no later answer depends on an earlier change",
 }
 _REMEDIES: Final = {
     RiskGap.NOTHING_SENT: "Let the fault begin later.",

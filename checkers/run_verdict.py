@@ -11,6 +11,7 @@ import msgspec
 
 from checkers.check_names import NAMES, CheckCode, code_of, name_of
 from checkers.checks.consumers.unhandled_messages import NEVER_HANDLED
+from checkers.checks.soundness.call_risks import recorded_gaps
 from checkers.checks.soundness.history_sound import is_broken
 from checkers.explanation.explain_verdict import Explanation, about_system, differences_of, explain, names_of_undecided
 from checkers.explanation.log_linearizability import linearizability_of
@@ -310,6 +311,8 @@ def fault_table(facts: Facts, records: Sequence[Record]) -> list[FaultRow]:
 
 def _risk_gaps(facts: Facts, records: Sequence[Record]) -> dict[str, RiskGap]:
     """Return, by the id of each fault that put no message at risk, the reason for that."""
+    if not facts.history.meta.traits.sends_messages:
+        return recorded_gaps(records)
     if not facts.history.meta.traits.from_programs:
         return {fault: risk.gap for fault, risk in fault_risks(facts).items() if risk.gap}
     gaps: dict[str, RiskGap] = {}

@@ -18,6 +18,10 @@ class ModelTraits(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     """The names of the operations that change nothing."""
     disclaimer: str = ""
     """A sentence for an invalid run, if the vendor does not promise linearizability with the run's settings."""
+    has_final_operations: bool = False
+    """The workload says itself how the final state of a key is read."""
+    locks_expire: bool | None = None
+    """Whether a lock may become free without a release; None if the workload does not say."""
 
 
 class Traits(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):

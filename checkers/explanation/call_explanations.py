@@ -1,17 +1,33 @@
-"""The sentences with which the verdict on a workload without messages begins."""
+"""The sentences with which the verdict on a workload without messages begins, and its advice."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
+from typing import Final
 
+from checkers.call_results import MAX_FAULTS_NAMED, CallResult
 from checkers.check_names import CheckCode
+from checkers.checks.soundness.call_risks import recorded_gaps
+from checkers.explanation.responsible_settings import Weakness, responsible_settings
+from checkers.facts.facts import Facts
+from checkers.facts.fault_effects import CHANGES_ROLES, STOPS_WORK, Effect
+from checkers.facts.fault_risks import effective_faults
+from checkers.facts.fault_windows import Window
+from checkers.history.calls import CALL, KEEP
 from checkers.reasons import Sentence, SentenceKind
-from checkers.text.formatting import many
+from checkers.remedy import Remedy
+from checkers.risk import RiskGap, risk_sentences
+from checkers.text.formatting import at, joined, many
 from checkers.verdict import Record, Validity, call_result_of
 from checkers.workload_traits import ModelTraits
 
+DISK: Final = "the disk"
+REPLICA: Final = "a replica"
+CLIENT_SETTINGS: Final = "A setting of clients takes effect only if the workload's client applies it."
 
-def call_sentences(traits: ModelTraits, records: Sequence[Record], valid: Validity) -> list[Sentence]:
+
+def call_sentences(facts: Facts, traits: ModelTraits, records: Sequence[Record], valid: Validity) -> list[Sentence]:
     """Return the opening sentences of a verdict on linearizability.
 
     There are four cases: the check did not run, it found a counter-example, the whole run passed, or the run failed or
@@ -26,17 +42,95 @@ def call_sentences(traits: ModelTraits, records: Sequence[Record], valid: Validi
         key = f" (key {result.key})" if result.key else ""
         return [
             Sentence(SentenceKind.RESULT, f"The operations are not linearizable: {result.anomaly}{key}."),
+            Sentence(SentenceKind.LOSS, _loss_text(facts, traits, result)),
+            Sentence(SentenceKind.SHARED_CAUSE, _cause_text(facts, result)),
             Sentence(SentenceKind.CHECK, violation.text, record.name, violation.type),
             Sentence(SentenceKind.CAVEAT, traits.disclaimer),
+            Sentence(SentenceKind.DRAWBACK, CLIENT_SETTINGS if REPLICA in _weaknesses(facts, result) else ""),
         ]
     if valid is Validity.VALID:
         operations = f"{many(result.succeeded, 'successful operation')} on {many(result.keys, 'key')}"
         # "set-full" is Jepsen's model of a set to which elements are added.
         claim = "fit the model" if result.model == "set-full" else "are linearizable"
-        caveat = "" if traits.reads else "The workload has no reads, so the final state was not read back."
+        is_read_back = traits.reads or any(event.round for event in facts.history.lab(CALL))
+        caveat = "" if is_read_back else "The workload has no reads, so the final state was not read back."
         return [
             Sentence(SentenceKind.RESULT, f"All {operations} {claim} ({result.model})."),
             Sentence(SentenceKind.CAVEAT, caveat),  # an empty sentence is dropped later
         ]
     run_outcome = "the cluster broke other promises" if valid is Validity.INVALID else "the run proves nothing"
     return [Sentence(SentenceKind.RESULT, f"No operation is known to violate the model, but {run_outcome}.")]
+
+
+def call_remedies(facts: Facts, records: Sequence[Record]) -> list[Remedy]:
+    """Return the settings that the system's claims have against the lost changes; nothing without a loss."""
+    result = call_result_of(next((one for one in records if one.checker == CheckCode.OPERATIONS_LINEARIZABLE), None))
+    return [weakness.change for weakness in _weaknesses(facts, result).values()] if result else []
+
+
+def _loss_text(facts: Facts, traits: ModelTraits, result: CallResult) -> str:
+    """Return how many keys have lost changes, and after which faults; "" if none has."""
+    if not result.lost_keys:
+        return ""
+    if traits.name == "mutex":
+        text = f"At least {many(result.lost_keys, 'granted lock')} {'is' if result.lost_keys == 1 else 'are'} lost"
+        ends = "the two grants"
+    else:
+        text = f"Acknowledged writes to at least {many(result.lost_keys, 'key')} are lost"
+        ends = "the write and the read"
+    faults = [f"{fault.title} at {at(fault.inject_begin)}" for fault in _loss_faults(facts, result)]
+    return f"{text}, with {joined(faults, MAX_FAULTS_NAMED) or 'no fault'} between {ends}."
+
+
+def _cause_text(facts: Facts, result: CallResult) -> str:
+    """Return which settings allow the loss; "" if none is known to."""
+    unawaited = [f"for {what}{weakness.because}" for what, weakness in _weaknesses(facts, result).items()]
+    return f"The cluster answered without waiting {', or '.join(unawaited)}." if unawaited else ""
+
+
+def _loss_faults(facts: Facts, result: CallResult) -> list[Window]:
+    return [fault for fault in facts.windows if fault.id in result.loss_faults]
+
+
+def _weaknesses(facts: Facts, result: CallResult) -> dict[str, Weakness]:
+    """Return what an acknowledgement does not wait for, as far as that matters in the faults of the loss."""
+    meta = facts.history.meta
+    found: dict[str, Weakness] = {}
+    for group in meta.groups.values():
+        weak = responsible_settings(meta, group)
+        for fault in _loss_faults(facts, result):
+            hit_count = sum(fault.touches([node]) for node in group.nodes)
+            if fault.has(Effect.LOSES_STORE) and hit_count == len(group.nodes):
+                return {}  # no setting survives that
+            keeps_store = hit_count > 0 and not fault.has(Effect.LOSES_STORE)
+            ends_process = fault.has(Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS)
+            if keeps_store and weak.to_sync and fault.has(Effect.LOSES_UNSYNCED):
+                found[DISK] = weak.to_sync
+            elif keeps_store and weak.to_write and ends_process and not meta.claims.written:
+                found.setdefault(DISK, weak.to_write)
+            stops_some = 0 < hit_count < len(group.nodes) and fault.has(*STOPS_WORK, *CHANGES_ROLES)
+            if weak.to_copy and (stops_some or fault.loses_packets):
+                found[REPLICA] = weak.to_copy
+    return found
+
+
+def riskless_call_sentences(facts: Facts, traits: ModelTraits, records: Sequence[Record]) -> list[Sentence]:
+    """Name the faults that put nothing at risk, and say what to add to the workload."""
+    if not (gaps := recorded_gaps(records)):
+        return []
+    risks = [replace(risk, gap=gaps.get(fault)) for fault, risk in effective_faults(facts).items()]
+    pairs = risk_sentences(risks, {RiskGap.NO_DEPENDENT_ANSWER: _what_to_add(facts, traits)})
+    return [Sentence(SentenceKind.NO_RISK, text) for pair in pairs for text in pair]
+
+
+def _what_to_add(facts: Facts, traits: ModelTraits) -> str:
+    has_kept_keys = any(event.mode == KEEP and event.value[0] not in traits.reads for event in facts.history.lab(CALL))
+    if traits.name == "bank":
+        return "Let the clients transfer and read before the fault."
+    if not has_kept_keys and (not traits.is_own or traits.reads or traits.has_final_operations):
+        return "Build the workload's keys from process.key, so that the lab can keep some across each fault."
+    if traits.name == "mutex":
+        return "Raise Rejected for a lock that is taken, and let a lock outlast the fault and its holder's connection."
+    if traits.reads or traits.has_final_operations:
+        return "Let a change succeed before the fault, and let the final reads show it."
+    return "Add reads to the workload, or final_operations(key), which yields operations that show a key's state."

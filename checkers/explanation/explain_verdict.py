@@ -14,7 +14,7 @@ import numpy as np
 from checkers.check_names import CheckCode
 from checkers.checks.consumers.unsubscribed_messages import MISROUTED
 from checkers.checks.order.operations_linearizable import NOT_LINEARIZABLE
-from checkers.explanation.call_explanations import call_sentences
+from checkers.explanation.call_explanations import call_remedies, call_sentences, riskless_call_sentences
 from checkers.explanation.command_explanations import excused_text
 from checkers.explanation.consumer_explanations import EXPLAINED_FINDINGS, explain_unhandled, redeliveries_text
 from checkers.explanation.counted_losses import counted_loss, proven_lost_count
@@ -108,7 +108,7 @@ def explain(
     `missing` are the codes of required checks that did not run; `folder` is the run's, whose plan the advice may name.
     """
     if (model := facts.history.meta.traits.model) is not None:
-        return _explain_calls(facts, model, records, valid, missing)
+        return _explain_calls(facts, model, records, valid, missing, folder)
     explained = (
         explained_losses(facts) if any(record.checker == CheckCode.ACKNOWLEDGED_SURVIVE for record in records) else []
     )
@@ -196,7 +196,12 @@ def explain(
 
 
 def _explain_calls(
-    facts: Facts, model: ModelTraits, records: Sequence[Record], valid: Validity, missing: Sequence[str]
+    facts: Facts,
+    model: ModelTraits,
+    records: Sequence[Record],
+    valid: Validity,
+    missing: Sequence[str],
+    folder: Path | None,
 ) -> Explanation:
     """Explain the verdict on a workload without messages."""
     reasons = []
@@ -204,7 +209,8 @@ def _explain_calls(
         reasons += [(record, reason) for reason in record.typed_reasons if reason.finding != NOT_LINEARIZABLE]
     shortfall = None if _has_stalled_group(records) else shortfall_of(facts)
     why: list[Sentence | str] = [
-        *call_sentences(model, records, valid),
+        *call_sentences(facts, model, records, valid),
+        *(() if valid is Validity.INVALID else riskless_call_sentences(facts, model, records)),
         *differences_of(facts.history),
         Sentence(SentenceKind.NO_FAULT, _no_fault_text(facts, valid)),
         *repair_sentences(facts),
@@ -218,7 +224,8 @@ def _explain_calls(
         Sentence(SentenceKind.CPU_WAIT, _processor_wait_text(records)),
         *_sentences_of_checks(facts, records, valid, missing, reasons),
     ]
-    return Explanation(distinct_sentences(why), undecided_checks=names_of_undecided(reasons))
+    advice, edits = _advice(facts.history.meta, call_remedies(facts, records), folder)
+    return Explanation(distinct_sentences(why), advice, edits, undecided_checks=names_of_undecided(reasons))
 
 
 def _has_own_explanation(record: Record, reason: Reason) -> bool:

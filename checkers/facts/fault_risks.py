@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 from functools import cached_property
 from typing import Final
 
@@ -31,6 +32,12 @@ def fault_risks(facts: Facts) -> dict[str, FaultRisk]:
         return {}
     assessor = _RiskAssessor(facts)
     return {fault.id: assessor.risk_of(fault) for fault in facts.windows if _took_effect(fault)}
+
+
+def effective_faults(facts: Facts) -> dict[str, FaultRisk]:
+    """Return the name of each fault that took effect and what it hit, by its id. No gap is set."""
+    assessor = _RiskAssessor(facts)
+    return {fault.id: assessor.without_gap(fault) for fault in facts.windows if _took_effect(fault)}
 
 
 def _can_judge_risks(facts: Facts) -> bool:
@@ -101,11 +108,15 @@ class _RiskAssessor:
 
     def risk_of(self, window: Window) -> FaultRisk:
         """Return which part of the system a fault hit, and, if it put no message at risk, the reason."""
-        name = f"{window.title} at {window.inject_begin / 1e9:.1f} s"
-        if hits_only_clients(self._history, window):
-            reason = RiskGap.IDLE_CONSUMER if self._kills_idle_consumer(window) else None
-            return FaultRisk(name, hit=Hit.CLIENTS, gap=reason)
-        return FaultRisk(name, hit=self._part_of_cluster_hit(window), gap=self._why_nothing_at_risk(window))
+        risk = self.without_gap(window)
+        if risk.hit is Hit.CLIENTS:
+            return replace(risk, gap=RiskGap.IDLE_CONSUMER if self._kills_idle_consumer(window) else None)
+        return replace(risk, gap=self._why_nothing_at_risk(window))
+
+    def without_gap(self, window: Window) -> FaultRisk:
+        """Return a fault's name, and which part of the system it hit."""
+        hit = Hit.CLIENTS if hits_only_clients(self._history, window) else self._part_of_cluster_hit(window)
+        return FaultRisk(f"{window.title} at {window.inject_begin / 1e9:.1f} s", hit)
 
     def _part_of_cluster_hit(self, fault: Window) -> Hit:
         """Return whether a fault disturbed brokers, the rest of the cluster, or no node at all."""

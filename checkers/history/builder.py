@@ -16,7 +16,7 @@ from typing import Any, Final, TypeAlias
 import msgspec
 import numpy as np
 
-from checkers.history.calls import CALL, has_call_shape
+from checkers.history.calls import CALL, has_call_shape, is_of_load
 from checkers.history.columns import (
     DRAIN,
     FAIL,
@@ -267,7 +267,7 @@ class HistoryBuilder:
         else:
             self._add_rare_operation(CALL, index, event, invocation)
         model = self.meta.traits.model
-        if model is not None and invoked.value[0] not in model.reads:
+        if model is not None and invoked.value[0] not in model.reads and is_of_load(invoked):
             kind = INFO if index < 0 else _TYPE[event.type]
             self._add_send_row(event, index, kind, invocation, f"{invoked.value[0]} #{invoked_index}", None, 0)
 

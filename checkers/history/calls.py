@@ -1,7 +1,7 @@
 """The events of a workload without messages: calls, whose value is `[name, argument or result]`.
 
-A *write* is a call that the workload does not declare as a read. Each write also has a row in `Sends`, without a queue,
-so that gates, downtime and latency are measured in the same way for all workloads.
+A *write* is a call that the workload does not declare as a read. Each write of the load has a row in `Sends`,
+without a queue, so that gates, downtime and latency are measured in the same way for all workloads.
 """
 
 from __future__ import annotations
@@ -16,15 +16,23 @@ CALL: Final = "call"
 REJECTED: Final = "REJECTED"
 """The error code of a call that the server answered with no, such as a failed comparison."""
 
+KEEP: Final = "keep"
+"""The `mode` of the calls that the lab adds to the load, to see whether the state is kept across faults."""
+
 
 def has_call_shape(event: Event) -> bool:
     """Tell whether an event's value has the form of a client call: [name, argument or result], such as ["write", 3]."""
     return isinstance(event.value, list) and len(event.value) == 2 and isinstance(event.value[0], str)
 
 
+def is_of_load(event: Event) -> bool:
+    """Tell whether a call is one of the plan's clients. The lab's own keep a key, or are final reads with a `round`."""
+    return not event.round and event.mode != KEEP
+
+
 def calls_of_load(history: History) -> list[Event]:
-    """Return the invocations of all client calls except the final reads, which are the ones with a `round`."""
-    return [event for event in history.lab(CALL) if event.type == "invoke" and not event.round]
+    """Return the invocations of the calls that the plan's clients have made."""
+    return [event for event in history.lab(CALL) if event.type == "invoke" and is_of_load(event)]
 
 
 def is_rejection(event: Event) -> bool:

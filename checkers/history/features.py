@@ -140,6 +140,8 @@ FEATURES: Final = (
     Feature(name="held-retries", events=("group-final",), when=has_key("held_retries")),
     # The workload's traits decide which checks apply, and do not follow from its name.
     Feature(name="workload-traits", events=("meta",), when=_has_new_traits),
+    # The lab's own calls are no load, a kept lock may expire, and a fault must put a change at risk.
+    Feature(name="kept-keys", events=("meta",), when=has_key("traits", "model")),
 )
 
 

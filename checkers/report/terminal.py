@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import textwrap
 from collections.abc import Mapping, Sequence
-from itertools import groupby
 from typing import Any, Final
 
 from checkers.call_results import CallResult
@@ -173,9 +172,10 @@ def example_lines(result: CallResult | None) -> list[str]:
     if result is None:
         return []
     lines = []
-    for faults, operations in groupby(result.example, lambda one: one.faults):
-        lines.append(visible_line(f"During {' and '.join(faults)}:") if faults else "While no fault was active:")
-        lines += [f"{'✗' if one.is_impossible else ' '} {visible_line(one.render())}" for one in operations]
+    for heading, one in zip(result.example_headings(), result.example, strict=True):
+        if heading:
+            lines.append(visible_line(heading))
+        lines.append(f"{'✗' if one.is_impossible else ' '} {visible_line(one.render())}")
     if hidden := result.example_size - len(result.example):
         lines.append(f"  and {hidden:,} more")
     return lines

@@ -156,8 +156,9 @@ def render_screen(
     least = max(WHY_LEAST, causes * SENTENCE_ROWS + 1)  # each cause is shown, whatever else must go
     if causes == 1:
         least = max(least, sum(len(_shorten_reason(text, screen)) for text in why[:SENTENCES_OF_LOSS]) + 1)
-    if example:  # its description and the vendor's disclaimer
-        least = max(least, sum(len(_shorten_reason(text, screen)) for text in why[:2]) + 1)
+    if example:  # its description and the vendor's disclaimer, after a loss and its cause
+        shown = 4 if summary.operations and summary.operations.lost_keys else 2
+        least = max(least, sum(len(_shorten_reason(text, screen)) for text in why[:shown]) + 1)
     reasons = list(_reason_lines(why, screen, max(min(WHY_ROWS, free - 1 - table), least)))
     with_losses = _faults_with_losses(verdict)
     fault_rows = [_fault_line(fault, with_losses, verdict.words) for fault in verdict.fault_rows]

@@ -127,7 +127,7 @@ def _drain_phase(load: LoadPhase, bounds: Bounds, retention_settings: Sequence[s
         waits=load.waits,
         recovery=None if is_brief else load.limits,  # how long each group may still take to recover
         record_vanished=None if is_brief else load.holdings.record_vanished,
-        read_keys=_key_reader(cluster, workers),  # None unless it is a key-value workload
+        read_keys=_key_reader(cluster, workers, load.recording.run_id),  # None unless it is a key-value workload
         is_brief=is_brief,
         poll_s=cluster.plan.poll_pause_s(READY_POLL_S),
     )
@@ -142,14 +142,14 @@ def _unpublished_messages(load: LoadPhase) -> HeldMessages | None:
 
 
 def _key_reader(
-    cluster: TestCluster, workers: PhaseRecordingWorkers
+    cluster: TestCluster, workers: PhaseRecordingWorkers, run: str
 ) -> Callable[[int, int], Awaitable[tuple[bool, str]]] | None:
     """Return the function for the final read of a key-value workload; None if the workload sends messages.
 
     The function takes (round number, deadline in ns) and returns (ok, description).
     """
     key_workload = cluster.system.abilities.calls
-    return None if key_workload is None else partial(read_keys, cluster, workers, key_workload.traits)
+    return None if key_workload is None else partial(read_keys, cluster, workers, key_workload.traits, run)
 
 
 async def _record_consumer_group(cluster: TestCluster, recording: RunRecording, outcome: Outcome) -> None:

@@ -10,7 +10,7 @@ import msgspec
 
 from lab.plans.topology import Queue
 from lab.recording.event import Event
-from lab.workloads.recorded_calls import CALL
+from lab.workloads.recorded_calls import CALL, KEEP
 from nemesis.watching import SendsSeen
 
 _SEND_OPERATIONS: Final = ("send", "append")
@@ -103,7 +103,7 @@ class _SendCounter:
                 self._note_start_or_ack(event, str(event["value"]))
             elif event["f"] == CALL:  # a key-value operation; a write counts as a send
                 operation_name = event["value"][0]
-                if operation_name in self._read_operation_names:
+                if operation_name in self._read_operation_names or event.get("mode") == KEEP:
                     continue
                 # A write has no message id, so it is identified as "PROCESS/NUMBER".
                 process = event["process"]

@@ -35,7 +35,7 @@ def results_probe(cluster: TestCluster, calls: Calls) -> Probe | None:
     It repeats a few final reads of the workload (``calls``) that returned data. Return None if there were none.
     """
     journals = [cluster.folder.journal(host) for host in cluster.topology.clients]
-    reads = [read for read, result in final_results(journals) if result]
+    reads = [read for read, result in final_results(journals) if result and read.name in calls.traits.reads]
     return partial(_has_result, cluster, calls, reads[:MAX_REPEATED_READS]) if reads else None
 
 

@@ -56,7 +56,8 @@ class Process(Protocol):
 
     @property
     def key(self) -> str:
-        """A key that is the same for all clients and changes every three seconds, which keeps the check fast."""
+        """A key that is the same for all clients and changes every three seconds, which keeps the check fast. The lab's
+        own client gets other keys, which it keeps across the faults."""
         ...
 
     def fresh(self) -> int:
@@ -84,7 +85,9 @@ class Workload(Protocol):
     Its constructor takes no arguments. These members are optional: ``reads`` has the names of the operations that
     change nothing. ``settings`` has defaults that a plan may overrule. ``topic`` names the topic at whose leader faults
     aim, and ``create(node, topic)`` creates it in place of the system's method. ``disclaimer(settings)`` returns a
-    sentence for an invalid run, if the vendor does not promise what the model demands.
+    sentence for an invalid run, if the vendor does not promise what the model demands. ``final_operations(key)``
+    yields the operations that show the state of a key after the faults. ``locks_expire`` says whether a ``mutex`` may
+    become free without a release.
     """
 
     model: Any  # the name of a model of `lab check`, or an object with the methods init and step

@@ -1,32 +1,62 @@
-"""Finds in the workers' journals what the drain of a workload without messages has to read, and what it has read.
+"""The calls in the workers' journals, and the request for the final reads of a workload without messages.
 
 The journals also have the operations of workers that a fault has killed.
 """
 
+import re
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
 import msgspec
 
-from checkers.workload_traits import ModelTraits
 from lab.workloads.api import Operation
 
 CALL: Final = "call"
 REJECTED: Final = "REJECTED"
-_MODELS_WITH_PAIRS: Final = ("kv", "kv-append")
-"""Their arguments are pairs of a key and a value."""
+KEEP: Final = "keep"
+
+
+@dataclass(frozen=True, slots=True)
+class QueueDrain:
+    """Repeat the ``operation`` until its queue is empty. A correct queue has so many items at least and at most."""
+
+    operation: Operation
+    at_least: int
+    at_most: int
 
 
 @dataclass(frozen=True, slots=True)
 class FinalReads:
-    """Rule D6 without messages: make these reads through all brokers but the ``excluded``; answer `Unread`."""
+    """Rule D6 without messages: read the final state through the brokers but the ``excluded``; answer `Unread`."""
 
-    operations: tuple[Operation, ...]
-    round: int
-    deadline_ns: int
+    operations: tuple[Operation, ...]  # they change nothing
+    round: int = 0
+    deadline_ns: int = 0
     excluded: tuple[str, ...] = ()
+    queues: tuple[QueueDrain, ...] = ()
+    own_keys: tuple[str | int | None, ...] = ()  # for the workload's final_operations()
+    process_keys: tuple[str, ...] = ()  # for the first steps of its operations()
+    first_node: str = ""  # the one that has served the last change
+
+    @property
+    def count(self) -> int:
+        """How many keys are read."""
+        return len(self.operations) + len(self.queues) + len(self.own_keys) + len(self.process_keys)
+
+
+@dataclass(slots=True)
+class EndedCall:
+    """A recorded call with the time of its invocation. Its ``outcome`` is "ok", "fail" or "info"."""
+
+    operation: Operation
+    node: str
+    time: int
+    mode: str
+    round: int
+    outcome: str = "info"
+    result: Any = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,6 +70,10 @@ class Unread:
 class _Call(msgspec.Struct):
     type: str
     value: tuple[str, Any]
+    process: int = 0
+    time: int = 0
+    node: str = ""
+    mode: str = ""
     key: str | None = None
     key_is_number: bool = False
     round: int = 0
@@ -56,51 +90,32 @@ def key_suffix(run: str) -> str:
     return f"-{run}"
 
 
-def needed_reads(journals: Iterable[Path], model: ModelTraits) -> list[Operation]:
-    """Return the read operations that fetch the final state of every key in the clients' journals.
-
-    Each distinct recorded read is repeated. A key that was never read gets a copy of the first read.
-    """
-    if not model.reads:  # the names of the data model's read operations
-        return []
-    read_by_json: dict[bytes, Operation] = {}  # drops duplicates; a list argument is not hashable
-    used_keys: dict[str | int | None, None] = {}  # an ordered set
-    operations = (call.operation() for call in _calls(journals) if call.type == "invoke")
-    for operation in operations:
-        used_keys[operation.key] = None
-        read = _as_read(operation, model)
-        if read is not None:
-            read_by_json[msgspec.json.encode(read)] = read
-    reads = list(read_by_json.values())
-    template = reads[0] if reads else Operation(model.reads[0])  # if none was recorded, a read without an argument
-    covered_keys = {read.key for read in reads}
-    return reads + [replace(template, key=key) for key in used_keys if key not in covered_keys]
+def kept_key(number: int, run: str) -> str:
+    """Return the `Process.key` for a key that the lab changes once and keeps until the end."""
+    return f"kept{number}{key_suffix(run)}"
 
 
-def _as_read(operation: Operation, model: ModelTraits) -> Operation | None:
-    """Return a read that fetches the state which `operation` has used; None if none can be derived from it.
+def key_pattern(run: str) -> re.Pattern[str]:
+    """Return the pattern of all values of `Process.key` in a run."""
+    return re.compile(rf"(?:k|kept)\d+{re.escape(key_suffix(run))}")
 
-    In key-value models, a call with the argument ``[k, v]`` gives the read ``[k, None]``. Any other read gives itself.
-    """
-    if model.name in _MODELS_WITH_PAIRS and isinstance(operation.value, list) and operation.value:
-        # `model.reads` has the names of the read operations. `operation.key` is separate from ``k``, and is kept.
-        return Operation(model.reads[0], [operation.value[0], None], key=operation.key)
-    return operation if operation.name in model.reads else None
+
+def ended_calls(journals: Iterable[Path]) -> Iterator[EndedCall]:
+    """Yield the calls in the journals. One that was never completed has an unknown outcome."""
+    open_calls: dict[int, EndedCall] = {}
+    for event in _calls(journals):
+        if event.type == "invoke":
+            open_calls[event.process] = EndedCall(event.operation(), event.node, event.time, event.mode, event.round)
+        elif call := open_calls.pop(event.process, None):
+            call.outcome, call.result = event.type, event.value[1]
+            yield call
+    yield from open_calls.values()
 
 
 def final_results(journals: Iterable[Path]) -> list[tuple[Operation, Any]]:
-    """Return (read, latest result) for each successful read of the final state, which follows the load.
-
-    Only these reads have a nonzero `round`. One thread makes them all, so each "ok" answers the preceding "invoke".
-    """
-    results: dict[bytes, tuple[Operation, Any]] = {}  # by the read's JSON
-    for call in _calls(journals):
-        if call.round and call.type == "invoke":
-            read = call.operation()
-        elif call.round and call.type == "ok":
-            _name, result = call.value
-            results[msgspec.json.encode(read)] = (read, result)
-    return list(results.values())
+    """Return (read, latest result) for each successful read of the final state, which follows the load."""
+    reads = (call for call in ended_calls(journals) if call.round and call.outcome == "ok")
+    return list({msgspec.json.encode(read.operation): (read.operation, read.result) for read in reads}.values())
 
 
 def _calls(journals: Iterable[Path]) -> Iterator[_Call]:

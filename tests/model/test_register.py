@@ -101,5 +101,6 @@ def test_a_model_that_reaches_the_time_limit_leaves_the_run_unknown(tmp_path, mo
     folder, _ = register_run(tmp_path, ISOLATION)
     monkeypatch.setattr(operations_linearizable, "BUDGET", Budget(wall_ms=1))
     verdict = judge(folder.history, model=SlowRegister())
-    assert (verdict.summary.verdict, verdict.summary.undecided_checks) == ("unknown", ("operations-linearizable",))
+    undecided = ("faults-proven", "operations-linearizable")  # under this model, no answer depends on a change
+    assert (verdict.summary.verdict, verdict.summary.undecided_checks) == ("unknown", undecided)
     assert not verdict.record("operations-linearizable").anomalies  # the model itself was accepted

@@ -1,7 +1,7 @@
 """C27, operations-linearizable: do the calls of a workload without messages fit its model?
 
 The engine of `lab check --model` decides. This check adds what only a run knows: whether each key was read after the
-faults, and the nodes and faults of a counter-example.
+faults, whether changes are lost, and the nodes and faults of a counter-example.
 """
 
 from __future__ import annotations
@@ -18,11 +18,15 @@ from checkers import api
 from checkers.call_results import CallResult, ExampleOperation
 from checkers.check_names import CheckCode
 from checkers.checks.declaration import AfterRestart, Checker
+from checkers.checks.order.key_histories import begin_ns, key_histories
 from checkers.checks.order.linearizable_sets_and_registers import events_of_operations
+from checkers.checks.order.lost_writes import LostWrite, faults_between, lost_writes
 from checkers.drain_rules import DrainRule
 from checkers.facts.facts import Facts
+from checkers.history.calls import calls_of_load
 from checkers.linearizability.decision import Decision
 from checkers.linearizability.formats.calls import Call
+from checkers.linearizability.formats.kept_locks import disturbs_until, expired_locks
 from checkers.linearizability.formats.lab_calls import model_of_run, model_operations, name_in_model, recorded_calls
 from checkers.linearizability.formats.recording import FAIL, INFO, OK
 from checkers.linearizability.formats.semantics import STORING
@@ -49,6 +53,12 @@ VACUOUS: Final = "vacuous"
 BUDGET: Final = api.Budget(wall_ms=45_000)
 MIN_SEARCH_MS_PER_KEY: Final = 5_000
 """Built-in models search key by key. Each key gets its share of the budget's time, and at least this much."""
+SMALL_KEY_CALLS: Final = 16
+"""A key with no more calls, such as a kept one, takes no time to speak of."""
+
+LOST_WRITE: Final = "lost write"
+AFTERMATH_NS: Final = 5_000_000_000
+"""A counter-example also names the faults that ended up to this long before it."""
 
 MAX_OPERATIONS_SHOWN: Final = 6
 _MAX_KEYS_IN_TEXT: Final = 3
@@ -71,24 +81,25 @@ def _judge_calls(facts: Facts, traits: ModelTraits, findings: Findings) -> None:
     """Check the run's calls against their model, and store a summary of them in the findings."""
     with garbage_collection_paused():
         calls = recorded_calls(facts.history)
-    summary = _check_against_model(facts, calls, traits.name, findings)
+    summary = _check_against_model(facts, calls, traits, findings)
     _doubt_unread_keys(facts, calls, traits, findings)
+    _doubt_free_locks(facts, findings)
     findings.mode = summary.model  # the report shows the model's name as the check's mode
     findings.counts.update(operations=len(calls), succeeded=summary.succeeded, keys=summary.keys)
     findings.details["result"] = msgspec.to_builtins(summary)
 
 
-def _check_against_model(facts: Facts, calls: Sequence[Call], model_name: str, findings: Findings) -> CallResult:
+def _check_against_model(facts: Facts, calls: Sequence[Call], traits: ModelTraits, findings: Findings) -> CallResult:
     """Report if the model is missing or the calls violate it. Return their counts, with a counter-example if any."""
     model = model_of_run(facts.history, facts.model)
     if model is None:
-        text = f"the model {model_name} is not a part of the run; name its file with --model"
+        text = f"the model {traits.name} is not a part of the run; name its file with --model"
         findings.found(Anomaly(MODEL_MISSING, Severity.UNDECIDED, text))
-        return _count_outcomes(calls, model_name)
+        return _count_outcomes(calls, traits.name)
     summary = _count_outcomes(calls, _model_name(model))
     checked = _check_linearizability(calls, model, findings)
     if checked and checked.decision.validity is Validity.INVALID:
-        return _with_counter_example(summary, checked, facts, findings)
+        return _with_counter_example(summary, checked, facts, traits, findings)
     return summary
 
 
@@ -98,17 +109,17 @@ def _model_name(model: Any) -> str:
 
 
 def _count_outcomes(calls: Sequence[Call], model: str) -> CallResult:
-    """Count the calls by outcome, and their keys. A call that failed without an error counts as rejected."""
+    """Count the calls by outcome, and the keys with a success. A failure without an error is a rejection."""
     outcomes = Counter(call.kind for call in calls)
     rejected = sum(call.kind == FAIL and call.error is None for call in calls)
-    keys = len({call.key for call in calls})
+    keys = len({call.key for call in calls if call.kind == OK})
     return CallResult(model, outcomes[OK], rejected, outcomes[FAIL] - rejected, outcomes[INFO], keys)
 
 
 def _search_budget(calls: Sequence[Call], model: Any) -> api.Budget:
     """Return the limits of one search. A built-in model (given by name) searches key by key, so keys share the time."""
     if isinstance(model, str) and calls and BUDGET.wall_ms:
-        key_count = len({call.key for call in calls})
+        key_count = max(1, sum(size > SMALL_KEY_CALLS for size in Counter(call.key for call in calls).values()))
         return replace(BUDGET, wall_ms=max(MIN_SEARCH_MS_PER_KEY, BUDGET.wall_ms // key_count))
     return BUDGET
 
@@ -148,12 +159,21 @@ def _report_if_undecided(decision: Decision, findings: Findings) -> None:
         findings.found(Anomaly(VACUOUS, Severity.UNDECIDED, "no operation showed what was stored"))
 
 
-def _with_counter_example(result: CallResult, checked: CheckedHistory, facts: Facts, findings: Findings) -> CallResult:
+def _with_counter_example(
+    result: CallResult, checked: CheckedHistory, facts: Facts, traits: ModelTraits, findings: Findings
+) -> CallResult:
     """Add the violation to the findings, and return the result with its counter-example."""
     example = counter_example(checked)
     if example is None or not example.operations:
         findings.found(Anomaly(NOT_LINEARIZABLE, Severity.VIOLATION, "No order of the operations fits the model."))
         return replace(result, anomaly="no legal order")
+    histories = key_histories(checked.history.operations, checked.model, traits.reads)
+    if not _is_of_undisturbed_load(facts, example) and (losses := lost_writes(facts, histories)):
+        example = _example_of_loss(checked, losses[0]) or example
+        result = replace(result, lost_keys=len(losses), loss_faults=tuple(fault.id for fault in losses[0].faults))
+    elif example.finding.name == LOST_WRITE:  # a queue, a set or a log shows by itself that a value is missing
+        faults = faults_between(facts, begin_ns(example.operations[0]), begin_ns(example.operations[-1]))
+        result = replace(result, lost_keys=1, loss_faults=tuple(fault.id for fault in faults))
     findings.found(_counter_example_anomaly(example))
     findings.details["picture"] = msgspec.to_builtins(
         example_picture(example, checked.model_name, MAX_OPERATIONS_SHOWN)
@@ -167,6 +187,26 @@ def _with_counter_example(result: CallResult, checked: CheckedHistory, facts: Fa
     )
 
 
+def _is_of_undisturbed_load(facts: Facts, example: CounterExample) -> bool:
+    """Tell whether the clients got wrong answers before any fault. The final reads of such a system prove no loss."""
+    last = example.operations[-1]
+    is_of_load = any(call.index + 1 == last.invoked_line for call in calls_of_load(facts.history))
+    return is_of_load and not faults_between(facts, 0, last.returned_time or begin_ns(last))
+
+
+def _example_of_loss(checked: CheckedHistory, loss: LostWrite) -> CounterExample | None:
+    """Return the counter-example of a key that has lost changes, with an operation from before the loss."""
+    history = api.History(loss.history.operations)
+    example = counter_example(replace(checked, history=history, decision=checked.check_part(history.operations)))
+    if example is None or not example.operations:
+        return None
+    finding = example.finding if checked.model == "mutex" else replace(example.finding, name=LOST_WRITE)
+    if example.operations[0].invoked <= loss.change.invoked or finding.edges:
+        return replace(example, finding=finding)
+    finding = replace(finding, cited=(loss.change, *finding.cited))
+    return replace(example, finding=finding, operations=(loss.change, *example.operations))
+
+
 def _counter_example_anomaly(example: CounterExample) -> Anomaly:
     """Convert a counter-example to a finding about its key, or about the whole run ("*") if it has none."""
     events = events_of_operations(example.most_telling(MAX_OPERATIONS_SHOWN))
@@ -178,7 +218,18 @@ def _described_operations(facts: Facts, example: CounterExample, model: str | No
     """Describe the most relevant operations of a counter-example for the report."""
     culprit = example.finding.culprit or example.operations[-1]
     operations = example.most_telling(MAX_OPERATIONS_SHOWN)
-    return tuple(_example_operation(facts, operation, model, culprit) for operation in operations)
+    previous_begins = [begin_ns(operations[0]) - AFTERMATH_NS, *map(begin_ns, operations[:-1])]
+    return tuple(
+        replace(
+            _example_operation(facts, one, model, culprit), faults_before=_faults_ended(facts, since, begin_ns(one))
+        )
+        for one, since in zip(operations, previous_begins, strict=True)
+    )
+
+
+def _faults_ended(facts: Facts, begin: int, end: int) -> tuple[str, ...]:
+    """Return the titles of the faults that ended in a span of time."""
+    return tuple(dict.fromkeys(fault.title for fault in faults_between(facts, begin, end) if fault.heal_end < end))
 
 
 def _example_operation(
@@ -202,9 +253,9 @@ def _example_operation(
     )
 
 
-def _faults_during(facts: Facts, begin_ns: int, end_ns: int) -> tuple[str, ...]:
+def _faults_during(facts: Facts, begin: int, end: int) -> tuple[str, ...]:
     """Return the titles of the proven faults that overlap a span of time."""
-    faults = [fault for fault in facts.windows if fault.inject_begin <= end_ns and begin_ns <= fault.heal_end]
+    faults = [fault for fault in facts.windows if fault.inject_begin <= end and begin <= fault.heal_end]
     return tuple(fault.title for fault in faults if fault.is_injection_proven)
 
 
@@ -214,6 +265,20 @@ def _doubt_unread_keys(facts: Facts, calls: Sequence[Call], traits: ModelTraits,
     if names:
         text = f"no read shows the final state of {many(len(names), 'key')}: {joined(names, _MAX_KEYS_IN_TEXT)}"
         findings.found(Anomaly(UNREAD_KEY, Severity.UNDECIDED, text, values=tuple(names[:_MAX_KEYS_IN_RECORD])))
+        return
+    for step in facts.drain.steps.values():  # a queue, for example, may be read and yet not to its end
+        if step.rule == DrainRule.READ_BACK and not step.ok:
+            findings.found(Anomaly(UNREAD_KEY, Severity.UNDECIDED, step.detail or "the final reads did not end"))
+
+
+def _doubt_free_locks(facts: Facts, findings: Findings) -> None:
+    """Report as undecided the kept locks that may have been forgotten, and may as well have expired."""
+    if count := sum(lock.is_doubtful for lock in expired_locks(facts.history)):
+        text = (
+            f"the lab never released {many(count, 'lock')} that it found free after a fault; "
+            "say with locks_expire = False or True in the workload whether that is a violation"
+        )
+        findings.found(Anomaly(UNREAD_KEY, Severity.UNDECIDED, text))
 
 
 def _unread_keys(facts: Facts, calls: Sequence[Call], traits: ModelTraits) -> set[Any]:
@@ -222,7 +287,8 @@ def _unread_keys(facts: Facts, calls: Sequence[Call], traits: ModelTraits) -> se
     If the workload names its read operations (`traits.reads`), a key needs a read after all writes and faults.
     Otherwise any answer that depends on the state is enough, such as that of a compare-and-set.
     """
-    writes = [call for call in calls if call.kind == OK and call.f not in traits.reads]  # `f` is the operation's name
+    lines_of_load = {call.index + 1 for call in calls_of_load(facts.history)}
+    writes = [call for call in calls if call.kind == OK and call.f not in traits.reads and call.line in lines_of_load]
     written_keys = {call.key for call in writes}
     if traits.reads:
         return written_keys - _keys_read_since(calls, traits, _last_change_ns(facts, writes))
@@ -239,7 +305,7 @@ def _keys_read_since(calls: Sequence[Call], traits: ModelTraits, since_ns: int) 
 
 def _last_change_ns(facts: Facts, writes: Sequence[Call]) -> int:
     """Return the time by which all writes and faults had ended."""
-    fault_ends = [fault.heal_end if fault.heal_seen else fault.inject_end for fault in facts.windows]
+    fault_ends = map(disturbs_until, facts.windows)
     write_ends = [call.completed_time or 0 for call in writes]
     return max([0, *fault_ends, *write_ends])
 
@@ -285,7 +351,8 @@ CHECKER: Final = Checker(
     after_restart=AfterRestart.ALWAYS,
     findings={
         NOT_LINEARIZABLE: "No such order exists, for example after a stale read or with two holders of a lock.",
-        UNREAD_KEY: "Undecided: a key was written, and not read after the load and the faults.",
+        UNREAD_KEY: "Undecided: a key was written, and not read after the load and the faults; or a lock "
+        "was free after a fault, and may have expired.",
         MODEL_MISSING: "Undecided: the model is your own, and `--model` did not name it.",
         MODEL_MISMATCH: "Undecided: the model does not know an operation or its values, or raised an exception.",
         VACUOUS: "Undecided: no answer depended on what was stored.",

@@ -15,6 +15,7 @@ import numpy as np
 
 from checkers.check_names import CheckCode
 from checkers.checks.declaration import Checker
+from checkers.checks.soundness.call_risks import WITHOUT_RISK, call_risks
 from checkers.facts.aging import aged_stores
 from checkers.facts.client_absences import EVENT, absent_hosts, runs_on, stops_clients
 from checkers.facts.commands import failure_text
@@ -144,14 +145,18 @@ def _report_nothing_at_risk(facts: Facts, findings: Findings) -> None:
 
     Nothing is reported if enough other faults did put messages at risk. Faults of clients are left out.
     """
-    risk_by_fault = fault_risks(facts)
+    model = facts.history.meta.traits.model
+    risk_by_fault = fault_risks(facts) if model is None else call_risks(facts, model)
+    if model is not None:
+        findings.details[WITHOUT_RISK] = [fault for fault, risk in risk_by_fault.items() if risk.gap]
+    noun = "message" if model is None else "change"
     required_count = facts.history.meta.gate_values().faults_with_risk
     if not lacks_risk([*risk_by_fault.values()], required_count):
         return
     for fault in facts.windows:
         risk = risk_by_fault.get(fault.id)
         if risk and risk.hit is not Hit.CLIENTS and risk.gap:  # `gap` says why no message was at risk
-            findings.found(_undecided_finding(NOTHING_AT_RISK, f"{risk.name} tested no message ({risk.gap})", fault))
+            findings.found(_undecided_finding(NOTHING_AT_RISK, f"{risk.name} tested no {noun} ({risk.gap})", fault))
 
 
 def _proven_by_kind(facts: Facts) -> Counter[str]:
@@ -511,7 +516,8 @@ CHECKER: Final = Checker(
         "no-target": "Undecided: the fault hit no node or host of this run.",
         "no-effect": "Undecided: a killed, paused or cut-off node went on answering, a store had no messages, "
         "the faults of consumers hit none that had got a message, or no client gave up a request during a hold.",
-        "nothing-at-risk": "Undecided: each fault of a broker met an empty queue, no replica or no send.",
+        "nothing-at-risk": "Undecided: each fault of a broker met an empty queue, no replica or no send; "
+        "without messages, no later answer depended on an earlier change.",
         "hidden-by-command": "Undecided: a command was allowed to remove messages that another step may have cost.",
         "unknown-injection": "Undecided: a fault was healed whose injection is not in the history.",
     },

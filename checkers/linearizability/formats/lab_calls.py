@@ -10,12 +10,15 @@ from dataclasses import dataclass, replace
 from operator import attrgetter
 from typing import Any, Final
 
+from msgspec import structs
+
 from checkers.history.calls import CALL, REJECTED, is_rejection
-from checkers.history.columns import History
+from checkers.history.columns import NEVER, History
 from checkers.history.rare_operations import Operation as RecordedOperation
 from checkers.history.rare_operations import operations_of
 from checkers.linearizability.formats.calls import Call, RawHistory
 from checkers.linearizability.formats.fields import normalized
+from checkers.linearizability.formats.kept_locks import expired_locks
 from checkers.linearizability.formats.recording import FAIL, OK
 from checkers.linearizability.formats.semantics import Semantics, operation_synonyms
 from checkers.linearizability.formats.shapes import functions
@@ -38,10 +41,17 @@ class ModelOperations:
 
 
 def recorded_calls(history: History, keys: Collection[str | None] | None = None) -> list[Call]:
-    """Return the calls of a run, or those on some `keys`, in the order of their invocations. Lines count from 1."""
+    """Return the calls of a run, or those on some `keys`, in the order of their invocations. Lines count from 1.
+
+    The lab's requests for locks that may have expired are left out.
+    """
+    expired_since = {lock.key: lock.index for lock in expired_locks(history)}
     if keys is not None:
         history = replace(history, other_events={CALL: [event for event in history.lab(CALL) if event.key in keys]})
-    calls = [_as_call(recorded) for recorded in operations_of(history, CALL)]
+    judged = (
+        one for one in operations_of(history, CALL) if one.invoked.index < expired_since.get(one.invoked.key, NEVER)
+    )
+    calls = map(_as_call, judged)
     return sorted(calls, key=attrgetter("invoked"))
 
 
@@ -93,7 +103,21 @@ def model_operations(calls: Sequence[Call], model: str | None, path: str = "the 
         _refuse_unknown_names(as_file, model)
     importer = Semantics(as_file, model, format="jsonl", stated=dict(_IMPORT_OPTIONS))
     operations = importer.prepare(names={}, skipped=())  # rename and skip nothing
+    if model == "set-full":  # a key without any member, as one of an outage, would leave the others undecided
+        filled = {one.key for one in operations if one.outcome == "ok" and (one.f == "add" or one.result)}
+        operations = [one for one in operations if one.key in filled] or operations
+    if model == "total-queue":
+        operations = _with_final_drains(operations)
     return ModelOperations(operations, importer.doubts)
+
+
+def _with_final_drains(operations: list[Operation]) -> list[Operation]:
+    """Turn a queue's last dequeue into a drain if it found nothing, and an unanswered one may have taken a value. The
+    checker would otherwise suppose that value to be still inside."""
+    doubtful = {one.key for one in operations if one.f == "dequeue" and one.outcome == "info"}
+    last = {one.key: one for one in operations if one.key in doubtful and one.outcome == "ok"}
+    empty = {one.invoked for one in last.values() if one.f == "dequeue" and one.result is None}
+    return [structs.replace(one, f="drain", result=[]) if one.invoked in empty else one for one in operations]
 
 
 def _refuse_unknown_names(raw_history: RawHistory, model: str) -> None:

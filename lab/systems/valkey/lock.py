@@ -19,6 +19,7 @@ class Lock:
     """acquire a lock with SET NX, hold it briefly, and release it"""
 
     model = "mutex"
+    locks_expire = False
 
     def disclaimer(self, settings: Settings) -> str:
         """Return why Valkey does not promise a safe lock with these settings; empty if it does."""

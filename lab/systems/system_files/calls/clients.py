@@ -1,26 +1,28 @@
-"""The clients of one host in a workload without messages: their load, and the final reads."""
+"""The clients of one host in a workload without messages: their load, the kept keys, and the final reads."""
 
-import asyncio
 import itertools
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
-from typing import Final
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Final
 
 from lab.errors import LabBugError
 from lab.generator.operations import Op, send_schedule
 from lab.generator.threads import Kind, Thread
 from lab.recording.randomness import random_stream
 from lab.systems.system_files.api import Node
+from lab.systems.system_files.calls.final_reader import FinalReader
 from lab.systems.system_files.calls.operations import LogicalProcess, Operations
 from lab.systems.system_files.calls.process import CallProcess
 from lab.systems.system_files.calls.workload import FileWorkload
 from lab.systems.system_files.present_brokers import present_brokers
-from lab.workloads.api import Outcome, Pause
+from lab.workloads.api import Operation, Outcome, Pause
 from lab.workloads.client_process import ClientProcess
 from lab.workloads.clients import Clients, Clocks, Host, Work
-from lab.workloads.draining import RETRY_PAUSE_S
 from lab.workloads.pacing import due_operations
-from lab.workloads.recorded_calls import FinalReads, Unread
+from lab.workloads.recorded_calls import KEEP, FinalReads, Unread
+
+if TYPE_CHECKING:
+    from lab.systems.system_files.calls.kept_keys import KeyKeeper
 
 MEMBERSHIP_REFRESH_NS: Final = 1_000_000_000
 """How often a client looks whether brokers were added or removed."""
@@ -77,6 +79,10 @@ class CallClients(Clients):
         self._nodes = nodes
         served: set[str] = set()  # shared by all: the names of the operations that have worked at least once
         self._processes = {thread: CallProcess(self.context, thread, workload, served) for thread in self.threads}
+        self._own_thread = next((thread for thread in self.threads if thread.kind is Kind.FINAL_READ), None)
+        self._keeper = None if self._own_thread is None else self._new_keeper(self._own_thread)
+        self._own_process: LogicalProcess | None = None  # known once the load has begun
+        self._running_threads: set[Thread] = set()
 
     def process(self, thread: Thread) -> ClientProcess:
         """Raise LabBugError: only workloads with messages have processes that send or read them."""
@@ -89,18 +95,38 @@ class CallClients(Clients):
 
     def load(self, clocks: Clocks) -> list[Work]:
         """Return a coroutine for each thread that calls operations during the load."""
-        return [self._call_loop(thread, clocks) for thread in self.threads if thread.kind is Kind.CALL]
+        calling = [thread for thread in self.threads if thread.kind is Kind.CALL]
+        self._running_threads.update(calling)
+        work: list[Work] = [self._call_loop(thread, clocks) for thread in calling]
+        if self._own_thread and self._keeper:
+            numbers = self._unique_numbers(self._own_thread, clocks)
+            self._own_process = self._logical_process(self._processes[self._own_thread], clocks, numbers)
+            work.append(self._keeper.keep_keys(self._nodes, clocks.load, lambda: bool(self._running_threads)))
+        return work
 
     async def read_keys(self, reads: FinalReads) -> Unread:
-        """Read the keys a last time at each broker, and return how many reads succeeded nowhere.
+        """Read the final state, and return how many keys are unread. A host without the lab's thread does nothing."""
+        if self._own_thread is None or self._keeper is None:
+            return Unread()
+        nodes = [node for node in present_brokers(self._nodes) if node.name not in reads.excluded]
+        reader = FinalReader(self._processes[self._own_thread], self._workload, nodes, reads)
+        await reader.revisit_keys(self._keeper.revisit)
+        return await reader.read_all()
 
-        A host without the thread for final reads does nothing.
-        """
-        for thread, process in self._processes.items():
-            if thread.kind is Kind.FINAL_READ:
-                nodes = [node for node in present_brokers(self._nodes) if node.name not in reads.excluded]
-                return await _read_all(process, nodes, reads)
-        return Unread()
+    def _new_keeper(self, thread: Thread) -> "KeyKeeper":
+        """Return the keeper of keys, which makes its calls in this thread."""
+        from lab.systems.system_files.calls.kept_keys import KeyKeeper  # runs with messages do not need its imports
+
+        process = self._processes[thread]
+
+        def start(key: str) -> Operations:
+            assert self._own_process is not None, "the load has begun"
+            own = replace(self._own_process, number=process.number, only_reads=False, fixed_key=key)
+            if self._workload.model == "mutex":  # a generator that draws one of several locks must draw it again
+                own.random = random_stream(self.context.seed, "keep", key)
+            return Operations.of_client(self._workload, own)
+
+        return KeyKeeper(process, self._workload.model_traits, start)
 
     async def _call_loop(self, thread: Thread, clocks: Clocks) -> None:
         """Run one client thread: at each scheduled time (`turn`), take the next step from the workload's generator.
@@ -114,22 +140,30 @@ class CallClients(Clients):
         schedule = pauses.remaining(send_schedule(context.plan, context.seed, thread, self._overtime_ns))
         generator: Operations | None = None  # None: start a new one
         broker_choice = _BrokerChoice(self._nodes, thread.number)
+        last_read: Operation | None = None
+        was_unreachable = False
         async for turn in due_operations(clocks.load, schedule, context.tally):
             node = broker_choice.at(turn.at_ns)
             if generator is None:
-                generator = self._start_generator(process, clocks, unique_numbers)
+                generator = Operations.of_client(self._workload, self._logical_process(process, clocks, unique_numbers))
             step = generator.next_step()
             if step is None:  # the generator has ended
-                return
+                break
             if isinstance(step, Pause):
                 pauses.begin(step, clocks.load.now())  # the schedule now skips the turns within it
                 continue
+            if step.name in self._workload.reads:
+                last_read = None if self.context.run in repr(step) else step  # the lab keeps those of `process.key`
+            elif was_unreachable and last_read and last_read.key == step.key:
+                await process.call(node, last_read, mode=KEEP)  # or this write would hide what a restart has lost
             # The history gets the scheduled time, and how many turns were skipped in pauses since the last call.
             reply = await process.call(node, step, intended=clocks.zero_ns + turn.at_ns, paused=pauses.turns or None)
             pauses.turns = 0
+            was_unreachable = reply.is_unsent
             generator.outcome = Outcome(reply.is_ok, reply.result)  # the generator gets it at its next step
             if reply.completion.unknown:  # it may still take effect, so a new process takes over, as in Jepsen
                 generator = None
+        self._running_threads.remove(thread)
 
     def _unique_numbers(self, thread: Thread, clocks: Clocks) -> Iterator[int]:
         """Return endless numbers that no other thread gets: with 3 threads, the first one gets 1, 4, 7 and so on.
@@ -141,11 +175,10 @@ class CallClients(Clients):
         joined_us = clocks.load.joined_ns // 1000
         return itertools.count(start=joined_us * thread_count + thread.number + 1, step=thread_count)
 
-    def _start_generator(self, process: CallProcess, clocks: Clocks, unique_numbers: Iterator[int]) -> Operations:
-        """Start the workload's generator of operations for a new logical process. If the workload has reads, every
-        second client of a broker only reads."""
+    def _logical_process(self, process: CallProcess, clocks: Clocks, unique_numbers: Iterator[int]) -> LogicalProcess:
+        """Return a thread's present process. If the workload has reads, every second client of a broker only reads."""
         index_at_broker = process.thread // len(present_brokers(self._nodes))  # threads go to the brokers round-robin
-        logical_process = LogicalProcess(
+        return LogicalProcess(
             number=process.number,
             random=random_stream(self.context.seed, "call", process.number),
             only_reads=bool(self._workload.reads) and index_at_broker % 2 == 1,
@@ -154,50 +187,3 @@ class CallClients(Clients):
             clock=clocks.load,
             unused_numbers=unique_numbers,
         )
-        return Operations(self._workload, logical_process)
-
-
-class _FinalReader:
-    """Makes the final reads, and remembers which have not succeeded at any node."""
-
-    def __init__(self, process: CallProcess, reads: FinalReads) -> None:
-        self._process = process
-        self._reads = reads
-        self.unread = set(range(len(reads.operations)))  # indexes of the reads that have not succeeded yet
-        self.last_error = ""
-
-    async def read_at(self, node: Node, indexes: Sequence[int]) -> bool:
-        """Make the reads with these indexes at one node. Return False if the deadline has passed."""
-        for index in indexes:
-            if self._process.context.journal.monotonic() >= self._reads.deadline_ns:
-                return False
-            has_responded = await self._read_one(node, index)
-            if not has_responded:
-                break  # a silent node must not use up the time of the others
-        return True
-
-    async def _read_one(self, node: Node, index: int) -> bool:
-        """Make one read, and note its success or its error. Return whether the node responded, even with an error."""
-        reply = await self._process.call(node, self._reads.operations[index], round_number=self._reads.round)
-        if reply.is_ok:
-            self.unread.discard(index)
-            return True
-        self.last_error = reply.completion.extras["error"]["text"]
-        return reply.is_served or reply.completion.is_refusal  # either way, a server has answered
-
-
-async def _read_all(process: CallProcess, nodes: Sequence[Node], reads: FinalReads) -> Unread:
-    """Make the final reads through each node, and repeat those that have failed at all nodes until the deadline.
-
-    Return how many have never succeeded, with the last error.
-    """
-    reader = _FinalReader(process, reads)
-    while reader.unread and nodes:
-        indexes = sorted(reader.unread)  # every node gets all of them, so that their results can be compared
-        for node in nodes:
-            has_time_left = await reader.read_at(node, indexes)
-            if not has_time_left:
-                return Unread(len(reader.unread), reader.last_error)
-        if reader.unread:
-            await asyncio.sleep(RETRY_PAUSE_S)
-    return Unread(len(reader.unread), reader.last_error)

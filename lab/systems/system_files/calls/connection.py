@@ -18,6 +18,8 @@ from lab.workloads.api import NotApplied, Operation, Rejected
 from lab.workloads.outcomes import Completion
 from lab.workloads.recorded_calls import REJECTED
 
+NOT_SENT: Final = "NOT_SENT"
+NOT_APPLIED: Final = "NOT_APPLIED"
 CONNECT_TIMEOUT_S: Final = 5.0
 CLIENT_METHODS: Final = {"invoke": ("operation", "timeout_s"), "close": ()}
 
@@ -36,6 +38,16 @@ class Reply:
     def is_ok(self) -> bool:
         """Whether the operation has succeeded."""
         return self.completion.kind == "ok"
+
+    @property
+    def is_definite(self) -> bool:
+        """Whether the client has returned, or has raised `Rejected` or `NotApplied`."""
+        return self.is_served or self.completion.extras["error"]["code"] == NOT_APPLIED
+
+    @property
+    def is_unsent(self) -> bool:
+        """Whether the client could not connect."""
+        return not self.is_served and self.completion.extras["error"]["code"] == NOT_SENT
 
 
 class NodeConnection:
@@ -57,7 +69,7 @@ class NodeConnection:
         try:
             await self._open()
         except CallFailedError as failure:
-            return _failed("fail", code="NOT_SENT", failure=failure)
+            return _failed("fail", code=NOT_SENT, failure=failure)
         method = self._client.invoke
         kind_after_error = "fail" if operation.name in self._workload.reads else "info"
         try:
@@ -129,4 +141,4 @@ def _not_applied_reply(error: NotApplied, failure: CallFailedError) -> Reply:
     """
     original_error = error.__cause__ or error
     failure.is_refusal = is_answer(original_error)
-    return _failed("fail", code="NOT_APPLIED", failure=failure)
+    return _failed("fail", code=NOT_APPLIED, failure=failure)

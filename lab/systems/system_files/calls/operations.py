@@ -5,7 +5,7 @@ import math
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from random import Random
-from typing import Any, Final
+from typing import Any, Final, Self
 
 from lab.errors import SetupError
 from lab.systems.system_files.calls.values import json_copy
@@ -32,6 +32,7 @@ class LogicalProcess:
     run: str
     clock: LoadClock
     unused_numbers: Iterator[int]
+    fixed_key: str = ""  # for the lab's own calls
 
     @property
     def elapsed_s(self) -> float:
@@ -41,7 +42,7 @@ class LogicalProcess:
     @property
     def key(self) -> str:
         """The key that all clients use now, such as ``k4-RUN``. It changes every `KEY_ROTATION_S` seconds."""
-        return f"k{int(self.elapsed_s // KEY_ROTATION_S)}{key_suffix(self.run)}"
+        return self.fixed_key or f"k{int(self.elapsed_s // KEY_ROTATION_S)}{key_suffix(self.run)}"
 
     def fresh(self) -> int:
         """Return a number that no other call returns in this run."""
@@ -49,23 +50,34 @@ class LogicalProcess:
 
 
 class Operations:
-    """One call of a workload's operations(). Raises SetupError with the line of a mistake in it.
+    """One call of a workload's operations() or final_operations(). Raises SetupError with the line of a mistake in it.
 
     Set ``outcome`` after each operation; the generator gets it when it is resumed.
     """
 
-    def __init__(self, workload: FileWorkload, process: LogicalProcess) -> None:
-        """Create the user's generator of operations for one client. Raises SetupError if that fails."""
+    def __init__(self, workload: FileWorkload, name: str, argument: object, *, only_reads: bool = False) -> None:
+        """Create a generator by calling the workload's method of this name. Raises SetupError if that fails."""
         self._workload = workload
-        self._only_reads = process.only_reads
+        self._name = name
+        self._only_reads = only_reads
         self.outcome: Outcome | None = None  # of the last operation; the caller sets it, and the generator gets it
-        method = workload.instance.operations
+        self._method = method = getattr(workload.instance, name)
         try:
-            self._generator: Any = method(process)
+            self._generator: Any = method(argument)
         except (Exception, SystemExit) as error:
             raise SetupError(str(workload.file.failure(error, method))) from None
         if not inspect.isgenerator(self._generator):
             raise SetupError(str(workload.file.wrong_result(method, self._generator, "a generator")))
+
+    @classmethod
+    def of_client(cls, workload: FileWorkload, process: LogicalProcess) -> Self:
+        """Return the operations of a logical client."""
+        return cls(workload, "operations", process, only_reads=process.only_reads)
+
+    @classmethod
+    def final(cls, workload: FileWorkload, key: str | int | None) -> Self:
+        """Return the operations that show the final state of a key."""
+        return cls(workload, "final_operations", key)
 
     def next_step(self) -> Operation | Pause | None:
         """Send the previous step's `outcome` to the user's generator, and return its next step; None at its end.
@@ -90,9 +102,9 @@ class Operations:
         except StopIteration:
             return None
         except (Exception, SystemExit) as error:
-            raise SetupError(str(self._workload.file.failure(error, self._workload.instance.operations))) from None
+            raise SetupError(str(self._workload.file.failure(error, self._method))) from None
         if expected := _expected_instead(step):
-            raise SetupError(f"{self._yield_location()}: operations() yielded {short(step)}; {expected} is expected")
+            raise SetupError(f"{self._yield_location()}: {self._name}() yielded {short(step)}; {expected} is expected")
         return step
 
     def _yield_location(self) -> str:

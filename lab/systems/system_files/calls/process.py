@@ -42,15 +42,22 @@ class CallProcess(RecordedProcess):
         self._connection: NodeConnection | None = None
 
     async def call(
-        self, node: Node, operation: Operation, *, round_number: int | None = None, **schedule: int | None
+        self,
+        node: Node,
+        operation: Operation,
+        *,
+        round_number: int | None = None,
+        mode: str | None = None,
+        **schedule: int | None,
     ) -> Reply:
         """Run an operation on a node, and write its beginning and its end to the history.
 
-        ``round_number`` is given for the run's final reads. ``schedule`` has timing fields for the first event, such as
-        the `intended` start. Raises SetupError for a bug in the user's workload.
+        The lab's own calls have a ``mode``, or the ``round_number`` of the final reads, and do not count as load.
+        ``schedule`` has timing fields for the first event, such as the `intended` start. Raises SetupError for a bug in
+        the user's workload.
         """
         connection = self._connection_to(node)
-        fields = _event_fields(node, operation, round_number)
+        fields = _event_fields(node, operation, round_number) | {"mode": mode}
         event_value = [operation.name, json_copy(operation.value)]
         self.invoke(CALL, event_value, **fields, **schedule)  # only records the beginning
         try:
@@ -63,7 +70,8 @@ class CallProcess(RecordedProcess):
         if reply.is_ok and (is_read or reply.result is not None):
             event_value = [operation.name, reply.result]  # the result replaces the argument; a read may return None
         self.complete(CALL, event_value, reply.completion, **fields)
-        self._count(reply, is_read=is_read)
+        if not (round_number or mode):
+            self._count(reply, is_read=is_read)
         self._check_reply(operation, reply)
         return reply
 

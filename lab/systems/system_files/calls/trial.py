@@ -46,7 +46,7 @@ class OperationsTrial:
         """Run `STEPS_PER_NODE` steps of the workload at one node, and return how many writes succeeded. Raises
         CallFailedError."""
         workload = self._calls.workload
-        operations = Operations(workload, self._new_process())
+        operations = Operations.of_client(workload, self._new_process())
         connection = self._calls.connection(node)
         successful_writes = 0
         try:

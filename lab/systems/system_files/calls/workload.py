@@ -6,6 +6,8 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final
 
+from msgspec.structs import replace
+
 from checkers.workload_traits import ModelTraits
 from lab.errors import PlanError
 from lab.plans.plan import WORKLOAD_DIGEST_KEY, Plan
@@ -15,7 +17,7 @@ from lab.systems.system_files.failure_texts import FileSource, short
 from lab.systems.system_files.source_files import digest_of, executed_module, source_of
 
 METHODS: Final = {"operations": ("process",), "client": ("node",)}
-OPTIONAL_METHODS: Final = {"create": ("node", "topic"), "disclaimer": ("settings",)}
+OPTIONAL_METHODS: Final = {"create": ("node", "topic"), "disclaimer": ("settings",), "final_operations": ("key",)}
 MODEL_METHODS: Final = {"init": (), "step": ("state", "op")}
 _workload_cache: Final[dict[tuple[Path, str], "FileWorkload"]] = {}
 """The workload files that this process has executed, by their path and digest."""
@@ -42,6 +44,14 @@ class FileWorkload:
         self.reads: tuple[str, ...] = tuple(sorted(self._attribute("reads", ())))
         self.topic: str = self._attribute("topic", "")
         self.settings = {key: property_text(value) for key, value in self._attribute("settings", {}).items()}
+        is_own = self.own_model is not None  # the user's own object, and not the name of a built-in model
+        self.model_traits = ModelTraits(
+            name=type(self.model).__name__ if is_own else self.model,
+            is_own=is_own,
+            reads=self.reads,
+            has_final_operations=self.has("final_operations"),
+            locks_expire=self._attribute("locks_expire", None),
+        )
 
     @property
     def own_model(self) -> Any:
@@ -60,9 +70,7 @@ class FileWorkload:
             disclaimer = self.file.call_now("disclaimer", lambda: self.instance.disclaimer(settings)) or ""
         if not isinstance(disclaimer, str):
             raise PlanError(str(self.file.wrong_result(self.instance.disclaimer, disclaimer, "a string")))
-        is_own = self.own_model is not None  # the user's own object, and not the name of a built-in model
-        name = type(self.model).__name__ if is_own else self.model
-        return ModelTraits(name=name, is_own=is_own, reads=self.reads, disclaimer=disclaimer)
+        return replace(self.model_traits, disclaimer=disclaimer)
 
     def _attribute(self, name: str, default: Any) -> Any:
         """Return an attribute of the user's workload, or the default. Raises PlanError if reading it fails."""
@@ -77,9 +85,10 @@ class FileWorkload:
         async."""
         present = {name: arguments for name, arguments in OPTIONAL_METHODS.items() if self.has(name)}
         yield from self.file.signature_mistakes(self.instance, {**METHODS, **present})
-        operations = self._attribute("operations", None)
-        if inspect.iscoroutinefunction(operations) or inspect.isasyncgenfunction(operations):
-            yield f"{self.file.place(operations)}: operations() talks to no node and cannot be async"
+        for name in ("operations", "final_operations"):
+            method = self._attribute(name, None)
+            if inspect.iscoroutinefunction(method) or inspect.isasyncgenfunction(method):
+                yield f"{self.file.place(method)}: {name}() talks to no node and cannot be async"
 
     def _model_mistakes(self) -> Iterator[str]:
         """Yield a message if the workload's model is missing, has wrong methods, or names no built-in model."""
@@ -93,7 +102,9 @@ class FileWorkload:
             yield f"{self._location_of('model')}: unknown model {short(self.model)}{nearest(self.model, NAMES)}"
 
     def _attribute_mistakes(self) -> Iterator[str]:
-        """Yield a message for each of the workload's attributes `reads`, `topic` and `settings` that is invalid."""
+        """Yield a message for each of the workload's optional attributes that is invalid."""
+        if not isinstance(self._attribute("locks_expire", None), bool | None):
+            yield f"{self._location_of('locks_expire')}: locks_expire must be True or False"
         reads = self._attribute("reads", ())
         if not isinstance(reads, set | frozenset | list | tuple) or not all(isinstance(name, str) for name in reads):
             yield f'{self._location_of("reads")}: reads must be a set of names, such as {{"read"}}'

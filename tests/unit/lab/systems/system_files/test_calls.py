@@ -30,8 +30,9 @@ from lab.systems.system_files.system_file import system_file_of
 from lab.workloads.api import Operation
 from lab.workloads.client_process import WorkerContext
 from lab.workloads.clients import Clocks, Host
+from lab.workloads.final_state import needed_reads
 from lab.workloads.load_clock import LoadClock
-from lab.workloads.recorded_calls import FinalReads, needed_reads
+from lab.workloads.recorded_calls import FinalReads, QueueDrain
 
 SYSTEM = str(Path(__file__).parents[4] / "live" / "register_system.py")
 TEXT = """from brokerlab.workload import NotApplied, Operation, Pause, Rejected
@@ -137,8 +138,26 @@ def test_a_fault_that_waits_for_sends_counts_the_writes(tmp_path):
 
 def test_a_key_that_was_only_written_gets_a_final_read(tmp_path):
     recorded(tmp_path, '"write", key=7', '"write", key="other"')
-    reads = needed_reads([tmp_path / "journal"], ModelTraits(name="register", reads=("read",)))
-    assert reads == [Operation("read", key=7), Operation("read", key="other")]
+    reads = needed_reads([tmp_path / "journal"], ModelTraits(name="register", reads=("read",)), "run")
+    assert reads.operations == (Operation("read", key=7), Operation("read", key="other"))
+
+
+@pytest.mark.parametrize(
+    ("answer", "at_least", "unread", "calls"),
+    [
+        ("return None", 2, 0, 1),
+        ("return 5", 2, 0, 3),
+        ("raise Rejected", 2, 1, 1),
+        ("raise OSError", 0, 0, 1),
+        ("raise OSError", 2, 1, 6),
+        ("if self == 'a': raise OSError", 2, 0, 1),
+    ],
+)
+def test_a_queue_is_unread_while_it_owes_items_and_was_not_found_empty(tmp_path, answer, at_least, unread, calls):
+    queue = QueueDrain(Operation("dequeue"), at_least, at_most=3)
+    reads = FinalReads((), 1, time.monotonic_ns() + 600 * 10**9, queues=(queue,), first_node="b")
+    events, tally, result = recorded(tmp_path, "return None", answer, work=lambda clients: clients.read_keys(reads))
+    assert (result.count, len(events) // 2, tally.ok) == (unread, calls, 0)
 
 
 @pytest.mark.parametrize(("failing", "seconds", "unread"), [("self == 'a'", 60, 0), ("operation.key == 1", 0.5, 1)])
@@ -159,6 +178,7 @@ def test_a_key_is_unread_if_no_node_answers_for_it(tmp_path, failing, seconds, u
         ('"register"', '"regster"', "3: unknown model .*register"),
         ('model = "register"', "", "2: the workload needs a model"),
         ('{"read"}', '"read"', "4: reads must be a set"),
+        ('reads = {"read"}', "locks_expire = 5", "4: locks_expire must be True or False"),
         ("def client", "def connect", "2: class Workload lacks the method client"),
         ("self, process", "self", "6: operations.. takes other arguments"),
         ("def operations", "async def operations", "6: .*cannot be async"),

@@ -1,0 +1,79 @@
+"""Workloads without messages: which changes a fault has put at risk or lost, and when a free lock is a violation."""
+
+import pytest
+
+from checkers.judgement import judge
+from tests.unit.checkers.call_phrases import CallTeller
+from tests.unit.checkers.raft import declared_story
+
+KILL = "wait 1 s; inject kill broker-a-2; wait 1 s; heal kill; wait 1 s"
+
+
+def verdict_of(folder, workload, before, after, final="wait 1 s"):
+    teller = CallTeller(declared_story(), folder)
+    teller.tell(f"workload {workload}; {before}; {KILL}; {after}; read back; {final}; end")
+    return judge(teller.story.history())
+
+
+@pytest.mark.parametrize(
+    ("workload", "before", "after", "has_risk"),
+    [
+        ("register read", "call write value=1", "call read result=1", True),
+        ("register read", "call write value=1", "call write value=2; call read result=2", False),
+        ("register read", "call write value=1", "call write value=1; call read result=1", False),
+        ("register read", "call write value=1: unknown", "call read result=1", False),
+        ("fifo-queue", "call enqueue value=1", "call dequeue result=1", True),
+        ("fifo-queue", "call enqueue value=1; call dequeue result=1", "call dequeue", False),
+        ("fifo-queue", "call enqueue value=1; call dequeue: unknown", "call dequeue", False),
+        ("mutex", "call acquire", "call acquire: rejected", True),
+        ("mutex", "call acquire", "call acquire result=false", True),
+        ("mutex", "call acquire", "call acquire: failed", False),
+        ("mutex", "call acquire", "call acquire: unknown; call acquire: rejected", False),
+        ("mutex", "call acquire", "call release; call acquire; call acquire: rejected", False),
+    ],
+)
+def test_a_fault_has_a_risk_only_if_a_later_answer_needs_an_earlier_change(tmp_path, workload, before, after, has_risk):
+    verdict = verdict_of(tmp_path, workload, before, after)
+    assert bool(verdict.record("faults-proven").valid) is has_risk
+    assert (verdict.fault_rows[0].no_risk is None) is has_risk
+
+
+@pytest.mark.parametrize(
+    ("final", "anomaly"),
+    [
+        ("call read round=1", "lost write"),
+        ("call read result=1 round=1; call read result=1 round=1 node=1", "lost write"),
+        ("call read result=1 round=1; call read result=2 round=1 node=1", "stale read"),
+        ("call read result=9 round=1", "unwritten value"),
+    ],
+)
+def test_a_write_is_lost_only_if_all_later_answers_fit_an_earlier_state(tmp_path, final, anomaly):
+    verdict = verdict_of(tmp_path, "register read", "call write value=1; call write value=2", "wait 1 s", final)
+    result = verdict.summary.operations
+    assert (result.anomaly, result.lost_keys) == (anomaly, int(anomaly == "lost write"))
+    assert result.example[-1].faults_before == (verdict.fault_rows[0].title,)
+
+
+@pytest.mark.parametrize(
+    ("declared", "other_lock_s", "expected"),
+    [("", 9, "invalid"), ("", 2, "unknown"), ("locks_expire=false", 2, "invalid"), ("locks_expire=true", 9, "valid")],
+)
+def test_a_free_lock_is_a_violation_unless_it_may_have_expired(tmp_path, declared, other_lock_s, expected):
+    after = f"call acquire mode=keep; call acquire key=b mode=keep; wait {other_lock_s} s"
+    verdict = verdict_of(
+        tmp_path, f"mutex {declared}", "call acquire mode=keep", after, "call acquire key=b round=1: rejected"
+    )
+    assert verdict.record("operations-linearizable").valid.word == expected
+
+
+@pytest.mark.parametrize("model", ["fifo-queue", "total-queue"])
+@pytest.mark.parametrize(("outcome", "expected"), [("failed", "invalid"), ("unknown", "valid")])
+def test_a_job_is_lost_from_an_empty_queue_unless_a_dequeue_may_have_taken_it(tmp_path, model, outcome, expected):
+    verdict = verdict_of(tmp_path, model, "call enqueue value=1", f"call dequeue: {outcome}", "call dequeue round=1")
+    assert verdict.record("operations-linearizable").valid.word == expected
+    assert verdict.summary.operations.lost_keys == (expected == "invalid")
+
+
+def test_a_value_that_is_missing_among_later_ones_is_lost_with_its_fault(tmp_path):
+    verdict = verdict_of(tmp_path, "set read", "call add value=1; call add value=2", "call read result=[2]")
+    assert verdict.summary.operations.loss_faults == (verdict.fault_rows[0].id,)
