@@ -98,7 +98,7 @@ FEATURES: Final = (
     # A test has proven a loss with lost(), which the sends and the drain of the lab's own load do not show.
     Feature(name="missing-keys", events=("program-missing-keys",)),
     # More sends of a program may have failed than the user allows.
-    Feature(name="failed-sends", events=("program-failed-sends",), when=has_key("bound")),
+    Feature(name="failed-sends", events=("program-failed-sends",)),
     # A command needs no target and no healing. It may remove messages, and shut a node down.
     Feature(name="commands", events=(FAULT,), when=has_effect("runs-command")),
     # A step that stops the load is no fault, and its time is no downtime.
