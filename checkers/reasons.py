@@ -41,6 +41,7 @@ class SentenceKind(StrEnum):
     KNOWN_DEFECT = "known-defect"  # one that the evidence of a loss matches, with its versions and remedy
     NOT_RECOVERED = "not-recovered"  # a group did not serve again after all healings
     REPAIR = "repair"  # the lab has run the vendor's repair for a node that refused to start
+    OTHER_FAULTS = "other-faults"  # those of a replay that differ from the recorded ones
     NO_FAULT = "no-fault"
     NO_RISK = "no-risk"  # faults that put no message at risk
     ODD_SETTING = "odd-setting"  # a node runs with another value than the claims assume

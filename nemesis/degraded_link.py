@@ -19,6 +19,7 @@ from nemesis.fault import Done, FaultError, Proof, UnsupportedError, Verified
 from nemesis.impairment import Impairment, ProbeResult, probe_statistics, render_deviations
 from nemesis.kind import Drawn, Kind, Option
 from nemesis.option_values import CatalogueError, render_nearest
+from nemesis.recorded_choices import with_targets
 from nemesis.request import FaultSpec, Request, names_in
 from nemesis.targets import selected_hosts
 from nemesis.waiting import await_election_target, network_measurements, roles_for
@@ -179,7 +180,8 @@ class DegradedLink:
     ) -> tuple[tuple[str, ...], tuple[Pair, ...]]:
         """Return the target hosts and the (source, destination) links to impair. Raises FaultError if none."""
         target_hosts = selected_hosts(self._target_selector, hosts, roles, rng)
-        peer_hosts = selected_hosts(self._peer_selector, hosts, roles, rng) if self._peer_selector else hosts
+        peer_rng = with_targets(rng, ())  # peers are not recorded
+        peer_hosts = selected_hosts(self._peer_selector, hosts, roles, peer_rng) if self._peer_selector else hosts
         outgoing = [(target, peer) for target, peer in itertools.product(target_hosts, peer_hosts) if target != peer]
         links: list[Pair] = []
         if self._direction is not Direction.IN:

@@ -17,6 +17,7 @@ from nemesis.fault import NO_EFFECT, Done, FaultError, MissedError, Proof, Unsup
 from nemesis.kind import Drawn, Kind, Option
 from nemesis.network_levers import HeldConnections, HoldProbe
 from nemesis.option_values import CatalogueError, awaits_election
+from nemesis.recorded_choices import with_targets
 from nemesis.request import FaultSpec, Request, names_in
 from nemesis.targets import PRODUCER, THAT_NODE, selected_hosts
 from nemesis.waiting import RepeatUntilTimeout, roles_for
@@ -57,7 +58,8 @@ class Hold:
         Raises FaultError if there is no such pair.
         """
         targets = selected_hosts(self._target_selector, hosts, roles, rng)
-        peers = selected_hosts(self._peer_selector, hosts, roles, rng) if self._peer_selector else hosts
+        peer_rng = with_targets(rng, ())  # peers are not recorded
+        peers = selected_hosts(self._peer_selector, hosts, roles, peer_rng) if self._peer_selector else hosts
         pairs = {frozenset((a, b)): (a, b) for a in targets for b in peers if a != b}  # the key merges a-b with b-a
         if not pairs:
             raise FaultError(f"{self.asked}: there is no other host to which {' and '.join(targets)} could connect")

@@ -14,6 +14,7 @@ from nemesis.fault import Done, Fault, Proof, UnsupportedError
 from nemesis.file_moments import FileMoment, FileOperation, FileTrap
 from nemesis.log_pattern import LOG, LogPattern
 from nemesis.process import Terminate
+from nemesis.recorded_choices import recorded_choices, with_targets
 from nemesis.targets import resolve
 from nemesis.waiting import election_evidence, in_time, moment_of
 from nemesis.world import Lag, Moment, NodeState, RoleReport, Roles, World
@@ -179,7 +180,8 @@ class AtMoment:
         reports = await pending_roles
         groups = _group_names(reports)
         targets = [f"{selector}/all" if selector in groups else selector for selector in selectors]
-        return resolve("+".join(targets), reports, world.rng)  # a selector such as "follower" draws a random node
+        rng = with_targets(world.rng, recorded_choices(world.rng).trigger_nodes)
+        return resolve("+".join(targets), reports, rng)  # a selector such as "follower" draws a random node
 
 
 async def _await_election(

@@ -15,6 +15,7 @@ from nemesis.effects import Effect, Effects
 from nemesis.fault import Done, FaultError, Proof, Verified
 from nemesis.kind import Drawn, Kind, Option
 from nemesis.option_values import CatalogueError, render_nearest
+from nemesis.recorded_choices import RecordedChoices, recorded_choices, with_targets
 from nemesis.request import FaultSpec, Request, names_in
 from nemesis.shape_parsing import parse_shape
 from nemesis.shapes import Shape as Shape
@@ -228,9 +229,20 @@ class Partition:
     def cut_among(self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random) -> Cut:
         """Return the links that this partition would cut among `hosts`. Raises FaultError if there are none."""
         cut = self._cut_for_shape(hosts, roles, rng)
+        recorded = recorded_choices(rng)
+        if self._can_repeat(recorded, cut, hosts):
+            return Cut(recorded.targets, recorded.cut, recorded.sides)
         if not cut.pairs:
             raise FaultError(f"{self.asked} cuts nothing between {', '.join(hosts)}")
         return cut
+
+    def _can_repeat(self, recorded: RecordedChoices, drawn: Cut, hosts: Sequence[str]) -> bool:
+        """Return whether a recorded cut fits these hosts, and differs from the `drawn` one only by chance."""
+        cut_hosts = {host for pair in recorded.cut for host in pair}
+        has_same_hosts = not recorded.hosts or recorded.hosts == set(hosts)
+        if not (cut_hosts and cut_hosts.issubset(hosts) and has_same_hosts) or self._shape in _SHAPES_WITHOUT_OPTIONS:
+            return False
+        return self._shape in _RANDOM_SHAPES or drawn.targets == recorded.targets
 
     def _cut_for_shape(self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random) -> Cut:
         """Return the links to cut for this partition's shape, such as halves or a ring. There may be none."""
@@ -254,7 +266,11 @@ class Partition:
 
         The first side is recorded as the fault's targets.
         """
-        sides = tuple(_hosts_of_side(side, hosts, roles, rng) for side in self._listed_sides)
+        recorded_sides = dict(enumerate(recorded_choices(rng).sides))
+        sides = tuple(
+            _hosts_of_side(side, hosts, roles, with_targets(rng, recorded_sides.get(number, ())))
+            for number, side in enumerate(self._listed_sides)
+        )
         return Cut(sides[0], grudge.split(sides), sides)
 
     def _cut_within_groups(self, roles: Mapping[str, RoleReport]) -> Cut:

@@ -19,6 +19,7 @@ from nemesis.kind import Drawn, Kind, Option
 from nemesis.option_values import CatalogueError, render_nearest
 from nemesis.partition import prove_matrix
 from nemesis.process import Kill, TargetNode
+from nemesis.recorded_choices import recorded_choices
 from nemesis.request import FaultSpec, Request
 from nemesis.risk_window import FSYNC_AND_OUTSIDE, WindowRequest
 from nemesis.window_options import spec_after_window, window_options
@@ -90,7 +91,9 @@ class Power(Kill):
         """
         candidates = self._crash_states_to_draw
         if candidates is not None:
-            self._unsynced_outcome = CrashState(world.rng.randrange(candidates.start, candidates.stop))
+            drawn = world.rng.randrange(candidates.start, candidates.stop)
+            recorded = recorded_choices(world.rng).crash_state
+            self._unsynced_outcome = CrashState(drawn if recorded is None else recorded)
         done = await super().inject(world, fault_id)
         if not isinstance(self._unsynced_outcome, CrashState):  # a named outcome, such as "torn"
             return done

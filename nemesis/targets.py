@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING
 
 from nemesis.fault import MissedError
 from nemesis.log_pattern import without_pattern
+from nemesis.recorded_choices import draw_as_recorded
 from nemesis.world import Moment, Part, Role, RoleReport
 
 if TYPE_CHECKING:
@@ -231,8 +232,13 @@ def _second_roles_of_brokers(reports: Iterable[RoleReport]) -> list[RoleReport]:
 def resolve(word: str, roles: Mapping[str, RoleReport], rng: random.Random) -> tuple[str, ...]:
     """Return the nodes that a target such as ``leader+follower`` selects now, each once, in the order of `roles`.
 
-    A repeated part, as in ``follower+follower``, selects a further node if there is one. Raises TargetError.
+    A repeated part, as in ``follower+follower``, selects a further node if there is one. A replay gets the recorded
+    nodes, if the target can select them now. Raises TargetError.
     """
+    return draw_as_recorded(lambda source: _draw_nodes(word, roles, source), rng)
+
+
+def _draw_nodes(word: str, roles: Mapping[str, RoleReport], rng: random.Random) -> tuple[str, ...]:
     nodes_by_part: dict[str, list[str]] = {}
     for part in map(str.strip, word.split("+")):
         if part not in nodes_by_part:

@@ -27,6 +27,7 @@ from checkers.explanation.loss_faults import explained_losses
 from checkers.explanation.loss_story import LossExplanation
 from checkers.explanation.message_causes import causes_of_lost, totals
 from checkers.explanation.reader_explanations import late_messages_texts
+from checkers.explanation.replay_differences import replay_sentences
 from checkers.explanation.restart_explanations import (
     excuse_texts,
     failure_texts,
@@ -140,10 +141,12 @@ def explain(
     shortfall = None if _has_stalled_group(records) else shortfall_of(facts)
     loss_sentences = _loss_texts(facts.history.meta, explained)
     overload = Sentence(SentenceKind.OVERLOAD, shortfall.sentences) if shortfall else ""
+    other_faults = replay_sentences(facts.history)
     caveats = facts.history.meta.claims.caveats
     why: list[Sentence | str] = [
         counted or Sentence(SentenceKind.RESULT, result[0]),
         *result[1:],
+        *(() if loss_sentences else other_faults),
         *(Sentence(SentenceKind.CRASH, f"Please report a defect of brokerlab: {reason.text}.") for reason in miscounts),
         routes_sentence(facts),
         *differences_of(facts.history),
@@ -151,6 +154,7 @@ def explain(
         Sentence(SentenceKind.NO_FAULT, _no_fault_text(facts, valid)),
         *way_texts(facts, ways),
         *loss_sentences,
+        *(other_faults if loss_sentences else ()),
         *repair_sentences(facts),
         *unhandled.sentences,
         *restart_hazard_sentences(facts, combined(explanation.change for _, explanation in explained).settings),

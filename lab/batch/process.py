@@ -44,12 +44,12 @@ def run(plan: AnyPlan, out: str | Path = "runs", *, simulated: bool = False) -> 
         return process.verdict()
 
 
-def run_once(plan: Plan, out: Path) -> Outcome:
-    """Carry out a plan as one run of a batch.
+def run_once(plan: Plan, out: Path, replayed: RunDir | None = None) -> Outcome:
+    """Carry out a plan as one run of a batch, with the random choices of the run `replayed` if there is one.
 
     Raises PlanError, and KeyboardInterrupt if the run was interrupted, so that the batch ends, too.
     """
-    with RunProcess(plan, out) as process:
+    with RunProcess(plan, out, replayed=replayed) as process:
         outcome = process.outcome()
     if outcome.interrupted:
         raise KeyboardInterrupt
@@ -66,7 +66,9 @@ def outcome_of(folder: RunDir) -> Outcome:
 class RunProcess:
     """A run in a child process. It starts at once, and the end of a ``with`` ends it if it still goes on."""
 
-    def __init__(self, plan: AnyPlan, out: str | Path, *, simulated: bool = False) -> None:
+    def __init__(
+        self, plan: AnyPlan, out: str | Path, *, simulated: bool = False, replayed: RunDir | None = None
+    ) -> None:
         self._folder = tempfile.TemporaryDirectory(prefix="brokerlab-")
         folder = Path(self._folder.name)
         self._result = folder / "result"
@@ -74,6 +76,8 @@ class RunProcess:
         self._ended_phases = folder / ENDED_PHASES
         self._ended_phases.mkdir()
         arguments = [_plan_file(plan, folder), str(out), str(self._result), str(os.getpid())]
+        if replayed is not None:
+            arguments.append(f"--replay={replayed.path}")
         with self._errors.open("wb") as errors:
             self._process = subprocess.Popen(
                 python_command(PROGRAM, *arguments, *(["--simulated"] if simulated else [])),

@@ -1,56 +1,20 @@
-"""Makes the plans that repeat what happened in a stored run, from which shrinking starts."""
+"""Makes the plans that repeat what happened in a stored run, for replays and as the start of shrinking."""
 
-from typing import Any, Final
+from typing import Final
 
-import msgspec
 from msgspec.structs import replace
 
-from checkers.safe_files import read_regular
 from lab.batch.smaller_plans import written_out
 from lab.errors import PlanError
 from lab.finished_runs.settings import stored_plan
 from lab.plans.plan import FaultStep, Plan
 from lab.plans.planfile import build_plan, read_plan
+from lab.recording.injections import injections
 from lab.recording.rundir import RunDir
-from nemesis.catalogue import effects_of, kind_of
-from nemesis.effects import Effect
-from nemesis.fault import HALF_DONE, NO_EFFECT
+from nemesis.catalogue import kind_of
 
 CHANCE_WORDS: Final = ("one", "broker", "minority", "majority", "follower", "slave", "namesrv")
 """The targets that are drawn from the seed. A plan with fewer faults draws other nodes for those that remain."""
-
-
-class Injection(msgspec.Struct, frozen=True):
-    """A row of faults.jsonl."""
-
-    id: str
-    action: str
-    kind: str
-    targets: tuple[str, ...] = ()
-    verified: bool | str | None = None
-    is_skipped: bool = msgspec.field(default=False, name="skipped")
-    evidence: dict[str, Any] = {}
-
-    @property
-    def is_proven(self) -> bool:
-        """Whether the fault was seen to have its effect."""
-        return self.verified is True and not self.is_skipped
-
-    def is_unfinished(self, *effects: Effect) -> bool:
-        """Return whether it was to have one of these effects, and the lab did not get to its end. A fault that was
-        carried out has targets, even if its proof has failed."""
-        return effects_of(self.kind).has(*effects) and (not self.targets or HALF_DONE in self.evidence)
-
-
-def injections(folder: RunDir) -> list[Injection]:
-    """Return the injections of a run in their order; none if its record of faults is missing or damaged."""
-    try:
-        rows = msgspec.json.Decoder(Injection).decode_lines(read_regular(folder.faults, folder.path))
-    except (OSError, msgspec.MsgspecError):
-        return []
-    without_effect = {row.id for row in rows if NO_EFFECT in row.evidence}
-    injected = [row for row in rows if row.action == "inject"]
-    return [replace(row, verified=False) if row.id in without_effect else row for row in injected]
 
 
 def repeatable_plan(folder: RunDir, plan: Plan | None = None) -> Plan:
@@ -68,6 +32,13 @@ def repeatable_plan(folder: RunDir, plan: Plan | None = None) -> Plan:
             plan, fault=schedule.fault, nemesis=schedule.nemesis, time_limit=schedule.time_limit, judge=schedule.judge
         )
     return written_out(plan, plan.seed or 0)
+
+
+def replay_plan(folder: RunDir, plan: Plan, times: int) -> Plan:
+    """Return the plan with which to replay a run so many times: its own `plan`, unless that may draw other faults."""
+    has_other_seeds = plan.simulated and times > 1
+    needs_list = folder.schedule.exists() if plan.nemesis.adaptive else has_other_seeds and bool(plan.nemesis.faults)
+    return replace(repeatable_plan(folder, plan), text=plan.text, versions=plan.versions) if needs_list else plan
 
 
 def with_hit_nodes(plan: Plan, folder: RunDir) -> Plan:

@@ -7,17 +7,20 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from checkers.reasons import SentenceKind, texts_of
+from checkers.text.escaping import visible_line
 from lab.batch.process import run_once
 from lab.errors import VERDICT_EXIT, ExitCode
 from lab.finished_runs.outcome import NOT_RUN, Outcome
 from lab.plans.plan import SEED_COUNT, Plan
+from lab.recording.rundir import RunDir
 from lab.run.foreign_programs import render_before_batch
 from lab.show import Show
 
 WORST_FIRST = ("invalid", "unknown", NOT_RUN, "valid")
 
 
-def run_series(plan: Plan, times: int, out: Path, show: Show) -> list[Outcome]:
+def run_series(plan: Plan, times: int, out: Path, show: Show, replayed: RunDir | None = None) -> list[Outcome]:
     """Carry out the plan `times` times, show each verdict, and return the outcomes.
 
     Raises PlanError, and KeyboardInterrupt if a run was interrupted.
@@ -26,7 +29,7 @@ def run_series(plan: Plan, times: int, out: Path, show: Show) -> list[Outcome]:
         show.line(sentence)
     outcomes: list[Outcome] = []
     for number in range(1, times + 1):
-        outcomes.append(run_once(plan, out))
+        outcomes.append(run_once(plan, out, replayed))
         if times > 1:
             seed = f" (seed {outcomes[-1].seed})" if outcomes[-1].simulated else ""
             show.line(f"run {number} of {times}{seed}: {_verdict_text(outcomes[-1])}")
@@ -56,9 +59,11 @@ def render_rate(outcomes: Sequence[Outcome]) -> str:
     return f"{rate} (simulated)" if any(outcome.simulated for outcome in outcomes) else rate
 
 
-def replay(plan: Plan, times: int, out: Path, show: Show, *, as_json: bool) -> tuple[ExitCode, str]:
+def replay(
+    plan: Plan, times: int, out: Path, show: Show, *, as_json: bool, replayed: RunDir | None = None
+) -> tuple[ExitCode, str]:
     """Carry out `lab replay --times`. Returns the exit code, and the rate with the first failed run as text."""
-    outcomes = run_series(plan, times, out, show)
+    outcomes = run_series(plan, times, out, show, replayed)
     code = batch_code(outcome.verdict for outcome in outcomes)
     if as_json:
         runs = [
@@ -67,6 +72,7 @@ def replay(plan: Plan, times: int, out: Path, show: Show, *, as_json: bool) -> t
                 "seed": outcome.seed,
                 "folder": outcome.folder,
                 "refusal": None if outcome.ran else outcome.reason,
+                "other_faults": _other_faults_text(outcome) or None,
             }
             for outcome in outcomes
         ]
@@ -74,7 +80,14 @@ def replay(plan: Plan, times: int, out: Path, show: Show, *, as_json: bool) -> t
         simulated = {"simulated": True} if plan.simulated else {}
         return code, json.dumps({"times": times, "rate": dict(rate), "runs": runs, **simulated})
     lines = [render_rate(outcomes)]
+    if differences := [text for text in map(_other_faults_text, outcomes) if text]:
+        lines.append(visible_line(f"{len(differences)} of {times} had other faults; the first: {differences[0]}"))
     failed = next((outcome for outcome in outcomes if outcome.verdict == "invalid"), None)
     if failed is not None:
         lines += [f"the first that failed: {failed.reason}", f"its report: {failed.folder}/report.html"]
     return code, "\n".join(lines)
+
+
+def _other_faults_text(outcome: Outcome) -> str:
+    """Return how a replay's faults differ from the recorded ones; empty if they do not."""
+    return " ".join(texts_of(outcome.sentences_of(SentenceKind.OTHER_FAULTS)))

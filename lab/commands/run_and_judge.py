@@ -112,20 +112,7 @@ def run_and_report(
     verbose: bool = False,
 ) -> tuple[ExitCode, str]:
     """Carry out `lab run`: read the plan, run it, and render the verdict."""
-    return run_tables(*tables_to_run(path, options), out, as_json=as_json, began=began, show=show, verbose=verbose)
-
-
-def run_tables(
-    tables: Mapping[str, Any],
-    source: Source,
-    out: Path,
-    *,
-    as_json: bool,
-    began: float,
-    show: Show | None = None,
-    verbose: bool = False,
-) -> tuple[ExitCode, str]:
-    """Run a plan whose tables were read already, and render the verdict."""
+    tables, source = tables_to_run(path, options)
     result = carry_out_checked(check_tables(tables, source), out, show=show or progress_display(), began=began)
     return verdict_output(result.verdict, result.folder, result.plan, as_json=as_json, verbose=verbose)
 
@@ -154,11 +141,12 @@ def carry_out_checked(
     show: Show | None = None,
     began: float | None = None,
     on_phase_end: OnPhaseEnd | None = None,
+    replayed: RunDir | None = None,
 ) -> RunResult:
     """Run a plan that was checked. If the machine refuses something, the SetupError says what."""
     refuse_lacking(checked.plan)
     try:
-        return run_plan(checked, out, show, began=began, on_phase_end=on_phase_end)
+        return run_plan(checked, out, show, began=began, on_phase_end=on_phase_end, replayed=replayed)
     except SetupError as error:  # it may quote a server, which may have printed its configuration
         error.args = (masked_text(str(error), secrets_in(plan_tables(checked.plan))),)
         raise

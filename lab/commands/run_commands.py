@@ -6,6 +6,7 @@ They import the heavy modules themselves, so that `lab --help` is quick.
 import contextlib
 import os
 from collections.abc import Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -206,12 +207,17 @@ def report(folder: Path, verbose: bool, as_json: bool, model: str | None) -> Non
 def replay(folder: Path, times: int, out: Path, verbose: bool, as_json: bool, yes: bool) -> None:
     """Run a stored run's plan again, with its seed; with --times, tell how often it fails.
 
-    Commands that the plan itself names are listed before they run; on a terminal you are asked.
+    Faults repeat their recorded targets, partitions and crash states where the nodes' roles allow it. The result names
+    those that differ. Commands that the plan itself names are listed before they run; on a terminal you are asked.
     """
+    from checkers.reasons import SentenceKind
+    from lab.batch.repeatable_plans import replay_plan
     from lab.commands.consent import ask_for_consent
-    from lab.commands.run_and_judge import run_tables, tables_to_replay
+    from lab.commands.run_and_judge import carry_out_checked, tables_to_replay, verdict_output
     from lab.finished_runs.run_folders import require_run
-    from lab.plan_checks.checked_plan import plan_of_tables
+    from lab.plan_checks.checked_plan import check_plan, check_tables, plan_of_tables
+    from lab.recording.rundir import RunDir
+    from lab.show import progress_display
 
     if not folder.is_file():  # the name of a run, also where a shipped plan has the same name
         folder = require_run(str(folder), RUNS).path
@@ -220,15 +226,24 @@ def replay(folder: Path, times: int, out: Path, verbose: bool, as_json: bool, ye
         enter_namespace()
     plan = plan_of_tables(tables, source)
     ask_for_consent(plan, yes=yes)
+    replayed = RunDir(folder.resolve()) if folder.is_dir() else None
+    repeating = plan if replayed is None else replay_plan(replayed, plan, times)
     if times > 1:
         from lab.batch.repeated_runs import replay as replay_often
         from lab.batch.termination import sigterm_as_interrupt
-        from lab.show import progress_display
 
         with sigterm_as_interrupt():
-            end(*replay_often(plan, times, out, progress_display(), as_json=as_json))
-    code, text = run_tables(tables, source, out, as_json=as_json, began=BEGAN, verbose=verbose)
-    end(code, text)
+            end(*replay_often(repeating, times, out, progress_display(), as_json=as_json, replayed=replayed))
+    carry_out = partial(carry_out_checked, out=out, began=BEGAN, replayed=replayed)
+    if repeating is plan or plan.simulated:  # only the seed repeats the timing of a simulated run, too
+        result = carry_out(check_tables(tables, source), show=progress_display())
+        summary = result.verdict.summary
+        if repeating is not plan and summary.verdict != "invalid" and summary.sentences_of(SentenceKind.OTHER_FAULTS):
+            click.echo("lab: the seed draws other faults now, so the recorded schedule follows", err=True)
+            result = carry_out(check_plan(repeating), show=progress_display())
+    else:
+        result = carry_out(check_plan(repeating), show=progress_display())
+    end(*verdict_output(result.verdict, result.folder, result.plan, as_json=as_json, verbose=verbose))
 
 
 def check_any(

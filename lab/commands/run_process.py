@@ -19,7 +19,7 @@ def main() -> None:
     """Carry out a plan and write the result to a file, as a pickled Verdict or LabError.
 
     The arguments are the plan's file, the folder of runs, the result file, and the id of the parent process, which
-    waits for the result; ``--simulated`` may follow.
+    waits for the result; ``--simulated`` and ``--replay=FOLDER`` may follow.
     """
     gc.disable()  # collections would take a fifth of the time of these imports
     from checkers.verdict import Verdict
@@ -28,6 +28,7 @@ def main() -> None:
     from lab.errors import LabError
     from lab.plan_checks.checked_plan import check_tables
     from lab.plan_checks.options import RunOptions
+    from lab.recording.rundir import RunDir
     from lab.workers.worker import PR_SET_PDEATHSIG
 
     gc.freeze()  # the imported modules stay, so no collection here or in a forked worker needs to search them
@@ -45,7 +46,9 @@ def main() -> None:
             ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, signal.SIGTERM)
         if os.getppid() != int(caller):
             return  # the parent ended before the death signal was set: nobody needs a verdict
-        run_result = carry_out_checked(check_tables(tables, source), Path(out), on_phase_end=report_phase)
+        folders = (RunDir(Path(flag.removeprefix("--replay="))) for flag in flags if flag.startswith("--replay="))
+        checked = check_tables(tables, source)
+        run_result = carry_out_checked(checked, Path(out), on_phase_end=report_phase, replayed=next(folders, None))
         result_or_error = replace(run_result.verdict, folder=str(run_result.folder.path))
     except LabError as error:
         result_or_error = error

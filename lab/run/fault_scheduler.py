@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 from collections.abc import Awaitable, Callable, Iterator, Mapping
+from dataclasses import replace
 from functools import partial
 from typing import Final, NamedTuple, Protocol
 
@@ -11,10 +12,12 @@ from checkers.text.passwords import masked_tables
 from lab.generator.faults import FaultPlan, with_leader
 from lab.plans.fault_tables import ELECTION, REACTIONS, SENDS, USUAL_SENDS
 from lab.run.fault_progress import Course, FaultRecorder
+from lab.run.recorded_faults import RecordedFaults
 from lab.workloads.load_clock import LoadClock
 from nemesis import catalogue
 from nemesis.effects import Effect, Effects, Need
 from nemesis.fault import CHANGES_MEMBERS, Action, Fault, FaultRun, Record, Verified
+from nemesis.recorded_choices import ReplayRandom
 from nemesis.roll import Roll, Surroundings
 from nemesis.world import World
 
@@ -95,10 +98,12 @@ class FaultScheduler:
         after_healing: Callable[[Record], None] = lambda _: None,
         service: Service | None = None,
         may_begin: Callable[[FaultPlan], Awaitable[bool]] | None = None,
+        replayed: RecordedFaults | None = None,
     ) -> None:
         """Prepare to inject the planned ``faults`` into the cluster (``world``). All keyword hooks are optional."""
         self._may_begin = may_begin  # can veto a fault that is due
         self._faults = faults
+        self._replayed = replayed  # the run whose random choices the faults repeat
         self._service = service  # waits for states of the cluster, such as a recovery
         self._world = world
         self._recorder = recorder
@@ -182,13 +187,21 @@ class FaultScheduler:
         """
         if not fault.effects.has(Effect.STOPS_LOAD):
             self.has_begun = True  # a mere pause of the load does not count as a fault
-        fault_run = FaultRun(fault.id, self._make(fault), self._world)  # the executable form of the planned `fault`
+        fault_run = self._fault_run(fault)
         if isinstance(fault_run.fault, Roll):
             return await self._run_rolling_restart(fault_run, fault_run.fault, notes, on_step)
         record = await self._inject_and_print(fault_run, notes, title=f"{fault.id} {fault.spec}")
         if fault_run.fault.permanent and not record.skipped:
             await self._finish_permanent_fault(record)  # it is never healed, so its end hooks run now
         return record
+
+    def _fault_run(self, planned: FaultPlan) -> FaultRun:
+        """Return the executable form of a planned fault."""
+        fault = self._make(planned)
+        world = self._world
+        if self._replayed is not None:
+            world = replace(world, rng=ReplayRandom(world.rng, self._replayed.choices_for(planned.id, fault)))
+        return FaultRun(planned.id, fault, world)
 
     async def _inject_and_print(self, fault_run: FaultRun, notes: Mapping[str, object] | None, *, title: str) -> Record:
         """Inject a fault and print the result. It stays open for a later healing, unless it is permanent or skipped."""

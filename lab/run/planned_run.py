@@ -16,6 +16,7 @@ from lab.generator.faults import FaultPlan, fault_schedule, with_leader
 from lab.infrastructure import Infrastructure
 from lab.plan_checks.checked_plan import CheckedPlan
 from lab.plans.planfile import write_plan
+from lab.recording.injections import injections
 from lab.recording.phases import OnPhaseEnd, Phase, PhaseMeter
 from lab.recording.rundir import RunDir
 from lab.run.drain_phase import drain_run
@@ -25,6 +26,7 @@ from lab.run.interruption import Interruption
 from lab.run.load_phase import LoadPhase, worker_specs
 from lab.run.log_file import log_workers
 from lab.run.meta_event import meta_value
+from lab.run.recorded_faults import RecordedFaults
 from lab.run.run_recording import RunRecording
 from lab.run.service_watch import ServiceWatch
 from lab.run.start_phase import record_late_groups, record_missing_kernel_settings, record_odd_settings, start_nodes
@@ -80,6 +82,7 @@ class Run:
         self.timings = Timings()
         self._began = began
         self._before_end = before_end
+        self._replayed: RecordedFaults | None = None
         self._phase_meter = None if plan.simulated else PhaseMeter(began, on_phase_end)
         self._faults = fault_schedule(plan, checked.seed)
         self.cluster = TestCluster(checked, folder, infrastructure=infrastructure)
@@ -106,8 +109,12 @@ class Run:
             on_refusal=self._fail,
         )
 
-    def go(self) -> None:
-        """Carry out the run: warn of missing kernel settings, fork the client workers, and run the event loop."""
+    def go(self, replayed: RecordedFaults | None = None) -> None:
+        """Carry out the run: warn of missing kernel settings, fork the client workers, and run the event loop.
+
+        The faults repeat the random choices of the ``replayed`` ones.
+        """
+        self._replayed = replayed
         record_missing_kernel_settings(self.cluster, self.recording.record, self.show)
         log_workers(self.folder.log, forked=not self.plan.simulated)  # sets the file to which they will log
         client_factory = self.cluster.system.clients(self.show.line)
@@ -164,6 +171,7 @@ class Run:
             with self._interruption.watching():
                 await self._start(clients)
                 await self._run_load()
+                self._record_replay_differences()
                 await drain_run(self._load, has_hit_stores=hits_stores(self.plan), before_end=self._before_end)
                 self.timings.drained = self._elapsed_s()
         finally:
@@ -259,7 +267,13 @@ class Run:
             service=service,
             # This delays a fault while all sends are refused, and returns whether the load goes on.
             may_begin=lambda _: load.refusals.hold_fault(load.clock),
+            replayed=self._replayed,
         )
+
+    def _record_replay_differences(self) -> None:
+        """If this run is a replay, record which of its faults were not those of the replayed run."""
+        if self._replayed is not None and (differences := self._replayed.differences(injections(self.folder))):
+            self.recording.record.note("replay-differs", {"release": self._replayed.release, "faults": differences})
 
     def _faults_for_actual_leader(self) -> tuple[FaultPlan, ...]:
         """Return the plan's faults, adjusted to the elected leader.

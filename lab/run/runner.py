@@ -20,6 +20,7 @@ from lab.recording.rundir import RunDir
 from lab.run.foreign_programs import render_foreign_programs
 from lab.run.judging_phase import judge_recording, own_model
 from lab.run.planned_run import Run, Timings
+from lab.run.recorded_faults import RecordedFaults
 from lab.run.system_copy import with_copied_system_file
 from lab.show import Show, Silent
 from lab.systems import product_of
@@ -47,15 +48,23 @@ def run_plan(
     began: float | None = None,
     infrastructure_of: Callable[[CheckedPlan, RunDir], Infrastructure] | None = None,
     on_phase_end: OnPhaseEnd | None = None,
+    replayed: RunDir | None = None,
 ) -> RunResult:
     """Run a plan in a new folder below ``out``, judge it, and return the result. Raises SetupError if the cluster does
     not come up.
 
-    ``infrastructure_of`` may supply other hosts, network and disks than those of this machine.
+    ``infrastructure_of`` may supply other hosts, network and disks than those of this machine. The faults repeat the
+    random choices of the run in the folder ``replayed``.
     """
     began = time.monotonic() if began is None else began
     ended_run = record_plan(
-        checked, out, show, began=began, infrastructure_of=infrastructure_of, on_phase_end=on_phase_end
+        checked,
+        out,
+        show,
+        began=began,
+        infrastructure_of=infrastructure_of,
+        on_phase_end=on_phase_end,
+        replayed=replayed,
     )
     verdict = _judge_and_index(ended_run, out, began)
     _speed_up_next_start(ended_run, checked.topology.nodes)
@@ -91,6 +100,7 @@ def record_plan(
     infrastructure_of: Callable[[CheckedPlan, RunDir], Infrastructure] | None = None,
     keeps_stores: bool = True,
     on_phase_end: OnPhaseEnd | None = None,
+    replayed: RunDir | None = None,
 ) -> Run:
     """Run a plan and record its history in a new folder below ``out``. Return the ended run, which is not judged.
 
@@ -98,6 +108,7 @@ def record_plan(
     its disks to that folder.
     """
     show = show or Silent()
+    recorded = None if replayed is None else RecordedFaults.read(replayed)  # before the link `latest` moves
     _show_remarks(checked, show)
     folder = _prepare_folder(checked.plan, out)
     if checked.plan.simulated:
@@ -106,7 +117,7 @@ def record_plan(
         infrastructure = None if infrastructure_of is None else infrastructure_of(checked, folder)
         run = Run(checked, folder, show, began, infrastructure, on_phase_end=on_phase_end)
     try:
-        run.go()
+        run.go(recorded)
     finally:
         run.close()
     return run

@@ -27,7 +27,7 @@ from checkers.safe_files import read_regular
 from checkers.summary import ENDLESS_STALLS
 from checkers.text.escaping import clipped
 from lab.batch.real_search.log_lines import kinds_before_load, log_kinds
-from lab.batch.repeatable_plans import Injection, injections, repeatable_plan
+from lab.batch.repeatable_plans import repeatable_plan
 from lab.batch.same_failure import HEALTH, STALL_CHECKS
 from lab.errors import PlanError
 from lab.finished_runs.outcome import SURVIVAL, Outcome
@@ -36,6 +36,7 @@ from lab.finished_runs.situations import occurred_situations
 from lab.plans.plan import Plan
 from lab.plans.planfile import write_plan
 from lab.recording.file_operations import OperationCount, read_file_operations
+from lab.recording.injections import Injection, injections
 from lab.recording.rundir import RunDir
 from nemesis.effects import Effect
 from nemesis.world import Arises

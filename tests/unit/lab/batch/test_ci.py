@@ -142,7 +142,7 @@ def test_a_replay_goes_on_after_a_run_that_the_machine_refused(monkeypatch, tmp_
     assert value == {
         "times": 1,
         "rate": {"not run": 1},
-        "runs": [{"verdict": "not run", "seed": None, "folder": None, "refusal": "no room"}],
+        "runs": [{"verdict": "not run", "seed": None, "folder": None, "refusal": "no room", "other_faults": None}],
     }
 
 
@@ -164,7 +164,7 @@ def test_in_a_batch_invalid_dominates(verdicts, code):
 def test_version_and_settings_reach_every_plan_and_an_empty_version_is_refused(tmp_path, monkeypatch):
     started = []
 
-    def run_once(plan, out):
+    def run_once(plan, *_):
         started.append((plan.cluster.version, plan.broker["sync_interval"]))
         return Outcome(verdict="invalid", known_losses=("nats-hidden-stream",))
 
@@ -180,6 +180,6 @@ def test_version_and_settings_reach_every_plan_and_an_empty_version_is_refused(t
 
 @pytest.mark.parametrize(("simulated", "seeds"), [(True, [7, 8, 9]), (False, [7, 7, 7])])
 def test_only_simulated_repetitions_get_other_seeds(monkeypatch, tmp_path, simulated, seeds):
-    monkeypatch.setattr(repeated_runs, "run_once", lambda plan, _: Outcome(verdict="valid", seed=plan.seed))
+    monkeypatch.setattr(repeated_runs, "run_once", lambda plan, *_: Outcome(verdict="valid", seed=plan.seed))
     outcomes = repeated_runs.run_series(Plan(seed=7, simulated=simulated), 3, tmp_path, Silent())
     assert [outcome.seed for outcome in outcomes] == seeds

@@ -54,7 +54,7 @@ def test_an_interrupt_ends_the_whole_series(tmp_path: Path, monkeypatch: pytest.
     made: list[object] = []
 
     class Counted(RunProcess):
-        def __init__(self, plan: object, out: Path) -> None:
+        def __init__(self, plan: object, out: Path, **_: object) -> None:
             made.append(plan)
             super().__init__("interrupted", out)
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.batch.repeatable_plans import injections
+from lab.recording.injections import injections
 from lab.systems.rocketmq.own_nodes import PythonSystem
 from nemesis.effects import Effect
 from nemesis.world import LeverError
