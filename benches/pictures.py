@@ -86,7 +86,7 @@ def _cluster(browser: Browser) -> bytes:
 
 
 def _report(browser: Browser) -> bytes:
-    return _first_screen(browser, _first_run(), 1280, 1040)
+    return _first_screen(browser, _first_run(), 1280, 800)
 
 
 def _message(browser: Browser) -> bytes:

@@ -14,6 +14,7 @@ from checkers.history.builder import load_history
 from checkers.judgement import judge
 from checkers.linearizability.checker import decide
 from checkers.linearizability.formats.lab_history import as_logs
+from lab.recording.killed_journal import end_as_unknown
 from lab.recording.merge import merge_journals
 from lab.recording.randomness import random_stream
 from lab.systems.system_files.clients import FileProcess
@@ -59,6 +60,10 @@ class LogRun:
     def replacements(self):
         return {
             f"{PROCESS}.roams": True,
+            # A plan with load.retries tells the lab how many attempts a killed producer may have made.
+            "lab.workers.levers.end_as_unknown": lambda journal, invocation, fault, *_, **__: end_as_unknown(
+                journal, invocation, fault, self.attempts
+            ),
             f"{PROCESS}.send": lambda *arguments, **options: self._send(*arguments, **options),
             f"{PROCESS}.read": lambda process, queue, offset: self._read(process, queue, offset),
             "tests.model.system.Client.ends": lambda client, topic, partition: self._ends(client, topic, partition),
