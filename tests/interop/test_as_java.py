@@ -1,6 +1,7 @@
 """`routing = "as-java"` and Apache's Java producer go through the same failures, and must fare alike."""
 
 import asyncio
+import contextlib
 import time
 from itertools import pairwise
 from typing import NamedTuple
@@ -68,20 +69,22 @@ async def fared_in(cases, folder, load, settings):
     folder.mkdir()
     load = load | {"routing": "as-java", "retries": 2, "operation_timeout": "3s"}
     context = worker_context(folder, load, client=settings)
-    async with FailingServers() as servers:
+    async with FailingServers() as servers, contextlib.AsyncExitStack() as of_clients:  # the clients end first
         servers.callback(context.journal.close)
         context.name_servers = tuple([(await servers.new_server()).address for _ in range(2)])
         if context.plan.load.client == "java":
             argv = java_worker(context.plan).argv(context.plan, context.name_servers, context.address, folder)
             java = await JavaConnection.start(argv, folder, pytest.fail)
-            servers.push_async_callback(java.close)
+            of_clients.push_async_callback(java.close)
             clients = JavaClients(java, context.run, "readers")
             await clients.prepare(len(cases))
             processes = [JavaClientProcess(context, 0, clients) for _ in cases]
         else:
             processes = [AsJavaProcess(context, 0) for _ in cases]
         runs = [fared(servers, process, *case) for process, case in zip(processes, cases, strict=True)]
-        return dict(zip(cases, await asyncio.gather(*runs), strict=True))
+        results = await asyncio.gather(*runs)
+        await asyncio.gather(*context.closing)
+    return dict(zip(cases, results, strict=True))
 
 
 @pytest.mark.parametrize("version", [JAVA_CLIENT, "5.5.1"])
