@@ -245,7 +245,7 @@ class Running(Protocol):
     """Whether two seconds of load after the last fault are enough for a shrunk plan to prove a recovery."""
     overtime_ns: int = 0
     """How long the load may go on after the time limit, if no plan can know how long a node takes to start."""
-    recovers_slowly = False
+    recovers_slowly: bool = False
     """Whether that overtime also follows faults that restart no node, since clients find a new leader late."""
 
     def foreign_programs(self, plan: Plan) -> list[str]:

@@ -46,7 +46,7 @@ class KeyHistory:
 
     def is_legal_until(self, time_ns: int) -> bool:
         """Tell whether the answers before a time have a legal order."""
-        return self._validity(self._remaining(time_ns, NEVER, NEVER)) is Validity.VALID
+        return self._validity(self._remaining(time_ns, int(NEVER), int(NEVER))) is Validity.VALID
 
     def fits_rollback(self, to_ns: int, before_ns: int, after_ns: int) -> bool:
         """Tell whether the answers from `after_ns` on are legal if all from `to_ns` to `before_ns` is undone."""

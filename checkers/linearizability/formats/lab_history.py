@@ -204,7 +204,8 @@ def _log(history: History) -> tuple[_Rows, dict[int, Int], Sequence[str]]:
     names of the values. Queues in which brokers keep copies, such as those for retries, are left out."""
     entries = history.entries
     usable = entries_read(history)
-    messages_read = _reads(history, Code.LOG_READ, entries.read[usable], entries.value[usable], entries.offset[usable])
+    read, value = (column[usable].astype(np.int64) for column in (entries.read, entries.value))
+    messages_read = _reads(history, Code.LOG_READ, read, value, entries.offset[usable])
     appends = _sends(history, Code.APPEND)
     attempts, messages_read, names = _further_attempts(history, appends, messages_read)
     empty = empty_reads(history)
