@@ -119,12 +119,17 @@ def test_only_a_fault_of_a_replica_is_blamed_for_a_loss(target, is_blamed):
 @pytest.mark.parametrize(
     ("kind", "at_s", "command", "advice"),
     [
-        ("destroy", 3, "pytest t.py::test", ["pytest t.py::test --brokerlab-set brokerRole=SYNC_MASTER"]),
+        (
+            "destroy",
+            3,
+            "pytest t.py::test",
+            ["pytest t.py::test --brokerlab-set brokerRole=SYNC_MASTER --brokerlab-set inSyncReplicas=2"],
+        ),
         (
             "destroy",
             3,
             "lab try --set brokerRole=X -- ./a --set b",
-            ["lab try --set brokerRole=SYNC_MASTER -- ./a --set b"],
+            ["lab try --set brokerRole=SYNC_MASTER --set inSyncReplicas=2 -- ./a --set b"],
         ),
         ("destroy", 3, "./my-script", []),
         ("destroy", 0.5, "pytest t.py::test", None),  # before the lost message
