@@ -73,7 +73,10 @@ def _failover_defects(plan: Plan) -> Iterator[PossibleDefect]:
     for defect in (defect for defect, has_load in lagging_loads.items() if has_load):
         yield PossibleDefect(defect, (_LAG, _PROMOTION))
     if cluster.returns not in (COPIED, EMPTY):
-        for absence in (_CRASH, _PAUSE, replace(_CUT, asked="isolate"), replace(_CUT, asked="blackhole")):
+        absences = [_CRASH, _PAUSE]
+        if not has_effect(plan, Effect.LOSES_STORE):  # a master that is cut off and destroyed does not return
+            absences += [replace(_CUT, asked="isolate"), replace(_CUT, asked="blackhole")]
+        for absence in absences:
             yield PossibleDefect("returning-slave-ahead", (absence, _PROMOTION))
     emptying = () if cluster.returns == EMPTY else (_LOST_STORE,)
     yield PossibleDefect("emptied-slave-lacks-files", (*emptying, _TWO_PROMOTIONS))
