@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from lab.errors import PlanError
-from lab.plans.plan import CONTROLLER, COPIED, DLEDGER, RECONFIGURE, ROCKETMQ, Plan
+from lab.plans.plan import CONTROLLER, COPIED, DLEDGER, PINNED, RECONFIGURE, ROCKETMQ, Plan
 from lab.plans.topology import groups_of_faults
 from lab.systems.interface.topic_changes import step_refusal
 from lab.systems.product import NEEDS_OWN_NODES
@@ -90,10 +90,10 @@ def _changed_group(spec: FaultSpec, plan: Plan) -> None:
         raise PlanError(f"{spec.text} cannot be drawn; write it as a [[fault]]")
     if len(groups_of_faults(plan, Effect.ADDS_GROUP)) >= len(plan.cluster.nodes) or len(plan.cluster.nodes) < 2:
         raise PlanError(f"{spec.text}: another group must have the topic; raise cluster.groups")
-    if not load.declared.is_plain or load.client != "python" or load.pops or load.readers or load.late_clients:
-        raise PlanError(
-            f"{spec.text} needs the workload queue and the client python, without pop, readers or late ones"
-        )
+    if not load.declared.is_plain or load.pops or load.readers or load.late_clients:
+        raise PlanError(f"{spec.text} needs the workload queue, without pop, readers or late clients")
+    if load.client == "java" and load.routing == PINNED:
+        raise PlanError(f"{spec.text} needs a Java client that chooses the queues: --set load.routing=as-java")
 
 
 def _fixed_members(spec: FaultSpec) -> None:

@@ -41,6 +41,10 @@ class JavaClientProcess(RocketMQProcess):
         """Return the same client, which also has a consumer."""
         return await self.producer(inherit=inherit)
 
+    async def routed_queue(self, planned: Queue) -> Queue:
+        """See `ClientProcess`. Where groups come and go, the library chooses the queues by its own route."""
+        return planned
+
     async def stay_reachable(self, queue: Queue) -> None:
         """See `RocketMQProcess`. A Java producer hears of a new master only with its next poll."""
         await self.producer()
@@ -56,6 +60,7 @@ class JavaClientProcess(RocketMQProcess):
 
     def drop_client(self) -> None:
         """Close the client in the background."""
+        super().drop_client()  # the one with which a pull consumer learns which groups are in service
         old = self._java
         self._java = None
         if old is not None:

@@ -9,7 +9,7 @@ from typing import Final
 from lab.errors import SetupError
 from lab.generator.faults import fault_schedule
 from lab.plans.duration import NS_PER_S
-from lab.plans.plan import JAVA_CLIENT, Plan
+from lab.plans.plan import JAVA_CLIENT, ROCKETMQ, Plan
 from lab.systems.interface.versions import version_numbers
 from lab.systems.rocketmq.apache.jvm_programs import OPENED
 from lab.systems.rocketmq.apache.release import Release, ReleaseMissing, java, release
@@ -75,6 +75,8 @@ class JavaWorker:
 def render_warning(plan: Plan) -> str:
     """Return a warning if the plan is too short for clients to learn new routes after the last fault; empty if it is
     not."""
+    if plan.awaits_service or plan.cluster.system == ROCKETMQ:  # the load goes on until sends succeed
+        return ""
     last = max((fault.at_ns for fault in fault_schedule(plan, plan.seed or 0)), default=None)
     if last is None or plan.time_limit.ns - last >= plan.load.route_poll.ns:
         return ""

@@ -62,6 +62,7 @@ def test_a_group_with_unconsumed_messages_is_not_stopped(tmp_path, monkeypatch):
         ({"fault": [{**ADD, "kind": "add-group:broker-c"}]}, "broker-c"),
         ({"fault": [{**ADD, "kind": "add-group:broker-a"}], "cluster": {}}, "another group must have the topic"),
         ({"fault": [ADD], "load": {"workload": "log"}}, "needs the workload queue"),
+        ({"fault": [ADD], "load": {"client": "java", "routing": "pinned"}}, "chooses the queues"),
         ({"nemesis": {"faults": ["remove-group"]}}, "cannot be drawn"),
         ({"fault": [{**ADD, "kind": "add"}]}, "add-group and remove-group change the number of groups"),
     ],
