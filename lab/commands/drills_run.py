@@ -25,6 +25,7 @@ from lab.plan_checks.options import RunOptions
 from lab.plans.judge_table import expected_finding, expected_verdict
 from lab.plans.plan import Plan
 from lab.plans.planfile import write_plan
+from lab.plans.system_names import ENTRIES, system_named
 from lab.show import progress_display
 from lab.systems.fetching import fetch_missing
 from nodes.compiled import digest
@@ -40,7 +41,16 @@ def fetch_servers(only: Sequence[str], options: RunOptions) -> None:
 
     All drills use the same servers, so the first drill's plan is enough.
     """
-    fetch_missing(plan_of(drills_named(only)[0].plan, options))
+    fetch_missing(plan_of(drills_named(only)[0].plan, _with_vendors_client(options)))
+
+
+def _with_vendors_client(options: RunOptions) -> RunOptions:
+    """Return the options with the Java client if they name Apache's servers. It has the newest tested release,
+    since older ones lack settings that the drills use."""
+    entry = ENTRIES.get(system_named(options.system or ""))
+    if entry is None or not entry.newest_tested:
+        return options
+    return replace(options, client="java", client_version=entry.newest_tested)
 
 
 def run_drills(
@@ -59,7 +69,7 @@ def run_drills(
     An interrupted command is resumed, unless `fresh` is set. `of_system` has the options system, version and simulated.
     Raises PlanError and SetupError.
     """
-    options = RunOptions(**of_system)
+    options = _with_vendors_client(RunOptions(**of_system))
     # `carry_out` runs one plan. Simulated runs call it in a forked process, which starts sooner than a new one.
     execution = Execution(jobs, scheduler, fresh, simulate=carry_out if options.simulated else None)
     execution.refuse_shared_cores()  # real runs on this machine need a CPU core for each job
@@ -83,7 +93,12 @@ class _DrillSuite:
         self._drills = {drill.name: drill for drill in drills}
         self._plans = _possible_plans(list(self._drills.values()), options)
         any_plan = next(iter(self._plans.values()))
-        self._column = Column(version=any_plan.cluster.version, simulated=options.simulated, figures={})
+        self._column = Column(
+            version=any_plan.cluster.version,
+            simulated=options.simulated,
+            java_client=options.client_version or "",
+            figures={},
+        )
         system_title = column_title(self._column)
         self._cells = [
             _drill_cell(self._drills[name], plan, system_title, execution) for name, plan in self._plans.items()

@@ -78,6 +78,8 @@ def option_words(options: RunOptions) -> tuple[str, ...]:
         words += ["--system", options.system]
     if options.version:
         words += ["--version", options.version]
+    if options.client and options.client_version:
+        words += ["--client", options.client, "--client-version", options.client_version]
     if options.simulated:
         words.append("--simulated")
     return tuple(words)

@@ -2,6 +2,7 @@
 
 import functools
 from collections.abc import Sequence
+from enum import StrEnum
 from pathlib import Path
 from typing import Final
 
@@ -15,6 +16,14 @@ PREFIX: Final = "drills/"
 FOLDER: Final = SHIPPED / PREFIX
 ENGLISH: Final = "en"
 CHINESE: Final = "zh"
+
+
+class Extra(StrEnum):
+    """A figure that only the drills show whose question is about it."""
+
+    ELECTION = "election"
+    SLAVE_READS = "slave-reads"
+    CONSUMER_STALL = "consumer-stall"
 
 
 class Texts(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -31,6 +40,7 @@ class Drill(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     name: str
     texts: dict[str, Texts]
     needs_root: bool = False
+    shows: Extra | None = None
 
     @property
     def plan(self) -> Path:
@@ -51,6 +61,7 @@ class Phrases(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     advice: str
     own_nodes: str
     simulated: str
+    with_java_client: str
     separator: str
     not_run: str
     no_outage: str
@@ -61,6 +72,9 @@ class Phrases(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     all_acknowledged: str
     new_client_sends: str
     new_client_fails: str
+    elected: str
+    slave_reads: str
+    consumers_stalled: str
     noticed: str
     noticed_within: str
     lost: str

@@ -32,6 +32,9 @@ class Figures(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     new_clients_sent: tuple[bool, ...] = ()
     noticed_after_s: tuple[float | None, ...] = ()  # for each fault under monitoring; None if no alert came
     known_defects: tuple[str, ...] = ()
+    failover_s: float | None = None  # until another broker was seen to lead
+    slave_reads: int = 0  # the messages that consumers got from a slave while its master was dead
+    consumer_stall_s: Interval | None = None  # the longest one after a fault
 
 
 class Column(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -39,6 +42,7 @@ class Column(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     version: str = ""
     simulated: bool = False
+    java_client: str = ""  # its release; empty for our own client
     figures: dict[str, Figures]
 
 
@@ -59,6 +63,9 @@ def figures_of(outcome: Outcome) -> Figures:
         new_clients_sent=tuple(client.has_sent for client in outcome.new_clients),
         noticed_after_s=_detection_times(outcome),
         known_defects=outcome.known_losses,
+        failover_s=max((fault.failover_s for fault in outcome.faults if fault.failover_s is not None), default=None),
+        slave_reads=sum(fault.follower_reads for fault in outcome.faults),
+        consumer_stall_s=outcome.consumer_rto_s,
     )
 
 
@@ -89,8 +96,8 @@ def store_column(path: Path, new: Column) -> list[Column]:
 
 def _merge_column(columns: list[Column], new: Column) -> list[Column]:
     """Return one column of drill results for each system. Results in `new` replace earlier ones of the same drill."""
-    by_system = {(column.version, column.simulated): column for column in columns}
-    system = (new.version, new.simulated)
+    by_system = {(column.version, column.simulated, column.java_client): column for column in columns}
+    system = (new.version, new.simulated, new.java_client)
     earlier_figures = by_system[system].figures if system in by_system else {}
     by_system[system] = msgspec.structs.replace(new, figures=earlier_figures | new.figures)
     return [by_system[key] for key in sorted(by_system)]  # our own nodes have the version "", and so come first

@@ -8,7 +8,7 @@ from checkers.facts.downtime import Affected, Downtime
 from checkers.summary import Interval, outage_text
 from checkers.text.escaping import markdown_cell
 from checkers.text.tables import render_markdown
-from lab.batch.drills.catalogue import ENGLISH, Drill, Phrases, catalogue
+from lab.batch.drills.catalogue import ENGLISH, Drill, Extra, Phrases, catalogue
 from lab.batch.drills.figures import Column, Figures
 from lab.batch.suite_cells import VALID
 
@@ -16,7 +16,7 @@ TERMINAL_WIDTH: Final = 80
 INDENT: Final = "  "
 
 
-def render_figures(figures: Figures | None, language: str = ENGLISH) -> str:
+def render_figures(figures: Figures | None, language: str = ENGLISH, extra: Extra | None = None) -> str:
     """Return the results of a failure drill in one line: the verdict unless it is valid, the time to an alert or else
     the outage, lost and duplicated messages, and known defects."""
     phrases = catalogue().phrases[language]
@@ -28,6 +28,7 @@ def render_figures(figures: Figures | None, language: str = ENGLISH) -> str:
     elif figures.sends:
         parts += _outage_phrases(figures, phrases)
         parts += _send_phrases(figures, phrases)
+    parts += _extra_phrases(figures, extra, phrases)
     if figures.lost:
         parts.append(phrases.lost.format(count=figures.lost, total=figures.acknowledged))
     elif figures.verdict == VALID:
@@ -35,6 +36,16 @@ def render_figures(figures: Figures | None, language: str = ENGLISH) -> str:
     if figures.duplicates:
         parts.append(phrases.duplicates.format(count=figures.duplicates))
     return phrases.separator.join([*parts, *figures.known_defects])
+
+
+def _extra_phrases(figures: Figures, extra: Extra | None, phrases: Phrases) -> Iterator[str]:
+    """Yield the phrase with the figure that a drill's question is about, beyond outages and losses."""
+    if extra is Extra.ELECTION and figures.failover_s is not None:
+        yield phrases.elected.format(time=f"{figures.failover_s:.1f} s")
+    elif extra is Extra.SLAVE_READS:
+        yield phrases.slave_reads.format(count=figures.slave_reads)
+    elif extra is Extra.CONSUMER_STALL and figures.consumer_stall_s is not None:
+        yield phrases.consumers_stalled.format(time=outage_text(figures.consumer_stall_s, digits=1))
 
 
 def _outage_phrases(figures: Figures, phrases: Phrases) -> Iterator[str]:
@@ -90,7 +101,8 @@ def column_title(column: Column, language: str = ENGLISH) -> str:
     """Return the name of the system on which a column was measured."""
     phrases = catalogue().phrases[language]
     if column.version:
-        return f"Apache {column.version}"
+        client = phrases.with_java_client.format(version=column.java_client) if column.java_client else ""
+        return f"Apache {column.version}{client}"
     return phrases.simulated if column.simulated else phrases.own_nodes
 
 
@@ -102,7 +114,7 @@ def render_table(columns: Sequence[Column], language: str = ENGLISH) -> str:
         figures = [column.figures.get(drill.name) for column in columns]
         if any(figures):
             texts = drill.texts[language]
-            cells = [markdown_cell(render_figures(each, language)) for each in figures]
+            cells = [markdown_cell(render_figures(each, language, drill.shows)) for each in figures]
             question = f"**{texts.question}**<br>`{drill.command()}`"
             rows.append((question, f"{texts.answer}<br>{texts.advice}", *cells))
     titles = [markdown_cell(column_title(column, language)) for column in columns]
@@ -119,7 +131,7 @@ def render_list(drills: Sequence[Drill], columns: Sequence[Column], language: st
         lines.append(f"{INDENT}$ {drill.command()}")
         lines += _wrapped(f"{texts.answer} {texts.advice}", language, INDENT)
         for column in columns:
-            measured = render_figures(column.figures.get(drill.name), language)
+            measured = render_figures(column.figures.get(drill.name), language, drill.shows)
             lines += _wrapped(f"{column_title(column, language)}: {measured}", language, f"{INDENT}- ")
         lines.append("")
     return "\n".join(lines + _wrapped(catalogue().phrases[language].introduction, language, ""))

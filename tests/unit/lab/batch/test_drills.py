@@ -40,9 +40,12 @@ ANSWERS = {
     "namesrv-down": lambda figures: keeps_serving(figures) and figures.new_clients_sent == (True,),
     "namesrvs-down": lambda figures: figures.sends - figures.acknowledged == 1 and figures.new_clients_sent == (False,),
     "master-down": stops_topic(9),
+    "namesrv-silent": lambda figures: figures.outage_s[0] >= 10,
+    "slave-reads": lambda figures: stops_topic(30)(figures) and figures.slave_reads >= 20,
+    "master-silent": stops_topic(10),
     "two-pairs": stops_one_group,
     "slave-down": stops_topic(9),
-    "leader-killed": stops_topic(10),
+    "leader-killed": lambda figures: stops_topic(10)(figures) and figures.failover_s < 10,
     "leader-cut-off": stops_topic(10),
     "majority-lost": stops_topic(9),
     "power-async-flush": lambda figures: figures.lost > 0,
@@ -53,6 +56,34 @@ ANSWERS = {
     "room-lost": stops_topic(14),
     "room-lost-of-three": lambda figures: keeps_serving(figures) and stops_one_group(figures),
 }
+
+
+def loses_messages(figures):
+    return figures.lost > 0
+
+
+def fails_sends(figures):
+    return figures.acknowledged < figures.sends
+
+
+def recovers_soon(figures):
+    return figures.outage_s[1] < 12
+
+
+def rare(*values):
+    return pytest.param(*values, marks=pytest.mark.thorough)
+
+
+VARIATIONS = [  # the options that a drill's texts name, with the harm that they add or remove
+    ("disk-lost", "--set brokerRole=ASYNC_MASTER", loses_messages),
+    ("majority-lost", "--replicas 5", keeps_serving),
+    ("room-lost-of-three", "--set client.com.rocketmq.remoting.client.connect.timeout=3000", fails_sends),
+    rare("room-lost-of-three", "--set client.sendMsgMaxTimeoutPerRequest=-1", fails_sends),
+    rare("disk-lost", "--set inSyncReplicas=1", loses_messages),
+    rare("slave-down", "--replicas 3", keeps_serving),
+    rare("rolling-restart", "--set client.retryAnotherBrokerWhenNotStoreOK=false", fails_sends),
+    *(rare(name, "--route-poll 2s", recovers_soon) for name in ("leader-killed", "leader-cut-off", "namesrv-silent")),
+]
 
 
 def test_the_catalogue_has_each_plan_with_its_question_in_both_languages():
@@ -78,6 +109,16 @@ def test_a_simulated_drill_gives_its_answer(name, tmp_path):
     figures = figures_of(outcome)
     assert figures.verdict == expected_verdict(plan.judge.expect)
     assert ANSWERS[name](figures), figures
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("name", "options", "is_expected"), VARIATIONS)
+def test_an_advised_setting_decides_whether_a_drill_does_harm(name, options, is_expected, tmp_path):
+    assert all(f"`{options}`" in texts.answer + texts.advice for texts in DRILLS[name].texts.values())
+    quicker = ["--simulated", f"--rate={QUICKER.rate}", *(f"--set={setting}" for setting in QUICKER.settings)]
+    CliRunner().invoke(main, ["run", f"{PREFIX}{name}", *options.split(), *quicker, "--out", str(tmp_path)])
+    figures = figures_of(read_outcome(next(tmp_path.rglob("verdict.json"))))
+    assert is_expected(figures), figures
 
 
 @pytest.mark.parametrize("name", ONLY_REAL)
@@ -120,7 +161,8 @@ def test_a_fault_that_the_monitoring_has_missed_is_counted():
 
 def test_the_published_figures_decide_every_drill():
     columns = read_columns(PUBLISHED)
-    assert [(column.version, column.simulated) for column in columns] == [("", False), ("5.5.1", False)]
+    assert [(column.version, column.java_client) for column in columns] == [("", ""), ("5.5.1", "5.5.1")]
+    assert not any(column.simulated for column in columns)
     for column in columns:
         assert column.figures.keys() == DRILLS.keys()
         assert {figures.verdict for figures in column.figures.values()} <= {"valid", "invalid"}
