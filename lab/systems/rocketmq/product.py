@@ -74,10 +74,9 @@ class RocketMQProduct(Product):
 
     def with_needs(self, plan: Plan) -> Plan:
         from lab.systems.rocketmq.plan_checks.grpc_load import with_grpc_needs
-        from lab.systems.rocketmq.plan_checks.java_load import with_java_needs
         from lab.systems.rocketmq.plan_checks.message_kinds import with_message_kind_needs
 
-        return with_java_needs(with_grpc_needs(with_message_kind_needs(plan)))
+        return with_grpc_needs(with_message_kind_needs(plan))
 
     def mistakes(self, plan: Plan) -> Iterator[Mistake]:
         from lab.systems.rocketmq.plan_checks.checks import CHECKS

@@ -5,19 +5,14 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
-from msgspec.structs import replace
-
 from lab.errors import PlanError
-from lab.plans.duration import Duration
 from lab.plans.mistakes import Mistake
-from lab.plans.plan import Drain, Plan
+from lab.plans.plan import Plan
 from lab.systems.interface.versions import version_numbers
 from lab.systems.rocketmq.producer_settings import java_client_version, system_properties
 from lab.systems.toolchains.java_releases import Release
 
 OLDEST_CLIENT: Final = "4.4.0"
-CONSUME_WITHIN: Final = Duration.seconds(90)
-"""A push consumer may need a route poll and a heartbeat, each every 30 s, and then a rebalancing, every 20 s."""
 _TOO_OLD: Final = f"the oldest Java client that the lab can run is {OLDEST_CLIENT}"
 
 
@@ -45,10 +40,3 @@ def _has_constant(jar: Path, name: str) -> bool:
             return any(in_class in data or in_configuration in data for data in map(archive.read, archive.namelist()))
     except (OSError, zipfile.BadZipFile) as error:
         raise PlanError(f"{jar} cannot be read: {error}") from None
-
-
-def with_java_needs(plan: Plan) -> Plan:
-    """Return the plan with a drain that outlasts the timers of Java push consumers, unless it sets its own limit."""
-    if plan.load.client == "java" and plan.load.pushes and plan.drain.consume_within == Drain().consume_within:
-        return replace(plan, drain=replace(plan.drain, consume_within=CONSUME_WITHIN))
-    return plan
