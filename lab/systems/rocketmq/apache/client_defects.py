@@ -22,6 +22,7 @@ COMMITS_DELAY_ROUTES: Final = KnownLoss(
     reports=("#2763",),
     symptom=Symptom(CheckCode.RECOVERY_TIME, figure="consumer RTO silent s", above=45, fails_check=False),
     control=Control(ControlKind.RELEASE, "--client-version 5.5.1"),
+    frequency=Frequency(1, 1),
 )
 SILENT_NAMESRV_KEPT: Final = KnownLoss(
     "A client stays with a name server that has gone silent, and so learns of no new master.",
