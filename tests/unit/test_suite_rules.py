@@ -51,7 +51,7 @@ def test_ci_skips_a_headline_only_for_a_server_that_the_job_names(ci, unavailabl
     done = subprocess.run(
         [sys.executable, "-m", "pytest", "-p", "tests.skipped_headlines", "--junitxml=junit.xml"],
         cwd=tmp_path,
-        env=os.environ | variables | {"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"},
+        env=os.environ | variables | {"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PYTEST_ADDOPTS": ""},
         capture_output=True,
     )
     cases = ElementTree.parse(tmp_path / "junit.xml").findall(".//testcase[skipped]")

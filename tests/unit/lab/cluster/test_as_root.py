@@ -71,6 +71,7 @@ def test_the_default_plan_finds_mkfs_although_the_users_path_lacks_its_folder(mo
 @pytest.fixture
 def home(tmp_path, monkeypatch):
     try:
+        os.chown(tmp_path, 0, 0)  # the real user may happen to have the same id as USER
         os.chown(tmp_path, USER.pw_uid, USER.pw_gid)
     except OSError:
         pytest.skip("only root can give files away")

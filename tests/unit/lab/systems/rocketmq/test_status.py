@@ -235,7 +235,7 @@ def test_a_5_x_broker_has_both_compilers(
 ) -> None:
     """With the first one alone it needs three quarters of a core for its timer wheel, whatever the load is."""
     monkeypatch.setattr(system, "release_of", lambda plan: Release(version, tmp_path))
-    monkeypatch.setattr("lab.systems.rocketmq.apache.jvm_programs.java", lambda: "java")
+    monkeypatch.setattr("lab.systems.toolchains.java_releases.java_program", lambda name: name)
     adapter = Slave(build_plan({"cluster": {"system": "rocketmq", "version": version}}, "plan"), tmp_path)
     monkeypatch.setattr(adapter, "_settings", lambda node: {})
     monkeypatch.setattr(adapter, "_port", lambda node: 10911)
