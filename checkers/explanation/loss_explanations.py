@@ -15,6 +15,7 @@ from typing import Final
 import numpy as np
 
 from checkers.explanation.command_explanations import AFTER_COMMAND, explain_by_command
+from checkers.explanation.damaged_stores import bit_flips, corrupted, damaged, gap_after_power_cut
 from checkers.explanation.diverged_replicas import SPLIT_BRAIN, allowed_split, split_brain, unsynchronised_successor
 from checkers.explanation.failing_disks import restart_on_failing_disk, with_failing_disk
 from checkers.explanation.idle_consumers import discarded_while_idle
@@ -68,7 +69,6 @@ from checkers.explanation.window_losses import acknowledged_early
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import LOSES_DATA, TAKES_COPIES, Effect
 from checkers.facts.fault_windows import Window
-from checkers.facts.leaderships import leaderships
 from checkers.facts.serving_conditions import surely_down
 from checkers.facts.transactions import transactions_of
 from checkers.history.meta import GroupMeta
@@ -423,7 +423,7 @@ def killed_unsynced(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanati
     if len(group.nodes) > 1 or weakness is None or not weakness.change or (meta.claims.written and loss.last_read < 0):
         return None
     kill = _first_kill(facts, loss, group)
-    if kill is None or faults_in_reach(facts, loss, TAKES_COPIES, group.nodes) or _flips(facts, loss, group):
+    if kill is None or faults_in_reach(facts, loss, TAKES_COPIES, group.nodes) or bit_flips(facts, loss, group):
         return None
     struck = f"{struck_text(kill)} at {at(kill.inject_end)}"
     story = [f"{sent_text(loss)}, and the only replica, {group.nodes[0]}, {struck}."]
@@ -442,12 +442,6 @@ def _first_kill(facts: Facts, loss: Loss, group: GroupMeta) -> Window | None:
     return faults[0] if faults and faults[0].only_kills else None
 
 
-def _flips(facts: Facts, loss: Loss, group: GroupMeta) -> list[Window]:
-    """Return the flipped bits that can have damaged the messages, or an earlier one at which the log was cut off."""
-    flips = proven_faults(facts, [Effect.CORRUPTS_STORE], group.nodes, loss.gap_begin)
-    return [flip for flip in flips if flip.inject_begin <= loss.missing_by]
-
-
 def elected_unclean(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
     """A node with a flipped bit was restarted while all other replicas were down, and led again before them. No vote of
     a majority compared its log with theirs."""
@@ -455,7 +449,7 @@ def elected_unclean(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanati
         return None
     if faults_in_reach(facts, loss, TAKES_COPIES, group.nodes):
         return None
-    for flip in _flips(facts, loss, group):
+    for flip in bit_flips(facts, loss, group):
         for kill in faults_in_reach(facts, loss, [Effect.ENDS_PROCESS], flip.targets):
             node = first_leader_after(facts, loss.group, kill)
             is_damaged = node in flip.targets and node in kill.targets and flip.inject_begin <= kill.heal_end
@@ -472,81 +466,6 @@ def elected_unclean(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanati
 
 def _is_down(facts: Facts, node: str, time: int) -> bool:
     return any(begin <= time < end for begin, end in surely_down(facts, node))
-
-
-def corrupted(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
-    """A bit was flipped in the store of a replica, and no other fault took data that was promised to be on a disk."""
-    flips = _flips(facts, loss, group)
-    takers = proven_faults(facts, TAKES_COPIES, group.nodes, loss.gap_begin)
-    cuts = [fault for fault in takers if fault.has(Effect.LOSES_UNSYNCED) and _promises_sync(facts, group)]
-    if not flips or len(takers) > len(cuts):
-        return None
-    nodes = sorted({node for flip in flips for node in flip.targets})
-    if cuts and set(nodes) <= set(_replicas_with_all(facts, loss)):
-        return None
-    if _is_beyond_reach_of(facts, loss, flips):
-        return None
-    times = joined([at(flip.inject_end) for flip in flips])
-    promise = f"{facts.history.meta.words.an_acknowledgement} meant {group.copies} of {len(group.nodes)} copies"
-    others = f"No other fault damaged a store, and {promise}."
-    if cuts:
-        cut_times = joined([at(cut.inject_end) for cut in cuts])
-        others = f"The power was also cut at {cut_times}, but {promise}, all synced to disk."
-    story = f"{sent_text(loss)}, and a bit was flipped in the store of {joined(nodes)} at {times}."
-    return LossExplanation("corrupted", (story, others), faults=tuple(flips))
-
-
-def _is_beyond_reach_of(facts: Facts, loss: Loss, flips: list[Window]) -> bool:
-    """Tell whether the undamaged replicas lack the messages too, although only they have led since the flips."""
-    flipped = {node for flip in flips for node in flip.targets}
-    leaders = {period.node for period in leaderships(facts, loss.group) if period.before >= flips[0].inject_begin}
-    dumped = {dump.node for dump in facts.replicas.final.get(loss.group, ()) if dump.complete}
-    return bool(leaders) and leaders <= dumped - flipped and not _replicas_with_all(facts, loss)
-
-
-def gap_after_power_cut(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
-    """The promised number of replicas still hold the messages. Each of the others has lost its power since, and no
-    other fault has damaged its store."""
-    holders = _replicas_with_all(facts, loss)
-    dumps = facts.replicas.final.get(loss.group, ())
-    if any(dump.problem is not None for dump in dumps):
-        return None
-    lacking = [dump.node for dump in dumps if dump.node not in holders]
-    harms = proven_faults(facts, [*TAKES_COPIES, Effect.CORRUPTS_STORE], lacking, 0)
-    harms = [fault for fault in harms if fault.heal_end >= loss.gap_begin and fault.inject_begin <= loss.missing_by]
-    cuts = [fault for fault in harms if fault.has(Effect.LOSES_UNSYNCED)]
-    is_only_cause = len(harms) == len(cuts)
-    are_all_cut = bool(lacking) and all(any(cut.touches([node]) for cut in cuts) for node in lacking)
-    if len(holders) < group.copies or not is_only_cause or not are_all_cut:
-        return None
-    times = joined([at(cut.inject_end) for cut in cuts])
-    them = pronoun(loss)
-    return LossExplanation(
-        "gap-after-power-cut",
-        (
-            f"{sent_text(loss)}, and {joined(lacking)} did not copy {them} after losing power at {times}.",
-            f"{joined(holders)} still {'has' if len(holders) == 1 else 'have'} {them}, out of the readers' reach.",
-        ),
-        faults=tuple(cuts),
-    )
-
-
-def _promises_sync(facts: Facts, group: GroupMeta) -> bool:
-    return group.flush == "SYNC_FLUSH" and responsible_settings(facts.history.meta, group).to_sync is None
-
-
-def _replicas_with_all(facts: Facts, loss: Loss) -> list[str]:
-    """Return the nodes whose final dump has all the lost messages."""
-    values = facts.history.sends.value[loss.rows]
-    return [dump.node for dump in facts.replicas.final.get(loss.group, ()) if np.isin(values, dump.value).all()]
-
-
-def damaged(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
-    """The final read returned all the messages, with other bytes than were sent, and no fault flipped a bit."""
-    if not facts.is_damaged(loss.rows).all() or proven_faults(facts, [Effect.CORRUPTS_STORE], group.nodes, loss.stored):
-        return None
-    bodies = "its body is" if len(loss.rows) == 1 else "their bodies are"
-    return LossExplanation("damaged", (f"{sent_text(loss)} and can be read, but {bodies} damaged.",))
 
 
 def evicted(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:

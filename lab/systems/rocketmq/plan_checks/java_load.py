@@ -1,4 +1,4 @@
-"""What a load with RocketMQ's Java client needs of the client's release, and of the plan."""
+"""What a load with RocketMQ's Java client needs of the client's release."""
 
 import zipfile
 from collections.abc import Iterator
