@@ -10,7 +10,7 @@
 enum {
     INDEX, TIME, PROCESS, TYPE, F, VALUE, ERROR, QUEUE, QUEUES, NODE, ROLE, EPOCH, CLIENT, ID, STATUS, ACK, FLUSHED,
     OFFSET, ATTEMPTS, INTENDED, SENTINEL, KEY, MODE, GROUP, POSITIONS, SEEK, MOVED, FILTERED, REBALANCE, RECONSUME,
-    ROUND, COMPLETE, ORDERLY, TRIES, MEMBERS
+    ROUND, COMPLETE, ORDERLY, TRIES, GROUP_MEMBER, MEMBERS
 };
 
 #define TEXT_ (TEXT | NOTHING)
@@ -25,6 +25,7 @@ static const member table[MEMBERS] = {
     {"sentinel", TRUTH | WHOLE_}, {"key", NOTHING}, {"mode", TEXT_},     {"group", TEXT_},     {"positions", ANY},
     {"seek", NOTHING},     {"moved", TRUTH_},     {"filtered", TRUTH_},  {"rebalance", NOTHING}, {"reconsume", WHOLE_},
     {"round", WHOLE_},     {"complete", TRUTH_},  {"orderly", NOTHING}, {"tries", NOTHING},
+    {"member", NOTHING},
 };
 
 enum { INVOKE, OK, FAIL, INFO };
