@@ -55,7 +55,7 @@ from lab.workers.messages import (
 from lab.workers.running_member import RunningMember
 from lab.workloads.client_process import ClientProcess, Tally, WorkerContext
 from lab.workloads.clients import ClientsFactory, Clocks, Host
-from lab.workloads.draining import drain_queue, place_sentinel
+from lab.workloads.draining import drain_queues, place_sentinel
 from lab.workloads.load_clock import LoadClock
 from lab.workloads.recorded_calls import FinalReads
 from nemesis.catalogue import parse
@@ -329,15 +329,8 @@ class Worker:
 
     async def _drain(self, command: DrainQueues) -> None:
         own_sentinels = [sentinel for sentinel in command.sentinels if str(sentinel.queue) in self._drains]
-        results = await asyncio.gather(
-            *(
-                drain_queue(self._drains[str(sentinel.queue)], sentinel, command.round, command.deadline_ns)
-                for sentinel in own_sentinels
-            )
-        )
-        complete = tuple(
-            sentinel.queue for sentinel, is_complete in zip(own_sentinels, results, strict=True) if is_complete
-        )
+        processes = {sentinel: self._drains[str(sentinel.queue)] for sentinel in own_sentinels}
+        complete = await drain_queues(processes, command.round, command.deadline_ns)
         self._send(Drained(command.round, complete))
 
     async def _read_keys(self, command: FinalReads) -> None:

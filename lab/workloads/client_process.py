@@ -154,6 +154,8 @@ class ClientProcess(RecordedProcess):
     """Whether the library chooses the queue of each attempt."""
     hides_attempts: ClassVar[bool] = False
     """Whether it may then make more attempts than it reports."""
+    max_parallel_drains: ClassVar[int | None] = None
+    """How many queues of one worker are read back at a time, if the library's new clients are costly."""
 
     async def routed_queue(self, planned: Queue) -> Queue:
         """Return the queue to which a send goes: the planned one, unless a fault has taken its group out of service."""

@@ -5,6 +5,8 @@ at the queue's minimum offset and belongs to no consumer group. Partial results 
 """
 
 import asyncio
+from collections.abc import Mapping
+from contextlib import nullcontext
 from typing import Final
 
 from lab.plans.topology import Queue
@@ -29,13 +31,35 @@ async def place_sentinel(process: ClientProcess, queue: Queue, deadline_ns: int,
     return None
 
 
-async def drain_queue(process: ClientProcess, sentinel: Sentinel, round_number: int, deadline_ns: int) -> bool:
-    """Read the queue from its minimum offset until the sentinel was read; return False if the deadline passes first."""
+async def drain_queues(
+    processes: Mapping[Sentinel, ClientProcess], round_number: int, deadline_ns: int
+) -> tuple[Queue, ...]:
+    """Drain each sentinel's queue with its process, and return the queues that were read to their ends."""
+    limits = (process.max_parallel_drains or len(processes) for process in processes.values())
+    turns = asyncio.Semaphore(min(limits, default=1))
+    results = await asyncio.gather(
+        *(drain_queue(process, sentinel, round_number, deadline_ns, turns) for sentinel, process in processes.items())
+    )
+    return tuple(sentinel.queue for sentinel, is_complete in zip(processes, results, strict=True) if is_complete)
+
+
+async def drain_queue(
+    process: ClientProcess,
+    sentinel: Sentinel,
+    round_number: int,
+    deadline_ns: int,
+    turns: asyncio.Semaphore | None = None,
+) -> bool:
+    """Read the queue from its minimum offset until the sentinel was read; return False if the deadline passes first.
+
+    Each attempt waits for one of the `turns`, so a queue whose reads fail does not hold up the others.
+    """
     name = str(sentinel.queue)
     while True:
-        process.drop_client()  # every attempt uses a new client
-        process.invoke("drain", None, queue=name, round=round_number, sentinel=sentinel.offset)
-        entries, extras = await process.read_to(sentinel, deadline_ns)
+        async with turns or nullcontext():
+            process.drop_client()  # every attempt uses a new client
+            process.invoke("drain", None, queue=name, round=round_number, sentinel=sentinel.offset)
+            entries, extras = await process.read_to(sentinel, deadline_ns)
         completion = Completion("ok" if extras["complete"] else "info", extras)
         process.complete("drain", {name: entries}, completion, queue=name, round=round_number)
         if extras["complete"]:

@@ -3,6 +3,7 @@
 import asyncio
 import json
 from types import SimpleNamespace
+from unittest import mock
 
 import pytest
 
@@ -115,3 +116,26 @@ def test_an_empty_or_partial_read_does_not_complete_a_drain(deadline_ns, kinds, 
     assert is_drained == ("ok" in kinds)
     recorded = [(event["type"], event["value"][str(QUEUE)]) for event in process.events("ok", "info", "fail")]
     assert recorded == list(zip(kinds, reads, strict=False))
+
+
+@pytest.mark.parametrize(("limit", "most_at_once"), [(None, 5), (2, 2)])
+def test_queues_take_turns_and_failing_ones_hold_up_no_other(limit, most_at_once, monkeypatch):
+    monkeypatch.setattr(draining, "RETRY_PAUSE_S", 0)
+    sentinels = [Sentinel(Queue("t", "a", number), "s", 1, "local") for number in range(5)]
+    readable = sentinels[2:]
+    deadline = 20  # each attempt takes one unit of time
+    reading = set()
+    readers_at_attempts = []
+
+    async def read_to(sentinel, deadline_ns):
+        reading.add(sentinel)
+        readers_at_attempts.append(len(reading))
+        await asyncio.sleep(0)
+        reading.remove(sentinel)
+        return [], {"complete": sentinel in readable and len(readers_at_attempts) < deadline_ns}
+
+    process = mock.Mock(max_parallel_drains=limit, read_to=read_to)
+    process.context.journal.monotonic = lambda: len(readers_at_attempts)
+    drained = asyncio.run(draining.drain_queues(dict.fromkeys(sentinels, process), 1, deadline))
+    assert drained == tuple(sentinel.queue for sentinel in readable)
+    assert max(readers_at_attempts) == most_at_once

@@ -21,6 +21,7 @@ class JavaClientProcess(RocketMQProcess):
 
     hides_attempts = True
     keeps_client = True
+    max_parallel_drains = 8  # dozens of starting clients make each other time out, and so do their replacements
 
     def __init__(self, context: RocketMQContext, thread: int, clients: JavaClients, *, fresh: bool = False) -> None:
         super().__init__(context, thread)
