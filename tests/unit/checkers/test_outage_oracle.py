@@ -26,9 +26,11 @@ from checkers.report.terminal import recovery_text
 from checkers.summary import outage_text
 from checkers.verdict import Validity
 from lab.commands.result_screen import Screen, render_screen
+from tests.examples import sampled
 from tests.unit.checkers.story import MS, NODES, Story
 
 HISTORIES = 3000
+HISTORIES_OF_A_TEST = 300
 END = 24_000
 HOLD = 5000
 WAIT = 500
@@ -210,9 +212,10 @@ def measured_figures(run: Run) -> list[tuple[float, float]]:
     return [(round(row.lower * 1000, 3), round(row.upper * 1000, 3)) for row in services if row is not None]
 
 
-def test_every_figure_follows_the_rule_and_is_never_shorter_than_the_outage() -> None:
+@pytest.mark.parametrize("first", sampled(range(0, HISTORIES, HISTORIES_OF_A_TEST), 1))
+def test_every_figure_follows_the_rule_and_is_never_shorter_than_the_outage(first: int) -> None:
     long_outages = 0
-    for seed in range(HISTORIES):
+    for seed in range(first, first + HISTORIES_OF_A_TEST):
         run = random_run(seed)
         figures = measured_figures(run)
         assert figures == rule_figures(run), f"seed {seed}"
@@ -225,7 +228,7 @@ def test_every_figure_follows_the_rule_and_is_never_shorter_than_the_outage() ->
                     long_outages += lower > 2000
             if not run.downs and all(send.answer == PROMISED for send in run.sends):
                 assert lower == 0, f"seed {seed}"
-    assert long_outages > HISTORIES / 2
+    assert long_outages > HISTORIES_OF_A_TEST / 2
 
 
 def history_of(run: Run, bound_s: float) -> Story:

@@ -30,6 +30,8 @@ from lab.systems.compose.services import COMPLETED, HEALTHY, HealthCheck, Servic
 from lab.systems.system_files.system_file import system_file_of
 from tests.compose_files import path_with_compose
 
+pytestmark = pytest.mark.slow  # they run Docker Compose, and download it if the machine has none
+
 
 @pytest.fixture(scope="module")
 def path_variable():
@@ -57,7 +59,6 @@ def write(path_variable, tmp_path, monkeypatch):
     return written
 
 
-@pytest.mark.slow
 def test_services_are_what_an_engine_would_run(write):
     write("TAG=7\nPRICE='5$ each'\n", ".env")
     write("services: {store: {hostname: vault}}", "compose.override.yml")
@@ -119,7 +120,6 @@ def test_services_are_what_an_engine_would_run(write):
     assert project.remarks == ("compose.override.yml is laid over it, as Compose does",)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("variables", "hostname"),
     [
@@ -139,7 +139,6 @@ def test_the_files_are_those_that_compose_would_lay_over_each_other(write, varia
     assert read_project(write("services: {a: {image: x}}", "docker-compose.yml")).services["a"].hostname == hostname
 
 
-@pytest.mark.slow
 def test_secrets_and_configs_come_from_variables_too_and_drivers_can_read_them(write):
     write("WORD='s3$cret'", ".env")
     text = """
@@ -235,7 +234,6 @@ def test_all_that_cannot_work_is_refused_by_name(write):
     ]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("text", "words"),
     [
@@ -267,7 +265,6 @@ def test_a_mistake_in_a_password_is_named_without_it(write, variables, value, pl
     assert "s3cret" not in str(refused.value).partition("refuses")[2]
 
 
-@pytest.mark.slow
 def test_a_service_without_its_image_is_left_out_unless_another_one_needs_it(write):
     project = read_project(write("services: {a: {image: x}, ui: {image: absent, depends_on: [a]}}"))
     assert list(project.services) == ["a"]
@@ -278,7 +275,6 @@ def test_a_service_without_its_image_is_left_out_unless_another_one_needs_it(wri
         read_project(write("services: {a: {image: x, depends_on: [keeper]}, keeper: {image: absent, build: .}}"))
 
 
-@pytest.mark.slow
 def test_the_digest_follows_the_mounted_files_and_neither_their_passwords_nor_data(write, tmp_path):
     path = write('services: {a: {image: x, volumes: ["./a:/a"]}}')
     (tmp_path / "a").mkdir()
@@ -371,7 +367,6 @@ def checked(path, **options):
     return check_tables(*tables_of(path, RunOptions(**options)), may_start=False)
 
 
-@pytest.mark.slow
 def test_the_known_losses_are_those_of_the_recognized_product_and_its_version(surveyed, monkeypatch):
     plan = checked(surveyed).plan
     product = product_of(plan)
@@ -381,7 +376,6 @@ def test_the_known_losses_are_those_of_the_recognized_product_and_its_version(su
     assert product.server_system(plan) == "nats"
 
 
-@pytest.mark.slow
 def test_services_keep_their_names_and_the_user_is_told_what_they_are(surveyed):
     plan = checked(surveyed, nemesis=("kill:red", "pause:namesrv", "partition:[[ui],[blue]]"))
     assert plan.topology.roles == {"broker": ("red", "blue"), "nameserver": ("namesrv",)}
@@ -395,7 +389,6 @@ def test_services_keep_their_names_and_the_user_is_told_what_they_are(surveyed):
     assert f'"image x" = "sha256:{"1" * 64}"' in write_plan(plan.plan)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "words"),
     [
@@ -410,7 +403,6 @@ def test_a_plan_that_contradicts_the_file_is_refused(surveyed, options, words):
         checked(surveyed, **options)
 
 
-@pytest.mark.slow
 def test_the_result_says_which_topic_was_tested_and_what_was_not(surveyed):
     findings, remark = cached_findings(project := read_project(surveyed)), "The lab's topic has 3 replicas."
     survey = replace(findings.survey, topic_remark=remark)
@@ -422,7 +414,6 @@ def test_the_result_says_which_topic_was_tested_and_what_was_not(surveyed):
     assert remark not in check_plan(replace_fields(plan, broker={"topic.replicas": 1})).about_services
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("service", "found", "sentence"),
     [
@@ -468,7 +459,6 @@ def test_a_service_with_a_published_port_is_needed_if_it_belongs_to_a_product(na
     assert is_needed(service, [*shipped_drivers().values()], {"ours"}) is is_part
 
 
-@pytest.mark.slow
 def test_a_stored_plan_says_that_its_file_has_changed(surveyed):
     stored = checked(surveyed).plan
     findings = cached_findings(read_project(surveyed))
@@ -486,7 +476,6 @@ def test_the_default_plan_cuts_the_power_if_it_can(monkeypatch, is_root, kinds):
     assert [fault["kind"].partition(":")[0] for fault in tables["fault"]] == kinds.split()
 
 
-@pytest.mark.slow
 def test_a_dry_run_starts_nothing_to_learn_the_roles(write):
     path = write("services: {a: {image: x}}")
     text = checked_preview(*tables_of(path, RunOptions()))
