@@ -220,3 +220,12 @@ def test_a_node_of_a_described_system_starts_until_it_names_a_leader(meta, over_
         status = {"node": "broker-a-0", "group": "broker-a", "t_asked": at * SECOND, "answered": True}
         story.at(at).add("lab", "info", "status", {**status, "role": "follower", "term": 1, "leader": leader})
     assert restarts(gather(story.history())) == [("broker-a-0", 8 * SECOND, over_s * SECOND)]
+
+
+@pytest.mark.parametrize("is_requested", [True, False])
+def test_a_skipped_injection_is_no_fault_and_leaves_the_earlier_one_of_its_name(is_requested):
+    story = Story(skip_missed=True).fault("f1", "kill", targets=["broker-a-0"]).at(5)
+    if is_requested:
+        story.fault("f1", "kill", ends=False)
+    story.add("nemesis", "info", "kill", {"id": "f1", "skipped": True, "verified": False})
+    assert [list(fault.targets) for fault in gather(story.history()).windows] == [["broker-a-0"]]

@@ -117,3 +117,8 @@ def test_an_allowed_rollback_is_neither_red_nor_a_pass(pytestconfig):
     page = render_html(verdict, history)
     assert 'class="chip invalid"' not in page
     assert verdict.linearizable.render() in page.partition('<section id="charts"')[0]
+
+
+def test_an_unreadable_message_is_not_taken_for_one_that_nobody_wrote():
+    story = Story().tell(f"{SENT} 1>poll 1<poll=[a,null]")
+    assert not judge(story.events, only=["log-follows-time"]).linearizable.anomalies

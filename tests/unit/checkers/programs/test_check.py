@@ -82,3 +82,10 @@ def test_each_topic_of_an_application_needs_a_complete_reading(outcome, is_compl
     assert list(drain.why) == ([] if is_decided else [2])
     assert drain.asked.tolist() == [2, 2, 6 if is_read else -1]
     assert [rows.tolist() for rows in drain.entries.values()] == [[0], [1], [2] * is_read]
+
+
+def test_each_reason_for_which_faults_risked_nothing_is_reported():
+    faults = [fault(2, 3, misses_replicas=True), fault(20, 21, "f2", "kill:x-consumer", programs=("x-consumer",))]
+    story = story_of([*map(fault_observation, faults), *flow("x", "abcdef", "abcdef", 2)], "application")
+    record = check_programs(gather(story.history()))
+    assert [anomaly.type for anomaly in record.anomalies] == ["nothing-at-risk"] * 2
