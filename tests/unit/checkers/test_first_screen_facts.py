@@ -123,6 +123,17 @@ def test_an_added_group_owes_service_from_its_first_send():
     assert "groups_down" not in verdict.faults[0]["rto"]
 
 
+def test_a_group_is_not_called_down_during_a_fault_that_ended_before_it_was_added():
+    story = ClusterStory(groups=2)
+    story.add("lab", "info", "late-groups", [B])
+    del story.serving[B]
+    story.until(1).fault("early", "kill", targets=[f"{B}-0"]).until(2).heal("early", "kill")
+    step(story.until(5), "add-group", "adds-group", story.groups[B])
+    story.serving[B] = None
+    story.until(15).serving[B] = f"{B}-0"
+    assert "groups_down" not in verdict_of(story.until(20)).faults[0]["rto"]
+
+
 @pytest.mark.parametrize("promoted_level", ["local", "replicated"])
 def test_the_promise_is_that_of_the_weakest_group(promoted_level):
     story = ClusterStory(groups=2)

@@ -69,6 +69,11 @@ def test_unknown_outcomes_are_left_out_and_counted() -> None:
     assert record.counts["unknown outcome, left out"] == 1
 
 
+def test_a_send_that_never_returned_has_no_duration() -> None:
+    record = c17(sent([5]).tell("8>s(x) 8?s(x) 9>s(y)"))
+    assert row(record, "no answer")["count"] == 1
+
+
 def test_deliveries_count_from_the_send_and_the_undelivered_are_censored() -> None:
     story = sent([2, 2, 2, 2])
     story.now += 10 * MS

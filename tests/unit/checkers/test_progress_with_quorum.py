@@ -9,8 +9,9 @@ import pytest
 
 from checkers.checks.service.progress_with_quorum import check_progress
 from checkers.facts.facts import gather
-from checkers.facts.serving_conditions import FaultState, Participants, must_serve, possible_leaders
+from checkers.facts.serving_conditions import FaultState, Participants, fault_states, must_serve, possible_leaders
 from checkers.verdict import Record, Severity
+from tests.unit.checkers.limits.parts import facts_of, fault, ns
 from tests.unit.checkers.raft import CLIENT, SERVERS, THREE, A, RaftStory, apart
 from tests.unit.checkers.raft_load import Load, run
 from tests.unit.checkers.story import QUEUE
@@ -76,3 +77,17 @@ def test_in_a_ring_of_five_nobody_is_pairwise_connected() -> None:
     assert not must_serve(facts, state(cut=[*bridge, (CLIENT, "n4")]), parts)
     assert must_serve(facts, state(down=["n3", "n4"]), parts)
     assert not must_serve(facts, state(down=["n2", "n3", "n4"]), parts)
+
+
+@pytest.mark.parametrize(
+    ("kind", "target", "cut", "disturbs"),
+    [
+        pytest.param("partition", CLIENT, None, True, id="unknown links may be theirs"),
+        pytest.param("custom", A, frozenset({(A, CLIENT)}), False, id="only a link to an outsider"),
+        pytest.param("kill", A, frozenset({(A, CLIENT)}), True, id="also stops a member"),
+    ],
+)
+def test_a_network_fault_disturbs_a_group_by_its_links_and_not_by_its_targets(kind, target, cut, disturbs) -> None:
+    facts = facts_of(faults=[fault(kind, target, cut=cut)])
+    states = fault_states(facts, THREE, 0, ns(30))
+    assert any(state.down or state.cut or state.unclear for state in states) is disturbs
