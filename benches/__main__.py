@@ -5,6 +5,7 @@ from typing import Final
 import click
 
 from benches import (
+    against_commit,
     assess,
     audit,
     backlog,
@@ -35,6 +36,7 @@ BENCHES: Final[tuple[Bench, ...]] = (
     assess.BENCH,
     audit.BENCH,
     search.BENCH,
+    against_commit.BENCH,
 )
 
 main: Final = click.Group(

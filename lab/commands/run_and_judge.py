@@ -1,42 +1,38 @@
 """Carries out `lab run`, `check`, `show`, `report`, `doctor` and `clean`: returns an exit code and the text for stdout.
 
-Checkers are imported only when a run is judged, since numpy and the templates would delay the start of a run.
+Plans, the runner and the checkers are imported where they are used, since imports take most of a short command's time.
 """
+
+from __future__ import annotations
 
 import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 
 from checkers.history.event import HistoryError
 from checkers.text.passwords import masked_text, secrets_in
-from checkers.verdict import Verdict
 from lab.cluster.cleanup.manifest import boot_id, owner_of
-from lab.cluster.kernel.netns import NamespaceError
 from lab.errors import VERDICT_EXIT, ExitCode, PlanError, SetupError, storage_refusal
 from lab.finished_runs.run_folders import require_run
-from lab.finished_runs.settings import stored_plan
-from lab.finished_runs.unplanned import refuse_unplanned
-from lab.plan_checks.checked_plan import CheckedPlan, check_plan, check_tables, plan_of_tables
-from lab.plan_checks.machine import refuse_lacking
-from lab.plan_checks.options import RunOptions, apply_options, default_tables, option_origins
-from lab.plan_checks.upgrade import with_upgrade
 from lab.plans.mistakes import OPTIONS, Source
-from lab.plans.other_system import for_system
-from lab.plans.plan import Plan
-from lab.plans.planfile import nearest, plan_tables, stands_for_default_plan
 from lab.plans.shipped_plans import find_plan
-from lab.plans.synonyms import did_you_mean, meant_word
+from lab.plans.synonyms import did_you_mean, meant_word, nearest
 from lab.plans.toml_reader import read_source
 from lab.recording.merge import merge_again
-from lab.recording.phases import OnPhaseEnd
 from lab.recording.rundir import RunDir
-from lab.run.runner import RunResult, run_plan
 from lab.show import Show, progress_display
-from lab.systems.interface.plan_settings import added_by_lab
+
+if TYPE_CHECKING:
+    from checkers.verdict import Verdict
+    from lab.plan_checks.checked_plan import CheckedPlan
+    from lab.plan_checks.options import RunOptions
+    from lab.plans.plan import Plan
+    from lab.recording.phases import OnPhaseEnd
+    from lab.run.runner import RunResult
 
 HISTORY = "history.jsonl.zst"
 
@@ -48,6 +44,9 @@ def tables_of(path: Path | None, options: RunOptions, *, is_trusted: bool = True
     locates mistakes in the plan. A path as the plan's version counts as --version only if the plan `is_trusted`, since
     that program is executed. Raises PlanError.
     """
+    from lab.plans.other_system import for_system
+    from lab.plans.planfile import stands_for_default_plan
+
     if path is not None and stands_for_default_plan(path):
         if options.system:
             raise PlanError(f"{path} is a compose file, and so the system; leave out --system")
@@ -68,16 +67,23 @@ def _path_of_build(tables: Mapping[str, Any]) -> str | None:
 def _with_options(tables: Mapping[str, Any], source: Source, options: RunOptions) -> tuple[dict[str, Any], Source]:
     """Lay the options over the tables of a source, or over default ones. The returned source has the origins of the
     settings that this adds. Raises PlanError."""
+    from lab.plan_checks.options import apply_options, option_origins
+
     merged = apply_options(tables, options)
     source = replace(source, origins=option_origins(merged, options))
     if options.upgrade_to is None:
         return merged, source
+    from lab.plan_checks.upgrade import with_upgrade
+    from lab.systems.interface.plan_settings import added_by_lab
+
     upgraded = with_upgrade(merged, source, options.upgrade_to, apply_options(source.tables, options))
     return upgraded, replace(source, origins={**source.origins, **added_by_lab(merged, upgraded)})
 
 
 def tables_to_run(path: Path | None, options: RunOptions) -> tuple[dict[str, Any], Source]:
     """The same for `lab run` and `lab try`, which use the default plan without a path. Raises PlanError."""
+    from lab.plan_checks.options import default_tables
+
     if path is not None:
         return tables_of(path, options)
     return _with_options(default_tables(options), Source(OPTIONS), options)
@@ -85,11 +91,15 @@ def tables_to_run(path: Path | None, options: RunOptions) -> tuple[dict[str, Any
 
 def plan_of(path: Path | None, options: RunOptions) -> Plan:
     """Return the plan of a file or name, or an empty one, with the options laid over it. Raises PlanError."""
+    from lab.plan_checks.checked_plan import plan_of_tables
+
     return plan_of_tables(*tables_of(path, options))
 
 
 def tables_to_replay(path: Path) -> tuple[Mapping[str, Any], Source]:
     """Read the tables of the plan that is stored in a run's folder, or of a plan's file. Raises PlanError."""
+    from lab.finished_runs.unplanned import refuse_unplanned
+
     if path.is_dir():
         refuse_unplanned(RunDir(path))
     source = read_source(RunDir(path).plan, folder=path) if path.is_dir() else read_source(find_plan(path))
@@ -98,6 +108,8 @@ def tables_to_replay(path: Path) -> tuple[Mapping[str, Any], Source]:
 
 def default_plan(options: RunOptions) -> Plan:
     """Return the plan of `lab run` without a file. Raises PlanError."""
+    from lab.plan_checks.checked_plan import plan_of_tables
+
     return plan_of_tables(*tables_to_run(None, options))
 
 
@@ -112,6 +124,8 @@ def run_and_report(
     verbose: bool = False,
 ) -> tuple[ExitCode, str]:
     """Carry out `lab run`: read the plan, run it, and render the verdict."""
+    from lab.plan_checks.checked_plan import check_tables
+
     tables, source = tables_to_run(path, options)
     result = carry_out_checked(check_tables(tables, source), out, show=show or progress_display(), began=began)
     return verdict_output(result.verdict, result.folder, result.plan, as_json=as_json, verbose=verbose)
@@ -131,6 +145,8 @@ def verdict_output(
 
 def carry_out(plan: Plan, out: Path, *, show: Show | None = None, began: float | None = None) -> RunResult:
     """Check and run a plan. Raises PlanError, SetupError."""
+    from lab.plan_checks.checked_plan import check_plan
+
     return carry_out_checked(check_plan(plan), out, show=show, began=began)
 
 
@@ -144,6 +160,11 @@ def carry_out_checked(
     replayed: RunDir | None = None,
 ) -> RunResult:
     """Run a plan that was checked. If the machine refuses something, the SetupError says what."""
+    from lab.cluster.kernel.netns import NamespaceError
+    from lab.plan_checks.machine import refuse_lacking
+    from lab.plans.planfile import plan_tables
+    from lab.run.runner import run_plan
+
     refuse_lacking(checked.plan)
     try:
         return run_plan(checked, out, show, began=began, on_phase_end=on_phase_end, replayed=replayed)
@@ -269,6 +290,7 @@ def report_again(
     """Carry out `lab report`: judge a run again and replace its verdict and report."""
     from lab.commands.result_screen import result_text
     from lab.commands.run_models import run_model
+    from lab.finished_runs.settings import stored_plan
     from lab.run.judging import judge_run
 
     folder = RunDir(path.resolve())

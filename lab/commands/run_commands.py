@@ -4,6 +4,7 @@ They import the heavy modules themselves, so that `lab --help` is quick.
 """
 
 import contextlib
+import gc
 import os
 from collections.abc import Mapping, Sequence
 from functools import partial
@@ -99,6 +100,7 @@ def run(plan: Path | None, out: Path, verbose: bool, as_json: bool, dry_run: boo
     from lab.plan_checks.options import RunOptions
 
     if dry_run:
+        _tune_for_computing()
         from lab.run.preview import checked_preview
 
         end(ExitCode.VALID, checked_preview(*tables_to_run(plan, RunOptions(**options)), as_json=as_json))
@@ -176,6 +178,7 @@ def show(run: str | None, check: str | None, model: str | None) -> None:
     from lab.commands.run_and_judge import parse_show_arguments, show_run
     from lab.recording.rundir import RunDir
 
+    _tune_for_computing()
     path, shown_check = parse_show_arguments(run, check)
     try:
         end(ExitCode.VALID, show_run(path, shown_check, model))
@@ -264,7 +267,7 @@ def check_any(
         from lab.commands.run_and_judge import check_history
 
         return check_history(path, only, as_json=as_json, verbose=verbose)
-    os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")  # no model uses BLAS threads, and they take time to start
+    _tune_for_computing()
     from lab.commands.check_model import CheckOptions, check_model
     from lab.commands.run_models import meta_of_calls
 
@@ -285,3 +288,9 @@ def _history(path: Path) -> Path:
     from lab.commands.run_and_judge import HISTORY, history_of
 
     return path if find_history(path) and not (path / HISTORY).exists() else history_of(path)
+
+
+def _tune_for_computing() -> None:
+    """Save CPU time in a command that starts no cluster, whose clients and programs would inherit these settings."""
+    os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")  # no check uses BLAS threads, and they take time to start
+    gc.set_threshold(100_000)  # imports and judging make many objects and little garbage

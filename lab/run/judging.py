@@ -8,13 +8,11 @@ from typing import Any
 
 from checkers.history.builder import load_history
 from checkers.judgement import judge
-from checkers.report.html import write_report
 from checkers.safe_files import replace_file
 from checkers.summary import Summary
 from checkers.verdict import Verdict
 from lab.cluster.privileges.sudo_user import lab_command
 from lab.finished_runs.known_defects import recognizer_for
-from lab.finished_runs.settings import changed_settings, read_tables, settings_text
 from lab.recording.rundir import RunDir
 
 
@@ -24,6 +22,8 @@ def judge_run(folder: RunDir, without: Sequence[str] = (), model: Any = None) ->
     ``without`` names checkers to leave out, and ``model`` is the user's own model of the workload. The verdict cannot
     be valid if a required checker or a needed model is missing.
     """
+    from checkers.report.html import write_report
+
     history = load_history(folder.history, folder=folder.path)
     verdict = judge(history, folder.path, without=without, model=model, recognize=recognizer_for(history.meta))
     replace_file(folder.verdict, verdict.encode())
@@ -33,6 +33,8 @@ def judge_run(folder: RunDir, without: Sequence[str] = (), model: Any = None) ->
 
 def _changed_settings_text(folder: RunDir) -> str | None:
     """Return how the run's settings differ from its plan; None if the plan cannot be read."""
+    from lab.finished_runs.settings import changed_settings, read_tables, settings_text
+
     try:
         return settings_text(changed_settings(read_tables(folder)))
     except (OSError, ValueError, RecursionError):

@@ -1,7 +1,6 @@
 """Checks a plan whose consumers use POP, as RocketMQ 5's gRPC client does, and adds what such a load needs."""
 
 from collections.abc import Iterator
-from importlib.metadata import PackageNotFoundError, version
 from typing import Final
 
 from msgspec.structs import replace
@@ -98,6 +97,8 @@ def with_grpc_needs(plan: Plan) -> Plan:
 
 def grpc_client_version() -> str:
     """Return the version of the official Python client. Raises SetupError if it is not installed."""
+    from importlib.metadata import PackageNotFoundError, version
+
     try:
         return version("rocketmq-python-client")
     except PackageNotFoundError:

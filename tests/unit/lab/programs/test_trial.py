@@ -252,7 +252,7 @@ def tried(monkeypatch, tmp_path):
         cluster.clock = Clock()
         for module in (trial, trial_start, trial_faults, handling, finishing, messages, application_report):
             monkeypatch.setattr(module, "time", cluster.clock)
-        monkeypatch.setattr("lab.run.judging.write_report", lambda *_, **__: None)
+        monkeypatch.setattr("checkers.report.html.write_report", lambda *_, **__: None)
         monkeypatch.setattr(trial, "Cluster", cluster.open)
         steps = [{"kind": kind, "at": f"{at}s", "for": "2s"} for kind, at in zip(faults, (2.5, second_at), strict=True)]
         steps[-1]["until"] = until
