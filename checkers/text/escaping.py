@@ -15,6 +15,8 @@ _UNSEEN: Final = re.compile(
 )
 
 _MARKDOWN: Final = re.compile(r"([\\`*_\[\]|~!#@])")
+_FORMULA_START: Final = re.compile(r'(?:^|(?<=;))(?=[\s"]*+[=+@-])')
+"""In many locales a spreadsheet splits lines at semicolons, so a cell can also begin after one."""
 
 
 def clipped(text: str, limit: int = CHARS) -> str:
@@ -41,6 +43,14 @@ def markdown_cell(text: str) -> str:
     """Return a text escaped for a cell of a Markdown table."""
     flat = " ".join(visible(text).split()).replace("&", "&amp;").replace("<", "&lt;")
     return _MARKDOWN.sub(r"\\\1", flat)
+
+
+def spreadsheet_cell(value: object) -> object:
+    """Return a value for `csv.writer`: a text on one line, with an apostrophe before what a spreadsheet would take for
+    a formula. Other values are unchanged, so a negative number stays a number."""
+    if not isinstance(value, str):
+        return value
+    return _FORMULA_START.sub("'", visible_line(value))
 
 
 def template_text(value: Any) -> Any:
