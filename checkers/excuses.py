@@ -56,7 +56,8 @@ class ExcuseKind(StrEnum):
     """What the system never promised to keep is gone: a message without an acknowledgement, its position, or after a
     fault a consumer offset that is not durable."""
     RETRY = "retry"
-    """A message is stored twice, and its send had several attempts, or the client is declared to repeat sends."""
+    """A message is stored twice, and its send had several attempts, or the client is declared to repeat sends. A
+    message with several attempts may also be stored after the next one of its producer."""
     REPEATED_RELEASE = "repeated-release"
     """A delayed or transactional message is stored twice. RocketMQ moves it into its topic at least once."""
     CLOCK = "clock"
@@ -74,6 +75,19 @@ class ExcuseKind(StrEnum):
     FAILOVER = "failover"
     """A gRPC consumer gets a message twice or out of order within 30 s of an election or a fault. The kill of a client,
     or of a follower that a majority can spare, does not count; nor does a follower's clock."""
+    LOST_STORE = "lost-store"
+    """A node forgets a term, a vote or committed records, and a proven fault took its store in between. If a later term
+    replaces committed records, a node of the group must have lost data before that term had a leader."""
+    FORGOTTEN_TERM = "forgotten-term"
+    """Two nodes report the same term as leaders, after a fault that may lose terms which the system does not sync. No
+    lower term began between that fault and the first of the two."""
+    UNREGISTERED = "unregistered"
+    """A route is wrong while a fault hits the name server, the leader or the link between them, or for the time of a
+    registration afterwards. Routes also differ for that long after queues were added, or a replaced master returned."""
+    DISTURBED_NODES = "disturbed-nodes"
+    """A node grows or is slow in a run with a fault that can change its work. An idle phase or a clock cannot."""
+    CPU_SHORTAGE = "cpu-shortage"
+    """A node is slow by no more than its sampled waits for a CPU explain."""
 
 
 _REMEDY_BY_KIND: Final = {

@@ -14,13 +14,16 @@ from checkers.verdict import Anomaly, Record, Severity
 
 _FINDING_TYPES_BY_EXCUSE: Final = {
     ExcuseKind.NODE_EXIT: ("supervised-exit", "exit-of-a-hurt-node"),
-    ExcuseKind.RETRY: ("retry-duplicate",),
+    ExcuseKind.RETRY: ("retry-duplicate", "nonmonotonic-send"),
     ExcuseKind.NO_PROMISE: (
         "forgotten-acknowledgement",
+        "impossible-ack-weak",
         "inconsistent-offsets",
         "lost-weak",
+        "lost-write-weak",
         "lowered-to-end",
         "rollback",
+        "stale-ack-weak",
         "unacked-dirty-read",
         "unacked-vanished-read",
         "vanished",

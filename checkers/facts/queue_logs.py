@@ -186,8 +186,16 @@ def _truncatable_groups(history: History, faults: tuple[Window, ...], queue_grou
         # Each acknowledgement names its master, so a change of master is visible even without a fault.
         replaced = {group for group in meta.groups if _has_fault_replaced_log(history, faults, group)}
         return replaced | _groups_with_several_masters(history, queue_groups, is_acknowledged=promises(history))
-    # Otherwise any fault may have changed the leader. Without faults, two nodes must have reported that they lead.
-    return {group for group in set(queue_groups) if faults or len(_reported_leaders(history, group)) > 1}
+    return {group for group in set(queue_groups) if _may_have_changed_leader(history, faults, group)}
+
+
+def _may_have_changed_leader(history: History, faults: tuple[Window, ...], group: str) -> bool:
+    """Tell whether a fault may have disturbed the cluster, or two nodes have reported that they lead a group. If no
+    node reports that, even a step such as `clock` may have changed the leader unseen."""
+    if any(fault.may_disturb_service() for fault in faults):
+        return True
+    leaders = _reported_leaders(history, group)
+    return len(leaders) > 1 if leaders else bool(faults)
 
 
 def _has_fault_replaced_log(history: History, faults: tuple[Window, ...], group: str) -> bool:

@@ -23,8 +23,8 @@ from checkers.checks.order.poll_and_send_order import (
     report_between_polls,
     report_inside_polls,
     report_requested_offsets,
-    report_send_order,
 )
+from checkers.checks.order.send_order import report_send_order
 from checkers.facts.facts import Facts
 from checkers.facts.text import seconds_text, value_text
 from checkers.history.columns import FAIL, HANDLE, OK, Int, Mask
@@ -208,7 +208,7 @@ CHECKER: Final = Checker(
         "int-nonmonotonic-poll": "The {position}s go back inside one batch.",
         "poll-skip": "Messages are left out between two batches; a note for a reader that subscribed.",
         "nonmonotonic-poll": "The {position}s go back between two batches; a note for a reader that subscribed.",
-        "nonmonotonic-send": "A later send of a process has a lower {position}.",
+        "nonmonotonic-send": "A later send of a process has a lower {position}; a note if the earlier was retried.",
         "int-nonmonotonic-send": "A later message of one batch has a lower {position}.",
         "G1a": "A message was read although its send had certainly failed.",
         "future-read": "A message was read before it was sent.",

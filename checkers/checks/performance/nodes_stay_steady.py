@@ -21,6 +21,7 @@ from checkers.checks.declaration import Checker, has_events
 from checkers.checks.performance.cpu_shortage import DEARER, CpuTimes
 from checkers.checks.performance.delivery_delay import deliveries, held_back_messages
 from checkers.checks.performance.growth import FIGURES, POINTS, Figure, Limit, Trend, growth, later_trend, trend
+from checkers.checks.performance.node_findings import NodeFindings
 from checkers.checks.performance.partial_slowdown import Course, courses
 from checkers.checks.performance.replication_lag import replication_lags
 from checkers.checks.performance.response_times import (
@@ -41,7 +42,7 @@ from checkers.facts.node_samples import EVENT as SAMPLES
 from checkers.facts.node_samples import Float, NodeSamples, all_samples
 from checkers.facts.text import names_text, seconds_text
 from checkers.history.columns import OK, Int, Mask
-from checkers.verdict import Anomaly, Findings, Record, Severity
+from checkers.verdict import Findings, Record
 
 NAME: Final = CheckCode.NODES_STAY_STEADY
 TITLE: Final = "nodes without faults stay steady"
@@ -100,21 +101,6 @@ class _Run:
         return progress >= WARM_UP_SHARE * len(self.operation_ends) / 1e3
 
 
-@dataclass(frozen=True, slots=True)
-class _Reporter:
-    """Adds findings about nodes, with the severity that they have in this run."""
-
-    findings: Findings
-    severity: Severity
-
-    def report(self, kind: str, node: str, text: str, *, lacked_cpu: bool = False, event: int | None = None) -> None:
-        """Add a finding with an `event` as evidence. It is only a note if a shortage of CPUs explains it."""
-        severity = Severity.NOTE if lacked_cpu else self.severity
-        excuse = "; a shortage of CPUs explains it" if lacked_cpu else ""
-        events = () if event is None else (event,)
-        self.findings.found(Anomaly(kind, severity, text + excuse, scope=node, ops=events, core=events))
-
-
 class _JudgedTrend(NamedTuple):
     """The line fitted to one quantity of a node, and whether it grows beyond its limit."""
 
@@ -130,9 +116,9 @@ def check_nodes_steady(facts: Facts) -> Record:
     findings = Findings(NAME, TITLE)
     run = _measure_run(facts, findings)
     findings.counts["operations"] = len(run.operation_ends)
-    reason_for_notes = _why_only_notes(facts)
-    findings.judged_nothing = reason_for_notes  # a check that cannot fail does not count as passed
-    _judge_nodes(run, _Reporter(findings, Severity.NOTE if reason_for_notes else Severity.VIOLATION))
+    reporter = NodeFindings(facts, findings, run.nodes)
+    findings.judged_nothing = reporter.why_only_notes  # a check that cannot fail does not count as passed
+    _judge_nodes(run, reporter)
     return findings.record()
 
 
@@ -146,7 +132,7 @@ def _measure_run(facts: Facts, findings: Findings) -> _Run:
     return _Run(facts, nodes, operation_ends, CpuTimes(sampled, operation_ends, clients))
 
 
-def _judge_nodes(run: _Run, reporter: _Reporter) -> None:
+def _judge_nodes(run: _Run, reporter: NodeFindings) -> None:
     """Report nodes whose resource use or latency grows, that lag behind peers, or that delay answers or messages."""
     facts = run.facts
     is_normal_load = _under_undisturbed_load(facts)
@@ -164,7 +150,7 @@ def _under_undisturbed_load(facts: Facts) -> Mask:
 
 
 def _report_trends(
-    run: _Run, reporter: _Reporter, all_times: Sequence[ResponseTimes], is_fault_free_event: Mask
+    run: _Run, reporter: NodeFindings, all_times: Sequence[ResponseTimes], is_fault_free_event: Mask
 ) -> None:
     """Report resources, CPU times and response times that grow during the run, and store a table of the trends."""
     has_too_few_operations = len(run.operation_ends) < OPERATIONS
@@ -174,15 +160,6 @@ def _report_trends(
     trends += _report_slowing_nodes(run, reporter, all_times)
     trends += _report_slowing_subsets(run, reporter, all_times, is_fault_free_event)
     reporter.findings.details["growth"] = [_trend_row(*judged) for judged in trends]
-
-
-def _why_only_notes(facts: Facts) -> str:
-    """Return why no finding of this check is a violation in this run; "" if the nodes must be steady."""
-    if facts.windows:
-        return "it only takes notes in a run with faults"
-    if not facts.history.meta.abilities.steady_without_faults:
-        return "it only takes notes on this system"
-    return ""
 
 
 def _doubt_missing_samples(facts: Facts, findings: Findings, nodes: Sequence[NodeSamples], unreadable: int) -> None:
@@ -195,7 +172,7 @@ def _doubt_missing_samples(facts: Facts, findings: Findings, nodes: Sequence[Nod
         findings.doubt(f"it was not recorded what {names_text(sorted(unsampled))} used of the machine")
 
 
-def _compare_with_peers(run: _Run, reporter: _Reporter, all_times: Sequence[ResponseTimes]) -> None:
+def _compare_with_peers(run: _Run, reporter: NodeFindings, all_times: Sequence[ResponseTimes]) -> None:
     """Record each node's median latency, and report nodes much slower than their peers in the whole run or its second
     half. If network delays differ between nodes, only requests within one host are compared."""
     have_different_network_delays = run.facts.history.meta.apart
@@ -235,7 +212,7 @@ def operations(facts: Facts) -> Int:
     return end_times
 
 
-def _report_resource_growth(run: _Run, reporter: _Reporter) -> list[_JudgedTrend]:
+def _report_resource_growth(run: _Run, reporter: NodeFindings) -> list[_JudgedTrend]:
     """Report nodes whose memory, files, threads or CPU time per operation grow. Return all trends, growing or not."""
     trends = [(samples, judged) for samples in run.nodes for judged in _resource_trends(run, samples)]
     trends += [(samples, judged) for samples in run.nodes for judged in _cpu_cost_trend(run, samples)]
@@ -290,7 +267,7 @@ def _fit_and_judge(node: str, figure: Figure, progress: Float, values: Float) ->
         yield _JudgedTrend(node, figure, fitted, is_growing)
 
 
-def _report_slowing_nodes(run: _Run, reporter: _Reporter, all_times: Iterable[ResponseTimes]) -> list[_JudgedTrend]:
+def _report_slowing_nodes(run: _Run, reporter: NodeFindings, all_times: Iterable[ResponseTimes]) -> list[_JudgedTrend]:
     """Report growing latencies, and return one trend for each node and kind of request. Of its two trends (whole run,
     then later half), the first growing one is kept; if neither grows, the first."""
     trend_by_node_and_kind: dict[tuple[str, str], _JudgedTrend] = {}
@@ -374,7 +351,7 @@ def _split_into_blocks(rows: Int) -> list[Int]:
 
 
 def _report_slowing_subsets(
-    run: _Run, reporter: _Reporter, all_times: Iterable[ResponseTimes], is_undisturbed: Mask
+    run: _Run, reporter: NodeFindings, all_times: Iterable[ResponseTimes], is_undisturbed: Mask
 ) -> list[_JudgedTrend]:
     """Report and return the trends in which only a subset of a node's sends gets slower, such as those to one queue."""
     sends_by_node = {times.node: times for times in all_times if times.kind == SENT}
@@ -395,7 +372,7 @@ def _subset_trend(run: _Run, subset: Course) -> Iterator[_JudgedTrend]:
     yield from _fit_and_judge(subset.node, figure, run.progress_at(subset.time), subset.ms)
 
 
-def _report_latency_growth(run: _Run, reporter: _Reporter, times: ResponseTimes, judged: _JudgedTrend) -> None:
+def _report_latency_growth(run: _Run, reporter: NodeFindings, times: ResponseTimes, judged: _JudgedTrend) -> None:
     """Report that a node's response `times` grew along the line `judged.fitted`. It is only a note if waiting for a CPU
     explains the rise during the part of the run that the line covers."""
     is_covered_by_line = run.progress_at(times.asked_at) >= judged.fitted.since  # both in thousands of operations
@@ -491,7 +468,7 @@ def _slow_nodes(all_times: Iterable[ResponseTimes]) -> Iterator[_PeerComparison]
             yield comparison
 
 
-def _report_slower(run: _Run, reporter: _Reporter, comparisons: Iterable[_PeerComparison]) -> None:
+def _report_slower(run: _Run, reporter: NodeFindings, comparisons: Iterable[_PeerComparison]) -> None:
     """Report nodes that are slower than their peers, only once for each node and kind of request."""
     first: dict[tuple[str, str], _PeerComparison] = {}
     for comparison in comparisons:
@@ -555,13 +532,11 @@ def _much_slower_quantile(times: ResponseTimes, peers: _Peers) -> _PeerCompariso
     return None
 
 
-def _report_unanswered(reporter: _Reporter, finding_type: str, requests: Sequence[UnansweredRequest]) -> None:
+def _report_unanswered(reporter: NodeFindings, finding_type: str, requests: Sequence[UnansweredRequest]) -> None:
     """Report requests that got no timely answer while their node served others; only as notes if they are few."""
     are_few = len(requests) < MIN_UNANSWERED_FOR_VIOLATION
-    if are_few:
-        reporter = replace(reporter, severity=Severity.NOTE)
     for request in requests:
-        reporter.report(finding_type, request.node, _unanswered_text(request), event=request.index)
+        reporter.report(finding_type, request.node, _unanswered_text(request), event=request.index, is_rare=are_few)
 
 
 def _unanswered_text(request: UnansweredRequest) -> str:
@@ -577,7 +552,7 @@ CHECKER: Final = Checker(
     title=TITLE,
     check=check_nodes_steady,
     question="Do nodes keep their size and speed, and are they as fast as their peers?",
-    runs="if nodes were sampled; with faults, and on other nodes than ours, all findings are notes",
+    runs="if nodes were sampled; findings are notes on other nodes than ours, and with faults but `idle` and `clock`",
     applies=has_events(SAMPLES),
     findings={
         "memory-growth": "The memory of a node grows with the number of operations.",

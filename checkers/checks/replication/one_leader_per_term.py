@@ -22,14 +22,15 @@ import numpy as np
 
 from checkers.check_names import CheckCode
 from checkers.checks.declaration import Checker
+from checkers.checks.fault_excuses import excuse_by_faults, report_unless_excused, store_losses
 from checkers.checks.replication.leader_acknowledgements import (
     report_impossible_acknowledgements,
     report_stale_acknowledgements,
     term_decreases,
 )
-from checkers.checks.replication.reported_terms import confirmed_leaders, has_reported_terms, without_forgotten_terms
+from checkers.checks.replication.reported_terms import confirmed_leaders, forgotten_term_excuse, has_reported_terms
+from checkers.excuses import Excuse, ExcuseKind
 from checkers.facts.facts import Facts
-from checkers.facts.fault_effects import TAKES_STORE
 from checkers.facts.observations import Status, status_gap_texts
 from checkers.facts.serving_conditions import has_unknown_cut
 from checkers.facts.term_leaders import Acks, Claim, Term, acknowledgements, claims, timeline
@@ -68,11 +69,12 @@ def _judge_all_evidence(facts: Facts, findings: Findings) -> None:
 
 def _report_violations(facts: Facts, acks: Acks, leadership_claims: Sequence[Claim], findings: Findings) -> None:
     """Report every breach of the rules for leaders, votes, terms and acknowledgements."""
-    _report_two_leaders(leadership_claims, findings)
-    _report_double_votes(facts, findings)
-    _report_forgotten_votes(facts, findings)
+    for first, second in _rival_leaders(leadership_claims):
+        findings.found(_two_leaders_anomaly(first, second))
+    report_unless_excused(facts, findings, _double_votes(facts))
+    report_unless_excused(facts, findings, _forgotten_votes(facts))
     _report_term_regressions(facts, acks, findings)
-    _report_logged_term_regressions(facts, findings)
+    report_unless_excused(facts, findings, _logged_term_regressions(facts))
     report_stale_acknowledgements(facts, acks, findings)
     report_impossible_acknowledgements(facts, acks, findings)
 
@@ -86,16 +88,16 @@ def _count_evidence(facts: Facts, findings: Findings) -> None:
 
 
 def _judge_reported_terms(facts: Facts, findings: Findings) -> None:
-    """Report terms that two nodes claimed to lead, each in two statuses in a row.
-
-    Claims after a fault that may make nodes forget their term are not judged, since a number may then be used again.
-    """
-    all_claims = confirmed_leaders(facts)
-    judged_claims = without_forgotten_terms(facts, all_claims)
-    _report_two_leaders(judged_claims, findings)
-    _record_terms(timeline(all_claims), findings)
-    if not judged_claims:
-        findings.judged_nothing = "no leader reported a term twice before a fault that may lose terms"
+    """Report terms that two nodes claimed to lead, each in two statuses in a row."""
+    leaders = confirmed_leaders(facts)
+    judged = []
+    for first, second in _rival_leaders(leaders):
+        violation = _two_leaders_anomaly(first, second)
+        judged.append((violation, forgotten_term_excuse(facts, violation.type, leaders, first, second)))
+    report_unless_excused(facts, findings, judged)
+    _record_terms(timeline(leaders), findings)
+    if not leaders:
+        findings.judged_nothing = "no leader reported a term twice"
 
 
 def _record_terms(terms_by_group: Mapping[str, list[Term]], findings: Findings) -> None:
@@ -174,21 +176,25 @@ def _report_unknown_cuts(facts: Facts, acks: Acks, findings: Findings) -> None:
             findings.doubt(f"{fault.kind} ({fault.id}) does not say what it cut, so promises made inside are unjudged")
 
 
-def _report_two_leaders(evidence: Sequence[Claim], findings: Findings) -> None:
-    """Report each term of a replica group that had two leaders. Each `Claim` is evidence that a node led a term."""
+def _rival_leaders(evidence: Sequence[Claim]) -> Iterator[tuple[Claim, Claim]]:
+    """Yield the first two leaders of each term that had several. Each `Claim` is evidence that a node led a term."""
     by_term: dict[tuple[str, int], dict[str, Claim]] = {}  # {(group, term): {node: its first claim}}
     for claim in evidence:
         by_term.setdefault((claim.group, claim.term), {}).setdefault(claim.node, claim)
-    for (group, term), claim_by_node in sorted(by_term.items()):
-        if len(claim_by_node) < 2:
-            continue
-        first, second = list(claim_by_node.values())[:2]
-        text = (
-            f"{group}: {first.node} led term {term} (by its {first.kind}{_first_led_at_text(first)}), "
-            f"and so did {second.node} (by its {second.kind}{_first_led_at_text(second)})"
-        )
-        events = tuple(dict.fromkeys((*first.ops, *second.ops)))
-        findings.found(Anomaly("two-leaders-one-term", Severity.VIOLATION, text, scope=group, ops=events, core=events))
+    for _, claim_by_node in sorted(by_term.items()):
+        first, *others = claim_by_node.values()
+        if others:
+            yield first, others[0]
+
+
+def _two_leaders_anomaly(first: Claim, second: Claim) -> Anomaly:
+    """Return the violation for two nodes that led the same term."""
+    text = (
+        f"{first.group}: {first.node} led term {first.term} (by its {first.kind}{_first_led_at_text(first)}), "
+        f"and so did {second.node} (by its {second.kind}{_first_led_at_text(second)})"
+    )
+    events = tuple(dict.fromkeys((*first.ops, *second.ops)))
+    return Anomaly("two-leaders-one-term", Severity.VIOLATION, text, scope=first.group, ops=events, core=events)
 
 
 def _first_led_at_text(claim: Claim) -> str:
@@ -226,9 +232,8 @@ def _observed_votes(facts: Facts) -> Iterator[_Vote]:
             yield _Vote(_NodeInTerm(status.group, status.node, status.term), status.vote, status.index, status.time)
 
 
-def _report_double_votes(facts: Facts, findings: Findings) -> None:
-    """Report nodes that voted for two candidates in one term. A node is excused if a fault destroyed its store in
-    between, because its first vote was saved there."""
+def _double_votes(facts: Facts) -> Iterator[tuple[Anomaly, Excuse | None]]:
+    """Yield a violation, with its excuse, for each node that voted for two candidates in one term."""
     first_votes: dict[_NodeInTerm, _Vote] = {}
     judged: set[tuple[_NodeInTerm, str]] = set()
     for vote in _observed_votes(facts):
@@ -236,29 +241,28 @@ def _report_double_votes(facts: Facts, findings: Findings) -> None:
         if vote.candidate == first.candidate or (vote.voter, vote.candidate) in judged:
             continue
         judged.add((vote.voter, vote.candidate))
-        if _may_have_lost_store_between(facts, first, vote):
-            continue
         group, node, term = vote.voter
         text = f"{node} of {group} gave its vote of term {term} to {first.candidate} and to {vote.candidate}"
         ops = tuple(sorted({first.event, vote.event}))
-        findings.found(Anomaly("double-vote", Severity.VIOLATION, text, scope=group, ops=ops, core=ops))
+        violation = Anomaly("double-vote", Severity.VIOLATION, text, scope=group, ops=ops, core=ops)
+        yield violation, _lost_store_excuse(facts, violation, node, first.time, vote.time)
 
 
-def _may_have_lost_store_between(facts: Facts, one: _Vote, other: _Vote) -> bool:
-    """Tell whether a fault may have destroyed a node's store between two of its votes. If the time of either vote is
-    unknown, any such fault counts."""
-    store_losses = _store_loss_times(facts, one.voter.node)
-    if one.time is None or other.time is None:
-        return bool(store_losses)
-    earlier, later = sorted((one.time, other.time))
-    return any(earlier <= lost_at <= later for lost_at in store_losses)
+def _lost_store_excuse(
+    facts: Facts, violation: Anomaly, node: str, one: int | None, other: int | None
+) -> Excuse | None:
+    """Return the excuse for a violation if a fault destroyed a node's store between two times, since that store had its
+    term and its vote. If either time is unknown, any such fault counts."""
+    losses = store_losses(facts, node)
+    if one is not None and other is not None:
+        losses = [fault for fault in losses if min(one, other) <= fault.inject_end <= max(one, other)]
+    return excuse_by_faults(ExcuseKind.LOST_STORE, violation.type, losses)
 
 
-def _report_forgotten_votes(facts: Facts, findings: Findings) -> None:
-    """Report a node that voted in a term, and later in the same term said that it had not voted.
+def _forgotten_votes(facts: Facts) -> Iterator[tuple[Anomaly, Excuse | None]]:
+    """Yield a violation, with its excuse, for a node that voted in a term, and later in it said that it had not.
 
-    Raft must persist `votedFor`, or the node could vote twice. Each node is reported once per term, and is excused if a
-    fault destroyed its store in between.
+    Raft must persist `votedFor`, or the node could vote twice. Each node is reported once per term.
     """
     earliest_votes = _earliest_votes(facts)
     reported: set[_NodeInTerm] = set()
@@ -270,8 +274,7 @@ def _report_forgotten_votes(facts: Facts, findings: Findings) -> None:
             continue
         voted_at, candidate, vote_event = earliest_votes[node_in_term]
         may_predate_vote = status.asked_at <= voted_at
-        lost_store = any(voted_at <= lost_at <= status.time for lost_at in _store_loss_times(facts, status.node))
-        if may_predate_vote or lost_store:
+        if may_predate_vote:
             continue
         reported.add(node_in_term)
         text = (
@@ -280,7 +283,8 @@ def _report_forgotten_votes(facts: Facts, findings: Findings) -> None:
             f"{seconds_text(status.time)}, still in that term, it has voted for nobody: it forgot its vote"
         )
         events = tuple(sorted({vote_event, status.index}))
-        findings.found(Anomaly("forgotten-vote", Severity.VIOLATION, text, scope=status.group, ops=events, core=events))
+        violation = Anomaly("forgotten-vote", Severity.VIOLATION, text, scope=status.group, ops=events, core=events)
+        yield violation, _lost_store_excuse(facts, violation, status.node, voted_at, status.time)
 
 
 def _earliest_votes(facts: Facts) -> dict[_NodeInTerm, tuple[int, str, int]]:
@@ -290,11 +294,6 @@ def _earliest_votes(facts: Facts) -> dict[_NodeInTerm, tuple[int, str, int]]:
         if vote.candidate and vote.time is not None:
             by_voter.setdefault(vote.voter, []).append((vote.time, vote.candidate, vote.event))
     return {voter: min(votes) for voter, votes in by_voter.items()}
-
-
-def _store_loss_times(facts: Facts, node: str) -> list[int]:
-    """Return the sorted times at which faults destroyed a node's data (`TAKES_STORE`), including its term and vote."""
-    return sorted(fault.inject_end for fault in facts.windows if fault.has(*TAKES_STORE) and node in fault.targets)
 
 
 class _SeenTerms(NamedTuple):
@@ -346,8 +345,20 @@ def _terms_of_acknowledgements(facts: Facts, acks: Acks, node: str) -> Int:
 def _report_term_regressions(facts: Facts, acks: Acks, findings: Findings) -> None:
     """Report nodes that were in a lower term than before, unless they lost their store in between."""
     for node, observations in _seen_terms(facts, acks):
-        for with_same_store in _split_at(observations, _store_loss_times(facts, node)):
+        loss_times = sorted(fault.inject_end for fault in store_losses(facts, node))
+        for with_same_store in _split_at(observations, loss_times):
             _report_lower_terms(node, with_same_store, findings)
+        if loss_times:
+            report_unless_excused(facts, findings, _regressions_across_losses(facts, node, observations))
+
+
+def _regressions_across_losses(facts: Facts, node: str, seen: _SeenTerms) -> Iterator[tuple[Anomaly, Excuse]]:
+    """Yield each fall of a node's term that the loss of its store excuses, with that excuse."""
+    lower_rows, higher_rows = term_decreases(seen.term, begin=seen.begin, end=seen.end)
+    for later, earlier in zip(lower_rows.tolist(), higher_rows.tolist(), strict=True):
+        violation = _regression_anomaly(node, seen, earlier, later)
+        if excuse := _lost_store_excuse(facts, violation, node, int(seen.begin[earlier]), int(seen.begin[later])):
+            yield violation, excuse
 
 
 def _split_at(observations: _SeenTerms, sorted_times: Sequence[int]) -> list[_SeenTerms]:
@@ -374,23 +385,24 @@ def _regression_anomaly(node: str, seen: _SeenTerms, earlier: int, later: int) -
     return Anomaly("term-regression", Severity.VIOLATION, text, scope=node, ops=events, core=events)
 
 
-def _report_logged_term_regressions(facts: Facts, findings: Findings) -> None:
-    """Report a term that falls from one line (`ballot`) of a node's election log to the next.
+def _logged_term_regressions(facts: Facts) -> Iterator[tuple[Anomaly, Excuse | None]]:
+    """Yield a violation, with its excuse, for a term that falls from one line of a node's election log to the next.
 
-    Lines with a timestamp are checked elsewhere. A node whose store was destroyed may forget its term, and is skipped.
+    Lines with a timestamp are checked elsewhere. Each loss of the node's store excuses one fall.
     """
     logs: dict[str, list[tuple[int, int]]] = {}  # {node: [(term, event index)]}
     for ballot in facts.observed.ballots:
         if ballot.time is None:
             logs.setdefault(ballot.node, []).append((ballot.term, ballot.index))
     for node, lines in sorted(logs.items()):
-        if _store_loss_times(facts, node):
-            continue
+        unused_losses = store_losses(facts, node)
         for (earlier_term, earlier_event), (later_term, later_event) in pairwise(lines):
             if later_term < earlier_term:
                 text = f"the log of {node} tells of term {earlier_term}, and after that of term {later_term}"
                 ops = (earlier_event, later_event)
-                findings.found(Anomaly("term-regression", Severity.VIOLATION, text, scope=node, ops=ops, core=ops))
+                violation = Anomaly("term-regression", Severity.VIOLATION, text, scope=node, ops=ops, core=ops)
+                yield violation, excuse_by_faults(ExcuseKind.LOST_STORE, violation.type, unused_losses[:1])
+                del unused_losses[:1]
 
 
 def _measure_overlaps(facts: Facts, terms: Mapping[str, list[Term]], findings: Findings) -> None:

@@ -10,11 +10,10 @@ only list their messages are compared by `compare_messages`.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from itertools import combinations, pairwise
-from typing import Any, Final, NamedTuple
+from itertools import combinations
+from typing import Final, NamedTuple
 
 import numpy as np
-import numpy.typing as npt
 
 from checkers.check_names import CheckCode
 from checkers.checks.declaration import AfterRestart, Checker
@@ -28,16 +27,13 @@ from checkers.checks.replication.replicas_match_clients import (
     report_misplaced,
     report_unheld,
 )
-from checkers.checks.replication.single_log import judge_dump, record_text, report_in_dumps
+from checkers.checks.replication.single_log import judge_dump, report_in_dumps
+from checkers.checks.replication.undone_commits import report_undone_commits
 from checkers.drain_rules import DrainRule
 from checkers.facts.drain import group_scopes
 from checkers.facts.facts import Facts
-from checkers.facts.fault_effects import LOSES_DATA, TAKES_STORE
-from checkers.facts.fault_windows import Window
-from checkers.facts.observations import Status
-from checkers.facts.replica_dumps import Dump, Epoch
+from checkers.facts.replica_dumps import Dump
 from checkers.facts.text import names_text, value_text
-from checkers.facts.time_index import RunningMaximum
 from checkers.history.columns import Int, Mask, mask_of
 from checkers.history.meta import GroupMeta
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
@@ -57,7 +53,7 @@ def check_replicas_agree(facts: Facts) -> Record:
             fully_dumped_groups += 1
         _compare_final_dumps(facts, group, findings)
     if facts.history.meta.abilities.dumps_logs:
-        _report_undone_commits(facts, findings)
+        report_undone_commits(facts, findings)
     _report_missing_copies(facts, findings)  # a message is on fewer replicas than promised
     _report_stranded(facts, findings)  # a replica has a message that no reader can get
     report_misplaced(facts, findings)  # a message was read at another position than its record has
@@ -81,17 +77,6 @@ def _compare_final_dumps(facts: Facts, group: str, findings: Findings) -> None:
     table = [compare(facts, left, right, findings) for left, right in combinations(dumps, 2)]
     if table:
         findings.details.setdefault("agreement", {})[group] = table
-
-
-def _report_undone_commits(facts: Facts, findings: Findings) -> None:
-    """Report records that were once committed, and that a later dump of a replica's log lacks or has replaced."""
-    for replica in sorted({(dump.group, dump.node) for dump in facts.replicas.dumps}):
-        dumps = [dump for dump in facts.replicas.dumps if (dump.group, dump.node) == replica]
-        for before, after in pairwise(dumps):
-            _report_truncated(facts, before, after, findings)
-        for dump in dumps:
-            _report_lost_commit(facts, dump, findings)
-            _report_replaced_commit(facts, dump, findings)
 
 
 def _surviving_replicas(facts: Facts, group: str) -> set[str]:
@@ -146,143 +131,6 @@ def _doubt_incomplete_raft_dumps(group: str, dumps: Sequence[Dump], findings: Fi
             findings.doubt(f"{group}: the dump of {dump.node} does not say how far it is committed")
         if not dump.epochs and len(dump):
             findings.doubt(f"{group}: the dump of {dump.node} has no table of terms")
-
-
-def _report_truncated(facts: Facts, before: Dump, after: Dump, findings: Findings) -> None:
-    """Report records that are committed in one dump of a node's log, and missing or changed in its next dump."""
-    if after.problem is not None or _was_wiped_between(facts, after.node, before.time, after.time):
-        return
-    gone = _undone_commits(before, after)
-    for row in gone[:KEPT_PER_TYPE].tolist():
-        record = record_text(facts, before, row)
-        text = f"{before.node} of {before.group} had confirmed {record} and no longer holds it when read again"
-        findings.found(
-            _truncation_anomaly(
-                before.group, text, offsets=(int(before.offset[row]),), events=(before.index, after.index)
-            )
-        )
-    findings.count_beyond_kept("truncated-commit", Severity.VIOLATION, total=len(gone))
-
-
-def _truncation_anomaly(group: str, text: str, *, offsets: tuple[int, ...], events: tuple[int, ...]) -> Anomaly:
-    """Return the violation for committed records that are gone, with the events that prove it."""
-    return Anomaly("truncated-commit", Severity.VIOLATION, text, scope=group, offsets=offsets, ops=events, core=events)
-
-
-def _was_wiped_between(facts: Facts, node: str, begin: int, end: int) -> bool:
-    """Tell whether a fault may have destroyed a node's data between two times."""
-    return any(begin <= fault.inject_end and fault.inject_begin <= end for fault in _store_losses(facts, node))
-
-
-def _undone_commits(before: Dump, after: Dump) -> Int:
-    """Compare two dumps of one log, and return the rows of `before` that were committed but are missing or changed in
-    `after`. Records below the first offset that `after` retains do not count."""
-    if before.commit is None:
-        return np.zeros(0, dtype=np.int64)
-    record_ends = before.offset + before.size
-    must_stay = np.flatnonzero((record_ends <= before.commit) & (before.offset >= after.begin))
-    has_stayed = _has_records(after, before.offset[must_stay], before.digest[must_stay])
-    return must_stay[~has_stayed]
-
-
-def _store_losses(facts: Facts, node: str) -> list[Window]:
-    """Return the faults that destroyed a node's stored data, which the effects in `TAKES_STORE` do."""
-    return [fault for fault in facts.windows if fault.has(*TAKES_STORE) and node in fault.targets]
-
-
-def _has_records(dump: Dump, offsets: Int, digests: npt.NDArray[Any]) -> Mask:
-    """Tell for each offset whether a dump has a record there, with the given digest."""
-    rows = np.searchsorted(dump.offset, offsets)
-    is_inside = rows < len(dump)
-    rows = rows[is_inside]
-    is_held = np.zeros(len(offsets), dtype=bool)
-    is_held[is_inside] = (dump.offset[rows] == offsets[is_inside]) & (dump.digest[rows] == digests[is_inside])
-    return is_held
-
-
-def _report_lost_commit(facts: Facts, dump: Dump, findings: Findings) -> None:
-    """Report a dumped log that ends below an offset that its node had reported as committed. Nothing is reported if the
-    dump is unusable, or if a fault has since destroyed the node's data."""
-    commit = _highest_own_commit(facts, dump) if dump.problem is None else None
-    if commit is None or commit.position <= dump.end:
-        return
-    was_wiped_since = any(fault.inject_end >= commit.status.asked_at for fault in _store_losses(facts, dump.node))
-    if not was_wiped_since:
-        text = f"{dump.node} of {dump.group} had called {commit.position} committed, and its log ends at {dump.end}"
-        events = (commit.status.index, dump.index)
-        findings.found(_truncation_anomaly(dump.group, text, offsets=(commit.position, dump.end), events=events))
-
-
-class _Commit(NamedTuple):
-    """A commit position, and the status in which a node reported it."""
-
-    position: int
-    status: Status
-
-
-def _highest_own_commit(facts: Facts, dump: Dump) -> _Commit | None:
-    """Return the highest commit position that a node had reported before its log was dumped, or None."""
-    until = min(dump.time, facts.span.load_end)  # after the load, the log may grow while it is being dumped
-    statuses = [status for status in facts.observed.statuses if status.node == dump.node and status.time <= until]
-    commits = (_Commit(status.commit, status) for status in statuses if status.commit is not None)
-    return max(commits, key=lambda commit: commit.position, default=None)
-
-
-def _statuses_since_data_loss(facts: Facts, dump: Dump) -> list[Status]:
-    """Return the status answers of a dump's replica group from before the dump was taken. If faults destroyed data in
-    that group, only the answers requested after the last such fault count."""
-    targets = _fault_target_names(facts, dump.group)
-    losses = [fault.inject_end for fault in facts.windows if fault.touches(targets) and fault.has(*LOSES_DATA)]
-    last_loss = max(losses, default=-1)
-    of_group = [status for status in facts.observed.statuses if status.group == dump.group]
-    return [status for status in of_group if last_loss < status.asked_at <= status.time <= dump.time]
-
-
-def _highest_commit_by_term(statuses: Sequence[Status]) -> dict[int, _Commit]:
-    """Return for each term the highest commit position that any of the statuses reports in it."""
-    highest: dict[int, _Commit] = {}
-    for status in statuses:
-        if status.term is None or status.commit is None:
-            continue
-        if status.term not in highest or status.commit > highest[status.term].position:
-            highest[status.term] = _Commit(status.commit, status)
-    return highest
-
-
-def _report_replaced_commit(facts: Facts, dump: Dump, findings: Findings) -> None:
-    """Report committed records of a Raft log that a later term (epoch) has overwritten.
-
-    If offset 100 was reported as committed in term 3, then term 4 must not start below 100. Reports from before a fault
-    that destroyed data do not count, nor do terms that start before the retained log (`dump.begin`).
-    """
-    if dump.problem is not None or not facts.history.meta.abilities.commits_by_majority:
-        return
-    commit_by_term = _highest_commit_by_term(_statuses_since_data_loss(facts, dump))
-    highest_commit = RunningMaximum(commit_by_term.items(), rank=lambda commit: commit.position)
-    for term in sorted(dump.epochs, key=lambda term: term.number):
-        earlier_commit = highest_commit.before(term.number)  # the highest in any lower term
-        if earlier_commit is not None and dump.begin <= term.start < earlier_commit.position:
-            findings.found(_replacement_anomaly(dump, term, earlier_commit))
-
-
-def _replacement_anomaly(dump: Dump, term: Epoch, commit: _Commit) -> Anomaly:
-    """Return the violation for a term that begins in a log below the commit position of an earlier term."""
-    status = commit.status
-    text = (
-        f"{status.node} of {dump.group} had called {commit.position} committed in term {status.term}, "
-        f"and in the log of {dump.node} term {term.number} begins at {term.start}: "
-        "what was committed above has been replaced"
-    )
-    return _truncation_anomaly(
-        dump.group, text, offsets=(term.start, commit.position), events=(status.index, dump.index)
-    )
-
-
-def _fault_target_names(facts: Facts, group: str) -> tuple[str, ...]:
-    """Return the names by which a fault may target a group: its nodes, those that joined later, and its own name."""
-    meta = facts.history.meta.groups.get(group)
-    joined = [voter for change in facts.observed.memberships if change.group == group for voter in change.voters]
-    return (*(meta.nodes if meta else ()), *joined, group)
 
 
 def _report_missing_copies(facts: Facts, findings: Findings) -> None:

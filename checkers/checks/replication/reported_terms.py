@@ -10,10 +10,15 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from itertools import pairwise
 
+import msgspec
+
+from checkers.checks.fault_excuses import excuse_by_faults
+from checkers.excuses import Excuse, ExcuseKind
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_windows import Window
 from checkers.facts.observations import Status
+from checkers.facts.rivals import end_of
 from checkers.facts.term_leaders import STATUS, Claim
 
 
@@ -84,23 +89,30 @@ def _pairs_that_prove_leadership(statuses: Sequence[Status]) -> Iterator[tuple[i
             yield earlier.term, earlier, later
 
 
-def without_forgotten_terms(facts: Facts, evidence: Sequence[Claim]) -> list[Claim]:
-    """Return the evidence from before the first fault that may have made nodes forget their terms and votes. After
-    that fault, the number of a term may be used again."""
-    fault_times = [fault.inject_begin for fault in facts.windows if _may_lose_terms(facts, fault)]
-    if not fault_times:
-        return list(evidence)
-    first_fault_at = min(fault_times)
-    return [claim for claim in evidence if _is_proven_before(claim, first_fault_at)]
+def forgotten_term_excuse(
+    facts: Facts, finding: str, leaders: Sequence[Claim], first: Claim, second: Claim
+) -> Excuse | None:
+    """Return the excuse for two leaders of one term; None unless a fault that may lose terms came before the second.
+
+    It has no evidence if a lower term among all `leaders` began after those faults and before the first of the two,
+    since the disputed term was then new to every node.
+    """
+    earlier_faults = [fault for fault in facts.cluster_windows if fault.inject_begin <= _shown_at(second)]
+    losses = [fault for fault in earlier_faults if _may_lose_terms(facts, fault)]
+    excuse = excuse_by_faults(ExcuseKind.FORGOTTEN_TERM, finding, losses)
+    if excuse is None:
+        return None
+    losses_end = max(map(end_of, losses))
+    lower_terms = [claim for claim in leaders if claim.group == first.group and claim.term < first.term]
+    if any(losses_end < _shown_at(claim) < _shown_at(first) for claim in lower_terms):
+        return msgspec.structs.replace(excuse, evidence=())
+    return excuse
 
 
-def _is_proven_before(claim: Claim, time: int) -> bool:
-    """Tell whether the first status that shows a node leading a term (`claim`) had arrived before `time`. False if its
-    arrival time is unknown."""
-    if claim.first is None:
-        return False
-    _asked_at, answered_at = claim.first
-    return answered_at < time
+def _shown_at(claim: Claim) -> int:
+    """Return when the first status arrived that shows a node leading a term."""
+    _asked_at, answered_at = claim.first or (0, 0)
+    return answered_at
 
 
 def _may_lose_terms(facts: Facts, window: Window) -> bool:

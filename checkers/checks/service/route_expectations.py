@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from functools import cached_property
 from itertools import pairwise
-from operator import attrgetter
+from operator import attrgetter, itemgetter
 from typing import Final, NamedTuple
 
 from checkers.facts.facts import Facts
@@ -148,32 +148,36 @@ class Obstructions:
         self._facts = facts
         self._answers = answers
         # A cache of when the faults between a name server and a leader ended.
-        self._ends_by_server_and_leader: dict[tuple[str, str], RunningMaximum[int]] = {}
+        self._ends_by_server_and_leader: dict[tuple[str, str], RunningMaximum[tuple[int, Window]]] = {}
         # A cache of when each node answered requests, which shows when it was back after a restart.
         self._signs_of_life_by_node: dict[str, FirstAnswers] = {}
 
-    def may_have_hidden(self, leader: str, answer: Route, *, within_ns: int) -> bool:
-        """Tell whether a fault may have kept a leader from registering with the name server that gave `answer`. The
-        fault must have been in force during the request, or at most `within_ns` before it."""
+    def hiding_fault(self, leader: str, answer: Route, *, within_ns: int) -> Window | None:
+        """Return a fault that may have kept a leader from registering with the name server that gave `answer`, if any.
+        It must have been in force during the request, or at most `within_ns` before it."""
         fault_ends = self._fault_end_lookup(answer.name_server, leader)
-        latest_end = fault_ends.before(answer.time + 1)  # among the faults that had begun when the answer arrived
-        return latest_end is not None and latest_end >= answer.asked_at - within_ns
+        latest = fault_ends.before(answer.time + 1)  # among the faults that had begun when the answer arrived
+        if latest is None:
+            return None
+        end, fault = latest
+        return fault if end >= answer.asked_at - within_ns else None
 
-    def may_have_hit_server(self, answer: Route, *, within_ns: int) -> bool:
-        """Tell whether a fault may have hit the name server itself during an answer, or `within_ns` before it."""
+    def fault_of_server(self, answer: Route, *, within_ns: int) -> Window | None:
+        """Return a fault that may have hit the name server itself during an answer, or `within_ns` before it."""
         # With the name server passed as the leader, too, only faults that may affect the name server match.
-        return self.may_have_hidden(answer.name_server, answer, within_ns=within_ns)
+        return self.hiding_fault(answer.name_server, answer, within_ns=within_ns)
 
-    def _fault_end_lookup(self, name_server: str, leader: str) -> RunningMaximum[int]:
+    def _fault_end_lookup(self, name_server: str, leader: str) -> RunningMaximum[tuple[int, Window]]:
         """Return a cached lookup of until when faults may have kept a leader from registering with a name server.
 
-        Its `before(time)` gives the latest end among the faults that began before that time.
+        Its `before(time)` gives the latest end among the faults that began before that time, with its fault.
         """
         key = (name_server, leader)
         if key not in self._ends_by_server_and_leader:
             faults = [fault for fault in self._facts.windows if self._may_obstruct(fault, name_server, leader)]
-            spans = [(fault.inject_begin, self._obstructs_until(fault, name_server, leader)) for fault in faults]
-            self._ends_by_server_and_leader[key] = RunningMaximum(spans, rank=int)
+            ends = [(self._obstructs_until(fault, name_server, leader), fault) for fault in faults]
+            by_begin = [(fault.inject_begin, (end, fault)) for end, fault in ends]
+            self._ends_by_server_and_leader[key] = RunningMaximum(by_begin, rank=itemgetter(0))
         return self._ends_by_server_and_leader[key]
 
     def _may_obstruct(self, fault: Window, name_server: str, leader: str) -> bool:
@@ -184,7 +188,10 @@ class Obstructions:
             server_host = self._facts.history.meta.host_of(name_server)
             leader_host = self._facts.history.meta.host_of(leader)
             return (server_host, leader_host) in fault.cut or (leader_host, server_host) in fault.cut
-        return not fault.has_only(Effect.PROMOTES) and fault.touches([name_server, leader])
+        if fault.has_only(Effect.SHIFTS_CLOCK):  # registrations expire by the name server's clock
+            return fault.touches([name_server])
+        may_disturb = fault.may_disturb_service(ignoring=[Effect.PROMOTES, Effect.STOPS_LOAD, Effect.CHANGES_CONSUMERS])
+        return may_disturb and fault.touches([name_server, leader])
 
     def _obstructs_until(self, fault: Window, name_server: str, leader: str) -> int:
         """Return the last instant at which a fault may keep a leader from registering with a name server.

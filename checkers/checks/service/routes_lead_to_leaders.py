@@ -3,7 +3,7 @@
 Name servers are independent and may lag behind a change, up to bounds that follow from their timers. A leader that
 serves must be listed within the registration interval and some slack; the view of a client may be older by its refresh
 interval. A dead broker must be gone after expiry and scan. A name server that a fault separates from the leader, or
-stops, is exempt while that lasts and for the bound after it. Takes O(n log n) time in answers.
+stops, is excused while that lasts and for the bound after it. Takes O(n log n) time in answers.
 """
 
 from __future__ import annotations
@@ -16,14 +16,17 @@ from typing import Final
 
 from checkers.check_names import CheckCode
 from checkers.checks.declaration import Checker, has_events
+from checkers.checks.fault_excuses import excuse_by_faults, report_unless_excused
 from checkers.checks.service.name_server_disagreement import listing_text
 from checkers.checks.service.route_expectations import GroupTerms, NodeDeaths, Obstructions, TermSighting
 from checkers.checks.service.route_staleness import Staleness, answers_about, record_measurements
+from checkers.excuses import Excuse, ExcuseKind
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_windows import Window
 from checkers.facts.group_changes import added_at
 from checkers.facts.observations import SIDE_CHANNEL, Listing, Route
+from checkers.facts.rivals import end_of
 from checkers.facts.serving_conditions import has_unknown_cut
 from checkers.facts.term_leaders import Term, acknowledgements, claims, timeline
 from checkers.facts.text import seconds_text, term_text
@@ -63,9 +66,10 @@ def _judge_groups(
     judge = _RouteJudge(facts, answers, findings)
     for group in sorted(facts.history.meta.groups):
         judge.judge_group(GroupTerms(group, terms_by_group.get(group, ())))
+    report_unless_excused(facts, findings, judge.violations)
     findings.counts["answers"] = len(answers)
     findings.counts["held against the leader due"] = judge.judged_count  # compared with the real leader
-    findings.counts["exempt"] = judge.exempt_count  # not compared, because a fault excuses them
+    findings.counts["exempt"] = judge.exempt_count  # a fault excuses them if they are wrong
     return judge.staleness
 
 
@@ -206,6 +210,7 @@ class _RouteJudge:
         self._refresh_ns = round(self._meta.routing.refresh_s * 1e9)  # until a client asks again
         self._obstructions = Obstructions(facts, routes)
         self._deaths_by_node: dict[str, NodeDeaths] = {}
+        self.violations: list[tuple[Anomaly, Excuse | None]] = []
         self.judged_count = 0
         self.exempt_count = 0  # answers that a fault excuses
         self.staleness = Staleness()
@@ -217,41 +222,37 @@ class _RouteJudge:
 
     def judge_group(self, terms: GroupTerms) -> None:
         """Report the name servers' stale, wrong or inconsistent answers about one broker group, and measure their lag.
-        `terms` tells who really led it. Answers that the return of a replaced leader may explain are exempt."""
+        `terms` tells who really led it."""
         answers = self._routes_about(terms.group)
-        to_judge = self._drop_excused_by_returned_leader(terms.group, answers)
-        self.exempt_count += len(answers) - len(to_judge)
-        self._judge_each_answer(terms, to_judge)
-        self._report_regressions(terms, to_judge)
-        self._report_unregistered(terms, to_judge)
-        self._note_flapping(terms, to_judge)
-        self.staleness.measure(terms, to_judge)
+        returns = self._returns_of_replaced_leaders(terms.group, answers)
+        self._judge_each_answer(terms, answers, returns)
+        undisturbed = [answer for answer in answers if not self._return_before(terms.group, answer, returns)]
+        self._report_regressions(terms, undisturbed)
+        self._report_unregistered(terms, undisturbed)
+        self._note_flapping(terms, undisturbed)
+        self.staleness.measure(terms, undisturbed)
 
-    def _judge_each_answer(self, terms: GroupTerms, answers: Sequence[Route]) -> None:
-        """Check the brokers, the number of queues and the leader in each answer about a group."""
+    def _judge_each_answer(self, terms: GroupTerms, answers: Sequence[Route], returns: Sequence[Window]) -> None:
+        """Check the brokers, the number of queues and the leader in each answer about a group. `returns` are the faults
+        at whose end a replaced leader came back."""
         latest_answers = _LatestAnswers()
         for answer in answers:
             listing = answer.groups.get(terms.group)
             self._report_dead_brokers(terms.group, answer, listing)
             self._report_wrong_queues(terms.group, answer, listing)
-            if expected := self._expected_term(terms, answer):
-                self._report_wrong_leader(terms, expected, answer)
-                self._report_disagreements(terms, expected, answer, latest_answers.of_other_servers(answer, expected))
-                latest_answers.add(answer, expected)
-
-    def _expected_term(self, terms: GroupTerms, answer: Route) -> Term | None:
-        """Return the term whose leader an answer must name, and count the answer as judged or exempt. None if no
-        leader had served for long enough, or if a fault may have hidden it from the name server."""
-        lag_ns = self._allowed_lag_ns(answer)
-        term = terms.serving_throughout(answer.asked_at - lag_ns, answer.asked_at)
-        if term is None:
-            return None
-        # Such a term has exactly one leader.
-        if self._obstructions.may_have_hidden(term.leaders[0], answer, within_ns=lag_ns):
-            self.exempt_count += 1
-            return None
-        self.judged_count += 1
-        return term
+            lag_ns = self._allowed_lag_ns(answer)
+            expected = terms.serving_throughout(answer.asked_at - lag_ns, answer.asked_at)
+            if expected is None:
+                continue
+            hiding_fault = self._obstructions.hiding_fault(expected.leaders[0], answer, within_ns=lag_ns)
+            excused_by = hiding_fault or self._return_before(terms.group, answer, returns)
+            self._report_wrong_leader(terms, expected, answer, excused_by)
+            if excused_by:
+                self.exempt_count += 1
+                continue
+            self.judged_count += 1
+            self._report_disagreements(terms, expected, answer, latest_answers.of_other_servers(answer, expected))
+            latest_answers.add(answer, expected)
 
     def _routes_about(self, group: str) -> list[Route]:
         """Return the name servers' answers about a group's topics, from the start of the load on. If the group was
@@ -261,19 +262,14 @@ class _RouteJudge:
             routes = [route for route in routes if route.asked_at - self._allowed_lag_ns(route) >= added]
         return [route for route in routes if route.asked_at >= self._facts.span.load_begin]
 
-    def _drop_excused_by_returned_leader(self, group: str, answers: list[Route]) -> list[Route]:
-        """Drop the answers that may be wrong because a replaced leader has returned and registers beside the new one.
+    def _returns_of_replaced_leaders(self, group: str, answers: Sequence[Route]) -> list[Window]:
+        """Return the faults after which a replaced leader may come back and register beside the new one: a node of the
+        group was promoted during the fault, the fault killed no process, and it was healed.
 
-        This excuses only name servers that know no terms, since they list whichever node registered last.
+        That misleads only name servers whose `answers` have no terms, since they list whichever node registered last.
         """
         if group not in self._meta.groups or _any_answer_has_term(answers, group):
-            return answers
-        faults = self._faults_around_promotions(group)
-        return [answer for answer in answers if not self._may_be_due_to_returned_leader(group, answer, faults)]
-
-    def _faults_around_promotions(self, group: str) -> list[Window]:
-        """Return the faults after which a replaced leader may come back and still act as leader: a node of the group
-        was promoted during the fault, the fault killed no process, and it was healed."""
+            return []
         nodes = set(self._meta.groups[group].nodes)
         faults = [fault for fault in self._facts.windows if fault.touches(nodes)]
         promotion_times = [fault.inject_begin for fault in faults if fault.has_only(Effect.PROMOTES)]
@@ -284,8 +280,8 @@ class _RouteJudge:
                 found.append(fault)
         return found
 
-    def _may_be_due_to_returned_leader(self, group: str, answer: Route, faults: Sequence[Window]) -> bool:
-        """Tell whether the return of a replaced leader may explain a name server's answer.
+    def _return_before(self, group: str, answer: Route, faults: Sequence[Window]) -> Window | None:
+        """Return the fault at whose end a replaced leader came back, if that may explain a name server's answer.
 
         During each of the `faults`, a follower was promoted. The answer must have arrived soon after such a fault was
         healed, and list either that fault's target or no leader.
@@ -293,27 +289,28 @@ class _RouteJudge:
         leader = _listed_leader(answer, group)
         lag_ns = self._allowed_lag_ns(answer)
         just_healed = [fault for fault in faults if fault.heal_begin <= answer.time <= fault.heal_end + lag_ns]
-        return any(leader is None or fault.touches({leader}) for fault in just_healed)
+        return next((fault for fault in just_healed if leader is None or fault.touches({leader})), None)
 
     # --- what an answer should say
 
-    def _report_wrong_leader(self, terms: GroupTerms, expected: Term, answer: Route) -> None:
+    def _report_wrong_leader(self, terms: GroupTerms, expected: Term, answer: Route, excused_by: Window | None) -> None:
         """Report an answer that names no leader, or an older one than that of the expected term."""
         listing = answer.groups.get(terms.group)
         if listing is None or listing.leader is None:
-            self._report_missing_leader(terms.group, expected, answer)
+            self._report_missing_leader(terms.group, expected, answer, excused_by)
         elif not terms.names_term_or_newer(answer, expected):
             in_term = "" if listing.term is None else f" in term {term_text(listing.term)}"
             text = f"{answer.name_server} named {listing.leader} as leader of {terms.group}{in_term}"
-            self._report_violation("stale-route", f"{text} {_lateness_text(answer, expected)}", terms.group, answer)
+            text += f" {_lateness_text(answer, expected)}"
+            self._report_violation("stale-route", text, terms.group, answer, excused_by=excused_by)
 
-    def _report_missing_leader(self, group: str, expected: Term, answer: Route) -> None:
+    def _report_missing_leader(self, group: str, expected: Term, answer: Route, excused_by: Window | None) -> None:
         """Report an answer without a leader, unless the expected one may have stopped serving before it arrived."""
         if expected.last_served_at is None or expected.last_served_at < answer.time:
             return
         missing = "no route" if answer.groups.get(group) is None else "no leader"
         text = f"{answer.name_server} had {missing} for {answer.topic} on {group} {_lateness_text(answer, expected)}"
-        self._report_violation("missing-topic", text, group, answer)
+        self._report_violation("missing-topic", text, group, answer, excused_by=excused_by)
 
     def _report_disagreements(self, terms: GroupTerms, expected: Term, answer: Route, others: Sequence[Route]) -> None:
         """Report the other name servers' answers that list another leader or number of queues than `answer`. All should
@@ -324,31 +321,39 @@ class _RouteJudge:
             return
         for other in others:
             other_listing = other.groups.get(group)
-            if other_listing is not None and self._listings_conflict(listing, other_listing, answer):
-                self._report_violation(
-                    "disagreement", _disagreement_text(group, answer, other, expected), group, other, answer
-                )
+            if other_listing is None or (listing.leader, listing.queues) == (
+                other_listing.leader,
+                other_listing.queues,
+            ):
+                continue
+            excused_by = self._change_of_queues(other, answer) if listing.leader == other_listing.leader else None
+            text = _disagreement_text(group, answer, other, expected)
+            self._report_violation("disagreement", text, group, other, answer, excused_by=excused_by)
 
-    def _listings_conflict(self, one: Listing, other: Listing, route: Route) -> bool:
-        """Tell whether two name servers list different leaders or numbers of queues. The numbers may differ if the plan
-        had requested more queues for the topic by the time of the answer `route`."""
-        may_have_grown = bool(requested_queue_counts(self._facts.windows, route.topic, route.time))
-        return one.leader != other.leader or (one.queues != other.queues and not may_have_grown)
+    def _change_of_queues(self, earlier: Route, later: Route) -> Window | None:
+        """Return the step that may have changed a topic's number of queues between two answers, or shortly before them.
+        Once queues were added, a fault can also take them away again."""
+        if not requested_queue_counts(self._facts.windows, later.topic, later.time):
+            return None
+        since = earlier.asked_at - self._allowed_lag_ns(earlier)
+        steps = [step for step in self._facts.cluster_windows if step.may_disturb_service()]
+        return next((step for step in steps if step.inject_begin <= later.time and since <= end_of(step)), None)
 
     def _report_dead_brokers(self, group: str, answer: Route, listing: Listing | None) -> None:
         """Report each broker that a name server lists for a group although it died so long ago that its registration
-        must have expired. A name server that a fault may recently have hit is exempt."""
+        must have expired. A name server that a fault may recently have hit is excused."""
         if listing is None:
             return
         for node in sorted(set(listing.brokers.values())):
             kill = self._kill_older_than_expiry(node, answer)
-            if kill is None or self._obstructions.may_have_hit_server(answer, within_ns=self._expiry_ns):
+            if kill is None:
                 continue
             text = (
                 f"{answer.name_server} still listed {node} for {group} at {seconds_text(answer.time)}, dead since "
                 f"{seconds_text(kill.inject_end)}"
             )
-            self._report_violation("route-to-dead", text, group, answer, fault=kill.id)
+            excused_by = self._obstructions.fault_of_server(answer, within_ns=self._expiry_ns)
+            self._report_violation("route-to-dead", text, group, answer, fault=kill.id, excused_by=excused_by)
 
     def _kill_older_than_expiry(self, node: str, answer: Route) -> Window | None:
         """Return the fault that killed a broker so long before a name server's answer that the broker's registration
@@ -427,7 +432,7 @@ class _RouteJudge:
         return [
             answer
             for answer in _answers_to_lab(answers)
-            if not self._obstructions.may_have_hidden(leader, answer, within_ns=self._registration_ns)
+            if not self._obstructions.hiding_fault(leader, answer, within_ns=self._registration_ns)
         ]
 
     def _note_flapping(self, terms: GroupTerms, routes: Sequence[Route]) -> None:
@@ -442,13 +447,21 @@ class _RouteJudge:
                 text += f", in {len(terms.served)} terms"
                 self._findings.found(Anomaly("flapping", Severity.NOTE, text, scope=terms.group))
 
-    def _report_violation(self, kind: str, text: str, group: str, *routes: Route, fault: str | None = None) -> None:
+    def _report_violation(
+        self,
+        kind: str,
+        text: str,
+        group: str,
+        *routes: Route,
+        fault: str | None = None,
+        excused_by: Window | None = None,
+    ) -> None:
         """Add a violation with these answers as evidence. If a client got the last one, the text names its host."""
         source_text = "" if routes[-1].source == SIDE_CHANNEL else f" (asked from {routes[-1].source})"
         ops = tuple(sorted({route.index for route in routes}))
-        self._findings.found(
-            Anomaly(kind, Severity.VIOLATION, text + source_text, scope=group, ops=ops, core=ops, fault=fault)
-        )
+        violation = Anomaly(kind, Severity.VIOLATION, text + source_text, scope=group, ops=ops, core=ops, fault=fault)
+        excuse = excuse_by_faults(ExcuseKind.UNREGISTERED, kind, [excused_by] if excused_by else [])
+        self.violations.append((violation, excuse))
 
 
 CHECKER: Final = Checker(

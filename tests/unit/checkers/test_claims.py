@@ -88,6 +88,16 @@ def test_a_system_that_reports_terms_has_one_leader_in_each(second_term, second_
     assert findings(led(story, SECOND, second_term, second_ends).end(), "C8") == expected
 
 
+@pytest.mark.parametrize(("disputed_term", "validity"), [(2, Validity.VALID), (3, Validity.UNKNOWN)])
+def test_a_power_cut_excuses_no_term_that_began_well_after_it(disputed_term, validity):
+    story = led(PartitionedStory(claims=claims()), FIRST, 1, (1, 2))
+    story.strike("power", BROKERS[:3], 2).heal("power", 3)
+    led(story, FIRST, 2, (3, 4))
+    led(story, FIRST, disputed_term, (5, 6))
+    record = judge(led(story, SECOND, disputed_term, (7, 8)).end().history()).record("C8")
+    assert (record.valid, [excuse.kind for excuse in record.excuses]) == (validity, ["forgotten-term"])
+
+
 def test_a_system_without_terms_is_not_asked_for_them():
     assert judge(failover(claims=claims()).history()).record("C8") is None
     with_terms = led(PartitionedStory(claims=claims()), FIRST, 1, (1, 2)).end()

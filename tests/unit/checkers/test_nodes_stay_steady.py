@@ -75,7 +75,7 @@ def steady(
     ops: int = OPERATIONS + 2000,
     took: Callable[[str, int], float] = lambda node, number: 1 + number % 3,
     wait_ms: float = 0.2,
-    fault: bool = False,
+    fault: str = "",
     system: str = "python",
     beside: Sequence[Row] = (),
     apart: bool = False,
@@ -88,8 +88,8 @@ def steady(
     end = ops * S // RATE
     if fault:
         for name, at in (("inject", S), ("heal", 2 * S)):
-            value = {"id": "f", "action": name, "kind": "kill", "targets": [A], "t_done": at, "verified": True}
-            rows.append((at, "nemesis", "info", "kill", value, {}))
+            value = {"id": "f", "action": name, "kind": fault, "targets": [A], "t_done": at, "verified": True}
+            rows.append((at, "nemesis", "info", fault, value, {}))
     times = list(range(0, end, S // 2))
     for node in (A, B):
         used = {**FIGURES, **(figures if node == A else {})}
@@ -172,9 +172,11 @@ def test_growth_with_the_operations_is_found_with_its_slope(name: str, grows: di
 def test_growth_is_held_against_our_nodes_alone_above_so_many_operations_and_where_no_fault_explains_it() -> None:
     leak: dict[str, Any] = {"unstored": lambda ops: 20 + ops // 500}
     assert types(steady(**leak, ops=OPERATIONS - 1000)) == set()
-    for more in ({"fault": True}, {"system": "rocketmq"}):
+    for more in ({"fault": "kill"}, {"system": "rocketmq"}):
         record = steady(**leak, **more)
         assert (record.valid, record.counts["file-growth (note)"]) == (Validity.VALID, 1)
+        assert [excuse.kind for excuse in record.excuses] == (["disturbed-nodes"] if "fault" in more else [])
+    assert steady(**leak, fault="clock").valid is Validity.INVALID
 
 
 NO_GROWTH: dict[str, Callable[[float], float]] = {
@@ -427,5 +429,5 @@ def test_recordings_without_samples_keep_their_verdict() -> None:
 
 
 def test_the_check_gets_no_tick_where_it_cannot_fail() -> None:
-    records = [steady(ops=4000), steady(ops=4000, fault=True), steady(ops=4000, system="rocketmq")]
+    records = [steady(ops=4000), steady(ops=4000, fault="kill"), steady(ops=4000, system="rocketmq")]
     assert [bool(record.judged_nothing) for record in records] == [False, True, True]
