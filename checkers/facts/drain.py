@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
 import numpy as np
@@ -40,6 +41,7 @@ class QueueName(NamedTuple):
     number: str
 
 
+@lru_cache(maxsize=4096)  # explanations ask for each lost message
 def split_queue(name: str) -> QueueName:
     """Split a queue name of the form `topic/group/number`. Any other name is taken as just a topic."""
     parts = name.rsplit("/", 2)

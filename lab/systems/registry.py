@@ -43,7 +43,8 @@ def product_named(system: str) -> Product:
 def known_losses_of(name: str) -> Sequence[KnownLoss]:
     """Return the known losses of the listed system with this name; none for any other text, so that a name from a
     history never loads a file."""
-    return product_named(name).known_losses() if name in ENTRIES else ()
+    is_vendors = name in ENTRIES and name != OWN_NODES  # our nodes have none, and loading a product takes time
+    return product_named(name).known_losses() if is_vendors else ()
 
 
 @functools.cache

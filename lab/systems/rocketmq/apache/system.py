@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Any, Final, ParamSpec, TypeVar
 
 from lab.infrastructure import Hosts, NodeSpec
-from lab.plans.plan import MASTER_SLAVE, Plan
+from lab.plans.plan import DLEDGER, MASTER_SLAVE, Plan
 from lab.plans.topology import BROKER_PORT, HA_PORT, NAMESRV_PORT, Topology
 from lab.recording.rundir import RunDir
 from lab.systems.downloads.class_archives import ClassArchive
@@ -274,7 +274,7 @@ class RocketMQSystem(RocketMQNodes):
 
     async def create_topic(self, node: str, topic: str, queues: int) -> str:
         """Create the topic on a master, only once. For the load's topic, also wait until each slave answers that it
-        has the topic. Slaves of 5.x copy topics and consumer groups only once a minute, so they are given them."""
+        has the topic. Slaves and DLedger's followers copy topics and groups only at a timer, so they are given them."""
         may_have_lost_it = self._plan.cluster.has_ephemeral_stores
         if (node, topic) not in self._created or (may_have_lost_it and not await self._knows(node, topic)):
             refusal = await super().create_topic(node, topic, queues)
@@ -289,7 +289,7 @@ class RocketMQSystem(RocketMQNodes):
         cluster = self._plan.cluster
         is_known_defect = cluster.topic_types and self.release.version in TYPED_TOPICS_NOT_COPIED
         needs_unused_topics = cluster.more_topics and not self._plan.awaits_service  # those come only by copying
-        if cluster.mode == MASTER_SLAVE and not is_known_defect and not needs_unused_topics:
+        if cluster.mode in (MASTER_SLAVE, DLEDGER) and not is_known_defect and not needs_unused_topics:
             for slave in without_topic:  # one that refuses copies everything by itself
                 await create_used_topics(self._plan, slave, super().create_topic, self.create_group)
         if without_topic:

@@ -101,10 +101,16 @@ def test_a_broker_is_asked_for_its_role_once_a_start(tmp_path: Path, monkeypatch
 
 
 @pytest.mark.parametrize(
-    ("fault", "more_topics", "given_to"), [({}, 0, 2), ({"await_service": "9s"}, 5, 2), ({}, 5, 1)]
+    ("mode", "fault", "more_topics", "given_to"),
+    [
+        ("master-slave", {}, 0, 2),
+        ("master-slave", {"await_service": "9s"}, 5, 2),
+        ("master-slave", {}, 5, 1),
+        ("dledger", {}, 0, 3),
+    ],
 )
 def test_slaves_are_given_the_topic_unless_they_must_copy_further_ones(
-    fault, more_topics, given_to, tmp_path, monkeypatch
+    mode, fault, more_topics, given_to, tmp_path, monkeypatch
 ):
     """A plan with further topics and fixed times begins just after the slaves have copied their tables."""
     holders = []
@@ -121,10 +127,10 @@ def test_slaves_are_given_the_topic_unless_they_must_copy_further_ones(
     monkeypatch.setattr(system.RocketMQNodes, "create_topic", create)
     monkeypatch.setattr(Slave, "_knows", knows)
     kill = {"kind": "kill:leader", "at": "0s", "for": "1s", **fault}
-    cluster = {"system": "rocketmq", "version": "5.3.3", "more_topics": more_topics}
+    cluster = {"system": "rocketmq", "version": "5.3.3", "mode": mode, "more_topics": more_topics}
     nodes = Slave(build_plan({"cluster": cluster, "fault": [kill]}, "plan"), tmp_path)
     refusals = [asyncio.run(nodes.create_topic("broker-a-0", "lab", 4)) for _ in range(2)]
-    assert holders == ["broker-a-0", "broker-a-1"][:given_to]
+    assert holders == ["broker-a-0", "broker-a-1", "broker-a-2"][:given_to]
     assert ("did not copy the topic" in refusals[1]) == (given_to == 1)
 
 
