@@ -1,4 +1,4 @@
-"""Runs one check and measures its cost. A check that crashes or exceeds its budget is unknown, never valid."""
+"""Runs one check and measures its cost. A check that crashes or exceeds a caller's budget is unknown, never valid."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import resource
 import sys
 from collections.abc import Callable
 from dataclasses import dataclass, replace
+from math import inf
 from time import perf_counter_ns
 from typing import Final
 
@@ -23,7 +24,8 @@ class Budget:
     memory_mb: float = 1024.0
 
 
-DEFAULT_BUDGET: Final = Budget()
+DEFAULT_BUDGET: Final = Budget(wall_ms=inf, memory_mb=inf)
+"""A check that has finished keeps its result. Only searches might not finish, and those have budgets of their own."""
 
 
 def record_within_budget(

@@ -1,12 +1,12 @@
 """Chooses the checks that a run needs, and runs them. `checkers.run_verdict` makes the verdict of their results.
 
 Judging a stored history again gives the same verdict, since no check uses a clock or random numbers. Only the cost
-depends on the machine, and whether a check exceeds its budget, which makes it unknown.
+depends on the machine, and whether a search exceeds its budget, which makes its check unknown.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from functools import partial, reduce
 from pathlib import Path
 from typing import Any, Final
@@ -101,6 +101,7 @@ def judge(
     budget: Budget = DEFAULT_BUDGET,
     recognize: Recognizer | None = None,
     model: Any = None,
+    progress: Callable[[str], None] = lambda _step: None,
 ) -> Verdict:
     """Judge a run.
 
@@ -111,6 +112,7 @@ def judge(
 
     `recognize` names the known defects of the tested system that the evidence of a loss matches. `model` judges the
     operations of a workload without messages; a run whose workload has a model of its own is unknown without it.
+    `progress` is told each step as it begins.
     """
     only_codes = None if only is None else _codes_of(only)
     without_codes = _codes_of(without)
@@ -120,12 +122,17 @@ def judge(
         history = load_history(history)
     elif not isinstance(history, History):
         history = build_history(history)
+    progress("finding the fate of each message")
     try:
         facts = gather(history, folder, model)
     except Exception as error:
         return unreadable_verdict(history, required_checkers(history), error)
     selected = _selected_checkers(facts, only_codes, without_codes)
-    verdict = compose(facts, [run_checker(checker, facts, budget) for checker in selected], folder)
+    records = []
+    for number, checker in enumerate(selected, 1):
+        progress(f"check {number} of {len(selected)}: {checker.title}")
+        records.append(run_checker(checker, facts, budget))
+    verdict = compose(facts, records, folder)
     return with_server_evidence(verdict, facts, folder, recognize)
 
 

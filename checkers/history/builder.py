@@ -36,6 +36,7 @@ from checkers.history.columns import (
     Sends,
 )
 from checkers.history.compiled_reader import COMPILED_READER, CompiledReader, Tables
+from checkers.history.drain_parts import DRAIN_PART, DrainParts
 from checkers.history.event import TIME_MAX, Event, HistoryError
 from checkers.history.files import read_lines
 from checkers.history.meta import Meta, MetaError, NewerFormatError, parse_meta
@@ -116,6 +117,7 @@ class HistoryBuilder:
         number."""
         self._entry_offset = bytearray()
         self._entry_value = bytearray()
+        self._drain_parts: dict[tuple[int, str], DrainParts] = {}  # by the index of the invocation, and the queue
         self._other_events: dict[str, list[Event]] = {}
         self._nemesis: list[Event] = []
         self._breaches: list[Breach] = []
@@ -219,9 +221,19 @@ class HistoryBuilder:
             self._count = index  # the position that an error in the meta event is reported with
             self.meta = parse_meta(event.value)
             self.has_meta = True
+        elif event.f == DRAIN_PART:
+            self._add_drain_part(event.value, index)
         else:
             self._other_events.setdefault(event.f, []).append(event)
         return LAB_PROCESS
+
+    def _add_drain_part(self, part: Any, index: int) -> None:
+        """Keep a part of a final read until its completion comes. Without that, it does not count as read."""
+        try:
+            invoked_index, _ = self._open[part["process"]]
+            self._drain_parts.setdefault((invoked_index, part["queue"]), DrainParts()).add(part, self._values)
+        except _SHAPE_ERRORS as error:
+            self._breach(RULE_PAIRED, index, f"event {index} is not the next part of an open final read: {error}")
 
     def _end_without_completion(self, index: int, event: Event) -> None:
         """Record an operation whose invocation never got a completion: its outcome is unknown."""
@@ -370,7 +382,12 @@ class HistoryBuilder:
             start = self._entry_count
             if not batch and batch.__class__ is not list:
                 self.malformed.append(index)
-            if batch:
+            if batch and kind == DRAIN and isinstance(batch, dict):
+                parts = self._drain_parts.pop((invoked_index, name), DrainParts())
+                parts.check_total(batch)
+                self._entry_offset += parts.offsets
+                self._entry_value += parts.values
+            elif batch:
                 offsets, values = zip(*batch, strict=True)
                 if (event.group or invoked.group) and None in offsets:  # a consumer need not know positions
                     offsets = tuple([-1 if offset is None else offset for offset in offsets])

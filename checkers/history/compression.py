@@ -28,8 +28,7 @@ GZIP_MAX: Final = 1 << 18
 """How many bytes one step of gzip may give."""
 
 LINE_MAX: Final = 1 << 27
-"""A longer line (or EDN form) is refused. The drain of a whole queue fits; a damaged file without line ends does
-not."""
+"""A longer line (or EDN form) is refused. So a damaged file without line ends cannot fill the memory."""
 
 ZSTD_MAGIC: Final = b"\x28\xb5\x2f\xfd"
 GZIP_MAGIC: Final = b"\x1f\x8b"

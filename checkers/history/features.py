@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from checkers.drain_rules import DrainRule
+from checkers.history.drain_parts import DRAIN_PART
 from checkers.history.event import FORMAT_WITH_FEATURES, NEMESIS
 from checkers.history.older_workloads import traits_by_name
 
@@ -124,6 +125,8 @@ FEATURES: Final = (
     Feature(name="cleanup", events=("drain-step",), when=_reports_trimmed_log, claim="cleanup"),
     # An extent shows that messages were gone before a limit or a command allowed it.
     Feature(name="extents", events=("extent",)),
+    # The messages of a long final read are in events of their own.
+    Feature(name="drain-parts", events=(DRAIN_PART,)),
     # A run whose stores did not age as planned is not valid.
     Feature(name="incomplete-aging", events=("aging",), when=lambda event: bool(value_at(event, "lacking"))),
     # Messages that a healthy broker never releases are a violation, and so are early or unordered ones without POP.

@@ -1,11 +1,13 @@
 """The table [drain] of a plan."""
 
-from typing import Annotated
+from typing import Annotated, Final
 
 from msgspec import Struct
 
 from lab.plans.duration import Duration
 from lab.plans.key_doc import key_doc
+
+DEFAULT_BUDGET: Final = Duration.seconds(120)
 
 
 class Drain(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -19,9 +21,12 @@ class Drain(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
         60
     )
     consume_within: Annotated[Duration, key_doc("how soon consumers must have caught up", "60s")] = Duration.seconds(30)
-    budget: Annotated[Duration, key_doc("how soon everything must have been read after that", "300s")] = (
-        Duration.seconds(120)
-    )
+    budget: Annotated[
+        Duration,
+        key_doc(
+            "the time for the final read; the default counts from its last progress, others from its start", "300s"
+        ),
+    ] = DEFAULT_BUDGET
     restart_all: Annotated[bool, key_doc("kill and start every node at the end, and read everything again", True)] = (
         False
     )
@@ -33,3 +38,9 @@ class Drain(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
         bool,
         key_doc("after the healing, consumers empty a work queue without waiting for load.handling", True),
     ] = False
+
+    @property
+    def follows_progress(self) -> bool:
+        """Whether the final read goes on for as long as it makes progress. Stored plans spell out the default, so its
+        value decides, and not its absence."""
+        return self.budget.ns == DEFAULT_BUDGET.ns

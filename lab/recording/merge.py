@@ -6,7 +6,7 @@ import heapq
 import io
 import os
 import shutil
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import islice
 from pathlib import Path
 
@@ -24,17 +24,25 @@ ZSTD_LEVEL = 3
 BATCH_EVENTS = 256  # for one call of the compressor
 
 
-def read_journal(path: Path, folder: Path | None = None) -> Iterator[Event]:
+def read_journal(path: Path, folder: Path | None = None, written: int = 0) -> Iterator[Event]:
     """Yield the events of a journal; an incomplete last line (its writer was killed) is left out.
 
     With ``folder``, the run's folder, the file must be inside it even after links are resolved.
 
-    Raises SetupError for an invalid line: the recording was damaged.
+    Raises SetupError for a line that is invalid or too long, or that is incomplete although it begins in the first
+    ``written`` bytes, which its writer has reported as complete.
     """
     decode = msgspec.json.Decoder(dict[str, object]).decode
     with open_regular(path, folder) as lines:
         for number, line in enumerate(iter(lambda: lines.readline(LINE_MAX), b""), 1):
             if not line.endswith(b"\n"):
+                if len(line) == LINE_MAX:
+                    raise SetupError(
+                        f"line {number} of {path} is longer than {LINE_MAX:,} bytes, which is the limit for an event; "
+                        "nothing was judged, and the journals stay"
+                    )
+                if lines.tell() - len(line) < written:
+                    raise _damaged(f"line {number} of {path} has lost its end")
                 return
             try:
                 yield decode(line)
@@ -56,7 +64,7 @@ def _order(item: Event) -> tuple[bool, int, bool]:
     return item["f"] != "meta", item["time"], item["type"] != "invoke"
 
 
-def write_history(path: Path, events: Iterable[Event]) -> int:
+def write_history(path: Path, events: Iterable[Event], progress: Callable[[str], None] = lambda _step: None) -> int:
     """Write events as zstd-compressed JSON lines; return their number. The file appears only when it is complete, even
     if several processes write it at once.
 
@@ -73,6 +81,7 @@ def write_history(path: Path, events: Iterable[Event]) -> int:
                     features.add(item)
                 out.write(b"\n".join(map(encode_line, batch)) + b"\n")
                 count += len(batch)
+                progress(f"merged {count:,} events")
         if features.found:
             _list_features(temporary, features.found)
         temporary.replace(path)
@@ -102,7 +111,9 @@ def _list_features(path: Path, features: Iterable[str]) -> None:
             shutil.copyfileobj(lines, out)
 
 
-def merge_journals(folder: RunDir, sizes: Mapping[str, int]) -> int:
+def merge_journals(
+    folder: RunDir, sizes: Mapping[str, int], progress: Callable[[str], None] = lambda _step: None
+) -> int:
     """Merge the run's journals into its history; return the number of events.
 
     ``sizes`` has the number of bytes that each writer reported. Raises SetupError if a journal is shorter, because the
@@ -114,8 +125,9 @@ def merge_journals(folder: RunDir, sizes: Mapping[str, int]) -> int:
         if size is None or size < written:
             state = "is gone" if size is None else f"has {size} bytes"
             raise _damaged(f"{path} {state}, and {written} were written to it")
-    journals = [read_journal(path, folder.path) for path in sorted(folder.journals.glob("*.jsonl"))]
-    return write_history(folder.history, merge(journals))
+    paths = sorted(folder.journals.glob("*.jsonl"))
+    journals = [read_journal(path, folder.path, sizes.get(path.stem, 0)) for path in paths]
+    return write_history(folder.history, merge(journals), progress)
 
 
 def remove_journals(folder: RunDir) -> None:

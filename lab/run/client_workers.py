@@ -1,11 +1,12 @@
 """All client workers of a run, as the drain uses them (``lab.run.drain_protocols.Clients``)."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Final, TypeVar
 
 from lab.errors import SetupError
 from lab.plans.plan import GRPC, Plan
 from lab.plans.topology import Queue
+from lab.run.waits import Waits
 from lab.workers.messages import (
     Consumed,
     ConsumeUntil,
@@ -32,7 +33,8 @@ GRACE_S: Final = (
 class ClientWorkers:
     """Sends each command to all workers, and combines their answers."""
 
-    def __init__(self, pool: WorkerPool, plan: Plan) -> None:
+    def __init__(self, pool: WorkerPool, plan: Plan, waits: Waits | None = None) -> None:
+        self._waits = waits or Waits(pool.clock)
         self._pool = pool
         self._plan = plan
         self._ended = False
@@ -64,7 +66,7 @@ class ClientWorkers:
         """Read each queue up to its end marker (sentinel). Return the queues that were read that far, and the
         others."""
         self._pool.send(DrainQueues(round_number, tuple(sentinels), deadline_ns))
-        answers = await self._collect_answers(Drained, deadline_ns)
+        answers = await self._collect_reads(Drained, deadline_ns, f"messages in round {round_number}")
         complete = tuple(queue for answer in answers for queue in answer.complete)
         return complete, tuple(sentinel.queue for sentinel in sentinels if sentinel.queue not in complete)
 
@@ -72,7 +74,7 @@ class ClientWorkers:
         """Have the keys of a key-value workload read a last time; return how many reads failed, and why. All workers
         answer, but only one reads, so the answer with the most failures is the result."""
         self._pool.send(reads)
-        answers = await self._collect_answers(Unread, reads.deadline_ns)
+        answers = await self._collect_reads(Unread, reads.deadline_ns, "values")
         if len(answers) < len(self._pool.hosts):
             return Unread(len(reads.operations), "a client host is down")
         return max(answers, key=lambda unread: unread.count)
@@ -93,11 +95,28 @@ class ClientWorkers:
         answers = await self._collect_answers(Consumed, deadline_ns)
         return {name: lag for answer in answers for name, lag in answer.behind.items()}
 
-    async def _collect_answers(self, kind: type[Kind], deadline_ns: int) -> list[Kind]:
+    async def _collect_reads(self, kind: type[Kind], deadline_ns: int, unit: str) -> list[Kind]:
+        """Return every worker's answer to a final read. Until then, show how many of ``unit`` are read."""
+        now_ns = self._pool.clock.monotonic_ns
+        renewal_ns = deadline_ns - now_ns() if self._plan.drain.follows_progress else 0
+        last_count = 0
+
+        def show(count: int) -> None:
+            nonlocal deadline_ns, last_count
+            if count > last_count:
+                deadline_ns = max(deadline_ns, now_ns() + renewal_ns)
+            last_count = count
+            self._waits.note(f"read back {count:,} {unit} so far", deadline_ns)
+
+        return await self._collect_answers(kind, deadline_ns, show)
+
+    async def _collect_answers(
+        self, kind: type[Kind], deadline_ns: int, on_read: Callable[[int], None] = lambda _count: None
+    ) -> list[Kind]:
         """Return one answer of this kind from every worker. Raises SetupError for a worker that is stuck, because the
         last operations of its clients are then not known."""
         try:
-            return await self._pool.collect(kind, self._answer_timeout_s(deadline_ns))
+            return await self._pool.collect(kind, self._answer_timeout_s(deadline_ns), on_read)
         except TimeoutError as error:
             raise SetupError(
                 f"{error}: the worker hangs, or the machine is overloaded; nothing was judged: run again"

@@ -9,6 +9,7 @@ from lab.plans.topology import Queue
 from lab.run.client_workers import ClientWorkers
 from lab.run.drain import render_step
 from lab.run.lab_journal import LabJournal
+from lab.run.waits import Waits
 from lab.show import Show
 from lab.workers.pool import WorkerPool
 
@@ -16,8 +17,8 @@ from lab.workers.pool import WorkerPool
 class PhaseRecordingWorkers(ClientWorkers):
     """Records the end of the load at the moment when no operation is outstanding any more."""
 
-    def __init__(self, pool: WorkerPool, plan: Plan, record: LabJournal) -> None:
-        super().__init__(pool, plan)
+    def __init__(self, pool: WorkerPool, plan: Plan, record: LabJournal, waits: Waits) -> None:
+        super().__init__(pool, plan, waits)
         self._record = record
 
     async def stop_load(self) -> tuple[bool, str]:

@@ -1,12 +1,13 @@
 """Produces the verdict, report page and summary of a run from its folder, for new and stored runs alike."""
 
 import shlex
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 from checkers.history.builder import load_history
+from checkers.history.columns import History
 from checkers.judgement import judge
 from checkers.safe_files import replace_file
 from checkers.summary import Summary
@@ -16,17 +17,27 @@ from lab.finished_runs.known_defects import recognizer_for
 from lab.recording.rundir import RunDir
 
 
-def judge_run(folder: RunDir, without: Sequence[str] = (), model: Any = None) -> Verdict:
+def judge_run(
+    folder: RunDir,
+    without: Sequence[str] = (),
+    model: Any = None,
+    *,
+    history: History | None = None,
+    progress: Callable[[str], None] = lambda _step: None,
+) -> Verdict:
     """Judge the run's history, write verdict.json and report.html to its folder, and return the verdict.
 
     ``without`` names checkers to leave out, and ``model`` is the user's own model of the workload. The verdict cannot
-    be valid if a required checker or a needed model is missing.
+    be valid if a required checker or a needed model is missing. ``history`` is the run's, if it is loaded already.
+    ``progress`` is told each step as it begins.
     """
     from checkers.report.html import write_report
 
-    history = load_history(folder.history, folder=folder.path)
-    verdict = judge(history, folder.path, without=without, model=model, recognize=recognizer_for(history.meta))
+    history = history or load_history(folder.history, folder=folder.path)
+    recognize = recognizer_for(history.meta)
+    verdict = judge(history, folder.path, without=without, model=model, recognize=recognize, progress=progress)
     replace_file(folder.verdict, verdict.encode())
+    progress("writing the report")
     write_report(verdict, history, folder.report, changed=_changed_settings_text(folder), model=model)
     return verdict
 

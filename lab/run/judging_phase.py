@@ -1,8 +1,9 @@
 """The last phase of a run: merges the journals into the history, and lets the checkers judge it."""
 
 import shlex
+import time
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 from lab.errors import InterruptedJudgingError
 from lab.plans.plan import Plan
@@ -13,6 +14,8 @@ from lab.systems import product_of
 
 if TYPE_CHECKING:
     from checkers.verdict import Verdict
+
+SHOWN_AFTER_S: Final = 2.0  # the steps of a shorter judging are not shown
 
 
 def own_model(plan: Plan) -> Any:
@@ -25,17 +28,29 @@ def own_model(plan: Plan) -> Any:
 def judge_recording(
     folder: RunDir, sizes: Mapping[str, int], without: Sequence[str], show: Show, model: Any = None
 ) -> "Verdict":
-    """Merge a finished run's journals into one history, delete them, run the checks, and return the verdict.
+    """Merge a finished run's journals into one history, run the checks, and return the verdict.
 
     Also writes verdict.json and report.html. ``sizes`` has each journal's expected bytes, ``without`` the checks to
-    skip, and ``model`` a custom consistency model. Raises SetupError for a damaged journal.
+    skip, and ``model`` a custom consistency model. Raises SetupError for a damaged journal. The journals are deleted
+    only after all their events were read from the history.
     """
-    from lab.run.judging import judge_run  # imported late, because numpy and the templates would delay the start
+    from checkers.history.builder import load_history  # imported late: numpy and the templates would delay the start
+    from lab.run.judging import judge_run
+
+    began_s = time.monotonic()
+
+    def progress(step: str) -> None:
+        if time.monotonic() - began_s >= SHOWN_AFTER_S:
+            show.progress(f"judging · {step}")
 
     try:
-        show.line(f"judging {merge_journals(folder, sizes)} events")
-        remove_journals(folder)
-        return judge_run(folder, without, model)
+        count = merge_journals(folder, sizes, progress)
+        show.line(f"judging {count} events")
+        progress("reading the history")
+        history = load_history(folder.history, folder=folder.path)
+        if history.damage is None and len(history) == count:
+            remove_journals(folder)
+        return judge_run(folder, without, model, history=history, progress=progress)
     except KeyboardInterrupt:
         raise InterruptedJudgingError(
             f"interrupted while the run was judged; its recording stays: lab report {shlex.quote(str(folder.path))}"

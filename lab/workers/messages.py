@@ -211,6 +211,7 @@ class Progress:
     refusals: Refusals = field(default_factory=Refusals)
     rejected: int = 0
     members: dict[int, MemberReport] = field(default_factory=dict)  # by thread
+    read_back: int = 0  # messages or keys, in the present round of the final read
 
 
 @dataclass(frozen=True, slots=True)

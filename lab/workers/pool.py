@@ -143,12 +143,16 @@ class WorkerPool:
             except OSError:
                 self._lost(host)
 
-    async def collect(self, kind: type[Kind], timeout_s: float) -> list[Kind]:
+    async def collect(
+        self, kind: type[Kind], timeout_s: float, on_read: Callable[[int], None] = lambda _count: None
+    ) -> list[Kind]:
         """Wait for one answer of this kind from every worker that no fault keeps from answering; return them.
 
+        Whenever a final read gets further, the timeout begins anew, and ``on_read`` gets the number of its messages.
         Raises LabBugError if a worker died, SetupError if the machine made it fail, and TimeoutError.
         """
         deadline = self.clock.monotonic() + timeout_s
+        read_back = self._read_back()
         answers: dict[str, Kind] = {}
         expected = [host for host in self._pipes if host not in (*self._killed, *self._starting, *self.paused)]
         while True:
@@ -165,6 +169,10 @@ class WorkerPool:
                 return list(answers.values())
             if self._gone:
                 raise self._death(self._gone[0])
+            if read_back != self._read_back():
+                read_back = self._read_back()
+                deadline = self.clock.monotonic() + timeout_s
+                on_read(read_back)
             self._answered.clear()
             try:
                 async with asyncio.timeout(max(0.0, deadline - self.clock.monotonic())):
@@ -263,6 +271,9 @@ class WorkerPool:
         loop.add_reader(lab_end.fileno(), self._receive, host, lab_end)
 
     # --- inside
+
+    def _read_back(self) -> int:
+        return sum(worker.read_back for worker in self.progress.values())
 
     def _receive(self, host: str, pipe: Connection) -> None:
         try:

@@ -57,6 +57,7 @@ from lab.workloads.client_process import ClientProcess, Tally, WorkerContext
 from lab.workloads.clients import ClientsFactory, Clocks, Host
 from lab.workloads.draining import drain_queues, place_sentinel
 from lab.workloads.load_clock import LoadClock
+from lab.workloads.read_progress import ReadProgress
 from lab.workloads.recorded_calls import FinalReads
 from nemesis.catalogue import parse
 from nemesis.effects import Effect
@@ -330,11 +331,18 @@ class Worker:
     async def _drain(self, command: DrainQueues) -> None:
         own_sentinels = [sentinel for sentinel in command.sentinels if str(sentinel.queue) in self._drains]
         processes = {sentinel: self._drains[str(sentinel.queue)] for sentinel in own_sentinels}
+        self._begin_read(command.deadline_ns)
         complete = await drain_queues(processes, command.round, command.deadline_ns)
         self._send(Drained(command.round, complete))
 
     async def _read_keys(self, command: FinalReads) -> None:
+        self._begin_read(command.deadline_ns)
         self._send(await self._clients.read_keys(command))
+
+    def _begin_read(self, deadline_ns: int) -> None:
+        """Begin a round of the final read. By default, each progress gives it again the time that it has now."""
+        time_left_ns = max(0, deadline_ns - self._context.journal.monotonic())
+        self._context.read_progress = ReadProgress(time_left_ns if self._spec.plan.drain.follows_progress else 0)
 
     async def _suspend_consumers(self, command: SuspendConsumers) -> None:
         try:
@@ -381,6 +389,7 @@ class Worker:
                     tally.refusals,
                     tally.rejected,
                     {member.thread.number: member.report() for member in self._members},
+                    read_back=self._context.read_progress.count,
                 )
             )
             await asyncio.sleep(PROGRESS_S)

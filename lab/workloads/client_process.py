@@ -18,6 +18,7 @@ from lab.recording.event import Event, fault_text
 from lab.recording.journal import Journal
 from lab.workloads.membership import Membership
 from lab.workloads.outcomes import Completion, Guarantee, Refusals, broken
+from lab.workloads.read_progress import ReadProgress
 from lab.workloads.values import value_in
 
 Entries = list[list[object]]
@@ -59,6 +60,7 @@ class WorkerContext:
     closing: set[asyncio.Task[None]] = field(default_factory=set)
     clock: Any = field(default=None, kw_only=True)  # the wall clock of a simulated host; None: that of the machine
     first_process: int = field(default=0, kw_only=True)  # the process number with which thread 0 would begin
+    read_progress: ReadProgress = field(default_factory=ReadProgress, kw_only=True)  # of the final read's present round
 
     def close_in_background(self, closing: Coroutine[Any, Any, None]) -> None:
         """Let a dropped client close without holding up its process."""
@@ -181,7 +183,8 @@ class ClientProcess(RecordedProcess):
     @abstractmethod
     async def read_to(self, sentinel: Sentinel, deadline_ns: int) -> tuple[Entries, dict[str, object]]:
         """Read a queue from its first message up to the sentinel. Return what was read, also after a failure, and the
-        fields of the drain's event; ``complete`` says whether the sentinel was read."""
+        fields of the drain's event; ``complete`` says whether the sentinel was read. Each batch is noted in the
+        context's ``read_progress``, which may move the deadline."""
 
     def failed_read(self, error: Exception) -> Completion:
         """Return the completion of a call other than a send that raised this exception."""

@@ -9,13 +9,17 @@ from collections.abc import Mapping
 from contextlib import nullcontext
 from typing import Final
 
+from checkers.history.drain_parts import DRAIN_PART, IN_PARTS
 from lab.plans.topology import Queue
-from lab.workloads.client_process import ClientProcess, Sentinel
+from lab.recording.event import LAB
+from lab.workloads.client_process import ClientProcess, Entries, Sentinel
 from lab.workloads.outcomes import Completion
 from lab.workloads.sending import send_one
 from lab.workloads.values import value_of
 
 RETRY_PAUSE_S: Final = 0.2
+PART_MESSAGES: Final = 50_000
+"""A read of more messages is recorded in parts of this size, which have about 1.5 MB."""
 
 
 async def place_sentinel(process: ClientProcess, queue: Queue, deadline_ns: int, first_counter: int) -> Sentinel | None:
@@ -61,9 +65,20 @@ async def drain_queue(
             process.invoke("drain", None, queue=name, round=round_number, sentinel=sentinel.offset)
             entries, extras = await process.read_to(sentinel, deadline_ns)
         completion = Completion("ok" if extras["complete"] else "info", extras)
-        process.complete("drain", {name: entries}, completion, queue=name, round=round_number)
+        recorded = entries if len(entries) <= PART_MESSAGES else await _record_in_parts(process, name, entries)
+        process.complete("drain", {name: recorded}, completion, queue=name, round=round_number)
         if extras["complete"]:
             return True
-        if process.context.journal.monotonic() >= deadline_ns:
+        if process.context.journal.monotonic() >= process.context.read_progress.retry_deadline_ns(deadline_ns):
             return False
         await asyncio.sleep(RETRY_PAUSE_S)
+
+
+async def _record_in_parts(process: ClientProcess, queue: str, entries: Entries) -> dict[str, int]:
+    """Record the messages of a long read, and return what its completion has in their place."""
+    for start in range(0, len(entries), PART_MESSAGES):
+        part = entries[start : start + PART_MESSAGES]
+        value = {"process": process.number, "queue": queue, "after": start, "entries": part}
+        process.context.journal.write(LAB, "info", DRAIN_PART, value)
+        await asyncio.sleep(0)  # the requests of other clients must not time out meanwhile
+    return {IN_PARTS: len(entries)}

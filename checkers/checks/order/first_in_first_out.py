@@ -27,6 +27,7 @@ import numpy as np
 from checkers.check_names import CheckCode
 from checkers.checks.declaration import AfterRestart, Checker
 from checkers.checks.order.log_rows import keeps_offset, ranks_of
+from checkers.checks.order.search_budgets import grown_budget
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
@@ -383,7 +384,8 @@ def _judge_stream(facts: Facts, stream: Stream) -> _JudgedStream:
     ends = np.concatenate([send_ends, stream.end])
     codes = np.repeat([int(Code.ENQUEUE), int(Code.DEQUEUE)], [len(send_rows), len(stream.value)])
     values = np.concatenate([sends.value[send_rows].astype(np.int64), stream.value])
-    decision = decide("fifo-queue", columns(begins, ends, codes, values), budget=SEARCH_BUDGET)
+    budget = grown_budget(SEARCH_BUDGET, len(codes))
+    decision = decide("fifo-queue", columns(begins, ends, codes, values), budget=budget)
     return _JudgedStream(stream, send_rows, decision)
 
 

@@ -11,6 +11,7 @@ from functools import cached_property
 from typing import Any, Final
 
 from checkers import api
+from checkers.checks.order.search_budgets import grown_budget
 from checkers.facts.fault_effects import SILENCES, Effect
 from checkers.facts.fault_windows import Window
 from checkers.history.columns import NEVER
@@ -70,7 +71,7 @@ class KeyHistory:
 
     def _validity(self, operations: Sequence[api.Operation]) -> Validity:
         try:
-            decision = api.check(api.History(operations), self._model, budget=BUDGET)
+            decision = api.check(api.History(operations), self._model, budget=grown_budget(BUDGET, len(operations)))
         except Exception as error:  # a user's model may fail in a state that the whole history never reaches
             if isinstance(self._model, str) and not isinstance(error, api.HistoryError):
                 raise

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from checkers import api
 from checkers.check_names import CheckCode
 from checkers.checks.declaration import Checker, has_events
+from checkers.checks.order.search_budgets import grown_budget
 from checkers.facts.facts import Facts
 from checkers.history.builder import REGISTER_READ, SET_READ
 from checkers.history.rare_operations import Operation as RecordedOperation
@@ -183,7 +184,7 @@ def _check_against_model(findings: Findings, operations: Sequence[Operation], mo
     A malformed history, or a search that gave up, makes the check undecided (`doubt`).
     """
     try:
-        decision = api.check(operations, model, budget=BUDGET)
+        decision = api.check(operations, model, budget=grown_budget(BUDGET, len(operations)))
     except HistoryError as error:
         findings.doubt(str(error))
         return findings.record()

@@ -21,6 +21,7 @@ from checkers.checks.declaration import AfterRestart, Checker
 from checkers.checks.order.key_histories import begin_ns, key_histories
 from checkers.checks.order.linearizable_sets_and_registers import events_of_operations
 from checkers.checks.order.lost_writes import LostWrite, faults_between, lost_writes
+from checkers.checks.order.search_budgets import grown_budget
 from checkers.drain_rules import DrainRule
 from checkers.facts.facts import Facts
 from checkers.history.calls import calls_of_load
@@ -118,10 +119,11 @@ def _count_outcomes(calls: Sequence[Call], model: str) -> CallResult:
 
 def _search_budget(calls: Sequence[Call], model: Any) -> api.Budget:
     """Return the limits of one search. A built-in model (given by name) searches key by key, so keys share the time."""
-    if isinstance(model, str) and calls and BUDGET.wall_ms:
+    budget = grown_budget(BUDGET, len(calls))
+    if isinstance(model, str) and calls and budget.wall_ms:
         key_count = max(1, sum(size > SMALL_KEY_CALLS for size in Counter(call.key for call in calls).values()))
-        return replace(BUDGET, wall_ms=max(MIN_SEARCH_MS_PER_KEY, BUDGET.wall_ms // key_count))
-    return BUDGET
+        return replace(budget, wall_ms=max(MIN_SEARCH_MS_PER_KEY, budget.wall_ms // key_count))
+    return budget
 
 
 def _check_linearizability(calls: Sequence[Call], model: Any, findings: Findings) -> CheckedHistory | None:

@@ -69,6 +69,8 @@ def java_client(nodes: Sequence[Node]) -> tuple[list[str], list[str], dict[str, 
 class Client:
     """A producer and a reader outside of any group; see `lab.systems.system_files.api.Client`."""
 
+    final_read_limit = 10_000  # each read() assigns the partition anew, and discards what the library has fetched ahead
+
     def __init__(self, nodes: Sequence[Node]) -> None:
         self.nodes = nodes
         self.options = options(nodes) | client_settings(nodes[0].settings)

@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from datetime import UTC, datetime
 from typing import Any, Final
 
+import msgspec
 import nats
 import nats.js.errors
 from nats.aio.client import Client as Connection
@@ -25,12 +26,25 @@ from lab.systems.system_files.api import (
 )
 
 BATCH: Final = 256
+MIN_PIPELINED: Final = 16  # for fewer messages, a subscription costs more than it saves
 LONGEST_RETRY_DELAY_S: Final = 4.0  # of a rejected message
 
 
 def subject_of(topic: str, label: str) -> str:
     """Return the subject of a stream's messages with this label."""
     return f"{topic}.{label}"
+
+
+class _StoredMessage(msgspec.Struct):
+    seq: int
+    data: bytes = b""
+
+
+class _MessageAnswer(msgspec.Struct):
+    message: _StoredMessage
+
+
+_ANSWER_DECODER: Final = msgspec.json.Decoder(_MessageAnswer)
 
 
 class Client:
@@ -88,9 +102,36 @@ class Client:
     async def read(self, topic: str, position: int, limit: int) -> list[tuple[int, bytes]]:
         _, end = await self.ends(topic)
         for first in range(position, end, limit):
-            if messages := await self.messages(topic, range(first, min(first + limit, end))):
+            numbers = range(first, min(first + limit, end))
+            if len(numbers) >= MIN_PIPELINED and (entries := await self._pipelined(topic, numbers)):
+                return entries
+            if messages := await self.messages(topic, numbers):
                 return [(message.seq, message.data or b"") for message in messages]
         return []
+
+    async def _pipelined(self, topic: str, numbers: range) -> list[tuple[int, bytes]]:
+        """Ask the leader for all these messages at once. Return nothing after a gap or an error, which `messages` then
+        examines. A consumer would be faster still, but it may read from a follower, and changes what a stream keeps."""
+        answers: list[bytes] = []
+        has_all = asyncio.Event()
+
+        async def take(answer: Any) -> None:
+            answers.append(answer.data)
+            if len(answers) == len(numbers):
+                has_all.set()
+
+        inbox = self.connection.new_inbox()
+        subscription = await self.connection.subscribe(inbox, cb=take)
+        for number in numbers:
+            await self.connection.publish(f"$JS.API.STREAM.MSG.GET.{topic}", b'{"seq":%d}' % number, reply=inbox)
+        async with asyncio.timeout(5):  # after an exception, the lab closes the connection
+            await has_all.wait()
+        await subscription.unsubscribe()
+        try:
+            bodies = {answer.message.seq: answer.message.data for answer in map(_ANSWER_DECODER.decode, answers)}
+            return [(number, bodies[number]) for number in numbers]
+        except (msgspec.DecodeError, KeyError):
+            return []
 
     async def stored(self, topic: str) -> list[Stored]:
         """Return the messages of all subjects of a stream. The keys are the subject and the values of the headers."""

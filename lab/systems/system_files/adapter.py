@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import time
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
@@ -72,6 +73,7 @@ READ_TRIES: Final = 5
 STATUS_S: Final = 3.0
 ADMIN_S: Final = 20.0
 REPLICA_S: Final = 120.0
+"""The least time for replica(). It shows no progress, so after a longer run it gets as long as that has taken."""
 POLL_S: Final = 0.2  # each call makes a new connection
 STANDSTILL_S: Final = 5.0
 """A replica that has got no further message for so long is dumped as it is, once the time for a recovery is over."""
@@ -100,6 +102,7 @@ class SystemOfFile:
         self._partition_counts: dict[str, int] = {}  # of each topic, the most that status() has told
         self._version = plan.cluster.version
         self._has_named_leader = False
+        self._created_s = time.monotonic()
         self._waited_s = 0.0  # for replicas that lacked their sentinel, all together
         self._is_leaderless = not file.has_leaders
         self.declaration = self._declaration()
@@ -299,7 +302,7 @@ class SystemOfFile:
     async def replica(self, node: str, partition: int = 0, topic: str = "") -> list[Entry]:
         """Return what this node itself holds of a topic, by default of the load's first. Raises CallFailedError."""
         arguments = (topic or self._plan.load.topic, *self.file.partition_argument(partition))
-        entries = await self._call(node, "replica", REPLICA_S, *arguments)
+        entries = await self._call(node, "replica", max(REPLICA_S, time.monotonic() - self._created_s), *arguments)
         return checked_entries(self.file, getattr(self.file.system, "replica"), entries)  # noqa: B009 - it is optional
 
     async def dump(self, group: Group, view: View, sentinels: Collection[str], path: Path) -> ReplicaDump:

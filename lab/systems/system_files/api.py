@@ -355,7 +355,7 @@ class Client(Protocol):
     Each client has one thread, on a client host and in another process than ``System``. Positions are whole numbers
     below 2⁴⁰; they rise, and may have gaps. A message must not appear below a position that was already read, since one
     client follows the end of each partition under load (``load.readers = 0`` turns that off). In the final read, `ends`
-    and `read` have 20 s each.
+    and `read` have 20 s each, and `read` is asked for at most 256 messages, or for the client's ``final_read_limit``.
     """
 
     def send(self, topic: str, body: bytes, timeout_s: float) -> int | Awaitable[int | None] | None:

@@ -20,12 +20,14 @@ from lab.systems.system_files.system_file import CallFailedError, SystemFile
 from lab.workloads.client_process import Batch, ClientProcess, Entries, Sentinel, WorkerContext
 from lab.workloads.clients import Clients, Clocks, ConsumerWork, Host
 from lab.workloads.outcomes import Completion
+from lab.workloads.read_progress import RESUME_AFTER
 from lab.workloads.reading import value_text
 
 ANY_NODE: Final = ""
 """Stands for the address of the node that answered, which the client of a system file does not tell."""
 JOIN_S: Final = 30.0  # for a new consumer group, which may need a coordinator and a rebalance
 GUARD_S: Final = 5.0  # a read may have to connect first
+MIN_ATTEMPT_NS: Final = 1_000_000_000  # for a final read that begins at its deadline
 STALE_NS: Final = 3_000_000_000
 """A reader whose partition has not grown for this long takes a new client. A deposed leader may go on answering with
 its old end, and a library may ask for the new leader only minutes later."""
@@ -188,27 +190,49 @@ class FileProcess(ClientProcess):
 
     async def read_to(self, sentinel: Sentinel, deadline_ns: int) -> tuple[Entries, dict[str, object]]:
         """Read all that lies between the partition's ends; the sentinel is recognised by its value."""
-        connection = self._connect()
         extras = dict[str, object]()
-        entries: list[Entry] = []
-        try:
-            async with asyncio.timeout(max(1.0, (deadline_ns - self.context.journal.monotonic()) / 1e9)):
-                partition = self._partitions[sentinel.queue.group]
-                size = self.context.plan.load.message_bytes
-                last = sentinel.offset if self.context.plan.load.traits.in_transactions else None
-                entries = await connection.read_all(sentinel.queue.topic, partition, size, last)
-        except (CallFailedError, TimeoutError) as failure:
-            extras["error"] = fault_text(type(failure).__name__, "client", str(failure))
-            if isinstance(failure, CallFailedError) and failure.is_mistake:
-                self._mistake = failure
-        self._connection = None
-        await connection.close()  # a queue gives its messages to the next reader only after this
-        rows = self._values(entries)
+        rows: Entries = []
+        while True:
+            count_before = len(rows)
+            try:
+                await self._read_on(rows, sentinel, deadline_ns)
+            except (CallFailedError, TimeoutError) as failure:
+                if isinstance(failure, CallFailedError):
+                    if failure.is_mistake:
+                        self._mistake = failure
+                    elif self._file.has_positions and len(rows) >= count_before + RESUME_AFTER:
+                        continue
+                extras["error"] = fault_text(type(failure).__name__, "client", str(failure))
+                rows = []
+            break
         extras["complete"] = is_complete = any(value == sentinel.value for _, value in rows)
         if not self._file.has_positions:
             values = [str(value) for _, value in rows] if is_complete else []
             rows = [list(row) for row in numbered(values, sentinel.value, self._numbers)]
         return rows, extras
+
+    async def _read_on(self, rows: Entries, sentinel: Sentinel, deadline_ns: int) -> None:
+        """Append the rest of a partition to ``rows``, and close the client. Raises CallFailedError or TimeoutError."""
+        load = self.context.plan.load
+        progress = self.context.read_progress
+        now_ns = self.context.journal.monotonic
+        queue = sentinel.queue
+        start = int(str(rows[-1][0])) + 1 if rows else 0
+        last = sentinel.offset if load.traits.in_transactions else None
+        deadline_ns = max(deadline_ns, now_ns() + MIN_ATTEMPT_NS)
+        connection = self._connect()
+        batches = connection.batches(queue.topic, self._partitions[queue.group], load.message_bytes, last, start)
+        try:
+            while True:
+                async with asyncio.timeout((progress.attempt_deadline_ns(deadline_ns) - now_ns()) / 1e9):
+                    batch = await anext(batches, None)
+                if batch is None:
+                    return
+                rows += self._values(batch)
+                progress.note(queue, len(rows), now_ns())
+        finally:
+            self._connection = None
+            await connection.close()  # a queue gives its messages to the next reader only after this
 
     def failed_read(self, error: Exception) -> Completion:
         """Return a certain failure, since a read changes nothing, and go on with a new client."""

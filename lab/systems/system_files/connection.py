@@ -1,7 +1,7 @@
 """One client of a system file, with time limits for its calls and checks of their results."""
 
 import contextlib
-from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Sequence
 from functools import partial
 from inspect import isawaitable
 from typing import Any, Final
@@ -140,11 +140,13 @@ class Connection:
         first, end = await self.ends(topic, partition)
         return Extent(first=first, end=end)
 
-    async def read(self, topic: str, position: int, partition: int = 0, message_bytes: int = 1) -> list[Entry]:
+    async def read(
+        self, topic: str, position: int, partition: int = 0, message_bytes: int = 1, limit: int = READ_BATCH
+    ) -> list[Entry]:
         """Return the next messages from a position on, which must be below the end. Of large messages fewer are asked
         for, so that the read ends within an operation's time."""
         client = await self.open()
-        limit = min(READ_BATCH, max(1, READ_BYTES // message_bytes))
+        limit = min(limit, max(1, READ_BYTES // message_bytes))
         read = partial(client.read, topic, position, limit, *self._file.partition_argument(partition))
         result = await self._call(client.read, lambda: as_list(read()), READ_S)
         return checked_entries(self._file, client.read, result, position)
@@ -172,25 +174,31 @@ class Connection:
         system: Any = self._file.system
         return await self._call(system.pending, lambda: as_list(system.pending(self._nodes, topic)), PENDING_S)
 
-    async def read_all(
-        self, topic: str, partition: int = 0, message_bytes: int = 1, last: int | None = None
-    ) -> list[Entry]:
-        """Return all messages between the ends that a partition has now. A read that returns nothing before the end is
-        a failure, because what it left out must not be taken for lost. Behind the position ``last`` it is none: the
-        markers of transactions may stand there."""
+    async def read_all(self, topic: str, partition: int = 0) -> list[Entry]:
+        """Return all messages between the ends that a partition has now."""
+        return [entry async for batch in self.batches(topic, partition) for entry in batch]
+
+    async def batches(
+        self, topic: str, partition: int, message_bytes: int = 1, last: int | None = None, start: int = 0
+    ) -> AsyncIterator[list[Entry]]:
+        """Yield the messages between the ends that a partition has now, from the position ``start`` on.
+
+        A read that returns nothing before the end is a failure, because what it left out must not be taken for lost.
+        Behind the position ``last`` it is none: the markers of transactions may stand there.
+        """
         client = await self.open()
-        position, end = await self.ends(topic, partition)
-        entries: list[Entry] = []
+        limit = getattr(client, "final_read_limit", READ_BATCH)
+        first, end = await self.ends(topic, partition)
+        position = max(first, start)
         while position < end:
-            batch = await self.read(topic, position, partition, message_bytes)
+            batch = await self.read(topic, position, partition, message_bytes, limit)
             if not batch and last is not None and position > last:
                 break
             if not batch:
                 text = f"read() returned nothing at position {position}, though ends() says that {end} is the end"
                 raise CallFailedError(f"{self._file.place(client.read)}: {text}", is_mistake=False)
-            entries += batch
+            yield batch
             position = batch[-1][0] + 1
-        return entries
 
     async def close(self) -> None:
         """Close the client, whatever it raises, and end its thread."""

@@ -13,6 +13,7 @@ from typing import Any, Final
 
 import msgspec
 
+from checkers.history.drain_parts import DRAIN_PART
 from checkers.member_changes import MEMBER_CHANGE, MemberChange
 from lab.generator.threads import Thread, routes_with_members, threads_of
 from lab.plans.load_routes import routes_of
@@ -64,6 +65,7 @@ class Progress:
         self._handled: set[str] = set()
         self._sentinels: dict[str, str] = {}  # the newest of each queue
         self._stored: dict[str, set[str]] = {}  # what the newest complete read of each queue found
+        self._parts: dict[str, set[str]] = {}  # what the parts of the newest long read of each queue have
         self._empty_ns: dict[int, list[int]] = {thread: [] for thread in members}  # when empty answers came
         self._eventful_ns = 0  # when a member last did anything else than to get an empty answer
 
@@ -76,6 +78,8 @@ class Progress:
 
     def add(self, event: Event) -> None:
         """Take note of one event."""
+        if event.f == DRAIN_PART:
+            self._add_part(event.value)
         if not isinstance(event.process, int):
             return
         if (empty_ns := self._empty_ns.get(event.process % self._threads)) is not None:
@@ -89,9 +93,15 @@ class Progress:
         if event.f == "handle" and event.process % self._threads in self._empty_ns:
             self._handled.update(_values(event))
         elif event.f == "drain" and event.queue:
-            self._stored[event.queue] = set(_values(event))
+            is_in_parts = isinstance(event.value.get(event.queue), dict)
+            self._stored[event.queue] = self._parts.pop(event.queue) if is_in_parts else set(_values(event))
         elif event.f == "send" and event.sentinel and event.queue:
             self._sentinels[event.queue] = event.value
+
+    def _add_part(self, part: Mapping[str, Any]) -> None:
+        if not part["after"]:
+            self._parts[part["queue"]] = set()
+        self._parts[part["queue"]].update(value for _, value in part["entries"])
 
     def unhandled(self) -> dict[str, int]:
         """Return for each queue how many messages of the final read nobody has handled."""

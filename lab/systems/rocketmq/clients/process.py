@@ -23,6 +23,7 @@ from lab.systems.rocketmq.producer_settings import producer_settings
 from lab.systems.rocketmq.settings import DEFAULT_CONNECT_MS
 from lab.workloads.client_process import Batch, ClientProcess, Entries, Sentinel, WorkerContext
 from lab.workloads.outcomes import Completion, broken
+from lab.workloads.read_progress import RESUME_AFTER
 from lab.workloads.reading import attempt, value_text
 from nodes.client.client import Client
 from nodes.client.config import ClientConfig
@@ -263,8 +264,10 @@ class RocketMQProcess(ClientProcess):
         entries: Entries = []
         extras: dict[str, object] = {"sentinel": sentinel.offset, "begin": 0}
         offset: int | None = None
+        progress = self.context.read_progress
+        highest_offset = count_at_failure = 0
         while not (entries and int(str(entries[-1][0])) >= sentinel.offset):
-            if self.context.journal.monotonic() >= deadline_ns:
+            if self.context.journal.monotonic() >= progress.attempt_deadline_ns(deadline_ns):
                 break
             if offset is None:
                 bounds = await attempt(self, partial(self._fresh_bounds, sentinel.queue))
@@ -274,9 +277,15 @@ class RocketMQProcess(ClientProcess):
                 extras["begin"] = offset = bounds[0]
             result = await attempt(self, partial(self._fresh_pull, sentinel.queue, offset))
             if isinstance(result, Completion):
+                if len(entries) >= count_at_failure + RESUME_AFTER:
+                    count_at_failure = len(entries)
+                    continue
                 extras["error"] = result.extras["error"]
                 break
             entries += entries_of(result.messages, self.context.plan.load.message_bytes)
+            if result.messages and result.next_offset > highest_offset:  # a broker may send the reader back
+                highest_offset = result.next_offset
+                progress.note(sentinel.queue, len(entries), self.context.journal.monotonic())
             if _is_moved(result, offset):
                 extras["moved"] = True
             if not result.messages:

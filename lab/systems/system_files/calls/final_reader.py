@@ -46,6 +46,7 @@ class FinalReader:
                 if not self._can_call() or unanswered >= MAX_UNANSWERED * len(self._nodes):
                     return
                 if await revisit(self._nodes[0], key, self._reads.round):
+                    self._note_progress()
                     unanswered = 0
                     break
                 unanswered += 1
@@ -62,6 +63,7 @@ class FinalReader:
                         return len(unread)
                     reply = await self._call(node, read)
                     if reply.is_ok:
+                        self._note_progress()
                         unread.pop(index, None)
                     elif not (reply.is_served or reply.completion.is_refusal):
                         break  # a silent node must not use up the time of the others
@@ -74,6 +76,8 @@ class FinalReader:
         taken = 0
         while taken < queue.at_most and self._can_change():
             reply = await self._call(self._nodes[0], queue.operation)
+            if reply.is_ok:
+                self._note_progress()
             if reply.is_ok and reply.result in (None, []):
                 return True
             if reply.is_ok and reply.result is not False:
@@ -93,6 +97,7 @@ class FinalReader:
         while self._can_change():
             step = generator.next_step()
             if step is None:
+                self._note_progress()
                 return True
             if isinstance(step, Pause):
                 await asyncio.sleep(min(step.seconds, self._seconds_left()))
@@ -115,8 +120,13 @@ class FinalReader:
         self._nodes.rotate(-1)
         await asyncio.sleep(RETRY_PAUSE_S)
 
+    def _note_progress(self) -> None:
+        context = self._process.context
+        context.read_progress.note("keys", context.read_progress.count + 1, context.journal.monotonic())
+
     def _seconds_left(self) -> float:
-        return (self._reads.deadline_ns - self._process.context.journal.monotonic()) / 1e9
+        context = self._process.context
+        return (context.read_progress.retry_deadline_ns(self._reads.deadline_ns) - context.journal.monotonic()) / 1e9
 
     def _can_call(self) -> bool:
         return bool(self._nodes) and self._seconds_left() > 0

@@ -14,6 +14,7 @@ from lab.workloads.client_process import Batch, ClientProcess, Sentinel
 from lab.workloads.load_clock import LoadClock
 from lab.workloads.log_workload import log_loop
 from lab.workloads.outcomes import Completion
+from lab.workloads.read_progress import ReadProgress
 from tests.unit.lab.worker_contexts import THREADS, worker_context
 
 QUEUE = Queue("lab", "broker-a", 0)
@@ -135,6 +136,7 @@ def test_queues_take_turns_and_failing_ones_hold_up_no_other(limit, most_at_once
         return [], {"complete": sentinel in readable and len(readers_at_attempts) < deadline_ns}
 
     process = mock.Mock(max_parallel_drains=limit, read_to=read_to)
+    process.context.read_progress = ReadProgress()
     process.context.journal.monotonic = lambda: len(readers_at_attempts)
     drained = asyncio.run(draining.drain_queues(dict.fromkeys(sentinels, process), 1, deadline))
     assert drained == tuple(sentinel.queue for sentinel in readable)
