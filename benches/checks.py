@@ -21,10 +21,11 @@ from msgspec import to_builtins
 
 from benches.bench import Bench, Session
 from benches.figures import Figure
+from checkers.check_budget import DEFAULT_BUDGET
 from checkers.facts.facts import gather
 from checkers.history.builder import load_history
 from checkers.history.event import Event
-from checkers.judgement import CHECKERS, Budget, compose, required_checkers, run_checker
+from checkers.judgement import CHECKERS, compose, required_checkers, run_checker
 from lab.recording.merge import write_history
 
 OPERATIONS: Final = 1_000_000
@@ -317,7 +318,7 @@ def judge_run(folder: Path, operations: int, everything: bool) -> JudgingCost:
         applies = checker.applies(facts) or checker.name in required_checkers(history)
         if applies if everything else checker.name in MESSAGES:
             before = perf_counter()
-            records.append(run_checker(checker, facts, Budget()))
+            records.append(run_checker(checker, facts, DEFAULT_BUDGET))
             spent[checker.name] = perf_counter() - before
     verdicts = {record.checker: record.valid.word for record in records}
     return JudgingCost(

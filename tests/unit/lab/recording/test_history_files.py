@@ -16,6 +16,8 @@ from lab.recording.event import Event, event
 from lab.recording.journal import Journal
 from lab.recording.merge import merge, merge_again, merge_journals, read_journal, remove_journals, write_history
 from lab.recording.rundir import RunDir
+from lab.run.judging_phase import judge_recording
+from lab.show import Silent
 from lab.systems.rocketmq.clients.process import entries_of
 from lab.workloads.reading import value_text
 from lab.workloads.values import VALUE_MAX, body_of, value_in, value_of
@@ -98,6 +100,7 @@ def test_a_journal_that_somebody_damaged_is_told_and_not_judged(tmp_path: Path) 
         (whole[1:], f"has {len(whole) - 1} bytes"),
         (b"x" + whole[1:], f"line 1 of {path} is not an event"),
         (whole.replace(b"note", b"no\xffe", 1), f"line 1 of {path} is not an event"),
+        (whole[:-1] + b" ", f"line 3 of {path} has lost its end"),
         (None, "is gone"),
     ):
         path.unlink()
@@ -106,6 +109,26 @@ def test_a_journal_that_somebody_damaged_is_told_and_not_judged(tmp_path: Path) 
         with pytest.raises(SetupError, match=f"the recording is damaged: .*{re.escape(words)}.*nothing was judged"):
             merge_journals(folder, sizes)
         path.write_bytes(whole)
+
+
+def test_a_line_that_is_too_long_is_refused_and_not_taken_for_a_torn_end(tmp_path, monkeypatch):
+    monkeypatch.setattr("lab.recording.merge.LINE_MAX", 100)
+    folder = RunDir.create(tmp_path, "run")
+    folder.journal("lab").write_text(f'{{"value": "{"x" * 100}"}}\n')
+    with pytest.raises(SetupError, match=r"line 1 of .* is longer than 100 bytes"):
+        judge_recording(folder, {}, (), Silent())
+    assert (folder.history.exists(), folder.journal("lab").exists()) == (False, True)
+
+
+@pytest.mark.parametrize(("queue", "is_readable"), [("t/g/0", True), (7, False)])
+def test_journals_stay_unless_all_their_events_were_read_from_the_history(tmp_path, queue, is_readable):
+    folder = RunDir.create(tmp_path, "run")
+    journal = Journal(folder.journal("lab"), 0)
+    journal.write("lab", "info", "meta", {"format": 1, "run": "r"})
+    journal.write(0, "invoke", "send", "r/0/0", queue=queue)
+    journal.close()
+    judge_recording(folder, {}, (), Silent())
+    assert folder.journal("lab").exists() != is_readable
 
 
 def test_journals_are_removed_only_if_their_history_is_there(tmp_path: Path) -> None:

@@ -1,10 +1,13 @@
 """The system files of Valkey and NATS without their servers: promises, configuration, and the reading of streams."""
 
 import asyncio
+import base64
 import contextlib
+import json
 import shutil
 from pathlib import Path
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import pytest
 from nats.js.errors import NotFoundError
@@ -243,7 +246,23 @@ def nats_client(numbers, *ends):
         return SimpleNamespace(seq=seq, data=b"%d" % seq, subject="orders.new", headers={"Nats-Msg-Id": f"id-{seq}"})
 
     stream = SimpleNamespace(stream_info=stream_info, get_msg=get_msg)
-    return nats.Client(SimpleNamespace(jetstream=lambda timeout: stream))
+    connection = SimpleNamespace(jetstream=lambda timeout: stream, new_inbox=str, subscribe=AsyncMock())
+
+    async def publish(subject, request, reply):
+        seq = json.loads(request)["seq"]
+        message = {"seq": seq, "data": base64.b64encode(b"%d" % seq).decode()}
+        answer = {"message": message} if seq in numbers else {"error": {"err_code": 10037}}
+        await connection.subscribe.call_args.kwargs["cb"](SimpleNamespace(data=json.dumps(answer).encode()))
+
+    connection.publish = publish
+    return nats.Client(connection)
+
+
+def test_nats_reads_a_batch_at_once_and_single_messages_only_around_a_gap():
+    client = nats_client(range(1, 40), 40)
+    del client.jetstream.get_msg
+    assert asyncio.run(client.read("orders", 1, 256)) == [(number, b"%d" % number) for number in range(1, 40)]
+    assert asyncio.run(nats_client([1, 39], 40).read("orders", 1, 256)) == [(1, b"1"), (39, b"39")]
 
 
 def test_nats_reads_a_stream_with_its_headers_unless_messages_were_removed():
