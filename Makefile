@@ -2,6 +2,7 @@
 .DEFAULT_GOAL := help
 SHELL := /bin/sh
 BIN := .venv/bin
+DEMO := $(BIN)/lab run plans/demo.toml
 # each of the processes that run tests would compile all of them anew, were they not kept
 PYTEST := PYTHONDONTWRITEBYTECODE= MAKEFLAGS= $(BIN)/python -m pytest
 # without root, this runs the tests that need hosts in a user namespace
@@ -33,9 +34,12 @@ tools: ## the same as install, without the minutes that compiling the nodes take
 install: ## make .venv with the package and its development tools, and the system packages when root
 	@sh bin/setup
 
-demo: ## a DLedger group under load loses its leader twice, and is judged (about a minute)
+demo: ## a DLedger group under load loses its leader twice, and is judged (about a minute; simulated where no cluster can run)
 	@sh bin/setup run
-	$(BIN)/lab run plans/demo.toml
+	@echo $(DEMO); $(DEMO); status=$$?; \
+	if [ $$status != 4 ] || $(BIN)/lab doctor >/dev/null 2>&1; then exit $$status; fi; \
+	echo; echo "This machine cannot run a real cluster, so the demo is simulated:"; \
+	echo $(DEMO) --simulated; $(DEMO) --simulated
 
 lint: tools ## ruff on everything, mypy strict on the source, import contracts
 	$(BIN)/ruff check . && $(BIN)/ruff format --check . && $(LOW_PRIORITY) $(BIN)/mypy && $(BIN)/lint-imports

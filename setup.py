@@ -24,6 +24,13 @@ PARTS = (
 )  # fmt: skip
 MACROS = [("Py_LIMITED_API", "0x030B0000"), ("_GNU_SOURCE", None)]
 FLAGS = ["-std=c11", "-O3", "-g0", "-fvisibility=hidden", "-Wall", "-Wextra"]
+MANUAL = ("*.md", "docs/**/*.md", "docs/*.png", "checkers/**/*.md", "nodes/**/*.md", "examples/**/*.md")
+DATA = (
+    (".", "lab/commands/manual", MANUAL),
+    ("plans", "lab/plans/library", ("**/*.toml", "**/*.json")),
+    ("examples/audit", "lab/discovery/examples", ("*/*",)),
+)
+"""Folders of the repository, each with its place in the package and its files. Git for Windows would break links."""
 
 
 def record_commit(folder: str) -> None:
@@ -35,11 +42,14 @@ def record_commit(folder: str) -> None:
     path.write_text(f"{commit}\n", encoding="utf-8")
 
 
-def copy_manual(folder: str) -> None:
-    """Copy the manual into the package that is being built in this folder, where `lab docs` finds it."""
-    for pattern in ("*.md", "docs/**/*.md", "docs/*.png", "checkers/**/*.md", "nodes/**/*.md", "examples/**/*.md"):
-        for source in Path().glob(pattern):
-            target = Path(folder, "lab/commands/manual", source)
+def copy_data(folder: str) -> None:
+    """Copy `DATA` into the package that is being built in this folder."""
+    for origin, place, patterns in DATA:
+        sources = [path for pattern in patterns for path in Path(origin).glob(pattern) if path.is_file()]
+        if not sources:
+            sys.exit(f"the sources are incomplete: {Path(origin).absolute()} has no {patterns[0]}")
+        for source in sources:
+            target = Path(folder, place, source.relative_to(origin))
             target.parent.mkdir(parents=True, exist_ok=True)
             shutil.copyfile(source, target)
 
@@ -62,7 +72,7 @@ class BuildPackages(build_py):
         super().run()
         if not self.editable_mode:
             record_commit(self.build_lib)
-            copy_manual(self.build_lib)
+            copy_data(self.build_lib)
 
 
 class BuildNodes(Command):

@@ -63,9 +63,10 @@ def build(folder: Path) -> Path:
 
     def side_by_side() -> None:
         one = command.compiler.compile
+        cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count()
 
         def several(files: list[str], *more: Any, **named: Any) -> list[str]:
-            with ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
+            with ThreadPoolExecutor(cores) as pool:
                 return [made for batch in pool.map(lambda file: one([file], *more, **named), files) for made in batch]
 
         command.compiler.compile = several

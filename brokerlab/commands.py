@@ -14,6 +14,8 @@ def _entry_point(module: str, name: str) -> Callable[[], object]:
     def main() -> object:
         prefer_own_packages()
         try:
+            if sys.platform != "linux":  # the nodes' commands otherwise import nothing of the lab
+                importlib.import_module("lab.commands.windows").exit_on_windows()
             command = getattr(importlib.import_module(module), name)
         except (ImportError, AttributeError):
             if not (reasons := clashes()):

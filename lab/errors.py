@@ -2,9 +2,9 @@
 
 import contextlib
 import errno
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import Final, final
+from typing import Final, NamedTuple, final
 
 from checkers.summary import VERDICT_EXIT as VERDICT_EXIT
 from checkers.summary import ExitCode as ExitCode
@@ -28,6 +28,26 @@ class SetupError(LabError):
     exit_code = ExitCode.SETUP_FAILED
     refusal = ""
     """A clause with a server's log line, if the nodes refused each other because of the plan's cluster.node_values."""
+
+
+class Alternative(NamedTuple):
+    """A command that helps where a machine cannot run a cluster, with a clause such as "to run it as root"."""
+
+    purpose: str
+    command: str
+
+
+class MachineError(SetupError):
+    """This machine cannot run the cluster. The message is one line with the reason and its remedies.
+
+    The command line prints the `reason` alone, and the `alternatives` below it (`lab.commands.machine_refusal`).
+    """
+
+    def __init__(self, message: str, reason: str = "", alternatives: Sequence[Alternative] = ()) -> None:
+        super().__init__(message)
+        self.reason = reason or message
+        self.alternatives = tuple(alternatives)
+        self.can_be_simulated = False
 
 
 @final

@@ -2,10 +2,12 @@
 
 import contextlib
 import shlex
+import signal
 import subprocess
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
+from lab.cluster.kernel.death_signal import with_death_signal
 from lab.interpreter import python_command
 
 
@@ -13,7 +15,7 @@ from lab.interpreter import python_command
 def running_lab(arguments: Sequence[str], log: Path) -> Iterator[subprocess.Popen[bytes]]:
     """Start `lab` with its output appended to `log`. The end of the block interrupts it, and waits for its clean-up."""
     log.parent.mkdir(parents=True, exist_ok=True)
-    command = ["setpriv", "--pdeathsig", "TERM", "--", *python_command("lab", *arguments)]
+    command = with_death_signal(python_command("lab", *arguments), signal.SIGTERM)
     with log.open("ab", buffering=0) as output:
         output.write(f"$ lab {shlex.join(arguments)}\n".encode())
         # In a session of its own it gets no Ctrl-C, which would be a second signal during its clean-up.

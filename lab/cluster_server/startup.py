@@ -11,6 +11,7 @@ from typing import Final
 from checkers.text.passwords import masked_command
 from lab.cluster.cleanup.manifest import Owner, clean
 from lab.cluster.privileges.sudo_user import lab_command, typed_command
+from lab.cluster.privileges.userns import require_hosts
 from lab.control.control_socket import STOP_S
 from lab.errors import SetupError
 from lab.interpreter import python_command
@@ -39,6 +40,7 @@ def start_cluster(checked: CheckedPlan, out: Path, owner: Owner | None = None) -
 
     With an ``owner``, the cluster also ends when that process ends, for whatever reason. Raises SetupError.
     """
+    require_hosts()  # here, since the background process does not know the user's command
     clean()
     folder = RunDir.create(out, UP)
     text = write_plan(checked.plan)

@@ -19,9 +19,9 @@ from typing import Any, Final, NoReturn
 
 import click
 
-from lab.cluster.kernel.netns import is_machine_root
+from lab.cluster.kernel.netns import is_linux, is_machine_root
 from lab.cluster.privileges.sudo_user import COMMANDS, OPTION, sudo_user
-from lab.errors import ExitCode, PlanError, SetupError
+from lab.errors import ExitCode, MachineError, PlanError, SetupError
 
 OUTPUT_OPTIONS: Final = ("out", "to", "folder")
 _CONTINUE: Final = """\
@@ -47,7 +47,7 @@ def add_sudo_option(command: click.Command) -> None:
 def _with_root(callback: Callable[..., Any]) -> Callable[..., Any]:
     @functools.wraps(callback)
     def carry_out(*arguments: Any, sudo: bool = False, **options: Any) -> Any:
-        if sudo and not is_machine_root():
+        if sudo and is_linux() and not is_machine_root():
             with contextlib.ExitStack() as stack:
                 if prepared := getattr(callback, "prepared", None):
                     with contextlib.suppress(PlanError):  # root may be able to read more, or else reports the same
@@ -66,7 +66,7 @@ def _with_root(callback: Callable[..., Any]) -> Callable[..., Any]:
 def _start_as_root() -> NoReturn:
     """Run this command again through sudo, and exit as it does. Raises SetupError."""
     if (sudo := shutil.which("sudo")) is None:
-        raise SetupError(f"{OPTION} needs sudo, which is not on this machine; start the command as root instead")
+        raise MachineError(f"{OPTION} needs sudo, which is not on this machine; start the command as root instead")
     descriptor, path = tempfile.mkstemp(prefix="brokerlab-variables-")  # not in arguments, which every user can read
     try:
         with open(descriptor, "w") as file:

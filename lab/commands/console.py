@@ -23,7 +23,8 @@ from typing import TYPE_CHECKING, Any, NoReturn
 import click
 
 from lab.cluster.privileges.permissions import keep_others_from_writing
-from lab.errors import ExitCode, LabBugError, LabError, SetupError
+from lab.commands.process_setup import set_up_process
+from lab.errors import ExitCode, LabBugError, LabError, MachineError, SetupError
 from lab.show import erase_live_lines
 from nodes.terminal import protect_terminals
 
@@ -31,8 +32,6 @@ if TYPE_CHECKING:
     from lab.plans.duration import Duration
 
 RUNS = Path("runs")
-SYSTEM_TOOLS = ("/usr/sbin", "/sbin")  # iptables and mkfs are there, and Debian gives users a PATH without
-TOOLS = {"sh": "dash", "setpriv": "util-linux"}  # programs that start every node, with their Debian packages
 BEGAN = time.monotonic()
 COMMAND_SYNONYMS = {
     **dict.fromkeys(("list", "ls", "history", "results"), ("runs",)),
@@ -142,13 +141,18 @@ class NearestGroup(click.Group):
         code: object = 0
         atexit.register(gc.freeze)  # Python would search all objects for garbage several times before it exits
         _prepare_outputs()
-        _add_system_tools()
+        set_up_process()
         kwargs["obj"] = keep_others_from_writing()
         try:
             code = super().main(*args, **{**kwargs, "standalone_mode": False})
         except click.ClickException as error:
             with contextlib.suppress(OSError):
                 error.show()
+            sys.exit(error.exit_code)
+        except MachineError as error:
+            from lab.commands.machine_refusal import refusal_text
+
+            _print_error(f"lab: {refusal_text(error)}")
             sys.exit(error.exit_code)
         except LabError as error:
             _print_error(f"lab: {error}")
@@ -295,27 +299,30 @@ def end(code: int, text: str) -> NoReturn:
     sys.exit(code)
 
 
-def _add_system_tools() -> None:
-    """Append their folders to PATH. That must precede the first trial of an ability, whose result is kept: a default
-    plan has a power cut only if mkfs is found, and --sudo keeps the user's PATH."""
-    folders = os.environ.get("PATH", os.defpath).split(os.pathsep)
-    os.environ["PATH"] = os.pathsep.join([*folders, *(folder for folder in SYSTEM_TOOLS if folder not in folders)])
-
-
 def enter_namespace(*, or_go_on: bool = False) -> None:
-    """Without root, start this command again inside a user namespace. Exits if that or a needed program is missing.
+    """Without root, start this command again inside a user namespace. Raises MachineError if no node can start here.
 
-    With `or_go_on` the command continues without them.
+    With `or_go_on` the reason is only printed.
     """
-    from lab.cluster.privileges.userns import NoPrivilegeError, ensure
+    from lab.cluster.privileges.userns import ensure
 
-    _add_system_tools()
+    set_up_process()
     try:
         ensure()
-    except NoPrivilegeError as error:
-        click.echo(f"lab: {error}", err=True)
+        _require_supervision()
+    except MachineError as error:
         if not or_go_on:
-            sys.exit(ExitCode.SETUP_FAILED)
-    missing = [f"{tool} ({package})" for tool, package in TOOLS.items() if shutil.which(tool) is None]
-    if missing and not or_go_on:
-        raise SetupError(f"PATH leads to no {', no '.join(missing)}; correct PATH or install the package")
+            raise
+        click.echo(f"lab: {error.reason}", err=True)
+
+
+def _require_supervision() -> None:
+    """Raise MachineError if the machine lacks what the lab needs to watch its nodes and to clean up after them."""
+    from nodes.pidfd import open_pidfd
+
+    if shutil.which("sh") is None:
+        raise MachineError("PATH leads to no sh; correct PATH")
+    try:
+        os.close(open_pidfd(os.getpid()))
+    except OSError as error:
+        raise MachineError(f"clusters need Linux 5.3 or newer (pidfd_open: {error.strerror})") from None

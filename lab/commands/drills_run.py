@@ -91,7 +91,7 @@ class _DrillSuite:
         self._options = options
         self._execution = execution
         self._drills = {drill.name: drill for drill in drills}
-        self._plans = _possible_plans(list(self._drills.values()), options)
+        self._plans = possible_plans(list(self._drills.values()), options)
         any_plan = next(iter(self._plans.values()))
         self._column = Column(
             version=any_plan.cluster.version,
@@ -168,7 +168,7 @@ def _write_results(run_table: Table, new_figures: Column, out: Path) -> tuple[st
     return markdown, page
 
 
-def _possible_plans(drills: Sequence[Drill], options: RunOptions) -> dict[str, Plan]:
+def possible_plans(drills: Sequence[Drill], options: RunOptions) -> dict[str, Plan]:
     """Return {name: plan} for these predefined failure scenarios (drills).
 
     A refused plan raises PlanError. In a simulation it is skipped instead, provided that at least one drill remains.

@@ -6,12 +6,15 @@ cannot run a lab at all, the program ends with the exit code of a failed set-up.
 
 import sys
 
-from lab.commands.console import end, enter_namespace
-from lab.errors import ExitCode, SetupError
+from lab.commands.windows import exit_on_windows
 
 
 def main() -> None:
     """Print the missing abilities and exit."""
+    exit_on_windows()
+    from lab.commands.console import end, enter_namespace
+    from lab.errors import ExitCode, SetupError
+
     try:
         enter_namespace()
     except SetupError as error:

@@ -7,6 +7,7 @@ from typing import Any
 import click
 
 from lab.commands.console import RUNS, RunPath, end, enter_namespace, out_option, parse_time, yes_option
+from lab.commands.machine_refusal import offers_simulation
 from lab.commands.preparation import downloads_allowed, prepared_by
 from lab.commands.program_options import restart_option, seconds_of
 from lab.errors import VERDICT_EXIT, ExitCode
@@ -150,6 +151,14 @@ def try_(
     end(VERDICT_EXIT[trial.verdict], f"{trial.verdict}: {trial.explanation}")
 
 
+def _check_plans(plans: tuple[Path, ...], version: str | None, settings: tuple[str, ...], **asked: Any) -> None:
+    from lab.commands.run_and_judge import plan_of
+    from lab.plan_checks.options import RunOptions
+
+    for file in plans:
+        plan_of(file, RunOptions(version=version, settings=settings, simulated=asked["simulated"]))
+
+
 def _fetch_version(
     plans: tuple[Path, ...], version: str | None, settings: tuple[str, ...], offline: bool, **_: Any
 ) -> None:
@@ -183,6 +192,7 @@ def _fetch_version(
 )
 @simulated_option
 @out_option
+@offers_simulation(_check_plans)
 @prepared_by(_fetch_version)
 def ci(
     plans: tuple[Path, ...],

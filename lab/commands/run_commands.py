@@ -7,6 +7,7 @@ import contextlib
 import gc
 import os
 from collections.abc import Mapping, Sequence
+from dataclasses import fields
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -14,6 +15,7 @@ from typing import Any
 import click
 
 from lab.commands.console import BEGAN, RUNS, RunPath, end, enter_namespace, out_option, verbose_option, yes_option
+from lab.commands.machine_refusal import offers_simulation
 from lab.commands.pipeline_commands import simulated_option, times_option
 from lab.commands.preparation import downloads_allowed, prepared_by
 from lab.errors import ExitCode, PlanError
@@ -33,6 +35,15 @@ def _fetch(
         return
     with downloads_allowed(), contextlib.suppress(PlanError):  # the command reports it with all other mistakes
         fetch_missing(plan_of_tables(*tables_to_run(plan, RunOptions(**options))))
+
+
+def _check_plan(plan: Path | None, **asked: Any) -> None:
+    from lab.commands.run_and_judge import tables_to_run
+    from lab.plan_checks.checked_plan import plan_of_tables
+    from lab.plan_checks.options import RunOptions
+
+    options = {field.name: asked[field.name] for field in fields(RunOptions) if field.name in asked}
+    plan_of_tables(*tables_to_run(plan, RunOptions(**options)))
 
 
 @click.command(epilog="Shipped plans run by name, as in `lab run demo`; `lab new --list` and `lab drills` list them.")
@@ -89,6 +100,7 @@ def _fetch(
 @verbose_option
 @click.option("--json", "as_json", is_flag=True, help="The verdict as JSON on stdout.")
 @click.option("--dry-run", is_flag=True, help="Print the whole plan and the schedule of its faults; start nothing.")
+@offers_simulation(_check_plan)
 @prepared_by(_fetch)
 def run(plan: Path | None, out: Path, verbose: bool, as_json: bool, dry_run: bool, **options: Any) -> None:
     """Run a plan (a TOML file, or the name of a shipped one) and judge it.

@@ -6,6 +6,7 @@ from typing import Any
 import click
 
 from lab.commands.console import NearestGroup, end, enter_namespace, out_option
+from lab.commands.machine_refusal import offers_simulation
 from lab.commands.pipeline_commands import simulated_option
 from lab.commands.preparation import downloads_allowed, prepared_by
 from lab.errors import ExitCode
@@ -27,6 +28,17 @@ def scenario_list() -> None:
     end(ExitCode.VALID, list_text(read_scenarios(plans_folder())))
 
 
+def _check_scenario(
+    name: str, configuration: str | None, seed: int | None, out: Path, as_json: bool, **options: Any
+) -> None:
+    from lab.commands.scenarios import plans_folder, read_scenarios
+    from lab.plan_checks.options import RunOptions
+
+    scenarios = read_scenarios(plans_folder())
+    chosen = scenarios.scenario(name)
+    scenarios.plan(chosen, configuration or chosen.default, seed, RunOptions(**options))
+
+
 @scenario.command("run")
 @click.argument("name")
 @click.option(
@@ -42,6 +54,7 @@ def scenario_list() -> None:
 @simulated_option
 @click.option("--json", "as_json", is_flag=True, help="The verdict as JSON on stdout.")
 @out_option
+@offers_simulation(_check_scenario)
 def scenario_run(
     name: str, configuration: str | None, seed: int | None, out: Path, as_json: bool, **options: Any
 ) -> None:
@@ -71,6 +84,21 @@ def drills(names: tuple[str, ...], language: str) -> None:
     from lab.batch.drills.rendering import render_list
 
     end(ExitCode.VALID, render_list(drills_named(names), read_columns(PUBLISHED), language))
+
+
+def _check_suite(of_drills: bool, only: tuple[str, ...], **asked: Any) -> None:
+    from lab.batch.drills.catalogue import drills_named
+    from lab.commands.drills_run import possible_plans
+    from lab.commands.scenarios import plans_folder, read_scenarios, select_cells
+    from lab.plan_checks.options import RunOptions
+
+    options = RunOptions(system=asked["system"], version=asked["version"], simulated=asked["simulated"])
+    if of_drills:
+        possible_plans(drills_named(only), options)
+        return
+    scenarios = read_scenarios(plans_folder())
+    for cell in select_cells(scenarios, only, options):
+        scenarios.plan(scenarios.scenario(cell.scenario), cell.configuration, cell.seed, options)
 
 
 def _fetch(of_drills: bool, offline: bool, **asked: Any) -> None:
@@ -106,6 +134,7 @@ def _fetch(of_drills: bool, offline: bool, **asked: Any) -> None:
 @click.option("--fresh", is_flag=True, help="Start over instead of continuing an interrupted call.")
 @click.option("--markdown", "as_markdown", is_flag=True, help="Print the table as Markdown.")
 @out_option
+@offers_simulation(_check_suite)
 @prepared_by(_fetch)
 def suite(out: Path, of_drills: bool, jobs: int | None, **asked: Any) -> None:
     """Run every scenario in every configuration, or every drill; the result is a table and an HTML page.

@@ -5,7 +5,8 @@ from typing import Final
 
 from lab.errors import PlanError
 
-FOLDER: Final = Path(__file__).with_name("examples")
+_INSTALLED: Final = Path(__file__).with_name("examples")  # setup.py copies them there
+FOLDER: Final = _INSTALLED if _INSTALLED.is_dir() else _INSTALLED.parents[2] / "examples" / "audit"
 
 
 def example_files(system: str) -> dict[str, str]:

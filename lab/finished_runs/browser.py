@@ -5,6 +5,7 @@ import os
 import shlex
 import socket
 import sys
+import urllib.parse
 import webbrowser
 from collections.abc import Mapping
 from pathlib import Path
@@ -12,6 +13,7 @@ from typing import Final
 
 from lab.cluster.cleanup.manifest import owner_of
 from lab.cluster.privileges.remedies import in_container
+from lab.cluster.privileges.sudo_user import in_lab_image
 from lab.errors import PlanError
 from lab.recording.rundir import RunDir
 
@@ -70,6 +72,9 @@ def _command_that_shows(report: Path, environment: Mapping[str, str]) -> tuple[s
     if len(connection) != 4:
         if environment.get("WSL_DISTRO_NAME"):
             return "here", f'explorer.exe "$(wslpath -w {path})"'
+        if in_lab_image():  # the current folder is the user's, and the container will be gone
+            relative = shlex.quote(urllib.parse.quote(os.path.relpath(report)))
+            return "outside the container", f'python3 -m webbrowser "file://$PWD/"{relative}'
         if in_container():
             source = shlex.quote(f"{socket.gethostname()}:{report}")
             return "outside the container", f"docker cp {source} {COPY} && {OPEN_COPY}"

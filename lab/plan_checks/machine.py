@@ -1,13 +1,15 @@
 """Checks whether this machine has the abilities that a plan's faults need."""
 
-from lab.errors import SetupError
+from lab.cluster.privileges import remedies
+from lab.cluster.privileges.userns import require_linux
+from lab.errors import MachineError
 from lab.plans.plan import Plan
 from lab.plans.topology import disk_of, disks_fail, has_effect, watches_files
 from nemesis.effects import Need
 
 
 def refuse_lacking(plan: Plan) -> None:
-    """Raise SetupError, before anything starts, if this machine lacks an ability that some faults of the plan need.
+    """Raise MachineError, before anything starts, if this machine lacks an ability that some faults of the plan need.
 
     Only plans with such faults are checked, since the check takes time. Without the basic abilities no cluster starts
     at all, and the error shows that. `CheckedPlan` does not include this check, since a user may have the abilities
@@ -15,6 +17,7 @@ def refuse_lacking(plan: Plan) -> None:
     """
     if plan.simulated:
         return
+    require_linux()
     disk = disk_of(plan)
     needs = [need for need in (Need.OWN_CLOCK, Need.RESOURCE_LIMITS) if has_effect(plan, need)]
     needs += [Need.FAILING_DISK] if disks_fail(plan) else []
@@ -26,4 +29,8 @@ def refuse_lacking(plan: Plan) -> None:
     names = [name for need, name in OF_NEEDS.items() if need in needs]
     names += [] if disk == "folder" else ["private-mounts", f"loop-{disk}"]
     if lacking := missing(*names):
-        raise SetupError(f"this machine cannot run the plan; it lacks {lacking} (`lab doctor` lists all)")
+        message = f"this machine cannot run the plan; it lacks {lacking} (`lab doctor` lists all)"
+        if disk == "folder" or remedies.is_root():
+            raise MachineError(message)
+        reason = "the plan gives each node a disk of its own, as for power cuts, and that needs root"
+        raise MachineError(message, reason, remedies.root_alternatives())

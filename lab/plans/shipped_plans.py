@@ -1,7 +1,6 @@
 """The plans that come with the lab, and how a plan is found by its name.
 
-They are in the folder ``plans`` of the repository. ``library`` beside this module is a link to it, and in an installed
-package the folder itself.
+They are in the folder ``plans`` of the repository. An installed package has a copy, ``library``, beside this module.
 """
 
 import shlex
@@ -16,7 +15,8 @@ from lab.errors import PlanError
 from lab.plans.synonyms import did_you_mean, meant_word
 from lab.plans.system_names import ENTRIES, OWN_NODES
 
-SHIPPED: Final = (Path(__file__).parent / "library").resolve()
+_INSTALLED: Final = Path(__file__).resolve().with_name("library")
+SHIPPED: Final = _INSTALLED if _INSTALLED.is_dir() else _INSTALLED.parents[2] / "plans"
 """The folder of all shipped plans. It also has tables that are laid over plans (scenarios, flaws, comparisons)."""
 SUFFIX: Final = ".toml"
 

@@ -24,7 +24,7 @@ from lab.cluster.processes.machines import Machines
 from lab.cluster.processes.supervisor import Supervisor
 from lab.cluster.storage.corruption import Corruption
 from lab.cluster.storage.disks import FileSystem
-from lab.errors import SetupError
+from lab.errors import MachineError, SetupError
 from lab.infrastructure import MACHINE_CLOCK, Clock, NodeExit
 from lab.plans.plan import FAST_HEAL, Plan
 from lab.plans.topology import Topology, disk_of, disks_fail, has_effect, needs_slow_links, watches_files
@@ -99,7 +99,7 @@ class LocalInfrastructure:
             return Hosts.build(self._topology.hosts, fast_heal=options.tcp == FAST_HEAL, lines=options.lines)
         except NamespaceError as error:
             self._manifest.finish()  # nothing is left to clean up
-            raise SetupError(f"this machine cannot make hosts: {error}") from None
+            raise MachineError(f"this machine cannot make hosts: {error}") from None
 
     @property
     def processes(self) -> Supervisor:
@@ -161,12 +161,12 @@ class LocalInfrastructure:
         try:
             self._network = LabNetwork(self.hosts, lever=LeverName(self._plan.cluster.lever))  # `lever`: how to cut
         except LeverError as error:
-            raise SetupError(f"this machine cannot cut links: {error}") from None
+            raise MachineError(f"this machine cannot cut links: {error}") from None
         if needs_slow_links(self._plan):
             try:
                 await self._network.lines.open()  # `lines` delays and degrades links
             except LeverError as error:
-                raise SetupError(f"line: this machine cannot degrade links: {error} (`lab doctor`)") from None
+                raise MachineError(f"line: this machine cannot degrade links: {error} (`lab doctor`)") from None
 
     async def _open_disks(self, parent_thread: ParentThread, supervisor: Supervisor, file_system: FileSystem) -> None:
         """Give each node a disk of its own for power cuts and, if needed, for disk failures. Raises SetupError.

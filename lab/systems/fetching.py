@@ -13,6 +13,7 @@ from typing import Final
 
 from checkers.safe_files import replace_file
 from lab.cluster.privileges.permissions import make_folders
+from lab.cluster.privileges.userns import require_linux
 from lab.errors import SetupError
 from lab.plans.plan import Plan
 from lab.show import Show
@@ -68,6 +69,8 @@ def fetch_missing(plan: Plan, further_versions: Sequence[str] = ()) -> None:
     SetupError."""
     if not may_fetch():
         return
+    if not plan.simulated:
+        require_linux()  # before minutes of downloads
     rolled = [change.version for _, change in changes_of(plan) if change.version]
     for version in (product_of(plan).with_needs(plan).cluster.version, *rolled, *further_versions):
         for needed in product_of(plan).needed_downloads(plan, version):

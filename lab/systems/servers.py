@@ -2,6 +2,7 @@
 
 import importlib.util
 import os
+import shlex
 import shutil
 import sys
 from argparse import ArgumentParser
@@ -12,7 +13,7 @@ from typing import Final
 
 from lab.errors import LabError, PlanError, SetupError
 from lab.plans.system_names import SHIPPED_SYSTEMS
-from lab.systems.downloads.client_libraries import install_library
+from lab.systems.downloads.client_libraries import install_library, installer
 from lab.systems.downloads.downloading import (
     VERSION,
     Download,
@@ -47,10 +48,10 @@ class ShippedDownload(Download):
         self.parts = ()
 
     def fetch(self, version: str, parts: Sequence[str]) -> Path:
-        return download(*self._system_and_version(version))
+        return download(*self.system_and_version(version))
 
     def is_complete(self, version: str, parts: Sequence[str]) -> bool:
-        system, version = self._system_and_version(version)
+        system, version = self.system_and_version(version)
         server = _KNOWN[system]
         folder = _folder(system, version)
         is_installed = not version and any(map(shutil.which, server.installed_programs))
@@ -67,16 +68,16 @@ class ShippedDownload(Download):
         return ("" if server.system == self._system else f"{server.system}-") + linked_version(server)
 
     def published(self, like: str) -> list[str]:
-        system, _ = self._system_and_version(like)
+        system, _ = self.system_and_version(like)
         prefix = "" if system == self._system else f"{system}-"
         with scratch_folder() as scratch:
             return [prefix + release for release in releases_among(_KNOWN[system].published(scratch))]
 
     def checksum(self, version: str) -> str:
-        system, version = self._system_and_version(version)
+        system, version = self.system_and_version(version)
         return linked_checksum(_folder(system, version)) if OWN_VERSION.fullmatch(version) else ""
 
-    def _system_and_version(self, version: str) -> tuple[str, str]:
+    def system_and_version(self, version: str) -> tuple[str, str]:
         """Split a version that names a relative, such as redis-7.2.11."""
         name, _, rest = version.partition("-")
         is_relative = name in RELATIVES and RELATIVES[name].module == _KNOWN[self._system].module
@@ -96,9 +97,22 @@ def server_folder(system: str, version: str) -> Path:
 
 
 def missing_text(system: str, version: str) -> str:
-    """Return the message for a system whose server or client library is not on this machine."""
-    version = version or _KNOWN[system].default_version
-    return f"{system} {version} or its client library is not on this machine: lab fetch {system} {version}"
+    """Return which of a system's server and client library is not on this machine, and how to get it with and without
+    a network."""
+    server = _KNOWN[system]
+    version = version or server.default_version
+    system, version = ShippedDownload(system).system_and_version(version)
+    folder = cache_root() / system / version
+    steps_by_part = {}
+    if not folder.is_dir():
+        steps_by_part[f"the server {system} {version}"] = f"copy {folder} from a machine that has fetched it"
+    if not has_client_library(system) or not steps_by_part:  # an installed library may be too old to be imported
+        install = shlex.join([*installer(), "--no-index", "--find-links", "WHEELS", server.requirement])
+        steps_by_part[f"the client library {server.requirement}"] = f"install the library's wheels with `{install}`"
+    return (
+        f"this machine lacks {' and '.join(steps_by_part)}: lab fetch {system} {version}\n"
+        f"Without internet, {', and '.join(steps_by_part.values())} (`lab docs machines`)."
+    )
 
 
 def has_client_library(system: str) -> bool:

@@ -47,13 +47,26 @@ def test_the_doctor_names_what_is_missing_and_how_to_get_it(monkeypatch: pytest.
         assert abilities.missing("netns", "iptables") == (
             "iptables: iptables is missing; on Debian: apt install iptables"
         )
-        assert (
-            abilities.missing("death-signal") == "death-signal: setpriv is missing; on Debian: apt install util-linux"
-        )
+        assert abilities.missing("death-signal") is None  # the lab's own launcher takes the place of setpriv
     finally:
         abilities.ability.cache_clear()
     with pytest.raises(KeyError):
         abilities.ability("telepathy")
+
+
+@pytest.mark.live
+@pytest.mark.parametrize("launcher", ["false", "env"], ids=["starts nothing", "sets no death signal"])
+def test_the_doctor_notices_that_nodes_do_not_start_properly(launcher, monkeypatch):
+    monkeypatch.setattr("lab.cluster.processes.supervisor.with_death_signal", lambda argv: [launcher, *argv])
+    assert "no node can start" in abilities.ability.__wrapped__("death-signal").reason
+
+
+@pytest.mark.live
+def test_a_host_with_its_own_processes_starts_with_an_old_setpriv(monkeypatch):
+    monkeypatch.setenv("PATH", str(ROOT / "tests/inputs/machines/old-setpriv"), prepend=os.pathsep)
+    with_old_setpriv = abilities.ability.__wrapped__("machines")
+    monkeypatch.undo()
+    assert with_old_setpriv.ok == abilities.ability("machines").ok
 
 
 @pytest.mark.live

@@ -23,6 +23,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from lab.cluster.kernel.cgroups import Cgroup
+from lab.cluster.kernel.netns import in_user_namespace, is_linux
 from lab.cluster.privileges.permissions import ForeignError, is_private, read_file, remove_folder
 
 RUN_NODES: Final = re.compile(r"(?s)/.*/\d{8}T\d{6}Z(-\d+)?/nodes")
@@ -68,8 +69,8 @@ def owner_of(manifest: Path) -> Owner | None:
 
 
 def boot_id() -> str:
-    """Return the id of this boot of the machine."""
-    return Path("/proc/sys/kernel/random/boot_id").read_text().strip()
+    """Return the id of this boot of the machine; empty on a system that cannot run clusters."""
+    return Path("/proc/sys/kernel/random/boot_id").read_text().strip() if is_linux() else ""
 
 
 def start_ticks(pid: int) -> int | None:
@@ -90,7 +91,8 @@ def registry_folder() -> Path:
     base = os.environ.get("XDG_RUNTIME_DIR")
     if base and os.access(base, os.W_OK):
         return Path(base, "brokerlab")
-    outer_uid = Path("/proc/self/uid_map").read_text().split()[1] if os.geteuid() == 0 else os.geteuid()
+    is_mapped = os.geteuid() == 0 and in_user_namespace()
+    outer_uid = Path("/proc/self/uid_map").read_text().split()[1] if is_mapped else os.geteuid()
     return Path(f"/tmp/brokerlab-{outer_uid}")
 
 

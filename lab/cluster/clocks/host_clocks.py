@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import Final
 
 from lab.cluster.clocks.clock_page import ClockPage
+from lab.cluster.privileges import remedies
 from lab.cluster.privileges.permissions import PRIVATE, READABLE
 from lab.cluster.processes.supervisor import Supervisor
 from lab.infrastructure import NodeSpec
@@ -36,7 +37,7 @@ def build(folder: Path) -> Path:
     library = folder / "clock.so"
     compiler = next((path for name in ("cc", "gcc", "clang") if (path := shutil.which(name))), None)
     if compiler is None:
-        raise LeverError("there is no C compiler; on Debian: apt install gcc libc6-dev")
+        raise LeverError(f"there is no C compiler; {remedies.install('gcc libc6-dev')}")
     argv = [compiler, "-shared", "-fPIC", "-O2", "-o", str(library), str(SOURCE), "-ldl"]
     done = subprocess.run(argv, capture_output=True, text=True, timeout=COMPILE_S, check=False)
     if done.returncode:

@@ -22,6 +22,7 @@ from lab.cluster.containers.bundle import configuration_of, process_of, refusal_
 from lab.cluster.containers.layers import resolved
 from lab.cluster.containers.output import OutputCopier
 from lab.cluster.containers.storage import Storage
+from lab.cluster.kernel.death_signal import with_death_signal
 from lab.cluster.kernel.memory_file import memory_file
 from lab.cluster.kernel.parent_thread import MS_REC, MS_SHARED, ParentThread, mount
 from lab.cluster.networking.endpoints import RESOLVER, NameServer
@@ -185,7 +186,7 @@ class Containers:
         launcher = ["unshare", "--mount", "--propagation", "slave", "--", "sh", "-c", _LAUNCH, "brokerlab-container"]
         with self._hosts.run_inside(node.spec.host):
             return subprocess.Popen(
-                ["setpriv", "--pdeathsig", "KILL", "--", *launcher, *runtime, *arguments],
+                with_death_signal([*launcher, *runtime, *arguments]),
                 stdin=subprocess.PIPE,  # and not /dev/null, which crun would give to the container's user
                 stdout=output,
                 stderr=output,

@@ -20,6 +20,7 @@ from typing import Final
 from lab.cluster.failing.disk_faults import COUNTS, FORGET_UNSYNCED, WRITE_UNSYNCED, DiskFaults
 from lab.cluster.failing.empty_device import empty_device
 from lab.cluster.failing.unsynced_changes import UnsyncedChanges
+from lab.cluster.kernel.death_signal import with_death_signal
 from lab.cluster.kernel.memory_file import memory_file
 from lab.cluster.storage.disks import DiskError, when_free
 from lab.interpreter import python_command
@@ -70,10 +71,7 @@ class FuseMount:
             if self.passes_syncfs:
                 descriptors.append(namespace)
             self._process = subprocess.Popen(
-                [
-                    *("setpriv", "--pdeathsig", "KILL", "--"),
-                    *python_command("lab.cluster.failing.fuse_server", *(str(fd) for fd in descriptors)),
-                ],
+                with_death_signal(python_command("lab.cluster.failing.fuse_server", *map(str, descriptors))),
                 stdin=subprocess.DEVNULL,
                 start_new_session=True,
                 pass_fds=descriptors,

@@ -24,6 +24,7 @@ import msgspec
 
 from lab.cluster.file_calls import launcher
 from lab.cluster.file_calls.system_calls import ARCHITECTURES, Architecture, SystemCall, filter_program
+from lab.cluster.kernel.death_signal import with_death_signal
 from lab.cluster.kernel.parent_thread import ParentThread
 from lab.infrastructure import NodeSpec
 from lab.interpreter import python_command
@@ -90,7 +91,7 @@ class FileGate:
             command = python_command("lab.cluster.file_calls.gate_process", *map(str, descriptors))
             self._process = await parent_thread.run(
                 lambda: subprocess.Popen(
-                    ["setpriv", "--pdeathsig", "KILL", "--", *command],
+                    with_death_signal(command),
                     stdin=subprocess.DEVNULL,
                     stdout=subprocess.DEVNULL,
                     start_new_session=True,

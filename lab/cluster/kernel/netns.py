@@ -11,6 +11,7 @@ import fcntl
 import os
 import socket
 import struct
+import sys
 import threading
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
@@ -38,8 +39,15 @@ class NamespaceError(OSError):
     """The kernel refused a namespace call; the message says which and what is needed."""
 
 
+def is_linux() -> bool:
+    """Return whether this is Linux. Other systems have neither namespaces nor /proc."""
+    return sys.platform == "linux"
+
+
 def unshare(flags: int) -> None:
     """Give the calling thread fresh namespaces of these kinds (unshare(2)). Raises NamespaceError."""
+    if not is_linux():
+        raise NamespaceError("only Linux has namespaces")
     if _libc.unshare(flags):
         number = ctypes.get_errno()
         raise NamespaceError(number, f"unshare({flags:#x}): {os.strerror(number)}; needs root or a user namespace")
@@ -54,7 +62,10 @@ def setns(fd: int, kind: int = CLONE_NEWNET) -> None:
 
 def in_user_namespace() -> bool:
     """Return whether this process runs in a user namespace of its own, where root is not the machine's root."""
-    return Path("/proc/self/uid_map").read_text().split() != ["0", "0", "4294967295"]
+    try:
+        return Path("/proc/self/uid_map").read_text().split() != ["0", "0", "4294967295"]
+    except FileNotFoundError:  # the kernel has no user namespaces
+        return False
 
 
 def is_machine_root() -> bool:

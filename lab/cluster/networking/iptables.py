@@ -13,6 +13,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from lab.cluster.networking.hosts import Hosts
+from lab.cluster.privileges import remedies
 from nemesis.world import LeverError
 
 TIMEOUT_S = 20.0
@@ -26,7 +27,7 @@ class IptablesLever:
 
     def __init__(self, hosts: Hosts) -> None:
         if shutil.which("iptables") is None:
-            raise LeverError("iptables is missing; on Debian: apt install iptables")
+            raise LeverError(f"iptables is missing; {remedies.install('iptables')}")
         self._hosts = hosts
         self._rules: list[tuple[str, str]] = []
 

@@ -10,6 +10,7 @@ import threading
 from collections.abc import Sequence
 
 from lab.cluster.kernel.netns import inside
+from lab.cluster.privileges import remedies
 from nemesis.world import LeverError
 
 TABLE = "lab"
@@ -38,7 +39,7 @@ class Nft:
         try:
             self._library = ctypes.CDLL("libnftables.so.1")
         except OSError as error:
-            raise NftError(f"libnftables is missing ({error}); on Debian: apt install libnftables1") from None
+            raise NftError(f"libnftables is missing ({error}); {remedies.install('libnftables1')}") from None
         self._library.nft_ctx_new.restype = ctypes.c_void_p
         self._library.nft_ctx_get_error_buffer.restype = ctypes.c_char_p
         self._library.nft_ctx_get_output_buffer.restype = ctypes.c_char_p

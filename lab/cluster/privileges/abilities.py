@@ -14,6 +14,7 @@ import os
 import shutil
 import socket
 import subprocess
+import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator, Sequence
@@ -39,7 +40,7 @@ from lab.cluster.processes.machines import Machines
 from lab.cluster.processes.supervisor import Supervisor
 from lab.cluster.storage.disks import DiskError, Disks, FileSystem
 from lab.container_spec import Container, Image, Mount, MountKind
-from lab.errors import SetupError
+from lab.errors import MachineError, SetupError
 from lab.infrastructure import NodeSpec
 from nemesis.effects import Need
 from nemesis.impairment import Impairment, render_deviations
@@ -52,6 +53,13 @@ COMMAND_TIMEOUT_S = 10.0
 PROOF_S = 10.0
 """How long to wait until probes show the expected result; on a busy machine the first ones may be late."""
 SCRATCH = b"written by the doctor"
+TRIAL_NODE = """\
+import ctypes, signal, sys
+PR_GET_PDEATHSIG, number = 2, ctypes.c_int()
+ctypes.CDLL(None).prctl(PR_GET_PDEATHSIG, ctypes.byref(number))
+sys.exit(0 if number.value == signal.SIGKILL else "it has no death signal, so it would outlive the lab")
+"""
+NODE_TIMEOUT_S = 60.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,8 +79,10 @@ def ability(name: str) -> Ability:
     """Test one ability, once in the life of this process. Raises KeyError for an unknown name."""
     trial = _TRIALS[name]
     try:
+        if name not in ON_EVERY_SYSTEM:
+            userns.require_linux()
         _outside_event_loop(trial)
-    except (_LackingError, NamespaceError) as lacking:
+    except (_LackingError, MachineError, NamespaceError) as lacking:
         return Ability(False, str(lacking))
     except Exception as error:  # `lab doctor` reports every failure as a missing ability
         return Ability(False, f"{type(error).__name__}: {error}")
@@ -105,7 +115,8 @@ def missing(*names: str) -> str | None:
 
 def _netns() -> None:
     if not userns.may_make_hosts():
-        raise _LackingError(userns.reason_without_hosts())
+        userns.require_hosts()
+        raise _LackingError("this process is outside of the user namespace that `lab` makes for itself")
 
 
 def _userns() -> None:
@@ -246,8 +257,32 @@ def _limits() -> None:
 
 
 def _death_signal() -> None:
-    if shutil.which("setpriv") is None:
-        raise _LackingError(f"setpriv is missing; {remedies.install('util-linux')}")
+    """Start a node as a run does, in a host and a cgroup, and let it check that it would die with the lab."""
+    argv = ("sh", "-c", 'exec "$@"', "sh", sys.executable, "-I", "-S", "-c", TRIAL_NODE)
+    with _scratch_folder() as folder:
+        try:
+            failure = _failure_of_node(NodeSpec("a", "a", argv, 0, folder / "a"))
+        except (LeverError, OSError) as error:
+            failure = str(error)
+    if failure is not None:
+        raise _LackingError(f"no node can start: {failure}")
+
+
+def _failure_of_node(spec: NodeSpec) -> str | None:
+    """Run a node to its end on a scratch host. Return its error output if it fails. Raises LeverError."""
+
+    async def exit_code(hosts: Hosts, parent_thread: ParentThread) -> int | None:
+        supervisor = Supervisor(hosts, parent_thread, use_cgroups=spec.container is None)
+        try:
+            await supervisor.spawn(spec)
+            return (await supervisor.wait_exit(spec.name, NODE_TIMEOUT_S)).code
+        finally:
+            await supervisor.stop()
+
+    with contextlib.closing(Hosts.build([spec.host])) as hosts, contextlib.closing(ParentThread()) as parent_thread:
+        if asyncio.run(exit_code(hosts, parent_thread)) == 0:
+            return None
+    return (spec.folder / "stderr").read_text(errors="replace").strip()
 
 
 def _pidfd() -> None:
@@ -275,26 +310,18 @@ def _containers() -> None:
     shown = filter(os.path.isdir, ("/usr", "/bin", "/lib", "/lib64", "/nix"))
     mounts = tuple(Mount(MountKind.BIND, path, path, read_only=True) for path in shown)
 
-    async def trial(folder: Path, hosts: Hosts, parent_thread: ParentThread) -> None:
+    with _scratch_folder() as folder:
         container = Container(Image("empty", "", folder / "image"), command=("/bin/sh", "-c", ":"), mounts=mounts)
-        supervisor = Supervisor(hosts, parent_thread, use_cgroups=False)
-        try:
-            await supervisor.spawn(NodeSpec("a", "a", (), 0, folder / "a", container=container))
-            if (await supervisor.wait_exit("a", COMMAND_TIMEOUT_S)).code != 0:
-                raise _LackingError(f"crun says: {(folder / 'a' / 'stderr').read_text(errors='replace').strip()}")
-        finally:
-            await supervisor.stop()
-
-    with _scratch_folder() as folder, contextlib.ExitStack() as stack:
         try:
             require_runtime()
             (folder / "image").mkdir()
-            hosts = stack.enter_context(contextlib.closing(Hosts.build(["a"])))
-            asyncio.run(trial(folder, hosts, stack.enter_context(contextlib.closing(ParentThread()))))
+            failure = _failure_of_node(NodeSpec("a", "a", (), 0, folder / "a", container=container))
         except SetupError as error:
             raise _LackingError(str(error)) from None
         except LeverError as error:
             raise _LackingError(f"{error}; without root, overlays need Linux 5.11 or newer") from None
+    if failure is not None:
+        raise _LackingError(f"crun says: {failure}")
 
 
 def _file_filter() -> None:
@@ -422,7 +449,7 @@ def _nftables_library() -> None:
     try:
         ctypes.CDLL("libnftables.so.1")
     except OSError:
-        raise _LackingError(f"libnftables is missing; {remedies.install('nftables')}") from None
+        raise _LackingError(f"libnftables is missing; {remedies.install('libnftables1')}") from None
 
 
 _TRIALS: dict[str, Callable[[], None]] = {
@@ -463,8 +490,11 @@ OF_NEEDS = {
 }
 """The abilities that meet needs of faults and are tried before a run, besides a disk of its own for each node."""
 
+ON_EVERY_SYSTEM = frozenset({"java", "maven", "compiled-nodes"})
+"""The abilities that do not need Linux."""
+
 IN_HOSTS = frozenset({"line", "iptables", "fast-heal", "machines", "containers"})
 """Abilities beyond the required ones that are tried in a network namespace."""
 
-REQUIRED = ("netns", "hosts", "libnftables", "nft", "probes", "death-signal", "pidfd")
+REQUIRED = ("netns", "hosts", "libnftables", "nft", "probes", "pidfd", "death-signal")
 """Without these abilities no lab can run. The others only decide which faults and benchmarks are available."""

@@ -11,12 +11,23 @@ from typing import Final
 
 from checkers.text.passwords import masked_command
 from lab.cluster.kernel.netns import in_user_namespace
-from lab.cluster.privileges.sudo_user import OPTION, typed_command, with_sudo
+from lab.cluster.privileges.sudo_user import OPTION, pasteable_command, typed_command, with_sudo
+from lab.errors import Alternative
 
 PRIVILEGED: Final = "start the container with: docker run --privileged … (or podman run --privileged …)"
 VERSION_2: Final = "boot the machine with the kernel option systemd.unified_cgroup_hierarchy=1"
 CONTAINER_MARKS: Final = ("/.dockerenv", "/run/.containerenv")
 SYSTEMD: Final = Path("/run/systemd/system")
+RUN_IMAGE: Final = 'docker run --rm -it --privileged -v "$PWD:$PWD" -w "$PWD" -v brokerlab:/cache'
+DNF_PACKAGES: Final = {
+    "default-jdk-headless": "java-17-openjdk-devel",
+    "default-jre-headless": "java-17-openjdk-headless",
+    "iproute2": "iproute iproute-tc",
+    "libc6-dev": "glibc-devel",
+    "libnftables1": "nftables",
+    "mount": "util-linux",
+}
+"""The Debian packages that have other names on RHEL and its relatives."""
 
 
 def is_root() -> bool:
@@ -34,9 +45,34 @@ def as_root(command: str) -> str:
     return command if is_root() else f"sudo {command}"
 
 
+def _uses_dnf() -> bool:
+    return shutil.which("dnf") is not None
+
+
 def install(packages: str) -> str:
-    """Return how to install these Debian packages."""
-    return f"on Debian: {as_root(f'apt install {packages}')}"
+    """Return how to install these Debian packages, or their counterparts on a machine with dnf."""
+    if not _uses_dnf():
+        return f"on Debian: {as_root(f'apt install {packages}')}"
+    names = " ".join(DNF_PACKAGES.get(package, package) for package in packages.split())
+    return f"install it: {as_root(f'dnf install {names}')}"
+
+
+def image_alternatives() -> list[Alternative]:
+    """Return the user's command in the lab's image; nothing in a container, or for another program than `lab`."""
+    command = pasteable_command(program=["brokerlab"])
+    if not command or in_container():
+        return []
+    purpose = "for a real cluster in the image, after `docker build -t brokerlab .` in a clone"
+    return [Alternative(purpose, f"{RUN_IMAGE} {masked_command(command)}")]
+
+
+def root_alternatives() -> list[Alternative]:
+    """Return how the user's command gets the rights of the machine's root."""
+    if not _may_use_sudo():
+        return [Alternative("for a real cluster, start the container as root with", "docker run --privileged …")]
+    command = masked_command(pasteable_command(sudo=True)) or sudo_lab()
+    through_sudo = Alternative("for a real cluster, as root", command)
+    return [through_sudo] if shutil.which("sudo") else image_alternatives() or [through_sudo]
 
 
 def sudo_lab() -> str:
@@ -76,7 +112,10 @@ def for_netem() -> str:
     """Return how to get the kernel's emulator of links, which tc(8) sets up."""
     if shutil.which("tc") is None:
         return install("iproute2")
-    return "outside the container: sudo modprobe sch_netem" if in_container() else as_root("modprobe sch_netem")
+    if in_container():
+        return "outside the container: sudo modprobe sch_netem"
+    load = as_root("modprobe sch_netem")
+    return f"{install('kernel-modules-extra')} && {load}" if _uses_dnf() else load
 
 
 def for_realtime() -> str:

@@ -19,6 +19,7 @@ from typing import Final
 
 from lab.cluster.cleanup.manifest import Kind, Manifest
 from lab.cluster.kernel.cgroups import Cgroup, Tree, find_tree
+from lab.cluster.kernel.death_signal import with_death_signal
 from lab.cluster.processes.supervisor import Supervisor
 from nemesis.world import LeverError, LimitProbe, Share
 
@@ -164,7 +165,7 @@ def _run_ns(pid: int) -> int:
 def _busy(folder: Path) -> Iterator[None]:
     """Run a busy loop in the same cgroup inside the ``with`` block."""
     process = subprocess.Popen(
-        ["setpriv", "--pdeathsig", "KILL", "--", "sh", "-c", "while :; do :; done"],
+        with_death_signal(["sh", "-c", "while :; do :; done"]),
         stdin=subprocess.DEVNULL,
         stdout=subprocess.DEVNULL,
         stderr=subprocess.DEVNULL,

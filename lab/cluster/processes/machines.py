@@ -20,6 +20,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Final, TypeVar
 
+from lab.cluster.kernel.death_signal import with_death_signal
 from lab.cluster.kernel.mount_points import MountPoints
 from lab.cluster.kernel.netns import CLONE_NEWNS, CLONE_NEWPID, unshare
 from lab.cluster.kernel.parent_thread import MS_BIND, MS_REC, MS_SHARED, MS_SLAVE, ParentThread, mount
@@ -119,6 +120,8 @@ class Machine:
     def _boot(
         self, enter_network: Callable[[], None], covered: Mapping[Path, str], keep_open: Sequence[int]
     ) -> subprocess.Popen[bytes]:
+        # Before `unshare`: this may start a process, which would be the first one of the new PID namespace.
+        command = with_death_signal(["sh", "-c", _INIT, HOST_INIT, str(self.folder)])
         enter_network()
         unshare(CLONE_NEWNS | CLONE_NEWPID)
         mount("none", Path("/"), MS_REC | MS_SLAVE)  # mounts arrive from the parent thread, and none go back
@@ -127,7 +130,7 @@ class Machine:
             make_folders(self.folder / name)
             mount(str(self.folder / name), target, MS_BIND)
         init = subprocess.Popen(
-            ["setpriv", "--pdeathsig", "KILL", "--", "sh", "-c", _INIT, HOST_INIT, str(self.folder)],
+            command,
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,

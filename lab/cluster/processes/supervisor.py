@@ -28,6 +28,7 @@ from lab.cluster.containers.bundle import stop_signal_of
 from lab.cluster.containers.runtime import Containers
 from lab.cluster.file_calls.gate import FileGate
 from lab.cluster.kernel.cgroups import Cgroup, find_root
+from lab.cluster.kernel.death_signal import with_death_signal
 from lab.cluster.kernel.parent_thread import ParentThread
 from lab.cluster.kernel.timer_slack import INHERITED, timer_slack_for_children
 from lab.cluster.networking.hosts import Hosts
@@ -414,7 +415,7 @@ class Supervisor(NodeTable[NodeProcess]):
         def start() -> subprocess.Popen[bytes]:
             with timer_slack_for_children(INHERITED if spec.is_program else self.timer_slack_ns):
                 return subprocess.Popen(
-                    ["setpriv", "--pdeathsig", "KILL", "--", *argv],
+                    with_death_signal(argv),
                     # A node can notice that this pipe closes when the lab ends.
                     stdin=subprocess.PIPE if spec.output_fd is None else subprocess.DEVNULL,
                     stdout=output,

@@ -288,7 +288,7 @@ def main(path: Path) -> int:
             remember(project, asyncio.run(_survey(project, hosts)))
     except asyncio.CancelledError:
         return ExitCode.SETUP_FAILED
-    except (LabError, NamespaceError, userns.NoPrivilegeError, OSError) as error:
+    except (LabError, NamespaceError, OSError) as error:
         sys.stdout.write(masked(str(error), secrets))
         return error.exit_code if isinstance(error, LabError) else ExitCode.SETUP_FAILED
     return 0

@@ -4,6 +4,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from lab.cluster.privileges import remedies
 from lab.systems.downloads.users_servers import checksum_of, own_version
 from lab.systems.toolchains.jdk import java_program
 
@@ -57,7 +58,7 @@ def program(name: str, package: str) -> str:
     path = java_program(name)
     if path is None:
         ability = "maven" if name == "mvn" else name
-        raise ReleaseMissing(ability, f"{name} is not on this machine; on Debian: apt-get install {package}")
+        raise ReleaseMissing(ability, f"{name} is not on this machine; {remedies.install(package)}")
     return path
 
 

@@ -98,7 +98,7 @@ def test_every_bench_has_a_help_page():
 def test_an_installed_package_says_that_benches_need_a_checkout(name, tmp_path):
     """Planted: the packages without the folder of the benches. In the checkout the same names run from anywhere."""
     for package in ("lab", "checkers"):
-        shutil.copytree(ROOT / package, tmp_path / package, ignore=shutil.ignore_patterns("__pycache__", "library"))
+        shutil.copytree(ROOT / package, tmp_path / package, ignore=shutil.ignore_patterns("__pycache__"))
     installed, checkout = (
         subprocess.run([sys.executable, "-m", name, "--help"], cwd=cwd, capture_output=True, text=True)
         for cwd in (tmp_path, tmp_path.parent)

@@ -10,10 +10,11 @@ from lab.cluster.storage.disks import MissingDiskToolError
 def machine(tmp_path, monkeypatch):
     """Return a function that sets up the machine; it returns the cgroup of this process there."""
 
-    def set_up(*, root, container=False, systemd=False, controllers="cpu memory"):
+    def set_up(*, root, container=False, systemd=False, controllers="cpu memory", programs=()):
         monkeypatch.setattr(remedies, "is_root", lambda: root)
         monkeypatch.setattr(remedies, "in_container", lambda: container)
         monkeypatch.setattr(remedies, "SYSTEMD", tmp_path if systemd else tmp_path / "none")
+        monkeypatch.setattr("shutil.which", lambda name: f"/usr/bin/{name}" if name in programs else None)
         (tmp_path / "cgroup.controllers").write_text(controllers)
         return tmp_path
 
@@ -45,6 +46,12 @@ def test_the_command_that_needs_root_is_printed_as_it_was_typed(machine, monkeyp
 def test_only_a_user_is_told_to_use_sudo(root, command, machine):
     machine(root=root)
     assert remedies.install("gcc") == f"on Debian: {command}"
+
+
+def test_a_machine_with_dnf_gets_the_names_of_its_own_packages(machine):
+    machine(root=False, programs=["dnf", "tc"])
+    assert remedies.install("gcc libc6-dev").endswith(": sudo dnf install gcc glibc-devel")
+    assert remedies.for_netem().endswith("sudo dnf install kernel-modules-extra && sudo modprobe sch_netem")
 
 
 def test_a_missing_program_is_not_blamed_on_the_kernel(machine):

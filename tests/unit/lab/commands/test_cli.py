@@ -307,10 +307,10 @@ def test_a_broken_pipe_of_the_labs_own_is_told(monkeypatch: pytest.MonkeyPatch) 
 def test_a_path_without_the_tools_of_a_run_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
     """`lab run` ended with a traceback and called it a bug of the lab."""
     monkeypatch.setattr("lab.cluster.privileges.userns.ensure", lambda: None)
-    monkeypatch.setattr("lab.commands.console.shutil.which", lambda tool: None if tool == "setpriv" else f"/bin/{tool}")
+    monkeypatch.setattr("lab.commands.console.shutil.which", lambda tool: None if tool == "sh" else f"/bin/{tool}")
     found = CliRunner().invoke(main, ["run"])
     assert found.exit_code == ExitCode.SETUP_FAILED
-    assert "PATH leads to no setpriv (util-linux)" in found.output
+    assert "PATH leads to no sh" in found.output
 
 
 def test_a_run_goes_on_when_nobody_reads_its_progress() -> None:

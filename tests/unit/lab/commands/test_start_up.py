@@ -28,6 +28,7 @@ def test_the_help_imports_no_command():
     assert {name for name in modules if name.startswith("lab.commands.")} == {
         "lab.commands.cli",
         "lab.commands.console",
+        "lab.commands.process_setup",
     }
 
 

@@ -1,5 +1,7 @@
 """Shipped plans can be run by name from any folder. Files of the user come first."""
 
+import subprocess
+import sys
 import tomllib
 from pathlib import Path
 
@@ -71,13 +73,16 @@ def test_the_list_names_them() -> None:
     assert [name for name in shipped_plans() if name not in lines] == []
 
 
-def test_an_installed_package_has_every_folder_of_plans() -> None:
-    """The build includes the folders that pyproject.toml lists. A new folder below plans/ would be missing without any
-    message."""
-    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["setuptools"]
-    packed = {name for name, files in project["package-data"].items() if "*.toml" in files}
-    folders = {path.parent.relative_to(SHIPPED).parts for path in SHIPPED.rglob("*.toml")}
-    assert packed == {".".join(("lab.plans.library", *parts)) for parts in folders}
+def test_an_installed_package_has_all_plans_and_examples(tmp_path):
+    """In a process of its own, since setuptools changes how other modules are imported."""
+    copy = "import setuptools, sys; setuptools.setup = dict; import setup; setup.copy_data(sys.argv[1])"
+    subprocess.run([sys.executable, "-B", "-c", copy, tmp_path], cwd=ROOT, check=True)
+
+    def files(folder, pattern):
+        return {path.relative_to(folder) for path in folder.glob(pattern) if path.is_file()}
+
+    assert files(tmp_path / "lab/plans/library", "**/*") == files(SHIPPED, "**/*")
+    assert files(tmp_path / "lab/discovery/examples", "*/*") == files(ROOT / "examples/audit", "*/*")
 
 
 def test_every_shipped_plan_writes_its_name_as_the_comparison_of_settings_looks_for_it():

@@ -90,14 +90,14 @@ def test_a_machine_without_the_client_says_what_brings_it(tmp_path: Path, monkey
     monkeypatch.setenv("PATH", str(programs))
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     monkeypatch.delenv("JAVA_HOME", raising=False)
-    with pytest.raises(SetupError, match=r"the Java client cannot run: java: .*apt-get install default-jre-headless"):
+    with pytest.raises(SetupError, match=r"the Java client cannot run: java: .*apt install default-jre-headless"):
         java_worker(plan())
     (programs / "java").write_text("#!/bin/sh\n", encoding="utf-8")
     (programs / "java").chmod(0o755)
     with pytest.raises(SetupError, match=r"lab fetch rocketmq 5.3.3 --part client"):
         java_worker(plan())
     (tmp_path / "cache" / "brokerlab" / "rocketmq" / "4.9.8" / "client").mkdir(parents=True)
-    with pytest.raises(SetupError, match=r"javac: .*apt-get install default-jdk-headless"):
+    with pytest.raises(SetupError, match=r"javac: .*apt install default-jdk-headless"):
         java_worker(plan(client_version="4.9.8"))
     (programs / "javac").write_text("#!/bin/sh\necho 'error: no package' >&2\nexit 1\n", encoding="utf-8")
     (programs / "javac").chmod(0o755)
