@@ -46,6 +46,7 @@ WITHOUT_DOUBLES = (
     "test_store_filling",
     "test_store_kill",
     "test_store_messages",
+    "test_store_refusals",
     "test_store_model",
     "test_store_recovery",
     "test_store_replica",
