@@ -68,7 +68,7 @@ Import each name from the package in its heading. A class without a package is o
 [application tests](../your-tests.md) describes the fixture, and `pytest --help` lists its options.
 
 [`brokerlab.system`](system-files.md) and [`brokerlab.workload`](workload-tables.md) have their own pages.
-[CONTRIBUTING](../../CONTRIBUTING.md) shows how to add a fault with the package `nemesis`."""
+[A recipe](../extending.md#a-fault) shows how to add a fault with the package `nemesis`."""
 
 
 def sections() -> Iterator[Section]:

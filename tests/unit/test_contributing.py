@@ -1,4 +1,4 @@
-"""The fault and the check that CONTRIBUTING.md shows work as they are printed."""
+"""The fault and the check that docs/extending.md shows work as they are printed."""
 
 import re
 import sys
@@ -13,12 +13,12 @@ from tests.unit.checkers.story import Story
 from tests.unit.nemesis.fake_world import FakeWorld
 from tests.unit.nemesis.fault_runs import run
 
-TEXT = (Path(__file__).parents[2] / "CONTRIBUTING.md").read_text()
+TEXT = (Path(__file__).parents[2] / "docs/extending.md").read_text()
 
 
 def example_module(heading):
     """Return a module made of the first block of Python below a heading."""
-    source = re.search(rf"### {heading}\n.*?```python\n(.*?)```", TEXT, re.DOTALL)[1]
+    source = re.search(rf"## {heading}\n.*?```python\n(.*?)```", TEXT, re.DOTALL)[1]
     module = ModuleType("example")
     exec(source, vars(module))
     return module
