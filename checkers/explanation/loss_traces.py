@@ -254,11 +254,12 @@ def _copies(facts: Facts, loss: _Messages) -> Mapping[str, list[StoredCopy]]:
     """Return for each node the records of the messages in its final log."""
     sends = facts.history.sends
     time = facts.history.events.time
-    sent = dict(zip(sends.value[loss.rows].tolist(), time[sends.invoked[loss.rows]].tolist(), strict=True))
+    times_and_places = zip(time[sends.invoked[loss.rows]].tolist(), sends.batch[loss.rows].tolist(), strict=True)
+    sent = dict(zip(sends.value[loss.rows].tolist(), times_and_places, strict=True))
     copies = {}
     for dump in facts.replicas.final.get(loss.group, ()):
         held = np.flatnonzero(np.isin(dump.value, sends.value[loss.rows]))
         records = zip(dump.offset[held].tolist(), dump.indexed[held].tolist(), dump.value[held].tolist(), strict=True)
         if len(held):
-            copies[dump.node] = [StoredCopy(offset, indexed != 0, sent[value]) for offset, indexed, value in records]
+            copies[dump.node] = [StoredCopy(offset, indexed != 0, *sent[value]) for offset, indexed, value in records]
     return copies

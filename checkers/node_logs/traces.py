@@ -52,6 +52,7 @@ class StoredCopy:
     log_offset: int
     is_indexed: bool
     sent: int
+    place_in_batch: int = 0
 
 
 @dataclass(frozen=True, slots=True)

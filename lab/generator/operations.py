@@ -15,18 +15,20 @@ import msgspec
 from lab.generator.threads import Thread
 from lab.plans.duration import NS_PER_S
 from lab.plans.load_routes import routes_of
-from lab.plans.plan import Plan
+from lab.plans.plan import Load, Plan
 from lab.plans.topology import Queue
 from lab.recording.randomness import random_stream
 from lab.workload_catalogue.declaration import NO_OPTIONS, SendOptions
 
 JITTER: Final = 0.2  # part of the interval, so that threads do not send in step
+BURST_SPEEDUP: Final = 10
 OPEN_END_NS: Final = 1800 * NS_PER_S
 """So long the schedule goes on after the time limit if faults wait for each other. `lab.run.overtime` stops it."""
 
 
 class Op(msgspec.Struct, frozen=True):
-    """One scheduled operation. ``position`` (0 to 1) says where in the known log a read starts."""
+    """One scheduled operation. ``position`` (0 to 1) says where in the known log a read starts. A send has
+    ``messages`` messages, numbered from ``counter`` on."""
 
     at_ns: int
     f: str
@@ -34,6 +36,7 @@ class Op(msgspec.Struct, frozen=True):
     counter: int
     position: float = 0.0
     options: SendOptions = NO_OPTIONS
+    messages: int = 1
 
 
 def send_schedule(plan: Plan, seed: int, thread: Thread, overtime_ns: int = 0) -> Iterator[Op]:
@@ -44,11 +47,38 @@ def send_schedule(plan: Plan, seed: int, thread: Thread, overtime_ns: int = 0) -
     has_one_topic = len(routes_of(plan.load).topics) == 1
     queues = _random_turns(thread, rng) if has_one_topic else _weighted_turns(plan, thread)
     for counter, at_ns in enumerate(_times(plan, thread, rng, overtime_ns)):
+        batch = _batch_of(plan.load, thread.number, counter)
+        if counter != batch.start:
+            continue
         options = send_options(thread.number, counter)
         queue = next(queues)
         if options.ordering_key:  # unlike a hash, the sum spreads a few numbered keys evenly
             queue = thread.queues[sum(options.ordering_key.encode()) % len(thread.queues)]
-        yield Op(at_ns, "send", queue, counter, options=options)
+        yield Op(at_ns, "send", queue, counter, options=options, messages=len(batch))
+
+
+def _batch_of(load: Load, thread: int, counter: int) -> range:
+    """Return the numbers of the messages that are sent together with this one, when the first of them is due.
+
+    A thread alternates between one batch and as many single messages. The threads take turns with their batches.
+    """
+    cycle = 2 * load.send_batch
+    place = (counter + thread * cycle // load.clients) % cycle
+    if place >= load.send_batch:
+        return range(counter, counter + 1)
+    first = counter - place
+    return range(max(0, first), first + load.send_batch)
+
+
+def _time_with_bursts(load: Load, thread: int, even_ns: int) -> int:
+    """Return when an operation is due that an even rate would have at ``even_ns``.
+
+    Half of the threads keep the even rate, so that every fault meets sends. Each of two hosts has both kinds.
+    """
+    if load.burst_every is None or thread % 4 in (1, 2):
+        return even_ns
+    into_period_ns = even_ns % load.burst_every.ns
+    return even_ns - into_period_ns + into_period_ns // BURST_SPEEDUP
 
 
 def _random_turns(thread: Thread, rng: Random) -> Iterator[Queue]:
@@ -81,8 +111,9 @@ def log_schedule(plan: Plan, seed: int, thread: Thread, overtime_ns: int = 0) ->
 
 def due_ns(plan: Plan, thread: int, counter: int) -> int:
     """Return when an operation of a thread is due, without its jitter."""
-    clients = plan.load.clients
-    return (counter * clients + thread % clients) * NS_PER_S // plan.load.rate
+    load = plan.load
+    turn = _batch_of(load, thread, counter).start * load.clients + thread % load.clients
+    return _time_with_bursts(load, thread, turn * NS_PER_S // load.rate)
 
 
 def _times(plan: Plan, thread: Thread, rng: Random, overtime_ns: int) -> Iterator[int]:
@@ -94,4 +125,4 @@ def _times(plan: Plan, thread: Thread, rng: Random, overtime_ns: int) -> Iterato
         at_ns = int(start + number * interval + rng.uniform(0, JITTER) * interval)
         if at_ns >= limit:
             return
-        yield at_ns
+        yield _time_with_bursts(plan.load, thread.number, at_ns)

@@ -81,6 +81,9 @@ class Load(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
         Meta(ge=1, le=3),
         key_doc("consume pop, client grpc: to how many of a message's deliveries reconsume_share applies", 3),
     ] = 1
+    poison_share: Annotated[
+        Share, key_doc("the share of messages that consumers [always reject](../plans.md#batches-and-bursts)", 0.02)
+    ] = 0.0
     invisible_for: Annotated[
         Duration,
         key_doc(
@@ -104,6 +107,22 @@ class Load(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
             words=BODIES,
         ),
     ] = "padded"
+    compress: Annotated[bool, key_doc("whether the client library compresses the bodies", True)] = False
+    send_batch: Annotated[
+        int,
+        Meta(ge=1, le=1000),
+        key_doc("half of each client's messages are sent in batches of so many; rate still counts messages", 10),
+    ] = 1
+    burst_every: Annotated[
+        Duration | None,
+        key_doc(
+            "half of the clients send the messages of each such period in its first tenth",
+            "4s",
+            least=Duration.seconds(1),
+            most=Duration.seconds(10),
+            without="an even rate",
+        ),
+    ] = None
     operation_timeout: Annotated[Duration, key_doc("how long a client waits for an answer; more than 0", "3s")] = (
         Duration.seconds(1)
     )
@@ -205,6 +224,11 @@ class Load(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     def lag_ns(self) -> int:
         """How old a message must be before a consumer may finish handling it; 0 if consumers do not lag."""
         return 0 if self.consumer_lag is None else self.consumer_lag.ns
+
+    @property
+    def rejects(self) -> bool:
+        """Whether consumers are to reject some messages."""
+        return self.reconsume_share > 0 or self.poison_share > 0
 
     @property
     def only_polls_routes(self) -> bool:

@@ -1,4 +1,4 @@
-"""Refuses a plan whose workload needs more than its clients can do."""
+"""Refuses a plan whose load needs more than its clients can do."""
 
 from collections.abc import Iterator, Mapping
 from pathlib import Path
@@ -6,11 +6,18 @@ from typing import Final
 
 from lab.errors import PlanError
 from lab.plans.mistakes import Mistake, Place
-from lab.plans.plan import Plan
+from lab.plans.plan import Load, Plan
 from lab.workload_catalogue.declaration import ClientNeed
 
 WORKLOAD: Final[Place] = ("load", "workload")
 _CHOICE_OF_CLIENT: Final[tuple[Place, ...]] = (("cluster", "system"), ("load", "client"), ("load", "consume"))
+NEED_BY_KEY: Final = {
+    "send_batch": ClientNeed.BATCHES,
+    "compress": ClientNeed.COMPRESSION,
+    "burst_every": ClientNeed.BURSTS,
+    "poison_share": ClientNeed.POISON,
+}
+MAX_BATCH_BYTES: Final = 1_000_000
 
 
 def refuse_without_messages(plan: Plan, subject: str) -> None:
@@ -21,7 +28,8 @@ def refuse_without_messages(plan: Plan, subject: str) -> None:
 
 
 def need_mistakes(plan: Plan, unmet_needs: Mapping[ClientNeed, str]) -> Iterator[Mistake]:
-    """Yield a mistake for the first client feature that the plan's workload needs and its client lacks.
+    """Yield a mistake for the first client feature that the plan's workload needs and its client lacks, or else for
+    each key of [load] that cannot work.
 
     `unmet_needs` maps each lacking feature to the reason.
     """
@@ -30,3 +38,33 @@ def need_mistakes(plan: Plan, unmet_needs: Mapping[ClientNeed, str]) -> Iterator
             text = f"workload {plan.load.workload} {need.value}, and {unmet_needs[need]}"
             yield Mistake(text, WORKLOAD, _CHOICE_OF_CLIENT)
             return
+    load = plan.load
+    for key, reason in unavailable_load_keys(plan, unmet_needs).items():
+        if getattr(load, key) != getattr(Load(), key):
+            text = f"load.{key} {NEED_BY_KEY[key].value}, and {reason}"
+            yield Mistake(text, ("load", key), (WORKLOAD, *_CHOICE_OF_CLIENT))
+    if load.send_batch > 1 and (size := load.send_batch * load.message_bytes) > MAX_BATCH_BYTES:
+        text = f"load.send_batch = {load.send_batch} makes batches of {size:,} bytes; the limit is {MAX_BATCH_BYTES:,}"
+        yield Mistake(text, ("load", "send_batch"), (("load", "message_bytes"),))
+
+
+def unavailable_load_keys(plan: Plan, unmet_needs: Mapping[ClientNeed, str]) -> dict[str, str]:
+    """Return those keys of `NEED_BY_KEY` that the plan's workload or its clients rule out, each with the reason."""
+    reasons = {**unmet_needs, **_ruled_out_by_workload(plan.load)}
+    return {key: reasons[need] for key, need in NEED_BY_KEY.items() if need in reasons}
+
+
+def _ruled_out_by_workload(load: Load) -> dict[ClientNeed, str]:
+    workload = f"workload {Path(load.workload).name}"
+    if not load.sends_messages:
+        return dict.fromkeys(NEED_BY_KEY.values(), f"{workload} sends no messages")
+    reasons = {}
+    if not (load.declared.is_plain or load.traits.is_ordered):
+        reasons[ClientNeed.BATCHES] = f"{workload} sends single messages"
+    if load.traits.in_transactions:
+        reasons[ClientNeed.BURSTS] = f"{workload} sends at the pace of its transactions"
+    if not load.consumes:
+        reasons[ClientNeed.POISON] = "the plan has no consumers"
+    elif load.traits.is_ordered:
+        reasons[ClientNeed.POISON] = f"in {workload} one of them would block its queue"
+    return reasons

@@ -4,7 +4,7 @@ waits for a few sends."""
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Sequence
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 
@@ -70,13 +70,18 @@ class PositionWatch:
         for event in self._tails.new_events():
             # `f` is the operation, and `value` the message. A weak ack promises less than the configured guarantee.
             is_acknowledged = event["f"] in _SEND_OPERATIONS and event["type"] == "ok" and event.get("ack") != "weak"
-            offset = event.get("offset")
-            if not is_acknowledged or offset is None or offset < 0 or "queue" not in event:
+            if not is_acknowledged or event.get("offset") is None or "queue" not in event:
                 continue
-            first_message = self._message_by_queue_and_offset.setdefault((event["queue"], offset), event["value"])
-            if first_message != event["value"]:
-                self._first_reuse_text = self._first_reuse_text or f"position {offset} of {event['queue']}"
+            for offset, message in zip(_per_message(event["offset"]), _per_message(event["value"]), strict=True):
+                first_message = self._message_by_queue_and_offset.setdefault((event["queue"], offset), message)
+                if offset >= 0 and first_message != message:
+                    self._first_reuse_text = self._first_reuse_text or f"position {offset} of {event['queue']}"
         return self._first_reuse_text
+
+
+def _per_message(field: Any) -> list[Any]:
+    """Return the value or the offset of a send as a list, which it already is for a batch."""
+    return field if isinstance(field, list) else [field]
 
 
 class _SendCounter:
@@ -100,7 +105,8 @@ class _SendCounter:
         """
         for event in self._tails.new_events():
             if event["f"] in _SEND_OPERATIONS:  # `f` is the operation, and `value` identifies the message
-                self._note_start_or_ack(event, str(event["value"]))
+                for message in _per_message(event["value"]):
+                    self._note_start_or_ack(event, str(message))
             elif event["f"] == CALL:  # a key-value operation; a write counts as a send
                 operation_name = event["value"][0]
                 if operation_name in self._read_operation_names or event.get("mode") == KEEP:

@@ -25,7 +25,8 @@ filters that no message passes twice, or not at all."""
 
 
 class ClientNeed(Enum):
-    """What a workload needs of a system's client beside plain sends. The value follows "workload NAME" in a refusal."""
+    """What a workload, or a key of [load], needs of a system's client beside plain sends. In a refusal, the value
+    follows "workload NAME" or the key."""
 
     POSITIONS = "reads by position"
     TRANSACTIONS = "needs transactions"
@@ -33,6 +34,10 @@ class ClientNeed(Enum):
     DELAYS = "sends messages with a delay"
     ORDERING_KEYS = "sends messages with an ordering key"
     SUBSCRIPTIONS = "has several topics and consumer groups"
+    BATCHES = "sends batches"
+    COMPRESSION = "compresses bodies"
+    BURSTS = "sends in bursts"
+    POISON = "rejects some messages at every delivery"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

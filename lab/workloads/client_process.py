@@ -6,7 +6,7 @@ with a new connection and new client state.
 
 import asyncio
 from abc import ABC, abstractmethod
-from collections.abc import Coroutine, Mapping
+from collections.abc import Coroutine, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, ClassVar
 
@@ -167,6 +167,11 @@ class ClientProcess(RecordedProcess):
     async def send(self, queue: Queue, body: bytes, *, roaming: bool, is_late: bool) -> Completion:
         """Send one message, and return how that ended. With ``roaming`` the library chooses the queue; a client that
         ``is_late`` knows nothing of the cluster yet."""
+
+    async def send_batch(self, queue: Queue, bodies: Sequence[bytes], *, roaming: bool) -> Completion:
+        """Send several messages at once. The outcome holds for all of them, and its ``offset`` is a list. A library
+        that meets `ClientNeed.BATCHES` overrides this."""
+        return Completion("fail", {"error": fault_text("NO_BATCHES", "local", "this library cannot send a batch")})
 
     async def send_delayed(self, queue: Queue, body: bytes, delay_s: int) -> Completion:
         """Send one message that is due after a delay. A library that meets `ClientNeed.DELAYS` overrides this."""

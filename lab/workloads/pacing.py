@@ -10,13 +10,13 @@ from lab.workloads.load_clock import LoadClock
 async def due_operations(clock: LoadClock, schedule: Iterable[Op], tally: Tally, weight: int = 1) -> AsyncIterator[Op]:
     """Yield each scheduled operation when it is due, until the schedule ends or the load is stopped.
 
-    If the client is too far behind, the operation is dropped and adds `weight` to `tally.skipped`.
+    If the client is too far behind, the operation is dropped and adds `weight` to `tally.skipped` for each message.
     """
     for op in schedule:
         if op.at_ns < clock.joined_ns:  # it was due before this worker replaced a killed one
             continue
         if clock.too_late(op.at_ns):
-            tally.skipped += weight
+            tally.skipped += weight * op.messages
             continue
         if not await clock.wait_until_unless_stopped(op.at_ns):
             return

@@ -22,7 +22,8 @@ async def send_loop(process: ClientProcess, load_clock: LoadClock, schedule: Ite
     """Send the messages of the schedule until it ends or the load is stopped. ``intended_zero`` is the beginning of the
     load, in the run's time."""
     async for op in due_operations(load_clock, schedule, process.context.tally):
-        value = value_of(process.context.run, process.thread, op.counter)
+        values = [value_of(process.context.run, process.thread, op.counter + place) for place in range(op.messages)]
+        value = values if op.messages > 1 else values[0]
         queue = await process.routed_queue(op.queue)
         await send_one(process, op.f, queue, value, op.options, intended=intended_zero + op.at_ns)
 
@@ -39,9 +40,15 @@ async def send_late(process: ClientProcess, load_clock: LoadClock, queue: Queue)
 
 
 async def send_one(
-    process: ClientProcess, f: str, queue: Queue, value: str, options: SendOptions = NO_OPTIONS, **extras: object
+    process: ClientProcess,
+    f: str,
+    queue: Queue,
+    value: str | list[str],
+    options: SendOptions = NO_OPTIONS,
+    **extras: object,
 ) -> Completion:
-    """Send one message, and record invocation and completion; the process is retired if the outcome is unknown.
+    """Send one message, or a list of them as a batch, and record invocation and completion. The process is retired if
+    the outcome is unknown.
 
     If the library chooses the queue of each attempt (`roams`), it gets no queue, and none is recorded: an
     attempt with unknown outcome may have gone to any queue. A sentinel, and a message with options, always goes to its
@@ -52,13 +59,16 @@ async def send_one(
     roaming = process.roams and options == NO_OPTIONS and not extras.get("sentinel")
     queue_name = str(queue)
     queue_extras = {} if roaming else {"queue": queue_name}
+    values = [value] if isinstance(value, str) else value
     process.invoke(f, value, **queue_extras, **extras)
     try:
-        body = body_of(value, load.message_bytes, noise=load.bodies == NOISE)
-        if options.delay_s:
-            completion = await process.send_delayed(queue, body, options.delay_s)
+        bodies = [body_of(one, load.message_bytes, noise=load.bodies == NOISE) for one in values]
+        if isinstance(value, list):
+            completion = await process.send_batch(queue, bodies, roaming=roaming)
+        elif options.delay_s:
+            completion = await process.send_delayed(queue, bodies[0], options.delay_s)
         else:
-            completion = await process.send(queue, body, roaming=roaming, is_late=extras.get("client") == "late")
+            completion = await process.send(queue, bodies[0], roaming=roaming, is_late=extras.get("client") == "late")
     except asyncio.CancelledError:
         details = {"error": fault_text("CANCELLED", "lab", "the run was stopped"), "attempts": 1 + load.retries}
         process.complete(f, value, Completion("info", details))
@@ -71,7 +81,8 @@ async def send_one(
             1 + load.retries
         )  # the largest possible number, because not all attempts may be known
     process.complete(f, value, completion, **queue_extras, **completion_extras)
-    count_send(context, completion, queue_name)
+    for _ in values:
+        count_send(context, completion, queue_name)
     return completion
 
 

@@ -2,6 +2,7 @@
 
 import base64
 import hashlib
+import zlib
 from typing import Final
 
 SEPARATOR: Final = b" "
@@ -22,6 +23,12 @@ def thread_and_counter(value: str) -> tuple[int, int] | None:
     if len(numbers) != 2 or not all(number.isdecimal() for number in numbers):
         return None
     return int(numbers[0]), int(numbers[1])
+
+
+def is_poison(value: str, share: float) -> bool:
+    """Return whether a message is among the ``share`` that every consumer rejects. Member.java has the same rule."""
+    numbers = thread_and_counter(value)
+    return numbers is not None and zlib.crc32(b"%d/%d" % numbers) < share * 2**32
 
 
 def body_of(value: str, size: int, *, noise: bool = False) -> bytes:

@@ -21,7 +21,16 @@ from nodes.remoting.message import (
     format_host,
 )
 
-__all__ = ["COMPRESSED_ZLIB", "Message", "Outgoing", "UniqueIds", "compress", "from_stored", "properties_text"]
+__all__ = [
+    "COMPRESSED_ZLIB",
+    "Message",
+    "Outgoing",
+    "UniqueIds",
+    "compress",
+    "from_stored",
+    "properties_text",
+    "sent_body",
+]
 
 COMPRESSED_ZLIB = SYS_COMPRESSED | SYS_COMPRESSION_ZLIB
 """The sysFlag of a body that `compress` made. Brokers store such a body as it is; consumers decompress it."""
@@ -125,6 +134,11 @@ def _decompress(body: bytes, sys_flag: int) -> tuple[bytes, str]:
     if compression == SYS_COMPRESSION_LZ4:
         return body, "LZ4 bodies are not supported"
     return body, f"unknown compression 0x{compression:x}"
+
+
+def sent_body(stored: StoredMessage) -> bytes:
+    """Return a record's body without its compression, or as it is stored if that cannot be undone."""
+    return _decompress(stored.body, stored.sys_flag)[0] if stored.sys_flag & SYS_COMPRESSED else stored.body
 
 
 def from_stored(stored: StoredMessage, broker_name: str) -> Message:

@@ -66,7 +66,7 @@ def _failover_defects(plan: Plan) -> Iterator[PossibleDefect]:
     load = plan.load
     cluster = plan.cluster
     lagging_loads = {
-        "retries-not-copied": load.reconsume_share > 0,
+        "retries-not-copied": load.rejects,
         "delays-after-lag": load.traits.is_delayed,
         "transactions-after-lag": load.traits.in_transactions,
     }

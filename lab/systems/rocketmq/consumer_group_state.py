@@ -14,7 +14,7 @@ from lab.plans.topology import Group, Queue, Topology
 from lab.systems.interface.contract import RunningCluster
 from lab.systems.rocketmq.calls import NodeStatus, System
 from lab.systems.rocketmq.clients.delays import retry_delays_s
-from lab.systems.rocketmq.dump import Dump
+from lab.systems.rocketmq.dump import Dump, dead_letters_after
 from lab.workloads.client_process import Sentinel
 
 POLL_S: Final = 0.05
@@ -55,7 +55,7 @@ class ConsumerGroupState:
             return True, "POP consumers send nothing back"
         if self._plan.load.consume != "push":
             return True, "pull consumers send nothing back for another try"
-        needs_second_look = self._plan.load.reconsume_share > 0
+        needs_second_look = self._plan.load.rejects
         was_settled = False
         while True:
             unsettled = [
@@ -140,9 +140,10 @@ class ConsumerGroupState:
                 else:
                     lag[str(queue)] = behind
             waiting = await self._waiting(master, dump, is_over)
-            ok = ok and waiting is not None
+            dead_letters = await self._dead_letters(dump)
+            ok = ok and waiting is not None and dead_letters is not None
             retry += waiting or ()
-            dead += dump.dead.get(self._group, ())
+            dead += dead_letters or ()
         return {
             "group": self._group,
             "lag": lag,
@@ -152,6 +153,18 @@ class ConsumerGroupState:
             "ok": ok,
             **self._held_retries(),
         }
+
+    async def _dead_letters(self, dump: Dump) -> list[str] | None:
+        """Return the group's dead letters on a master; None if some may be missing. The consumers go on after the dump,
+        so the last poison messages are not in it."""
+        dumped = dump.dead.get(self._group, [])
+        if not self._plan.load.poison_share:
+            return dumped
+        if dump.begin > 0:  # a deleted file may have held some
+            return None
+        status = await self._nodes.status(dump.node)
+        later = None if status is None else await dead_letters_after(self._nodes, dump, status)
+        return None if later is None else dumped + later.get(self._group, [])
 
     def _held_retries(self) -> dict[str, Any]:
         """Return the key ``held_retries`` of the ``group-final`` event; {} if no master held retries back."""

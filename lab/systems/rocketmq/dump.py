@@ -3,6 +3,7 @@ replica's own interface (rule D7)."""
 
 import asyncio
 import hashlib
+import io
 import struct
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
@@ -21,6 +22,7 @@ from lab.systems.rocketmq.calls import NodeStatus, RecordCalls
 from lab.systems.rocketmq.dledger import node_of
 from lab.systems.rocketmq.log_entries import LogEntry
 from lab.workloads.values import value_in
+from nodes.client.messages import sent_body
 from nodes.remoting.message import RecordError, decode_record
 from nodes.remoting.record_check import check_record
 from nodes.replication.dledger.records import SYSTEM_TOPIC, Lane, NoOpRecord, decode_control
@@ -121,6 +123,14 @@ async def dump_replica(system: RecordCalls, status: NodeStatus, group: str, path
     return dump
 
 
+async def dead_letters_after(system: RecordCalls, dump: Dump, status: NodeStatus) -> dict[str, list[str]] | None:
+    """Return by consumer group the dead letters that a replica has stored between its dump and this later status; None
+    if they cannot be read."""
+    rest = Dump(dump.node, dump.end, dump.end, complete=False)
+    await _copy_log(system, replace(status, begin=dump.end), "", None, io.BytesIO(), rest)
+    return None if rest.reason else rest.dead
+
+
 async def _copy_log(
     system: RecordCalls, status: NodeStatus, group: str, index: Index | None, out: BinaryIO, dump: Dump
 ) -> None:
@@ -189,7 +199,7 @@ def lines_of(
             raise
         internal = message.topic == SYSTEM_TOPIC  # written by the group itself, in no queue that clients can read
         digest = hashlib.blake2b(data[entry.start : end], digest_size=DIGEST_BYTES).hexdigest()
-        value = value_in(message.body) if sound else None
+        value = value_in(sent_body(message)) if sound else None
         _keep(dump, message.topic, fields.queue_id, fields.queue_offset, value)
         if internal and sound and fields.queue_id == Lane.CONTROL:
             dump.terms += _begun_terms(data[record_start:end], location[0])

@@ -105,7 +105,7 @@ def _topics_with_stuck_messages(trace: LossTrace) -> frozenset[str]:
 def _distinct_record_counts(trace: LossTrace, node: str) -> set[int]:
     """Return how often the affected messages occur in a node's final log: {2} if each occurs twice, {1, 2} if some
     occur only once. The set is empty if a message is missing."""
-    records_by_message = Counter(copy.sent for copy in trace.copies.get(node, ()))  # the send's time identifies it
+    records_by_message = Counter((copy.sent, copy.place_in_batch) for copy in trace.copies.get(node, ()))
     has_all_messages = len(records_by_message) == trace.messages  # the number of affected messages
     return set(records_by_message.values()) if has_all_messages else set()
 

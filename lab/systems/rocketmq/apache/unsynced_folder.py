@@ -71,7 +71,7 @@ def _evidence_if_files_held_messages(trace: LossTrace, removals: Sequence[_LostF
 
 def _were_all_in_lost_files(copies: Sequence[StoredCopy], message_count: int, losses: Sequence[_LostFiles]) -> bool:
     """Return whether a slave has ``copies`` of all lost messages, each at an offset whose file the master has lost."""
-    distinct_messages = {copy.sent for copy in copies}  # the send's time identifies a message
+    distinct_messages = {(copy.sent, copy.place_in_batch) for copy in copies}
     if len(distinct_messages) < message_count:
         return False
     return all(any(lost.held(copy) for lost in losses) for copy in copies)

@@ -13,6 +13,7 @@ from typing import Final
 from lab.systems.rocketmq.clients.classify import is_response_code
 from nodes.client.client import Client
 from nodes.client.config import LatencyProfile
+from nodes.client.messages import Outgoing
 from nodes.client.outcomes import RETRY_CODES, LocalCode
 from nodes.client.producer import Producer
 from nodes.client.queue_selection import LATENCY_TABLES
@@ -118,10 +119,33 @@ class AsJavaProducer:
     ) -> SendResult:
         """See `Sender`. A given queue gets a single attempt. A connect can make the send outlast its timeout."""
         client = self._client
-        config = client.config
-        deadline_s = client.loop.time() + (timeout_s or config.send_timeout_s)
         with_id = {"UNIQ_KEY": client.unique_ids.next(client.clock.now_ms()), **(properties or {})}
         request = partial(self._producer.send, topic, body, wait_store_ok=wait_store_ok, tags=tags, properties=with_id)
+        return await self._deliver(request, topic, queue, timeout_s, retries)
+
+    async def send_batch(
+        self,
+        topic: str,
+        messages: Sequence[Outgoing],
+        *,
+        queue: MessageQueue | None = None,
+        timeout_s: float | None = None,
+        retries: int | None = None,
+    ) -> SendResult:
+        """See `Sender`."""
+        request = partial(self._producer.send_batch, topic, messages)
+        return await self._deliver(request, topic, queue, timeout_s, retries)
+
+    async def _deliver(
+        self,
+        request: Callable[..., Awaitable[SendResult]],
+        topic: str,
+        queue: MessageQueue | None,
+        timeout_s: float | None,
+        retries: int | None,
+    ) -> SendResult:
+        config = self._client.config
+        deadline_s = self._client.loop.time() + (timeout_s or config.send_timeout_s)
         queues = await self._writable_queues(topic)
         if queue is not None:
             return await self._attempt(request, queue, deadline_s)

@@ -1,12 +1,16 @@
 """The settings that a plan gives to brokerlab's own client library. Pure."""
 
 from dataclasses import replace
+from typing import Final
 
 from lab.plans.plan import AS_JAVA, PINNED, Plan
 from lab.systems.rocketmq.producer_settings import JAVA_HEARTBEAT_S, producer_settings
 from lab.workloads.flaws import ClientFlaw
 from nodes.client.config import ClientConfig, LatencyProfile
 from nodes.client.consumer_config import PushConfig, StartFrom
+
+POISON_RETRIES: Final = 1
+"""With load.poison_share, a message becomes a dead letter after so many retries. RocketMQ's 16 take hours."""
 
 
 def is_orderly(plan: Plan) -> bool:
@@ -24,7 +28,7 @@ def client_config(plan: Plan, defaults: ClientConfig) -> ClientConfig:
         api_timeout_s=timeout_s,
         connect_timeout_s=min(1.0, timeout_s),
         retries=plan.load.retries,
-        compress_over_bytes=0,
+        compress_over_bytes=1 if plan.load.compress else 0,
         auto_create_topics=False,
         heartbeat_interval_s=5.0,
         poll_name_server_interval_s=plan.load.route_poll.s,
@@ -65,5 +69,6 @@ def push_config(plan: Plan) -> PushConfig:
         rebalance_interval_s=2.0,
         rebalance_retry_s=0.2,
         batch=1,
+        max_reconsume_times=POISON_RETRIES if plan.load.poison_share else -1,
         orderly=is_orderly(plan),
     )

@@ -56,7 +56,7 @@ def _java_options(plan: Plan) -> Options:
         "retryTimesWhenSendFailed": (load.retries, DEFAULT_RETRIES),
         "pollNameServerInterval": (load.route_poll.ns // 1_000_000, 30_000),
         "waitStoreMsgOK": (load.wait_store_msg_ok, True),
-        "compressMsgBodyOverHowmuch": ("never", 4096),
+        "compressMsgBodyOverHowmuch": (1 if load.compress else "never", 4096),
         "vipChannelEnabled": (False, version < NO_VIP_CHANNEL_SINCE),
     }
     if version >= API_TIMEOUT_SINCE:
@@ -64,6 +64,7 @@ def _java_options(plan: Plan) -> Options:
     if load.pushes:
         options["persistConsumerOffsetInterval"] = (load.commit_every.ns // 1_000_000, 5000)
         options["consumeFromWhere"] = ("CONSUME_FROM_FIRST_OFFSET", "CONSUME_FROM_LAST_OFFSET")
+        options["maxReconsumeTimes"] = (push_config(plan).max_reconsume_times, -1)
     elif load.consumes:
         options["consumerPullTimeoutMillis"] = (timeout_ms, 10_000)
         options["commits"] = (f"synchronous, every {load.commit_every}", "one-way, every 5s")

@@ -3,9 +3,10 @@
 Both protocols raise the exceptions of `nodes.client.results`; a failure is never returned as an answer.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Protocol
 
+from nodes.client.messages import Outgoing
 from nodes.client.pull_consumer import BrokerChoice
 from nodes.client.queues import MessageQueue
 from nodes.client.results import PullResult, SendResult
@@ -30,6 +31,18 @@ class Sender(Protocol):
 
         Without ``wait_store_ok`` the broker may answer before the message is flushed or replicated.
         """
+        ...
+
+    async def send_batch(
+        self,
+        topic: str,
+        messages: Sequence[Outgoing],
+        *,
+        queue: MessageQueue | None = None,
+        timeout_s: float | None = None,
+        retries: int | None = None,
+    ) -> SendResult:
+        """Send several messages in one request. The result has the offset of the first. Raises SendFailed."""
         ...
 
 

@@ -5,6 +5,7 @@ A retired process keeps only the cached route, as an application that is restart
 
 import asyncio
 import contextlib
+from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property, partial
 from typing import Any, ClassVar, Final
@@ -27,7 +28,7 @@ from lab.workloads.read_progress import RESUME_AFTER
 from lab.workloads.reading import attempt, value_text
 from nodes.client.client import Client
 from nodes.client.config import ClientConfig
-from nodes.client.messages import Message
+from nodes.client.messages import Message, Outgoing, sent_body
 from nodes.client.producer import Producer
 from nodes.client.pull_consumer import BrokerChoice, PullConsumer
 from nodes.client.queues import MessageQueue
@@ -168,6 +169,26 @@ class RocketMQProcess(ClientProcess):
     async def send(self, queue: Queue, body: bytes, *, roaming: bool, is_late: bool) -> Completion:
         """See `ClientProcess`."""
         return self._completion(queue, await self._store(queue, body, {}, roaming=roaming, is_late=is_late))
+
+    async def send_batch(self, queue: Queue, bodies: Sequence[bytes], *, roaming: bool) -> Completion:
+        """See `ClientProcess`. The broker names the first offset, and the others follow it."""
+        load = self.context.plan.load
+        timeout_s = load.operation_timeout.s
+        try:
+            producer = await self.producer()
+            async with asyncio.timeout(timeout_s + self.guard_s):
+                stored = await producer.send_batch(
+                    queue.topic,
+                    [Outgoing(body) for body in bodies],
+                    queue=None if roaming else message_queue(queue),
+                    timeout_s=timeout_s,
+                    retries=load.retries,
+                )
+        except SendFailed as failure:
+            return self._completion(queue, failure)
+        completion = self._completion(queue, stored)
+        completion.extras["offset"] = [stored.queue_offset + place for place in range(len(bodies))]
+        return completion
 
     async def send_delayed(self, queue: Queue, body: bytes, delay_s: int) -> Completion:
         """See `ClientProcess`."""
@@ -346,7 +367,7 @@ class AsJavaProcess(RoamingProducer):
 
 async def _answer_check_back(client: Client, transactions: LocalTransactions, broker: str, check: Command) -> None:
     """Answer the broker that has asked. In another broker's log, the offset may be that of another half message."""
-    resolution = Resolution[transactions.decision_about(decode_record(check.body).body).upper()]
+    resolution = Resolution[transactions.decision_about(sent_body(decode_record(check.body))).upper()]
     fields = HalfMessage.from_check(check.ext).end_fields(PRODUCER_GROUP, resolution, from_check=True)
     with contextlib.suppress(CallError):  # the broker asks again
         await client.remoting.oneway(broker, _end_request(fields))

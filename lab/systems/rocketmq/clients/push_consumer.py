@@ -8,6 +8,7 @@ from lab.systems.rocketmq.clients.configs import push_config
 from lab.systems.rocketmq.clients.consumer_group_member import CLOSE_S, ConsumerGroupMember
 from lab.systems.rocketmq.clients.process import tag_expression
 from lab.workloads.load_clock import LoadClock
+from lab.workloads.values import is_poison, value_in
 from nodes.client.consumer_config import ConsumeResult, ConsumerHooks
 from nodes.client.messages import Message
 from nodes.client.push_consumer import PushConsumer
@@ -47,6 +48,8 @@ class PushConsumerDriver:
     async def _handle(self, messages: Sequence[Message]) -> ConsumeResult:
         if handling_s := self._member.plan.load.handling_s:
             await asyncio.sleep(handling_s * len(messages))
+        if is_poison(value_in(messages[0].body) or "", self._member.plan.load.poison_share):
+            return ConsumeResult.LATER
         send_back_share = self._member.plan.load.reconsume_share
         if messages[0].reconsume_times == 0 and send_back_share and self._rng.random() < send_back_share:
             return ConsumeResult.LATER

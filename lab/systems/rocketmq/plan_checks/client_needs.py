@@ -10,6 +10,10 @@ def unmet_needs(plan: Plan) -> dict[ClientNeed, str]:
     """Return the features of workloads that the plan's RocketMQ client or brokers lack, each with the reason."""
     unmet = {ClientNeed.PROGRESS_IN_TRANSACTIONS: "that needs a system file with transactions, such as Kafka's"}
     unmet |= _unmet_by_consumers(plan.load)
+    if not plan.load.pushes:
+        unmet[ClientNeed.POISON] = 'that needs load.consume = "push" with the client python or java'
+    if not plan.load.wait_store_msg_ok:
+        unmet[ClientNeed.BATCHES] = "those of the lab ignore load.wait_store_msg_ok"
     broker_settings = values_of(plan)
     if broker_settings.get("rejectTransactionMessage") == "true":
         unmet[ClientNeed.TRANSACTIONS] = "the brokers have rejectTransactionMessage=true"
@@ -33,6 +37,8 @@ def _unmet_by_consumers(load: Load) -> dict[ClientNeed, str]:
     pop_option = f"client {GRPC}" if load.client == GRPC else f'consume = "{POP}"'  # what has turned POP on
     unmet[ClientNeed.POSITIONS] = f"{pop_option} cannot read by offset"
     unmet[ClientNeed.SUBSCRIPTIONS] = f"{pop_option} has one of each in the lab"  # one topic and one consumer group
+    for need in (ClientNeed.BATCHES, ClientNeed.COMPRESSION):
+        unmet[need] = f"the producer of {pop_option} cannot do that"
     return unmet
 
 

@@ -42,7 +42,7 @@ final class LogicalClient {
         if (attemptMs > 0 && !AnyRelease.set(producer, "setSendMsgMaxTimeoutPerRequest", attemptMs)) {
             throw new UnsupportedOperationException("this client lacks sendMsgMaxTimeoutPerRequest");
         }
-        producer.setCompressMsgBodyOverHowmuch(Integer.MAX_VALUE);
+        producer.setCompressMsgBodyOverHowmuch(settings.isOn("compress") ? 1 : Integer.MAX_VALUE);
         producer.getDefaultMQProducerImpl().getTopicPublishInfoTable()
             .putIfAbsent(settings.text("topic"), new TopicPublishInfo()); // from now on the client polls its route
         producer.getDefaultMQProducerImpl().registerSendMessageHook(Operation.ATTEMPTS);
@@ -65,7 +65,7 @@ final class LogicalClient {
     void warmUp() {
         try {
             String topic = settings.text("topic");
-            send(new MessageQueue(topic, "no-such-broker", 0), 1000, new Message(topic, new byte[1]));
+            producer.send(new Message(topic, new byte[1]), new MessageQueue(topic, "no-such-broker", 0), 1000);
         } catch (Exception expected) {
             return;
         }
@@ -81,12 +81,18 @@ final class LogicalClient {
         }
     }
 
-    String send(MessageQueue queue, int timeoutMs, Message message) throws Exception {
-        return sendResultJson(producer.send(message, queue, timeoutMs));
+    String send(MessageQueue queue, int timeoutMs, List<Message> messages) throws Exception {
+        if (messages.size() > 1) {
+            return sendResultJson(producer.send(messages, queue, timeoutMs));
+        }
+        return sendResultJson(producer.send(messages.get(0), queue, timeoutMs));
     }
 
-    String sendAnywhere(int timeoutMs, Message message) throws Exception {
-        return sendResultJson(producer.send(message, timeoutMs));
+    String sendAnywhere(int timeoutMs, List<Message> messages) throws Exception {
+        if (messages.size() > 1) {
+            return sendResultJson(producer.send(messages, timeoutMs));
+        }
+        return sendResultJson(producer.send(messages.get(0), timeoutMs));
     }
 
     String endTransaction(MessageQueue queue, long offset, String id, String offsetId, String decision)

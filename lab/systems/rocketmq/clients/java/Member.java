@@ -1,10 +1,12 @@
 import java.lang.reflect.Method;
+import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.SplittableRandom;
 import java.util.TreeMap;
+import java.util.zip.CRC32;
 
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyContext;
@@ -37,6 +39,7 @@ final class Member {
     private final String name;
     private final String topic;
     private final double later;
+    private final double poisonShare;
     private final long seed;
     private final long overlooked;
     private final MQClientInstance factory;
@@ -53,6 +56,10 @@ final class Member {
         settings.configure(consumer, arguments[1]);
         consumer.setPersistConsumerOffsetInterval(Integer.parseInt(arguments[4]));
         consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
+        poisonShare = settings.share("poison");
+        if (poisonShare > 0) {
+            consumer.setMaxReconsumeTimes(settings.number("poisonRetries"));
+        }
         if (settings.isOn("orderly")) {
             consumer.registerMessageListener((MessageListenerOrderly) this::handleInOrder);
         } else {
@@ -105,16 +112,24 @@ final class Member {
         if (queue.getTopic().equals(topic) && first.getQueueOffset() == overlooked) {
             return true; // planted: OVERLOOK
         }
-        boolean taken = first.getReconsumeTimes() > 0 || !chosen(Lines.head(first));
+        String head = Lines.head(first);
+        String threadAndCounter = head.substring(head.indexOf('/') + 1).split(" ", 2)[0];
+        boolean taken = !isPoison(threadAndCounter) && (first.getReconsumeTimes() > 0 || !chosen(threadAndCounter));
         report("handled", "\"queue\":" + Lines.queueJson(queue) + ",\"messages\":" + Lines.messagesJson(messages)
             + ",\"reconsume\":" + first.getReconsumeTimes() + ",\"taken\":" + taken);
         return taken;
     }
 
     /** Whether to send a message back. This depends on its thread and counter, not on the order of the messages. */
-    private boolean chosen(String head) {
-        String value = head.substring(head.indexOf('/') + 1).split(" ", 2)[0];
-        return new SplittableRandom(31 * seed + value.hashCode()).nextDouble() < later;
+    private boolean chosen(String threadAndCounter) {
+        return new SplittableRandom(31 * seed + threadAndCounter.hashCode()).nextDouble() < later;
+    }
+
+    /** The rule of is_poison in lab/workloads/values.py. */
+    private boolean isPoison(String threadAndCounter) {
+        CRC32 checksum = new CRC32();
+        checksum.update(threadAndCounter.getBytes(StandardCharsets.ISO_8859_1));
+        return checksum.getValue() < poisonShare * (1L << 32) && threadAndCounter.matches("\\d+/\\d+");
     }
 
     // ---- the assignment of queues

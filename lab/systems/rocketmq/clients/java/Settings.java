@@ -27,6 +27,11 @@ final class Settings {
         return Integer.parseInt(text(key));
     }
 
+    /** A number from 0 to 1; 0 if it is not given. */
+    double share(String key) {
+        return Double.parseDouble(given.getOrDefault(key, "0"));
+    }
+
     boolean isOn(String key) {
         return "1".equals(given.get(key));
     }

@@ -2,7 +2,9 @@ import java.io.BufferedReader;
 import java.io.IOException;
 import java.io.InputStreamReader;
 import java.nio.charset.StandardCharsets;
+import java.util.ArrayList;
 import java.util.Arrays;
+import java.util.List;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutorService;
@@ -103,9 +105,9 @@ public final class Worker {
                 client.close();
                 return "{}";
             case "send":
-                return client.send(queue(args, 1), Integer.parseInt(args[4]), message(args[1], args, 5));
+                return client.send(queue(args, 1), Integer.parseInt(args[4]), messages(args[1], args, 5));
             case "send-anywhere":
-                return client.sendAnywhere(Integer.parseInt(args[2]), message(args[1], args, 3));
+                return client.sendAnywhere(Integer.parseInt(args[2]), messages(args[1], args, 3));
             case "end":
                 return client.endTransaction(queue(args, 1), Long.parseLong(args[4]), args[5], args[6], args[7]);
             case "pull":
@@ -148,9 +150,20 @@ public final class Worker {
         return new MessageQueue(args[at], args[at + 1], Integer.parseInt(args[at + 2]));
     }
 
-    /** Arguments: the value, the size of the body, whether to wait for flush and replica, and NAME=VALUE properties. */
-    private static Message message(String topic, String[] args, int at) {
-        byte[] head = (args[at] + " ").getBytes(StandardCharsets.US_ASCII);
+    /**
+     * Arguments: the values with commas between them, the size of a body, whether to wait for flush and replica, and
+     * NAME=VALUE properties.
+     */
+    private static List<Message> messages(String topic, String[] args, int at) {
+        List<Message> made = new ArrayList<>();
+        for (String value : args[at].split(",")) {
+            made.add(message(topic, value, args, at));
+        }
+        return made;
+    }
+
+    private static Message message(String topic, String value, String[] args, int at) {
+        byte[] head = (value + " ").getBytes(StandardCharsets.US_ASCII);
         byte[] body = Arrays.copyOf(head, Math.max(head.length, Integer.parseInt(args[at + 1])));
         Arrays.fill(body, head.length, body.length, Lines.PADDING);
         Message made = new Message(topic, body);

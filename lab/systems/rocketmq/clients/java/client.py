@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 
 from lab.systems.rocketmq.clients.java import answers
 from lab.systems.rocketmq.clients.java.connection import JavaConnection, JavaEnded
 from lab.workloads.clients import Work
 from lab.workloads.values import SEPARATOR
+from nodes.client.messages import Outgoing
 from nodes.client.pull_consumer import BrokerChoice
 from nodes.client.queues import MessageQueue
 from nodes.client.results import PullResult, SendResult
@@ -83,12 +84,30 @@ class JavaClient:
         many attempts as was set when the program started; ``retries`` has no effect.
         """
         del retries
-        value = body.partition(SEPARATOR)[0].decode("ascii")
-        target = ("send-anywhere", self._name, topic) if queue is None else ("send", self._name, *queue)
-        message = [value, len(body), "wait" if wait_store_ok else "no-wait"]
+        message = [_value(body), len(body), "wait" if wait_store_ok else "no-wait"]
         if tags:
             message.append(f"TAGS={tags}")
         message += (f"{name}={text}" for name, text in (properties or {}).items())
+        return await self._send(topic, queue, timeout_s, message)
+
+    async def send_batch(
+        self,
+        topic: str,
+        messages: Sequence[Outgoing],
+        *,
+        queue: MessageQueue | None = None,
+        timeout_s: float | None = None,
+        retries: int | None = None,
+    ) -> SendResult:
+        """Like `send`, for messages of one size without tags and properties."""
+        del retries
+        values = ",".join(_value(message.body) for message in messages)
+        return await self._send(topic, queue, timeout_s, [values, len(messages[0].body), "wait"])
+
+    async def _send(
+        self, topic: str, queue: MessageQueue | None, timeout_s: float | None, message: Sequence[object]
+    ) -> SendResult:
+        target = ("send-anywhere", self._name, topic) if queue is None else ("send", self._name, *queue)
         answer = await self._connection.call(*target, f"{1000 * (timeout_s or 3.0):.0f}", *message)
         return answers.sent(answer, queue, asyncio.get_running_loop().time())
 
@@ -143,3 +162,8 @@ class JavaClient:
             await self._connection.call("close", self._name)
         except JavaEnded:
             return
+
+
+def _value(body: bytes) -> str:
+    """Return the value from which the Java program builds this body."""
+    return body.partition(SEPARATOR)[0].decode("ascii")

@@ -13,7 +13,7 @@ from lab.plans.plan import JAVA_CLIENT, ROCKETMQ, Plan
 from lab.systems.interface.versions import version_numbers
 from lab.systems.rocketmq.apache.jvm_programs import OPENED
 from lab.systems.rocketmq.apache.release import Release, ReleaseMissing, java, release
-from lab.systems.rocketmq.clients.configs import is_orderly
+from lab.systems.rocketmq.clients.configs import POISON_RETRIES, is_orderly
 from lab.systems.rocketmq.clients.process import PRODUCER_GROUP
 from lab.systems.rocketmq.producer_settings import producer_settings, system_properties
 from lab.systems.toolchains.java_compilation import compiled
@@ -61,6 +61,9 @@ class JavaWorker:
             f"attemptTimeout={producer.attempt_timeout_ms or 0}",
             f"transactions={int(load.traits.in_transactions)}",
             f"orderly={int(is_orderly(plan))}",
+            f"compress={int(load.compress)}",
+            f"poison={load.poison_share}",
+            f"poisonRetries={POISON_RETRIES}",
             f"poll={load.route_poll.ns // 1_000_000}",
             f"timeout={load.operation_timeout.ns // 1_000_000}",
         ]

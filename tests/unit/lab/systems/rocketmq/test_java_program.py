@@ -74,6 +74,9 @@ def test_the_program_is_told_what_the_plan_says(tmp_path: Path) -> None:
         "attemptTimeout=0",
         "transactions=0",
         "orderly=0",
+        "compress=0",
+        "poison=0.0",
+        "poisonRetries=1",
         "poll=30000",
         "timeout=1000",
     ]
