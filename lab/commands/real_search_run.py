@@ -3,7 +3,7 @@
 import dataclasses
 import hashlib
 import shlex
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
@@ -20,7 +20,7 @@ from lab.batch.executors import DaskExecutor, LocalExecutor, run_on_worker
 from lab.batch.real_search.coverage import Scope
 from lab.batch.real_search.examined_run import examine
 from lab.batch.real_search.file_coverage import CrashSeeds
-from lab.batch.real_search.known_defects import acceptance_remarks
+from lab.batch.real_search.known_defects import acceptance_remarks, accepted_defects, with_avoidances
 from lab.batch.real_search.loads import LoadMaker, with_named_consumers
 from lab.batch.real_search.result import RealSearchResult, Subject, result_of
 from lab.batch.real_search.result_files import write_result
@@ -91,12 +91,14 @@ def run_real_search(
     if as_written:
         setup = _written_setup(tables, source, file_moments)
     else:
-        setup = _drawing_setup(tables, source, file_moments, is_here=scheduler is None)
+        setup = _drawing_setup(tables, source, file_moments, is_here=scheduler is None, accepted=limits.accepted)
     checked = setup.checked.plan
     envelope = setup.envelope
     base = replace(checked, versions={})
-    for remark in (*setup.checked.remarks, *acceptance_remarks(limits.accepted, checked)):
+    accepted = accepted_defects(limits.accepted, checked)
+    for remark in (*setup.checked.remarks, *acceptance_remarks(limits.accepted, accepted)):
         show.line(remark)
+    limits = dataclasses.replace(limits, accepted=tuple(defect.id for defect in accepted))
     _refuse_unseen_aging(checked)
     if scheduler is None:
         refuse_lacking(base)
@@ -165,9 +167,16 @@ def _written_setup(tables: Mapping[str, Any], source: Source, file_moments: Cras
     )
 
 
-def _drawing_setup(tables: Mapping[str, Any], source: Source, file_moments: CrashSeeds, *, is_here: bool) -> _Setup:
+def _drawing_setup(
+    tables: Mapping[str, Any],
+    source: Source,
+    file_moments: CrashSeeds,
+    *,
+    is_here: bool,
+    accepted: Collection[str] = (),
+) -> _Setup:
     """Return the setup of a search that draws faults and loads; ``is_here`` if its runs take place on this machine.
-    Raises PlanError and SetupError."""
+    ``accepted`` has the values of --accept. Raises PlanError and SetupError."""
     assumed: list[str] = []
 
     def check(changed: Mapping[str, Any]) -> CheckedPlan:
@@ -181,6 +190,10 @@ def _drawing_setup(tables: Mapping[str, Any], source: Source, file_moments: Cras
 
     tables = with_named_consumers(tables)
     checked = check(tables)
+    if accepted and not is_compose_file(checked.plan.cluster.system):  # that runs as it is
+        tables, avoided = with_avoidances(tables, accepted_defects(accepted, checked.plan), envelope(checked.plan))
+        assumed += avoided
+        checked = check(tables)
     loads = LoadMaker(check, envelope).loads(tables, checked)
     crash_seeds, remarks = _crash_seeds(file_moments, loads.plain.base, loads.plain.envelope, is_here=is_here)
     chooser = RunChooser(loads, crash_seeds, checked.seed)

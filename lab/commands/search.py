@@ -70,7 +70,10 @@ def _duration(_: click.Context, option: click.Parameter, value: str | None) -> "
 @click.option("--scheduler", metavar="ADDRESS", help="Real servers: run on the machines of a Dask cluster.")
 @click.option("--keep-going", is_flag=True, help="Try all seeds instead of stopping at the first failure.")
 @click.option(
-    "--accept", multiple=True, metavar="ID", help="Real servers: this known defect is no finding; repeatable."
+    "--accept",
+    multiple=True,
+    metavar="ID",
+    help="Real servers: this known defect is no finding; repeatable. `known`: all of the release.",
 )
 @click.option("--as-written", is_flag=True, help="Change only the seed; draw no clients and no settings.")
 @click.option(

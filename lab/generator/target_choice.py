@@ -137,8 +137,9 @@ class AimedFault:
 class Aiming:
     """The choices of one run. It remembers the victim, since damage must stay on one node."""
 
-    def __init__(self, envelope: Envelope, rng: random.Random) -> None:
+    def __init__(self, envelope: Envelope, rng: random.Random, *, posix_states: bool = True) -> None:
         self._envelope = envelope
+        self._posix_states = posix_states
         self._rng = rng
         self._graceful_share = rng.choice(GRACEFUL_SHARES)
         self._victim: str | None = None
@@ -213,7 +214,7 @@ class Aiming:
             case "kill" if rng.random() < self._graceful_share:
                 return target, {"signal": "TERM"}
             case "power" if not given and (draw := rng.random()) < CRASH_STATE_SHARE:
-                return target, {"state": "journaled" if draw < JOURNALED_SHARE else "any"}
+                return target, {"state": "any" if self._posix_states and draw >= JOURNALED_SHARE else "journaled"}
             case "destroy":
                 return target, {"rejoin": "yes"}
             case "disk" if "how" not in given:

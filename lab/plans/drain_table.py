@@ -32,7 +32,11 @@ class Drain(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     )
     stop_at_violation: Annotated[
         bool,
-        key_doc("once two messages are acknowledged at one position, end the load and wait only briefly", True),
+        key_doc(
+            "once two messages are acknowledged at one position, or a crashed node fails to start, end the load and "
+            "wait only briefly",
+            True,
+        ),
     ] = False
     skip_handling: Annotated[
         bool,

@@ -283,6 +283,10 @@ class ClusterTable(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
             without="call, or restart on Apache's brokers",
         ),
     ] = "call"
+    posix_states: Annotated[
+        bool,
+        key_doc("false: adaptive power cuts leave only the crash states that ext4 and XFS allow", False),
+    ] = True
     repair: Annotated[
         bool,
         key_doc(

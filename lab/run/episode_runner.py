@@ -93,7 +93,7 @@ class EpisodeRunner:
         self._tolerated = tolerated
         self._state = state
         self._rng = rng
-        self._target_chooser = Aiming(tolerated, rng)
+        self._target_chooser = Aiming(tolerated, rng, posix_states=cluster.plan.cluster.posix_states)
         self._faults_to_heal_at_end: list[tuple[InjectedFault, int]] = []  # with the times of their beginnings
         self._last_trigger = _Trigger(at_ns=0)  # the event from which the next episode's delay counts
         self._log_readers: list[tuple[str, LogTails]] = []  # of healed nodes, with the kinds of their faults

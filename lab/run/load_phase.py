@@ -163,10 +163,14 @@ class LoadPhase:
         return min((time_ns for time_ns in times_ns if time_ns is not None), default=None)
 
     def certain_violation(self) -> str:
-        """Return a description if two messages were acknowledged at the same position of a queue; empty if none were,
-        or if the run does not watch for that."""
-        position = "" if self._positions is None else self._positions.reused_position()
-        return f"two messages were acknowledged at {position}" if position else ""
+        """Return why the run cannot be valid any more: two messages were acknowledged at the same position of a queue,
+        or a crashed node does not start. It is empty if neither has happened, or if the run does not watch for that."""
+        if self._positions is not None and (position := self._positions.reused_position()):
+            return f"two messages were acknowledged at {position}"
+        plan = self.cluster.plan
+        is_watched = (plan.drain.stop_at_violation or plan.nemesis.adaptive) and not plan.cluster.repair
+        failed = self.cluster.restarts.failed_after_crash() if is_watched else ()
+        return f"{min(failed)} did not start after its crash" if failed else ""
 
     # --- the beginning
 
@@ -349,7 +353,7 @@ class LoadPhase:
             self._show_progress()
 
     def _stop_at_violation(self) -> None:
-        """Stop the load once two messages were acknowledged at the same offset, which makes the run invalid.
+        """Stop the load once the run cannot be valid any more.
 
         While a fault is active (`open_specs`), the load goes on, so that the fault can finish.
         """

@@ -15,7 +15,7 @@ from lab.plan_checks.checked_plan import NOWHERE, check_tables
 from nemesis.consumer_lever import ConsumerChange
 from tests.model.answer import answer_about
 from tests.model.power_cut import POWER_CUT
-from tests.model.scenario import COPY, DROP, UNREADABLE, Defect, scenario_of
+from tests.model.scenario import COPY, DROP, NO_START, UNREADABLE, Defect, Fault, scenario_of
 from tests.model.virtual_run import recorded_plan, write_system_file
 
 SYNCED = POWER_CUT.with_settings({"sync": "true"})
@@ -40,6 +40,20 @@ def test_a_reused_position_ends_the_run_and_is_a_loss_even_without_a_final_read(
     run = examined(judged_folder(scenario, tmp_path))
     assert run.acknowledged < 200
     assert run.symptom.category is Category.LOSS
+
+
+def test_a_failed_start_ends_the_run_although_a_majority_still_serves(tmp_path):
+    scenario = replace(
+        SYNCED.with_settings({"copies": "majority"}),
+        shape=replace(SYNCED.shape, replicas=3),
+        faults=(Fault("kill:leader", 4.0, 1.0),),
+        defects=(Defect(NO_START, 0.0, float("inf")),),
+        time_limit_s=100,
+        sends=1000,
+    )
+    run = examined(judged_folder(scenario, tmp_path))
+    assert run.acknowledged < 200
+    assert run.symptom.category is Category.CRASH_DAMAGE
 
 
 def test_a_sound_broker_gets_its_whole_run(tmp_path):

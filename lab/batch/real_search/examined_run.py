@@ -309,7 +309,7 @@ def _shows_loss_under_load(failed: Sequence[_Record], outcome: Outcome, folder: 
     if any(set(record.violations) & set(LOST_MESSAGES.get(record.checker, ())) for record in failed):
         return True
     suspects_loss = any(headline.check for headline in outcome.sentences_of(SentenceKind.RESULT))
-    return suspects_loss and bool(load_history(folder.history).lab(EARLY_END))
+    return suspects_loss and not outcome.crashes and bool(load_history(folder.history).lab(EARLY_END))
 
 
 def _main_doubt(outcome: Outcome, verdict: _Verdict) -> dict[str, str]:

@@ -1,36 +1,83 @@
-"""What a search does about known defects: it passes over accepted ones, and stops drawing a fault that keeps showing
-one."""
+"""What a search does about known defects: it avoids accepted ones or passes over them, and stops drawing a fault that
+keeps showing one."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
-from typing import Final
+from typing import Any, Final
 
+from checkers.text.formatting import listed
 from lab.batch.real_search.search_runs import SearchRun
 from lab.errors import PlanError
 from lab.generator.admin_operations import is_operation
 from lab.generator.search_plans import DAMAGING
 from lab.generator.tolerated_faults import Envelope
 from lab.plans.plan import Plan
+from lab.plans.planfile import value_text
 from lab.plans.synonyms import nearest
+from lab.systems.interface.known_losses import Avoidance, KnownLoss
+from lab.systems.interface.versions import version_numbers
 from lab.systems.registry import known_losses_of, product_of
 
+ALL_KNOWN: Final = "known"
+"""The value of --accept that stands for all known defects of the release."""
 MIN_RUNS_WITH_DEFECT: Final = 2
 MIN_DEFECT_SHARE: Final = 0.6
 """A fault keeps showing a defect that came in at least so many runs, and in this share of the runs with the fault."""
 
 
-def acceptance_remarks(accepted: Collection[str], plan: Plan) -> list[str]:
-    """Return a warning for each defect in --accept that the lab cannot recognize in a run.
+def accepted_defects(names: Collection[str], plan: Plan) -> list[KnownLoss]:
+    """Return the defects that the values of --accept name for a checked plan, sorted by their ids.
 
-    Raises PlanError if an id names no known defect of the plan's system.
+    Raises PlanError if a value names no known defect of the plan's system.
     """
     defects = {defect.id: defect for defect in known_losses_of(product_of(plan).server_system(plan))}
-    for name in accepted:
-        if name not in defects:
-            hint = nearest(name, list(defects)) if defects else ""
-            raise PlanError(f"--accept: this system has no known defect {name!r}{hint}")
-    unrecognized = [name for name in accepted if defects[name].evidence is None]
-    return [f"--accept {name} has no effect: the lab cannot tell this defect from others" for name in unrecognized]
+    ids = set(names) - {ALL_KNOWN}
+    if unknown := sorted(ids - defects.keys()):
+        hint = nearest(unknown[0], [*defects, ALL_KNOWN]) if defects else ""
+        raise PlanError(f"--accept: this system has no known defect {unknown[0]!r}{hint}")
+    if ALL_KNOWN in names:
+        ids |= {defect.id for defect in defects.values() if defect.evidence and _is_of_release(defect, plan)}
+    return [defects[name] for name in sorted(ids)]
+
+
+def _is_of_release(defect: KnownLoss, plan: Plan) -> bool:
+    """Return whether the plan's release has a defect. One that a build brings back must stay a finding, so a build
+    counts as its release, and one without a version as newer than all fixes."""
+    product = product_of(plan)
+    version = product.version(plan)
+    is_affected = version in defect.affects if version_numbers(version) else not defect.affects.last
+    mode = product.mode(plan)
+    return is_affected and defect.fits_mode(mode.name if mode else "")
+
+
+def acceptance_remarks(names: Collection[str], accepted: Sequence[KnownLoss]) -> Iterator[str]:
+    """Yield which defects `ALL_KNOWN` stands for, and a warning for each that the lab cannot recognize in a run."""
+    if ALL_KNOWN in names:
+        yield f"accepting {', '.join(defect.id for defect in accepted) or 'nothing: the release has no known defect'}"
+    for defect in accepted:
+        if defect.evidence is None:
+            yield f"--accept {defect.id} has no effect: the lab cannot tell this defect from others"
+
+
+def with_avoidances(
+    tables: Mapping[str, Any], accepted: Sequence[KnownLoss], envelope: Envelope
+) -> tuple[Mapping[str, Any], list[str]]:
+    """Return the tables of a plan with the keys that avoid accepted defects, and a sentence about each such key.
+
+    What the user has set stays, and so does a key that matters to no fault of the search (`envelope`).
+    """
+    faults = set(envelope.reach).union(*(operation.kinds for operation in envelope.operations))
+    ids_by_avoidance: dict[Avoidance, list[str]] = {}
+    for defect in accepted:
+        avoidance = defect.avoided_by
+        if avoidance and avoidance.fault in faults and avoidance.key not in tables.get(avoidance.table, {}):
+            ids_by_avoidance.setdefault(avoidance, []).append(defect.id)
+    sentences = []
+    for avoidance, ids in ids_by_avoidance.items():
+        tables = {**tables, avoidance.table: {**tables.get(avoidance.table, {}), avoidance.key: avoidance.value}}
+        assignment = f"{avoidance.table}.{avoidance.key} = {value_text(avoidance.value)}"
+        sentences.append(f"The runs have `{assignment}`, which avoids the accepted {listed(ids)}.")
+    return tables, sentences
 
 
 def dropped_faults(runs: Sequence[SearchRun]) -> dict[str, str]:

@@ -215,8 +215,8 @@ def _counted(counts: Mapping[str, int]) -> str:
 
 
 def render_text(result: RealSearchResult) -> str:
-    """Render the result for the terminal: situations and workloads, findings, stalls, figures and assumptions."""
-    lines = [render_headline(result), *render_caveats(result), "", *_labelled([*coverage_rows(result)])]
+    """Render the result for the terminal: findings, stalls, situations and workloads, figures and assumptions."""
+    lines = [render_headline(result), *render_caveats(result)]
     for finding in (*result.findings, *result.stalls):
         lines += [
             "",
@@ -234,7 +234,7 @@ def render_text(result: RealSearchResult) -> str:
         *(("assumed", sentence) for sentence in result.subject.assumptions),
         ("page", result.page),
     ]
-    return "\n".join(map(visible_line, [*lines, "", *_labelled(rows)]))
+    return "\n".join(map(visible_line, [*lines, "", *_labelled([*coverage_rows(result)]), "", *_labelled(rows)]))
 
 
 def _labelled(rows: Sequence[tuple[str, str]]) -> Iterator[str]:

@@ -84,6 +84,16 @@ class Promise(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
+class Avoidance:
+    """The key of a plan with which a search avoids an accepted defect. It matters only with one kind of `fault`."""
+
+    table: str
+    key: str
+    value: str | bool
+    fault: str
+
+
+@dataclass(frozen=True, slots=True)
 class KnownLoss:
     """One loss or other defect that the lab has reproduced.
 
@@ -148,6 +158,8 @@ class KnownLoss:
     """The client library that has the defect. `seen_in` and `affects` are then its releases, and not the servers'."""
     not_in_mode: str = ""
     """A mode that is known to be free of the loss."""
+    avoided_by: Avoidance | None = None
+    """A remedy or procedure that leaves the promise of the settings as it is."""
 
     def __post_init__(self) -> None:
         if not self.source:

@@ -4,7 +4,16 @@ from typing import Final
 
 from checkers.check_names import CheckCode
 from checkers.remedy import Remedy
-from lab.systems.interface.known_losses import BY_DESIGN, UNBOUNDED, UNREPORTED, Category, KnownLoss, Promise, Versions
+from lab.systems.interface.known_losses import (
+    BY_DESIGN,
+    UNBOUNDED,
+    UNREPORTED,
+    Avoidance,
+    Category,
+    KnownLoss,
+    Promise,
+    Versions,
+)
 from lab.systems.interface.reproductions import Control, ControlKind, Frequency, Symptom
 from lab.systems.rocketmq.apache import controller_defects, slave_defects, store_defects
 from lab.systems.rocketmq.apache.client_defects import CLIENT_DEFECTS
@@ -24,6 +33,7 @@ _RETURN_OF_MASTER: Final = "a former master may return with its store, or empty"
 _COPY_STORE: Final = (
     'give a returning master a copy of the promoted slave\'s store (docs/rocketmq.md, "Failover and failback by hand")'
 )
+_RETURNS_COPIED: Final = Avoidance("cluster", "returns", "copied", fault="promote")
 _WITH_COPIED_STORE: Final = Control(ControlKind.PROCEDURE, run="rocketmq/failover-by-hand")
 KNOWN_LOSSES: Final = (
     KnownLoss(
@@ -101,6 +111,7 @@ KNOWN_LOSSES: Final = (
         "confirmation of all sends below it.",
         breaks=Promise.COPIED,
         evidence=slave_defects.slave_ahead,
+        avoided_by=_RETURNS_COPIED,
         reports=("#3015",),
         control=_WITH_COPIED_STORE,
         found_by_search=True,
@@ -119,6 +130,7 @@ KNOWN_LOSSES: Final = (
         mechanism="A master sends an empty slave only the newest file of its commit log.",
         breaks=Promise.COPIED,
         evidence=slave_defects.older_files_not_copied,
+        avoided_by=_RETURNS_COPIED,
         reports=("#3661", "#9580"),
         control=_WITH_COPIED_STORE,
         found_by_search=True,
@@ -228,6 +240,7 @@ KNOWN_LOSSES: Final = (
         mechanism="Recovery omits the 48-byte header of each entry, and cuts the queues back to that false end.",
         breaks=Promise.WRITTEN,
         evidence=store_defects.miscounted_log,
+        avoided_by=Avoidance("broker", "recheckReputOffsetFromCq", True, fault="kill"),
         shifts_positions=True,
         reports=("#9084",),
         frequency=Frequency(1, 1),

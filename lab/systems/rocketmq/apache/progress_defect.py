@@ -12,7 +12,7 @@ from checkers.checks.consumers.unhandled_messages import REFUSED
 from checkers.explanation.unreleased_messages import HELD_BACK
 from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import LOST, NEVER_HANDLED, LogBounds, LossTrace
-from lab.systems.interface.known_losses import UNBOUNDED, UNREPORTED, Category, KnownLoss, Promise
+from lab.systems.interface.known_losses import UNBOUNDED, UNREPORTED, Avoidance, Category, KnownLoss, Promise
 from lab.systems.interface.reproductions import Control, ControlKind, Frequency
 
 CopyLines = Mapping[str, re.Pattern[str] | None]
@@ -144,6 +144,7 @@ _LOST_DELAYS_DEFECT: Final = KnownLoss(
     breaks=Promise.COPIED,
     is_only_named=True,
     evidence=partial(progress_ahead_of_log, _DELAY_COPY_PATTERNS),
+    avoided_by=Avoidance("cluster", "resets_progress", True, fault="promote"),
     control=Control(ControlKind.PROCEDURE, run="rocketmq/failover-with-reset"),
     frequency=Frequency(3, 3),
 )

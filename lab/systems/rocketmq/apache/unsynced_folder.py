@@ -9,7 +9,7 @@ from typing import Final
 from checkers.explanation.loss_explanations import UNKNOWN
 from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import LOST, LossTrace, StoredCopy, TracedFault
-from lab.systems.interface.known_losses import UNBOUNDED, UNREPORTED, Category, KnownLoss, Promise
+from lab.systems.interface.known_losses import UNBOUNDED, UNREPORTED, Avoidance, Category, KnownLoss, Promise
 from lab.systems.interface.reproductions import Control, ControlKind, Frequency
 
 _UNEXPLAINED_OR_EMPTY_RESTART: Final = (UNKNOWN, "came-back-empty")
@@ -138,6 +138,7 @@ UNSYNCED_LOG_FOLDER: Final = KnownLoss(
     mechanism="The broker syncs the files of the commit log, but never their folder.",
     breaks=Promise.SYNCED,
     evidence=unsynced_log_folder,
+    avoided_by=Avoidance("cluster", "posix_states", False, fault="power"),
     is_only_named=True,
     shifts_positions=True,
     control=Control(

@@ -366,7 +366,7 @@ def test_the_last_fault_before_a_stale_read_is_suspected(read_s, suspects):
 
 @pytest.fixture
 def defects(monkeypatch):
-    known = [SimpleNamespace(id=name, evidence=print) for name in ("lost-tail", "lost-head")]
+    known = [SimpleNamespace(id=name, evidence=print, avoided_by=None) for name in ("lost-tail", "lost-head")]
     monkeypatch.setattr(known_defects, "known_losses_of", lambda _: known)
 
 

@@ -15,6 +15,7 @@ from lab.recording.journal import Journal
 from lab.run.send_watch import JournalSends, PositionWatch
 from lab.workloads.values import is_poison
 from nodes.client.producer import Producer
+from nodes.client.results import Outcome
 from nodes.client.retry_sender import RetrySender
 from tests.simulated import SMALL, simulate
 
@@ -101,7 +102,7 @@ def test_a_poison_message_that_is_dropped_is_invalid(tmp_path, monkeypatch):
     send_back = RetrySender.send_back
 
     async def only_once(self, message, *arguments):
-        return message.reconsume_times > 0 or await send_back(self, message, *arguments)
+        return Outcome.OK if message.reconsume_times else await send_back(self, message, *arguments)
 
     monkeypatch.setattr(RetrySender, "send_back", only_once)
     history, verdict = judged(tmp_path)
