@@ -180,6 +180,8 @@ class Cleaned:
 def clean(registry: Path | None = None) -> list[Cleaned]:
     """Remove what ended labs have left, according to their records. It is safe to call this at any time, even while
     other labs run."""
+    if not is_linux():  # no cluster has run here, and without /proc every lab would seem to have ended
+        return []
     records = [path for folder in own_registries(registry or registry_folder()) for path in sorted(folder.iterdir())]
     return [_clean_one(record) for record in records if record.suffix == ".json"]
 

@@ -23,6 +23,7 @@ SHARED: Final = 0o775
 """The same for folders in which the group may create folders of its own, if the umask allows it."""
 PRIVATE: Final = 0o700
 TEXT_MAX: Final = 16 << 20
+_ONLY_ENTER: Final[int] = getattr(os, "O_PATH", os.O_RDONLY)  # on macOS a folder must also be readable
 
 
 class ForeignError(OSError):
@@ -78,9 +79,9 @@ def open_below(folder: Path, path: Path, access: int) -> BinaryIO:
     """
     *steps, name = path.relative_to(folder).parts
     with contextlib.ExitStack() as opened:
-        parent = opened.enter_context(_entered(None, str(folder), os.O_PATH))
+        parent = opened.enter_context(_entered(None, str(folder), _ONLY_ENTER))
         for step in steps:
-            parent = opened.enter_context(_entered(parent, step, os.O_PATH))
+            parent = opened.enter_context(_entered(parent, step, _ONLY_ENTER))
         try:
             descriptor = os.open(name, access | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC, dir_fd=parent)
         except OSError as error:
@@ -142,9 +143,9 @@ def _check(folder: int, path: Path, *, closed: bool) -> None:
 def _opened(folder: Path) -> Iterator[int]:
     """Yield a descriptor of a folder whose absolute path contains no links."""
     with contextlib.ExitStack() as opened:
-        descriptor = opened.enter_context(_entered(None, "/", os.O_PATH))
+        descriptor = opened.enter_context(_entered(None, "/", _ONLY_ENTER))
         for name in folder.parts[1:]:
-            descriptor = opened.enter_context(_entered(descriptor, name, os.O_PATH))
+            descriptor = opened.enter_context(_entered(descriptor, name, _ONLY_ENTER))
         yield descriptor
 
 

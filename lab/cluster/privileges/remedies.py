@@ -11,7 +11,7 @@ from typing import Final
 
 from checkers.text.passwords import masked_command
 from lab.cluster.kernel.netns import in_user_namespace
-from lab.cluster.privileges.sudo_user import OPTION, pasteable_command, typed_command, with_sudo
+from lab.cluster.privileges.sudo_user import OPTION, in_lab_image, pasteable_command, typed_command, with_sudo
 from lab.errors import Alternative
 
 PRIVILEGED: Final = "start the container with: docker run --privileged … (or podman run --privileged …)"
@@ -58,9 +58,9 @@ def install(packages: str) -> str:
 
 
 def image_alternatives() -> list[Alternative]:
-    """Return the user's command in the lab's image; nothing in a container, or for another program than `lab`."""
+    """Return the user's command in the lab's image; nothing inside of it, or for another program than `lab`."""
     command = pasteable_command(program=["brokerlab"])
-    if not command or in_container():
+    if not command or in_lab_image():
         return []
     purpose = "for a real cluster in the image, after `docker build -t brokerlab .` in a clone"
     return [Alternative(purpose, f"{RUN_IMAGE} {masked_command(command)}")]
@@ -69,7 +69,8 @@ def image_alternatives() -> list[Alternative]:
 def root_alternatives() -> list[Alternative]:
     """Return how the user's command gets the rights of the machine's root."""
     if not _may_use_sudo():
-        return [Alternative("for a real cluster, start the container as root with", "docker run --privileged …")]
+        privileged = Alternative("for a real cluster, start this container as root with", "docker run --privileged …")
+        return [privileged, *image_alternatives()]
     command = masked_command(pasteable_command(sudo=True)) or sudo_lab()
     through_sudo = Alternative("for a real cluster, as root", command)
     return [through_sudo] if shutil.which("sudo") else image_alternatives() or [through_sudo]

@@ -297,3 +297,10 @@ def test_an_owner_is_told_from_a_zombie(tmp_path: Path) -> None:
 def test_the_registry_is_one_folder_for_each_user() -> None:
     assert registry_folder() == registry_folder()
     assert registry_folder().name.startswith("brokerlab")
+
+
+def test_nothing_is_cleaned_on_a_system_that_cannot_tell_whether_a_lab_runs(tmp_path, monkeypatch):
+    running = Manifest(tmp_path / "manifest.json", registry=tmp_path / "registry")
+    monkeypatch.setattr("lab.cluster.cleanup.manifest.is_linux", lambda: False)
+    clean(tmp_path / "registry")
+    assert running.record.exists()

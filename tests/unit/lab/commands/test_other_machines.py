@@ -44,6 +44,7 @@ def test_on_macos_the_command_in_the_refusal_finds_the_loss(on_macos):
     assert "messages are lost" in on_macos(shlex.join(shlex.split(offered)[1:]), ExitCode.INVALID)
     assert "messages are lost" in on_macos("check", ExitCode.INVALID)
     assert "report.html" in on_macos("open")
+    assert on_macos("logs broker-a-1")
 
 
 @pytest.mark.slow
