@@ -77,6 +77,7 @@ class Plain:
         self._now: Callable[[], float] = time.monotonic
         self._start = self._now()
         self._last = 0.0
+        self._is_closed = False
 
     def line(self, text: str) -> None:
         """Print one line."""
@@ -85,19 +86,22 @@ class Plain:
 
     def progress(self, text: str) -> None:
         """Print the current state, at most once in `EVERY_S` seconds."""
-        now = self._now()
+        now = time.monotonic() if self._is_closed else self._now()
         if now - self._last >= self.EVERY_S:
             self._last = now
             self.line(text)
 
     def close(self) -> None:
-        """There is nothing to close."""
+        """Pace later states in real time: the clock of a simulation stands still while its run is judged."""
+        self._is_closed = True
+        self._last = 0.0
 
     def count_from(self, start: float, now: Callable[[], float] = time.monotonic) -> None:
         """Count the seconds from an instant of the clock `now`."""
         self._start = start
         self._now = now
         self._last = 0.0
+        self._is_closed = False
 
 
 class Live:
@@ -121,13 +125,15 @@ class Live:
         self._console.print(f"[dim]{self._now() - self._start:6.1f} s[/dim]  {escape(_continued(text))}")
 
     def progress(self, text: str, table: Sequence[str] = ()) -> None:
-        """Replace the live line, and the lines of the table below it."""
+        """Replace the live line, and the lines of the table below it. After `close`, this brings the line back."""
         from rich.console import Group
         from rich.text import Text
 
         now = f"{self._now() - self._start:6.1f} s  {visible(text)}"
         lines = [now, *(f"{'':10}{visible(row)}" for row in table)]
         self._status.update(Group(*(Text(line, no_wrap=True, overflow="ellipsis") for line in lines)))
+        self._status.start()
+        _live_lines.add(self)
 
     def close(self) -> None:
         """Remove the live line."""

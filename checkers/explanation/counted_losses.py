@@ -50,6 +50,10 @@ def counted_loss(facts: Facts, records: Sequence[Record], unhandled: int) -> Sen
     acknowledged = int(np.count_nonzero(facts.is_acknowledged_by_send))
     known_missing = proven_lost_count(facts, records) + unhandled
     largest_loss = _most_frequent_finding(records, LOST_MESSAGES)  # one violation for each lost message
+    if not facts.span.drained:
+        most_missing = max(known_missing, largest_loss.violations)
+        if sentence := _unfinished_run_sentence(facts, records, acknowledged, most_missing):
+            return sentence
     # A check has found more lost messages, or shows that the unhandled ones were in fact lost from the log.
     if largest_loss.violations > known_missing or (unhandled > 0 and _has_log_lost_exactly(records, known_missing)):
         return _proven_loss_sentence(largest_loss, acknowledged)
@@ -78,6 +82,28 @@ def _possible_loss_sentence(facts: Facts, records: Sequence[Record], acknowledge
         f"{unread:,} of {acknowledged:,} acknowledged messages may be lost: they could not be read back, "
         f"and {found.check} shows that records were dropped."
     )
+    return Sentence(SentenceKind.RESULT, text, found.check, found.finding)
+
+
+def _unfinished_run_sentence(
+    facts: Facts, records: Sequence[Record], acknowledged: int, known_missing: int
+) -> Sentence | None:
+    """Return what a recording without a complete final read shows of dropped records, if that is more than the
+    `known_missing` messages; otherwise None. Its unread messages say nothing about the cluster."""
+    found = _most_frequent_finding(records, LOST_DATA)
+    if not found.violations:
+        return None
+    sends = facts.history.sends
+    has_position = facts.is_acknowledged_by_send & (sends.queue >= 0) & (sends.offset >= 0)
+    positions = np.column_stack((sends.queue[has_position], sends.offset[has_position]))
+    reused = len(positions) - len(np.unique(positions, axis=0))
+    if reused > known_missing:
+        shown = f"{reused:,} of {acknowledged:,} acknowledged messages lost their offset to a later one"
+    elif known_missing:
+        return None
+    else:
+        shown = f"{found.check} shows that records were dropped"
+    text = f"{shown}; the recording ends before the cluster was read back."
     return Sentence(SentenceKind.RESULT, text, found.check, found.finding)
 
 

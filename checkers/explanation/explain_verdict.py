@@ -51,6 +51,7 @@ from checkers.explanation.undecided import is_covered_by_unknown_reasons, unknow
 from checkers.explanation.upgrade_answers import limit_texts, way_texts, ways_of
 from checkers.explanation.window_text import window_texts
 from checkers.facts.crashes import Missing
+from checkers.facts.early_ends import shortage_text
 from checkers.facts.facts import Facts
 from checkers.facts.fates import Fate
 from checkers.facts.fault_effects import Effect
@@ -61,6 +62,7 @@ from checkers.facts.processor_waits import processor_wait_text
 from checkers.facts.restarts import FAILED_START
 from checkers.history.columns import DRAIN, History
 from checkers.history.meta import Meta
+from checkers.history.shortage import SHORTAGE
 from checkers.programs.result import ACKNOWLEDGED_KEYS, FAILED_SENDS, LOST_KEYS
 from checkers.reasons import Reason, ReasonKind, Sentence, SentenceKind, check_sentence, distinct_sentences, texts_of
 from checkers.remedy import Remedy, combined
@@ -146,6 +148,7 @@ def explain(
     why: list[Sentence | str] = [
         counted or Sentence(SentenceKind.RESULT, result[0]),
         *result[1:],
+        "" if loss_sentences else shortage_text(facts.history),
         *(() if loss_sentences else other_faults),
         *(Sentence(SentenceKind.CRASH, f"Please report a defect of brokerlab: {reason.text}.") for reason in miscounts),
         routes_sentence(facts),
@@ -154,6 +157,7 @@ def explain(
         Sentence(SentenceKind.NO_FAULT, _no_fault_text(facts, valid)),
         *way_texts(facts, ways),
         *loss_sentences,
+        shortage_text(facts.history),
         *(other_faults if loss_sentences else ()),
         *repair_sentences(facts),
         *unhandled.sentences,
@@ -214,6 +218,7 @@ def _explain_calls(
     shortfall = None if _has_stalled_group(records) else shortfall_of(facts)
     why: list[Sentence | str] = [
         *call_sentences(facts, model, records, valid),
+        shortage_text(facts.history),
         *(() if valid is Validity.INVALID else riskless_call_sentences(facts, model, records)),
         *differences_of(facts.history),
         Sentence(SentenceKind.NO_FAULT, _no_fault_text(facts, valid)),
@@ -431,6 +436,8 @@ def _result_text(facts: Facts, records: Sequence[Record], valid: Validity, unhan
     failing = [record.checker for record in records if record.valid is Validity.INVALID]
     if failing:
         beginning = f"{missing} may be lost, and" if undecided else "No acknowledged message is known to be lost, but"
+        if undecided and facts.span.breaks_off:
+            beginning = "The messages were not read back, but"
         if any(record.counts.get(MISROUTED) for record in records):
             return f"{beginning} consumers got messages that they had not subscribed to."
         if failing == [MONITORING]:
@@ -443,6 +450,13 @@ def _result_text(facts: Facts, records: Sequence[Record], valid: Validity, unhan
             return f"{beginning} transactions are broken."
         checks = "one check fails" if len(failing) == 1 else f"{len(failing)} checks fail"
         return f"{beginning} the cluster broke other promises: {checks}."
+    return _unknown_text(facts, records, promised)
+
+
+def _unknown_text(facts: Facts, records: Sequence[Record], promised: int) -> str:
+    """Return the first sentence about an undecided run with so many acknowledged messages."""
+    undecided = len(facts.lost.undecided)
+    missing = f"{undecided:,} of {promised:,} acknowledged messages"
     if undecided and not facts.span.drained:
         return f"{missing} were not looked for: the cluster was not read back."
     if not undecided and not facts.history.meta.consumer_groups and len(facts.lost.removed):
@@ -452,6 +466,9 @@ def _result_text(facts: Facts, records: Sequence[Record], valid: Validity, unhan
         return f"{missing} are missing, and nothing proves them lost."
     if differences_of(facts.history):
         return "No acknowledged message is known to be lost, but a part of the cluster was missing."
+    have_survived = any(record.checker == CheckCode.ACKNOWLEDGED_SURVIVE and record.valid for record in records)
+    if facts.history.lab(SHORTAGE) and have_survived and promised:
+        return f"None of {promised:,} acknowledged messages is lost, but the run is incomplete."
     return "No acknowledged message is known to be lost, but the run proves nothing."
 
 

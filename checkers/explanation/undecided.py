@@ -19,6 +19,7 @@ from checkers.facts.fault_windows import Proof, Window
 from checkers.facts.lost_leaders import LOST_LEADER, LostLeader
 from checkers.facts.restarts import recorded_values, rolls
 from checkers.history.columns import DRAIN
+from checkers.history.shortage import SHORTAGE
 from checkers.reasons import Reason, ReasonKind, Sentence, SentenceKind
 from checkers.text.formatting import at, joined, many
 from checkers.verdict import Record, Validity
@@ -50,7 +51,7 @@ def is_covered_by_unknown_reasons(facts: Facts, record: Record, reason: Reason) 
     """Tell whether `unknown_reasons` already covers a check's reason for being undecided."""
     if reason.kind is ReasonKind.UNPROVEN_EXCUSE or reason.finding in _COVERED.get(record.checker, ()):
         return True
-    unread = not facts.span.drained or facts.span.interrupted or bool(facts.drain.doubts)
+    unread = _has_ended_early(facts) or bool(facts.drain.doubts)
     unread |= bool(facts.retention.rivals)
     return unread and (reason.finding in _UNREAD.get(record.checker, ()) or reason.kind is ReasonKind.NOT_READ_BACK)
 
@@ -70,6 +71,12 @@ def _cut_short(facts: Facts, records: Sequence[Record]) -> Iterator[str]:
         yield "The run was interrupted. Repeat it, and let it finish."
     elif not facts.span.drained:
         yield "The recording ends before the cluster was read back. Repeat the run, and let it finish."
+    elif facts.history.lab(SHORTAGE):
+        yield "No check found a violation until then. Use a larger machine, a lower rate, or several shorter runs."
+
+
+def _has_ended_early(facts: Facts) -> bool:
+    return not facts.span.drained or facts.span.interrupted or bool(facts.history.lab(SHORTAGE))
 
 
 _NO_END: Final = ("Nothing confirms that ", " was over at the end. A valid run needs a proven healing.")
@@ -108,7 +115,7 @@ def _faults(facts: Facts, records: Sequence[Record]) -> Iterator[str]:
             doubts.setdefault((_NO_END, window.title), []).append(at(window.inject_begin))
     for ((before, after), title), times in doubts.items():
         yield f"{before}{title} ({joined(times)}){after}"
-    if facts.history.meta.skip_missed and not doubts and _lacks_faults(facts, records) and not facts.span.interrupted:
+    if facts.history.meta.skip_missed and not doubts and _lacks_faults(facts, records) and not _has_ended_early(facts):
         yield "No fault took effect. Try another seed, or other faults."
     ended = rolls(facts.history)
     if not all(roll.is_complete or roll.skipped for roll in ended):
@@ -117,7 +124,7 @@ def _faults(facts: Facts, records: Sequence[Record]) -> Iterator[str]:
         steps = (*facts.windows, *facts.idle.steps)
         count = sum(1 for window in steps if kind in (window.kind, window.family) and not window.roll)
         count += sum(roll.kind == kind for roll in ended)
-        if count < expected and not facts.span.interrupted:
+        if count < expected and not _has_ended_early(facts):
             yield f"The plan has {expected} × {kind}, of which {count or 'none'} occurred. Raise --time-limit."
 
 

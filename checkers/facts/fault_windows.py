@@ -1,4 +1,4 @@
-"""Reads the fault windows and the phases of a run from the events of the nemesis and the lab: what was broken when?
+"""Reads the fault windows of a run from the events of the nemesis: what was broken when?
 
 A window has four instants. The injection was requested at `inject_begin` (or took effect then, if the fault had waited
 for a certain moment) and was done at `inject_end`. Healing was requested at `heal_begin` and was done at `heal_end`. So
@@ -16,6 +16,8 @@ from typing import TYPE_CHECKING, Any, Final
 from checkers.facts.earlier_faults import PERMANENT_KINDS, RELEASED_SETS, effects_by_name, family
 from checkers.facts.fault_effects import HARMLESS_EFFECTS, NEEDS_HEALING, Effect
 from checkers.facts.risk_windows import RiskWindow, risk_window_in
+from checkers.facts.run_phases import Phases as Phases
+from checkers.facts.run_phases import phases as phases
 from checkers.fault_row import Proof as Proof
 from checkers.history.columns import History
 from checkers.history.event import Event
@@ -183,40 +185,6 @@ class Window:
     def may_disturb_service(self, ignoring: Sequence[Effect] = ()) -> bool:
         """Tell whether the effects of the fault are unknown, or one of them is neither harmless nor in `ignoring`."""
         return not self.has_only(*ignoring, *HARMLESS_EFFECTS)
-
-
-@dataclass(frozen=True, slots=True)
-class Phases:
-    """The instants at which the run's phases began and ended, in nanoseconds. `drained` tells whether the lab ran
-    its drain to the end; `seen` has the names of all phase events."""
-
-    load_begin: int
-    load_end: int
-    end: int
-    drained: bool
-    interrupted: bool
-    seen: frozenset[str]
-
-
-def phases(history: History) -> Phases:
-    """Return when the load began and ended, and whether the final read (drain) finished, from the `phase` events.
-
-    Without such events, the load lasts for the whole history.
-    """
-    last_event_at = int(history.events.time[-1]) if len(history) else 0
-    time_by_phase: dict[str, int] = {}
-    for event in history.lab("phase"):
-        if isinstance(event.value, str):
-            time_by_phase[event.value] = event.time
-    load_end = time_by_phase.get("load-end", time_by_phase.get("drain-begin", last_event_at))
-    return Phases(
-        load_begin=time_by_phase.get("load-begin", 0),
-        load_end=load_end,
-        end=last_event_at,
-        drained="drain-end" in time_by_phase,
-        interrupted="interrupted" in time_by_phase,
-        seen=frozenset(time_by_phase),
-    )
 
 
 def _parse_proof(value: Any) -> Proof:
@@ -504,7 +472,7 @@ class _EventPairing:
 def _end_and_proof(event: Event, span: Phases) -> tuple[int, Proof]:
     """Return when an injection or a healing ended, and whether probes confirmed it (`Proof`), from its latest event."""
     if not _is_result_event(event):  # only the request is recorded, so it may have gone on until the load ended
-        return span.load_end, Proof.MISSING
+        return max(span.load_end, event.time) if span.breaks_off else span.load_end, Proof.MISSING
     value = _event_fields(event)
     return min(int(value.get("t_done", event.time)), event.time), _parse_proof(value.get("verified"))
 
@@ -535,7 +503,7 @@ def _unhealed_window(window_id: str, request: Event, latest_event: Event, run_ph
     """
     fields = _event_fields(latest_event)
     injected_at, injection_proof = _end_and_proof(latest_event, run_phases)
-    lasts_until = max(run_phases.load_end, request.time)
+    lasts_until = max(run_phases.load_end, latest_event.time if run_phases.breaks_off else request.time)
     return Window(
         id=window_id,
         kind=str(fields.get("kind", latest_event.f)),

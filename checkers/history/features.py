@@ -127,6 +127,10 @@ FEATURES: Final = (
     Feature(name="extents", events=("extent",)),
     # The messages of a long final read are in events of their own.
     Feature(name="drain-parts", events=(DRAIN_PART,)),
+    # A run whose load the lab ended for lack of disk space or memory is not valid.
+    Feature(name="shortage", events=("shortage",)),
+    # Distant clients that never got an answer in time show no outage.
+    Feature(name="far-clients", events=("far-clients",)),
     # A run whose stores did not age as planned is not valid.
     Feature(name="incomplete-aging", events=("aging",), when=lambda event: bool(value_at(event, "lacking"))),
     # Messages that a healthy broker never releases are a violation, and so are early or unordered ones without POP.

@@ -2,14 +2,13 @@
 
 import contextlib
 import os
-from collections.abc import Iterator
 from dataclasses import dataclass
-from functools import cache
 from pathlib import Path
 
 import psutil
 
 from lab.cluster.kernel.cgroups import THIS_PROCESS
+from lab.cluster.kernel.own_cgroups import free_memory_bytes, limited_cgroups, read_fields, read_number
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,13 +35,10 @@ class MachineLoad:
 def machine_load(process: Path = THIS_PROCESS) -> MachineLoad:
     """Measure now. `process` is the folder of this process in /proc."""
     budgets = {"machine": _machine_budget()}
-    free = [psutil.virtual_memory().available]
-    for folder in _limited_cgroups(process):
+    for folder in limited_cgroups(process):
         with contextlib.suppress(OSError, ValueError, KeyError):  # the cgroup has no such limit
             budgets[str(folder)] = _quota(folder)
-        with contextlib.suppress(OSError, ValueError, KeyError):
-            free.append(_free_bytes(folder))
-    return MachineLoad(budgets, min(free))
+    return MachineLoad(budgets, free_memory_bytes(process))
 
 
 def _machine_budget() -> CpuBudget:
@@ -53,52 +49,10 @@ def _machine_budget() -> CpuBudget:
     return CpuBudget(len(allowed), sum(getattr(each, kind, 0.0) for each in own for kind in kinds))
 
 
-@cache
-def _limited_cgroups(process: Path) -> tuple[Path, ...]:
-    """Return the cgroups of `_cgroup_folders` that have a file for a limit. A batch measures them often."""
-    limits = ("cpu.max", "cpu.cfs_quota_us", "memory.max", "memory.limit_in_bytes")
-    return tuple(folder for folder in _cgroup_folders(process) if any((folder / name).exists() for name in limits))
-
-
-def _cgroup_folders(process: Path) -> Iterator[Path]:
-    """Yield the cgroups of a process that may limit its CPU time or memory, with all cgroups above them."""
-    try:
-        memberships = [line.split(":", 2) for line in (process / "cgroup").read_text().splitlines()]
-        mounts = [line.split() for line in (process / "mounts").read_text().splitlines()]
-    except OSError:
-        return
-    for _, controllers, path in memberships:
-        limiting = {"cpu", "memory"} & set(controllers.split(","))
-        own = Path(path.lstrip("/"))
-        for _, mountpoint, kind, options, *_ in mounts:
-            if (kind == "cgroup2" and not controllers) or (kind == "cgroup" and limiting & set(options.split(","))):
-                yield from (mountpoint / folder for folder in (own, *own.parents))
-
-
 def _quota(folder: Path) -> CpuBudget:
     if (folder / "cpu.max").exists():
         quota, period = map(int, (folder / "cpu.max").read_text().split())
-        return CpuBudget(quota / period, _fields(folder / "cpu.stat")["usage_usec"] / 1e6)
-    if (quota := _number(folder / "cpu.cfs_quota_us")) <= 0:
+        return CpuBudget(quota / period, read_fields(folder / "cpu.stat")["usage_usec"] / 1e6)
+    if (quota := read_number(folder / "cpu.cfs_quota_us")) <= 0:
         raise ValueError("no quota")
-    return CpuBudget(quota / _number(folder / "cpu.cfs_period_us"), _number(folder / "cpuacct.usage") / 1e9)
-
-
-def _free_bytes(folder: Path) -> int:
-    """Return what is left below the limit. Cached files count as free, since the kernel drops them when needed."""
-    if (folder / "memory.max").exists():
-        unused = _number(folder / "memory.max") - _number(folder / "memory.current")
-        prefix = ""
-    else:
-        unused = _number(folder / "memory.limit_in_bytes") - _number(folder / "memory.usage_in_bytes")
-        prefix = "total_"
-    fields = _fields(folder / "memory.stat")
-    return unused + fields[f"{prefix}inactive_file"] + fields[f"{prefix}active_file"]
-
-
-def _number(file: Path) -> int:
-    return int(file.read_text())
-
-
-def _fields(file: Path) -> dict[str, int]:
-    return {name: int(value) for name, value in map(str.split, file.read_text().splitlines())}
+    return CpuBudget(quota / read_number(folder / "cpu.cfs_period_us"), read_number(folder / "cpuacct.usage") / 1e9)

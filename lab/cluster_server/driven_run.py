@@ -183,6 +183,7 @@ class DrivenRun:
             time_limit_ns=None,
             awaits_recovery=True,
             on_refusal=self._note_failure,
+            on_shortage=self._begin_drain,
         )
         self._meta = self._load_meta(typed_command)
         load.gates = self._meta["gates"]

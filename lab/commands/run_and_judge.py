@@ -290,7 +290,6 @@ def report_again(
     """Carry out `lab report`: judge a run again and replace its verdict and report."""
     from lab.commands.result_screen import result_text
     from lab.commands.run_models import run_model
-    from lab.finished_runs.settings import stored_plan
     from lab.run.judging import judge_run
 
     folder = RunDir(path.resolve())
@@ -313,6 +312,13 @@ def report_again(
     if as_json:
         return code, json_text(verdict, folder, planted(stored))
     return code, result_text(verdict, folder, verbose=verbose)
+
+
+def stored_plan(folder: RunDir) -> Plan:
+    """Return `lab.finished_runs.settings.stored_plan`, which the first release exported from here."""
+    from lab.finished_runs import settings
+
+    return settings.stored_plan(folder)
 
 
 def planted(plan: Plan) -> tuple[str, ...]:

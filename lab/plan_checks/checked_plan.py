@@ -14,6 +14,7 @@ from lab.errors import LabBugError, NotSurveyedError, SetupError
 from lab.plan_checks.adaptive import outside_envelope, with_adaptive_defaults
 from lab.plan_checks.checks import mistakes_of
 from lab.plan_checks.demands import idle_bounds
+from lab.plan_checks.far_clients import with_time_for_distance
 from lab.plan_checks.rolls import roll_mistakes, roll_remarks
 from lab.plan_checks.seed_and_versions import resolve
 from lab.plans.mistakes import Mistake, Source, independent_mistakes, refusal
@@ -129,12 +130,14 @@ def _checked(
     if mistakes := review.mistakes or [*roll_mistakes(plan)]:
         raise refusal(mistakes, source, tables)
     plan = product.with_possible_load(resolve(plan))
+    plan, about_distance = with_time_for_distance(plan)
     if plan.nemesis.adaptive:
         if outside := [*outside_envelope(plan)]:
             raise refusal(outside, source, tables)
         plan = with_adaptive_defaults(plan)
     remarks = [f"setting {key} is genuine and has no effect here" for key in (*without_effect, *review.without_effect)]
     remarks += roll_remarks(plan)
+    remarks += about_distance
     remarks += substitution_remarks(source.system_word, plan.cluster.system, plan.cluster.version)
     remarks += product.remarks(plan)
     return CheckedPlan(

@@ -5,6 +5,7 @@ from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from string import ascii_lowercase
+from typing import Final
 
 import msgspec
 
@@ -300,6 +301,22 @@ def site_latencies(plan: Plan, topology: Topology) -> dict[tuple[str, str], floa
             if first_site != second_site and latency.ns:
                 travel_s |= {(a, b): latency.s / 2 for a in near for b in far}
     return {pair: travel_s[pair] for a in topology.hosts for b in topology.hosts if (pair := (a, b)) in travel_s}
+
+
+ROUND_TRIPS_OF_FIRST_SEND: Final = 4
+"""A new client connects to a node and asks for the route; then it connects to the leader and sends."""
+
+
+def far_clients_round_trip_s(plan: Plan) -> float:
+    """Return the longest round trip between a client and a node; 0 if a first send takes less than a second."""
+    if not plan.sites.hosts:
+        return 0.0
+    topology = topology_of(plan)
+    travel_s = site_latencies(plan, topology)
+    one_way_s = max(
+        (travel_s.get((client, node), 0.0) for client in topology.clients for node in topology.nodes), default=0.0
+    )
+    return 2 * one_way_s if ROUND_TRIPS_OF_FIRST_SEND * 2 * one_way_s >= 1 else 0.0
 
 
 def _faults(plan: Plan, *members: Effect | Need) -> tuple[int, int]:

@@ -154,7 +154,7 @@ def merge_again(folder: RunDir) -> int:
     if {folder.journal("lab")} == set(folder.journals.glob("*.jsonl")) or not folder.journal("lab").exists():
         raise FileNotFoundError(folder.journals)
     sizes: dict[str, int] = {}
-    if folder.written.exists():
+    if folder.written.exists() and folder.written.stat().st_size:  # up to 0.7.0, a full disk left it empty
         try:
             sizes = msgspec.json.decode(read_regular(folder.written, folder.path), type=dict[str, int])
         except (msgspec.MsgspecError, UnicodeDecodeError) as error:

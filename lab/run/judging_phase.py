@@ -55,3 +55,5 @@ def judge_recording(
         raise InterruptedJudgingError(
             f"interrupted while the run was judged; its recording stays: lab report {shlex.quote(str(folder.path))}"
         ) from None
+    finally:
+        show.close()

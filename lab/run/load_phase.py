@@ -9,20 +9,26 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from lab.errors import SetupError
+import msgspec
+
+from checkers.history.shortage import SHORTAGE
+from lab.errors import SetupError, storage_refusal
 from lab.generator.threads import threads_of
 from lab.plans.plan import Plan
+from lab.plans.topology import far_clients_round_trip_s
 from lab.run.fault_scheduler import FaultScheduler
 from lab.run.holdings_watch import HoldingsWatch
 from lab.run.live_state import live_table
 from lab.run.lost_leaders import lost_leader
 from lab.run.observers import Observers, name_server_addresses
 from lab.run.overtime import Overtime
+from lab.run.position_watch import PositionWatch
 from lab.run.progress_line import ProgressLine, leaders_of
 from lab.run.recovery_limits import RecoveryLimits
 from lab.run.refused_load import RefusalWatch
 from lab.run.run_recording import RunRecording
-from lab.run.send_watch import JournalSends, PositionWatch
+from lab.run.send_watch import JournalSends
+from lab.run.size_watch import SizeWatch
 from lab.run.store_aging import age_stores
 from lab.run.testcluster import TestCluster
 from lab.run.waits import Waits
@@ -77,13 +83,13 @@ def acknowledged_sends(progress: Mapping[str, Progress]) -> int:
     return sum(worker.ok - worker.weak for worker in progress.values())
 
 
-def _stops_at_reused_offset(plan: Plan) -> bool:
-    """Return whether the run shall stop as soon as two messages are acknowledged at the same offset of a queue.
+def _has_unique_offsets(plan: Plan) -> bool:
+    """Return whether two messages that are acknowledged at the same offset of a queue are a violation.
 
     An offset may rightly be used twice if an operator's command recreates the topic, or a transaction is not committed.
     """
     has_commands = any(step.run is not None for step in plan.fault)
-    return plan.drain.stop_at_violation and not has_commands and not plan.load.traits.in_transactions
+    return not has_commands and not plan.load.traits.in_transactions
 
 
 def _progress_line(cluster: TestCluster, time_limit_ns: int | None) -> ProgressLine:
@@ -102,7 +108,8 @@ class LoadPhase:
 
     ``time_limit_ns`` is for the status line, and None if nobody knows when the load will end.
     With ``awaits_recovery``, the load goes on after the last healing for as long as the system may take to recover.
-    ``on_refusal`` gets the error if the cluster refuses all sends before any fault.
+    ``on_refusal`` gets the error if the cluster refuses all sends before any fault, or the disk is full.
+    ``on_shortage`` is called when the load was stopped because disk space or memory is running out.
     """
 
     def __init__(
@@ -115,6 +122,7 @@ class LoadPhase:
         time_limit_ns: int | None,
         awaits_recovery: bool,
         on_refusal: Callable[[SetupError], None],
+        on_shortage: Callable[[], object] = lambda: None,
     ) -> None:
         """Set up the watchers of the clients' load, and connect the cluster to the client workers. Nothing starts yet.
 
@@ -138,6 +146,11 @@ class LoadPhase:
         self.refusals = RefusalWatch(pool.progress.values, cluster.clock.monotonic, cluster.plan.load.declared.unit)
         self._on_refusal = on_refusal
         self._positions: PositionWatch | None = None  # notices two messages at one offset
+        self._shown_lines: set[str] = set()
+        # A background cluster has no display during its load, and its plan lacks the commands that may reuse offsets.
+        self._has_display = time_limit_ns is not None and not isinstance(show, Silent)
+        self._sizes = SizeWatch(cluster)
+        self._on_shortage = on_shortage
         self._status_line = _progress_line(cluster, time_limit_ns)
         self._overtime = Overtime(  # prolongs the load until enough sends show the recovery
             self.acknowledged,
@@ -164,15 +177,31 @@ class LoadPhase:
 
     def certain_violation(self) -> str:
         """Return why the run cannot be valid any more: two messages were acknowledged at the same position of a queue,
-        or a crashed node does not start. It is empty if neither has happened, or if the run does not watch for that."""
-        if self._positions is not None and (position := self._positions.reused_position()):
-            return f"two messages were acknowledged at {position}"
+        or a crashed node does not start. It is empty if neither has happened, or if the plan does not stop for that;
+        the display shows both in any case."""
         plan = self.cluster.plan
-        is_watched = (plan.drain.stop_at_violation or plan.nemesis.adaptive) and not plan.cluster.repair
-        failed = self.cluster.restarts.failed_after_crash() if is_watched else ()
-        return f"{min(failed)} did not start after its crash" if failed else ""
+        position = "" if self._positions is None else self._positions.reused_position()
+        failed = () if plan.cluster.repair else self.cluster.restarts.failed_after_crash()
+        reuse = f"two messages were acknowledged at {position}" if position else ""
+        failed_start = f"{min(failed)} did not start after its crash" if failed else ""
+        if reuse:
+            self._status_line.has_violation = True
+            self._show_once(f"violation: {reuse}")
+        if failed_start:
+            self._show_once(failed_start)
+        if plan.drain.stop_at_violation:
+            return reuse or failed_start
+        return failed_start if plan.nemesis.adaptive else ""
 
     # --- the beginning
+
+    def warn_of_size(self) -> None:
+        """Show a line for each resource that will not suffice until the plan's time limit."""
+        for shortage in self._sizes.expected_shortages():
+            self.show.line(
+                f"warning: this run needs about {shortage.needed_mb:,} MB of {shortage.resource.noun}, and can use "
+                f"{shortage.free_mb:,} MB; if that runs out, the load ends early and the run is not valid"
+            )
 
     async def await_clients(self, clients: ClientsFactory) -> None:
         """Wait until the workers are ready and their consumers have joined, then note which brokers have the topic.
@@ -247,6 +276,8 @@ class LoadPhase:
         self.scheduler = scheduler
         self.clock = LoadClock(begin_ns, self.cluster.clock)
         self._watch_for_reasons_to_stop(scheduler)
+        if round_trip_s := far_clients_round_trip_s(self.cluster.plan):
+            self.recording.record.note("far-clients", {"round_trip_s": round_trip_s})
         self.recording.record.phase("load-begin")  # written before the first operation, however slow the machine is
         begins_paused = is_idle and not self.cluster.plan.aging.is_wanted
         self.pool.send(Begin(begin_ns, self.cluster.guarantees.by_address(), is_idle=begins_paused))
@@ -257,7 +288,8 @@ class LoadPhase:
         self.limits = RecoveryLimits(
             self.cluster, now_ns=self.recording.journal.now, healed_ns=lambda: scheduler.healed_ns
         )
-        if _stops_at_reused_offset(self.cluster.plan):
+        is_watched = self.cluster.plan.drain.stop_at_violation or self._has_display
+        if is_watched and _has_unique_offsets(self.cluster.plan):
             self._positions = PositionWatch(self._client_journals())
         self.pool.on_progress = self._handle_progress
         self.pool.on_trouble = self.stop  # without all clients of the plan the run cannot be judged
@@ -346,18 +378,41 @@ class LoadPhase:
 
     def _handle_progress(self) -> None:
         """Handle a new report of a worker: stop the load if going on is pointless, and update the status line."""
+        if not self.clock.stopped.is_set():
+            self._stop_at_shortage()
+            self._stop_at_violation()
         self._stop_if_refused()
-        self._stop_at_violation()
         self._stop_if_not_recovering()
         if not isinstance(self.show, Silent):
             self._show_progress()
+
+    def _stop_at_shortage(self) -> None:
+        """Stop the load while disk space and memory still suffice for a verdict. A full disk fails the run."""
+        perhaps_stored = sum(worker.ok + worker.info for worker in self.pool.progress.values())
+        try:
+            if (shortage := self._sizes.shortage(perhaps_stored)) is None:
+                return
+            self.recording.record.note(SHORTAGE, msgspec.to_builtins(shortage))
+        except OSError as error:
+            self.stop()
+            self._on_refusal(storage_refusal(error, self.cluster.folder.path) or SetupError(str(error)))
+            return
+        self.show.line(f"only {shortage.free_mb:,} MB of {shortage.resource.noun} are left, so the load ends early")
+        self.stop()
+        self._on_shortage()
+
+    def _show_once(self, line: str) -> None:
+        if line not in self._shown_lines:
+            self._shown_lines.add(line)
+            self.show.line(line)
 
     def _stop_at_violation(self) -> None:
         """Stop the load once the run cannot be valid any more.
 
         While a fault is active (`open_specs`), the load goes on, so that the fault can finish.
         """
-        if self.certain_violation() and self.scheduler is not None and not self.scheduler.open_specs:
+        is_between_faults = self.scheduler is not None and not self.scheduler.open_specs
+        if self.certain_violation() and is_between_faults:
             self.stop()
 
     def _stop_if_not_recovering(self) -> None:
@@ -389,6 +444,7 @@ class LoadPhase:
         statuses = self.recording.present_statuses()
         leaders = leaders_of(cluster.topology.groups, statuses, cluster.supervisor.running_pids())
         faults = () if self.scheduler is None else self.scheduler.open_specs
+        self._status_line.has_ended = self.clock.stopped.is_set()
         line = self._status_line.render(self.clock.now(), self.pool.progress.values(), leaders, faults)
         line = " · ".join(filter(None, (self.waits.render(), line)))
         if isinstance(self.show, Live):

@@ -225,6 +225,7 @@ class Run:
         service_watch = self._make_service_watch()
         scheduler = self._make_scheduler(service_watch)
         self._record_phase_end(Phase.TOPICS)  # the set-up of topics and clients is over
+        load.warn_of_size()
         load.begin(scheduler, is_idle=any(fault.begins_idle for fault in self._faults))  # idle: clients begin paused
         self.timings.started = self._elapsed_s()
         self._announce_load()

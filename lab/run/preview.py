@@ -1,9 +1,8 @@
 """Shows what a plan would do: the complete plan with its defaults, and the schedule of its faults. Nothing is
 started."""
 
-import math
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any, Final, NamedTuple
+from typing import Any, NamedTuple
 
 import msgspec
 
@@ -20,16 +19,9 @@ from lab.plans.plan import Plan
 from lab.plans.planfile import plan_tables, write_plan
 from lab.plans.topology import Topology, topology_of
 from lab.run.foreign_programs import render_foreign_programs
+from lab.run.run_size import run_size
 from lab.systems import product_of
 from nemesis.catalogue import parse
-
-STORE_OVERHEAD_BYTES: Final = 250
-"""What a replica stores for a message beside its body: header, properties, indexes, and its line in the dump."""
-JOURNAL_BYTES_PER_MESSAGE: Final = 1400
-"""The events of one message: its send, its delivery, and the two readings at the end."""
-SAMPLE_BYTES_PER_S: Final = 4000
-"""The lab's samples of one node."""
-JOURNAL_COMPRESSION_RATIO: Final = 8
 
 
 def checked_preview(tables: Mapping[str, Any], source: Source, *, as_json: bool = False) -> str:
@@ -103,7 +95,7 @@ def _render_remarks(remarks: Sequence[str], missing: str) -> list[str]:
 
 
 def _json_preview(plan: Plan, faults: Sequence[FaultPlan], remarks: Sequence[str], missing: str) -> str:
-    """Return as JSON a plan, its faults, the disk space that it needs, and what is ``missing`` on this machine."""
+    """Return as JSON a plan, its faults, its size, and what is ``missing`` on this machine."""
     fault_rows = [
         {
             "id": fault.id,
@@ -113,26 +105,11 @@ def _json_preview(plan: Plan, faults: Sequence[FaultPlan], remarks: Sequence[str
         }
         for fault in faults
     ]
-    most_mb, _ = room_mb(plan)
-    value = {"plan": masked_tables(plan_tables(plan)), "faults": fault_rows, "room_mb": most_mb}
-    return msgspec.json.encode({**value, "remarks": remarks, "missing": missing or None}).decode()
-
-
-def room_mb(plan: Plan) -> tuple[int, int]:
-    """Estimate the size of a run's folder in MB: (at its peak, after the run).
-
-    It holds the brokers' stores and the event journals. After the run, only a compressed copy of the journals is kept.
-    """
-    topology = topology_of(plan)
-    # Aging is extra load that fills the stores before the first fault.
-    seconds = plan.time_limit.s + (plan.aging.within.s if plan.aging.is_wanted else 0)
-    messages = plan.load.rate * seconds
-    replicas = max(len(group.nodes) for group in topology.groups)
-    nodes = len(topology.brokers) + len(topology.namesrvs) + sum(map(len, topology.others.values()))
-    store_bytes = messages * replicas * (plan.load.message_bytes + STORE_OVERHEAD_BYTES)
-    journal_bytes = messages * JOURNAL_BYTES_PER_MESSAGE + nodes * seconds * SAMPLE_BYTES_PER_S
-    kept_bytes = store_bytes + journal_bytes / JOURNAL_COMPRESSION_RATIO
-    return math.ceil((kept_bytes + journal_bytes) / 1e6), math.ceil(kept_bytes / 1e6)
+    size = run_size(plan)
+    value = {"plan": masked_tables(plan_tables(plan)), "faults": fault_rows, "room_mb": size.disk_mb}
+    return msgspec.json.encode(
+        {**value, "memory_mb": size.memory_mb, "remarks": remarks, "missing": missing or None}
+    ).decode()
 
 
 def _render_topology(plan: Plan) -> Iterator[str]:
@@ -154,8 +131,9 @@ def _render_topology(plan: Plan) -> Iterator[str]:
         yield f"proxies       {' '.join(topology.proxies)}"
     yield f"clients       {' '.join(topology.clients)}: {load.clients} clients, {load.rate} operations a second"
 
-    most_mb, kept_mb = room_mb(plan)
-    yield f"disk space    about {most_mb:,} MB while it runs, {kept_mb:,} MB afterwards"
+    size = run_size(plan)
+    yield f"disk space    about {size.disk_mb:,} MB while it runs, {size.kept_mb:,} MB afterwards"
+    yield f"memory        about {size.memory_mb:,} MB, beside that of the servers and clients"
     for zone, hosts in plan.sites.hosts.items():
         yield f"{zone:<13} {' '.join(hosts)}"
 

@@ -37,6 +37,8 @@ class ProgressLine:
         self._word_for_leader = leader
         self._verbs = ("claims to lead", "claim to lead") if is_claimed else ("leads", "lead")
         self.is_overtime = False
+        self.has_ended = False  # perhaps before the time limit
+        self.has_violation = False
         self.is_aging = False  # the load is still filling the stores, so its time limit does not count yet
         self._rate_samples = deque([_Sample(at_ns=0, ended=0)])
 
@@ -49,7 +51,7 @@ class ProgressLine:
         acknowledged = sum(worker.ok - worker.weak for worker in progress)  # weak: less than the configured guarantee
         other_outcomes = self._other_outcomes(progress)
         rate = self._rate(now_ns, ended=acknowledged + sum(other_outcomes.values()))
-        parts = []
+        parts = ["VIOLATION"] if self.has_violation else []
         if self._limit is not None and not self.is_aging:
             parts.append(self._remaining_text(self._limit - now_ns))
         parts.append(f"{rate:,.0f} {self._workload.unit}/s")
@@ -83,7 +85,7 @@ class ProgressLine:
 
     def _remaining_text(self, remaining_ns: int) -> str:
         """Return the status line's countdown, such as "12 s left"; after the time limit, whether the load goes on."""
-        if remaining_ns > 0:
+        if remaining_ns > 0 and not self.has_ended:
             return f"{remaining_ns / 1e9:.0f} s left"
         return "load goes on until all steps are over and the cluster serves" if self.is_overtime else "load has ended"
 

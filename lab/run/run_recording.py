@@ -6,6 +6,7 @@ import os
 
 import msgspec
 
+from checkers.safe_files import replace_file
 from lab.infrastructure import NodeExit
 from lab.recording.journal import Journal
 from lab.run.lab_journal import LabJournal
@@ -52,7 +53,7 @@ class RunRecording:
         self.journal.close()
         self.sizes["lab"] = self.journal.size
         with contextlib.suppress(OSError):  # if the disk is full, writing the larger history reports it
-            self._cluster.folder.written.write_bytes(msgspec.json.encode(self.sizes))
+            replace_file(self._cluster.folder.written, msgspec.json.encode(self.sizes))
 
     def _record_exit(self, ended: NodeExit) -> None:
         """Record a node's exit, and save its last status so that it can be recognized as outdated."""

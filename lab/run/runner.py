@@ -4,13 +4,16 @@ Each phase has a module: `start_phase`, `load_phase`, `drain_phase` and `judging
 first three as a plan directs, and `lab.cluster_server.driven_run` as a person or a program does.
 """
 
+import contextlib
+import shlex
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from lab.cluster.cleanup.manifest import clean
+from lab.errors import SendsRefusedError, SetupError, storage_refusal
 from lab.infrastructure import Infrastructure
 from lab.plan_checks.checked_plan import CheckedPlan
 from lab.plans.plan import Plan
@@ -66,7 +69,8 @@ def run_plan(
         on_phase_end=on_phase_end,
         replayed=replayed,
     )
-    verdict = _judge_and_index(ended_run, out, began)
+    with _naming_recording(ended_run.folder, (OSError,)):
+        verdict = _judge_and_index(ended_run, out, began)
     _speed_up_next_start(ended_run, checked.topology.nodes)
     return RunResult(verdict, ended_run.folder, checked.plan, ended_run.timings, ended_run.interrupted)
 
@@ -116,11 +120,25 @@ def record_plan(
     else:
         infrastructure = None if infrastructure_of is None else infrastructure_of(checked, folder)
         run = Run(checked, folder, show, began, infrastructure, on_phase_end=on_phase_end)
-    try:
+    with _naming_recording(folder, (OSError, SetupError)), contextlib.closing(run):
         run.go(recorded)
-    finally:
-        run.close()
     return run
+
+
+@contextlib.contextmanager
+def _naming_recording(folder: RunDir, errors: tuple[type[Exception], ...]) -> Iterator[None]:
+    """If one of these errors ends a run that has recorded operations, raise a SetupError with the command that judges
+    them. An OSError counts only if the disk has refused a write."""
+    try:
+        yield
+    except errors as error:
+        failure = storage_refusal(error, folder.path) if isinstance(error, OSError) else error
+        of_clients = set(folder.journals.glob("*.jsonl")) - {folder.journal("lab")}
+        has_operations = folder.history.exists() or any(journal.stat().st_size for journal in of_clients)
+        if failure is None or isinstance(failure, SendsRefusedError) or not has_operations:
+            raise
+        failure.args = (f"{failure}; to judge what was recorded: lab check {shlex.quote(str(folder.path))}",)
+        raise failure from None
 
 
 def _show_remarks(checked: CheckedPlan, show: Show) -> None:

@@ -13,7 +13,7 @@ from lab.recording.event import Event
 from lab.workloads.recorded_calls import CALL, KEEP
 from nemesis.watching import SendsSeen
 
-_SEND_OPERATIONS: Final = ("send", "append")
+SEND_OPERATIONS: Final = ("send", "append")
 _decode_event: Final = msgspec.json.Decoder(Event).decode
 
 
@@ -37,10 +37,12 @@ class JournalTails:
     def __init__(self, journals: Sequence[Path]) -> None:
         self._offsets = {path: path.stat().st_size for path in journals if path.exists()}
 
-    def new_events(self) -> Iterator[Event]:
-        """Yield the events since the last call, journal by journal."""
+    def new_events(self, containing: bytes = b"") -> Iterator[Event]:
+        """Yield the events since the last call, journal by journal. Only lines ``containing`` a text are decoded."""
         for path in self._offsets:
             for line in self._new_lines(path):
+                if containing not in line:
+                    continue
                 try:
                     yield _decode_event(line)
                 except msgspec.DecodeError:  # the reading began while this line was being written
@@ -55,31 +57,7 @@ class JournalTails:
         return lines
 
 
-class PositionWatch:
-    """Notices that two messages were acknowledged at one position of a queue, which no recovery can make right."""
-
-    def __init__(self, journals: Sequence[Path]) -> None:
-        """Follow the clients' ``journals`` from now on, to notice two messages that are acknowledged at one offset."""
-        self._tails = JournalTails(journals)
-        self._message_by_queue_and_offset: dict[tuple[str, int], object] = {}
-        self._first_reuse_text = ""
-
-    def reused_position(self) -> str:
-        """Read the clients' new events, and return the first offset at which two different messages were acknowledged,
-        as "position 7 of QUEUE"; "" if there is none so far."""
-        for event in self._tails.new_events():
-            # `f` is the operation, and `value` the message. A weak ack promises less than the configured guarantee.
-            is_acknowledged = event["f"] in _SEND_OPERATIONS and event["type"] == "ok" and event.get("ack") != "weak"
-            if not is_acknowledged or event.get("offset") is None or "queue" not in event:
-                continue
-            for offset, message in zip(_per_message(event["offset"]), _per_message(event["value"]), strict=True):
-                first_message = self._message_by_queue_and_offset.setdefault((event["queue"], offset), message)
-                if offset >= 0 and first_message != message:
-                    self._first_reuse_text = self._first_reuse_text or f"position {offset} of {event['queue']}"
-        return self._first_reuse_text
-
-
-def _per_message(field: Any) -> list[Any]:
+def per_message(field: Any) -> list[Any]:
     """Return the value or the offset of a send as a list, which it already is for a batch."""
     return field if isinstance(field, list) else [field]
 
@@ -104,8 +82,8 @@ class _SendCounter:
         Acknowledgements of sends that began before this watch are counted separately.
         """
         for event in self._tails.new_events():
-            if event["f"] in _SEND_OPERATIONS:  # `f` is the operation, and `value` identifies the message
-                for message in _per_message(event["value"]):
+            if event["f"] in SEND_OPERATIONS:  # `f` is the operation, and `value` identifies the message
+                for message in per_message(event["value"]):
                     self._note_start_or_ack(event, str(message))
             elif event["f"] == CALL:  # a key-value operation; a write counts as a send
                 operation_name = event["value"][0]

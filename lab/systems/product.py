@@ -247,6 +247,10 @@ class Running(Protocol):
     """How long the load may go on after the time limit, if no plan can know how long a node takes to start."""
     recovers_slowly: bool = False
     """Whether that overtime also follows faults that restart no node, since clients find a new leader late."""
+    usable_disk_share: float = 1.0
+    """The servers refuse messages once this share of their file system is used."""
+    keeps_messages_in_memory: bool = False
+    """Whether each stored message also takes memory, for the estimate of a run's size."""
 
     def foreign_programs(self, plan: Plan) -> list[str]:
         """Return the code that the plan makes the lab run as this system, unless it is shipped or downloaded: one

@@ -20,6 +20,7 @@ from checkers.check_names import CheckCode
 from checkers.checks.declaration import Checker
 from checkers.checks.service.changed_consumers import rebalance_text, vacancy_excuse
 from checkers.checks.service.excused_silences import idle_excuses
+from checkers.checks.service.far_clients import distance_text
 from checkers.checks.service.follower_catch_up import catch_up_text
 from checkers.checks.service.owed_progress import (
     Obligation,
@@ -507,7 +508,8 @@ def _silence_anomaly(facts: Facts, group: str, since: int, end: int, events: tup
     )
     if problem := _readiness_problem(facts, group):
         text += f"; {problem}"
-    return _never_recovered_anomaly(group, text, doubt=_slow_machine_text(facts, group, since, end), events=events)
+    doubt = distance_text(facts, group) or _slow_machine_text(facts, group, since, end)
+    return _never_recovered_anomaly(group, text, doubt=doubt, events=events)
 
 
 def _was_able_to_serve(facts: Facts, group: str) -> bool:

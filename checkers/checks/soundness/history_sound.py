@@ -31,6 +31,7 @@ from checkers.history.calls import CALL, calls_of_load
 from checkers.history.columns import DRAIN, FAIL, INFO, NEVER, OK, TYPES, History, Int, Mask, mask_of
 from checkers.history.event import SEND_OK, WEAK_STATUSES
 from checkers.history.meta import GATE_NAMES
+from checkers.history.shortage import SHORTAGE
 from checkers.reasons import ReasonKind
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
@@ -206,7 +207,7 @@ def _count_proven_steps(facts: Facts) -> Counter[str]:
 
 
 def _check_run_finished(facts: Facts, findings: Findings) -> None:
-    """Leave the check undecided if the final read of the queues (drain) did not end, or the run was interrupted."""
+    """Leave the check undecided if the final read of the queues (drain) did not end, or the load ended early."""
     if not facts.span.drained or "drain-end" not in facts.span.seen:
         text = "the history ends before its drain did: nothing can be concluded from what is missing"
         findings.doubt(text, ReasonKind.NOT_READ_BACK)
@@ -214,6 +215,8 @@ def _check_run_finished(facts: Facts, findings: Findings) -> None:
         findings.details["interrupted"] = True
         text = "the run was cut short: what its plan had still to do was not seen"
         findings.doubt(text, ReasonKind.NOT_READ_BACK)
+    elif facts.history.lab(SHORTAGE):
+        findings.doubt("the lab ended the load early, for lack of disk space or memory", ReasonKind.NOT_READ_BACK)
 
 
 def _check_load_marks(facts: Facts, findings: Findings) -> None:

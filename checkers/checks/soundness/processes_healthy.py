@@ -13,6 +13,7 @@ from checkers.excuses import Excuse
 from checkers.facts.commands import MAX_EFFECT_DELAY_NS
 from checkers.facts.crash_outcomes import CrashOutcome, crash_outcomes, is_repaired
 from checkers.facts.crash_texts import excuse_text, vanished_text
+from checkers.facts.early_ends import LAST_MOMENT_NS
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import HARMS_MACHINE, Effect
 from checkers.facts.fault_windows import Window
@@ -139,6 +140,9 @@ def _classify_exit(facts: Facts, node: str, event: Event, has_machine_fault: boo
         return "exit-after-command", Severity.NOTE, f"during or shortly after {command}"
     if has_machine_fault:
         return "exit-of-a-hurt-node", Severity.NOTE, "which a fault of its machine may explain"
+    is_unfinished = "load-begin" in facts.span.seen and not facts.span.drained
+    if is_unfinished and event.time >= facts.span.end - LAST_MOMENT_NS:
+        return "unexpected-exit", Severity.UNDECIDED, "perhaps for the same reason as the recording"
     cause = "and no fault explains it"
     if fields.get("signal") == "SIGKILL":
         cause += " (SIGKILL came from another process, or from the kernel when memory ran out)"

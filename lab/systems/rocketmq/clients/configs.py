@@ -4,6 +4,7 @@ from dataclasses import replace
 from typing import Final
 
 from lab.plans.plan import AS_JAVA, PINNED, Plan
+from lab.plans.topology import far_clients_round_trip_s
 from lab.systems.rocketmq.producer_settings import JAVA_HEARTBEAT_S, producer_settings
 from lab.workloads.flaws import ClientFlaw
 from nodes.client.config import ClientConfig, LatencyProfile
@@ -22,11 +23,13 @@ def is_orderly(plan: Plan) -> bool:
 def client_config(plan: Plan, defaults: ClientConfig) -> ClientConfig:
     """Return the settings of every client. ``defaults`` has its addresses and its name."""
     timeout_s = plan.load.operation_timeout.s
+    round_trip_s = far_clients_round_trip_s(plan)
     return replace(
         defaults,
         send_timeout_s=timeout_s,
         api_timeout_s=timeout_s,
-        connect_timeout_s=min(1.0, timeout_s),
+        name_server_timeout_s=defaults.name_server_timeout_s + 2 * round_trip_s,  # to connect, and to ask
+        connect_timeout_s=min(1.0 + round_trip_s, timeout_s),
         retries=plan.load.retries,
         compress_over_bytes=1 if plan.load.compress else 0,
         auto_create_topics=False,

@@ -146,7 +146,9 @@ def test_what_writers_told_of_their_journals_may_be_damaged_too(tmp_path: Path) 
     for writer in ("lab", "client-1"):
         Journal(folder.journal(writer), 0).close()
     assert merge_again(folder) == 0
-    for damaged in (b"", b"[1]", b'{"lab": "much"}', b'{"\xff": 1}'):
+    folder.written.write_bytes(b"")  # as after a full disk
+    assert merge_again(folder) == 0
+    for damaged in (b"[1]", b'{"lab": "much"}', b'{"\xff": 1}'):
         folder.written.write_bytes(damaged)
         with pytest.raises(SetupError, match=r"the recording is damaged: .*written\.json holds no sizes of journals"):
             merge_again(folder)

@@ -1,0 +1,41 @@
+"""Runs that did not reach their planned end: the lab was about to run out of disk or memory, or it died."""
+
+from typing import Final
+
+import msgspec
+
+from checkers.history.columns import OK, History
+from checkers.history.shortage import SHORTAGE, Shortage
+
+LAST_MOMENT_NS: Final = 2_000_000_000
+"""How long a recording may go on after whatever ends it has reached the nodes."""
+NODES_END_WITHIN_NS: Final = 200_000_000
+"""How long one node may outlive the others then."""
+
+
+def shortage_text(history: History) -> str:
+    """Return the sentence about a load that the lab ended for lack of disk or memory; empty for any other."""
+    for event in history.lab(SHORTAGE):
+        shortage = msgspec.convert(event.value, Shortage)
+        return (
+            f"The lab ended the load early, at {event.time / 1e9:,.0f} s: it needed the last {shortage.free_mb:,} MB "
+            f"of {shortage.resource.noun} to read back and judge."
+        )
+    return ""
+
+
+def last_trusted_time(history: History) -> int:
+    """Return until when a recording that breaks off during the load shows the behaviour of the cluster.
+
+    A kill of the lab or a full disk ends the nodes too, and the clients record that as failures. So the time ends just
+    before the last acknowledgement, or, during an outage, a moment before the lab's own last event.
+    """
+    events = history.events
+    is_from_client = events.process >= 0
+    if history.meta.traits.sends_messages:
+        success_times = events.time[history.sends.returned[history.sends.type == OK]]
+    else:
+        success_times = events.time[is_from_client & (events.type == OK)]
+    last_success = int(success_times.max(initial=0))
+    last_of_lab = int(events.time[~is_from_client].max(initial=0))
+    return max(last_success - NODES_END_WITHIN_NS, last_of_lab - LAST_MOMENT_NS)
