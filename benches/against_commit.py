@@ -3,6 +3,7 @@
 Both versions take turns on the same machine, so the ratios hold where the figures themselves do not.
 """
 
+import json
 import os
 import statistics
 import subprocess
@@ -30,6 +31,13 @@ time_limit = "10s"
 cluster = { system = "rocketmq", version = "5.5.1", mode = "dledger", namesrvs = 3 }
 load = { rate = 25 }
 """
+LONG_PLAN: Final = """
+time_limit = "1s"
+aging = { messages = 300_000, within = "1h" }
+load = { rate = 3000, clients = 128, hosts = 1, message_bytes = 48, poll_batch = 32, operation_timeout = "10s" }
+drain = { budget = "1h", consume_within = "10min" }
+"""
+"""With `aging`, the load ends at a number of messages, whatever the speed of the machine."""
 SHORT_COMMAND_TURNS: Final = 5
 
 
@@ -120,10 +128,30 @@ def dledger_start(session: Session) -> Iterator[Figure]:
     yield ratio(session, "time until the load on Apache's DLedger", start_s, "s", goal=0.7)
 
 
+def long_run(session: Session) -> Iterator[Figure]:
+    """Measure a run of 300,000 messages with its report. The CPU time is that of the lab, the clients and the nodes.
+    The memory is that of the largest process, which is the lab."""
+    plan = session.folder / "long.toml"
+    plan.write_text(LONG_PLAN)
+    peak_mb = []
+    cpu_s = []
+    for checkout in checkouts(session):
+        peak_mb.append(checkout.lab("run", str(plan)).ru_maxrss / 1024)
+        if json.loads(checkout.latest_run.verdict.read_bytes())["verdict"] != "valid":
+            raise SetupError(f"the run of {checkout.sources} is not valid, so it may have left work undone")
+        phases = read_phases(checkout.latest_run.phases)
+        cpu_s.append(phases[Phase.DRAIN].cpu_s + phases[Phase.JUDGING].cpu_s)
+        session.say(
+            f"{checkout.sources}: {peak_mb[-1]:.0f} MB, {phases[Phase.JUDGING].cpu_s} of {cpu_s[-1]:.1f} s judging"
+        )
+    yield ratio(session, "peak memory for 300,000 messages", peak_mb, "MB", goal=0.6)
+    yield ratio(session, "CPU time from the end of that load to the verdict", cpu_s, "s", goal=0.8)
+
+
 BENCH: Final = Bench(
     "against",
     f"The lab's time and memory as ratios against COMMIT, or a built clone. The goals are for {GOALS_COMMIT}.",
-    {"dry-run": dry_run, "show": show, "dledger-start": dledger_start},
+    {"dry-run": dry_run, "show": show, "dledger-start": dledger_start, "long-run": long_run},
     file="bench-against.json",
     options=[click.Argument(["commit"], default=GOALS_COMMIT)],
 )

@@ -12,6 +12,7 @@ from typing import Final
 from checkers.history.drain_parts import DRAIN_PART, IN_PARTS
 from lab.plans.topology import Queue
 from lab.recording.event import LAB
+from lab.recording.journal import Journal
 from lab.workloads.client_process import ClientProcess, Entries, Sentinel
 from lab.workloads.outcomes import Completion
 from lab.workloads.sending import send_one
@@ -65,7 +66,7 @@ async def drain_queue(
             process.invoke("drain", None, queue=name, round=round_number, sentinel=sentinel.offset)
             entries, extras = await process.read_to(sentinel, deadline_ns)
         completion = Completion("ok" if extras["complete"] else "info", extras)
-        recorded = entries if len(entries) <= PART_MESSAGES else await _record_in_parts(process, name, entries)
+        recorded = await record_parts(process.context.journal, process.number, name, entries)
         process.complete("drain", {name: recorded}, completion, queue=name, round=round_number)
         if extras["complete"]:
             return True
@@ -74,11 +75,13 @@ async def drain_queue(
         await asyncio.sleep(RETRY_PAUSE_S)
 
 
-async def _record_in_parts(process: ClientProcess, queue: str, entries: Entries) -> dict[str, int]:
-    """Record the messages of a long read, and return what its completion has in their place."""
+async def record_parts(journal: Journal, process: int, queue: str, entries: Entries) -> Entries | dict[str, int]:
+    """Return what a read's completion has for its queue: the messages, or their number if they needed parts."""
+    if len(entries) <= PART_MESSAGES:
+        return entries
     for start in range(0, len(entries), PART_MESSAGES):
         part = entries[start : start + PART_MESSAGES]
-        value = {"process": process.number, "queue": queue, "after": start, "entries": part}
-        process.context.journal.write(LAB, "info", DRAIN_PART, value)
+        value = {"process": process, "queue": queue, "after": start, "entries": part}
+        journal.write(LAB, "info", DRAIN_PART, value)
         await asyncio.sleep(0)  # the requests of other clients must not time out meanwhile
     return {IN_PARTS: len(entries)}
