@@ -260,3 +260,13 @@ def test_a_message_shows_what_consumers_did_with_it(open_page: Open, tmp_path: P
     steps = re.compile("not handled|delivered to|handled by|begun and not ended|acknowledges it|commits offset .")
     assert steps.findall(handled) == ["delivered to", "handled by", "acknowledges it", "commits offset 1"]
     assert steps.findall(cut_off) == ["not handled", "delivered to", "commits offset 2", "begun and not ended"]
+
+
+def test_a_page_with_a_sample_of_the_sends_shows_their_whole_rate(open_page, tmp_path, monkeypatch):
+    """The run has four sends in ten events, and an event each millisecond."""
+    monkeypatch.setattr("checkers.report.operations.OPERATIONS_MAX", 400)
+    write_page(tmp_path / "report.html", 5000)
+    page = open_page(tmp_path / "report.html")
+    page.locator("#rate").hover()
+    expect(page.locator("#readout")).to_have_text(re.compile(r"kept [34]\d\d"))
+    expect(page.locator("#readout")).not_to_contain_text("delivered")

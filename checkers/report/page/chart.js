@@ -76,7 +76,7 @@ class Charts {
     const words = [];
     if (bin >= 0 && bin < bins) {
       bars.forEach((bar, kind) => bar[bin] && words.unshift(`${KINDS[kind].label} ${counted(Math.round(bar[bin]))}`));
-      if (this.run.hasMessages) words.push(`delivered ${counted(Math.round(delivered[bin]))}`);
+      if (this.run.hasDeliveries) words.push(`delivered ${counted(Math.round(delivered[bin]))}`);
       words.unshift(`${Number(((first + bin) * step).toFixed(6))} s`);
     }
     this.elements.readout.textContent = words.length ? `a second, at ${words.join(" · ")}` : "a second, by their fate";
@@ -174,7 +174,7 @@ class Charts {
     const { time, kind } = run.sends;
     const place = (at) => Math.min(Math.max(Math.floor(at / step + 1e-9) - first, 0), bins - 1);
     for (let row = lowerBound(time, view.from); row < time.length && time[row] <= view.to; row++) {
-      if (!this.hidden?.has(kind[row])) bars[kind[row]][place(time[row])] += 1 / step;
+      if (!this.hidden?.has(kind[row])) bars[kind[row]][place(time[row])] += run.weights[kind[row]] / step;
     }
     const delivered = new Float64Array(bins);
     for (let i = lowerBound(run.delivered.time, view.from); i < run.delivered.time.length && run.delivered.time[i] <= view.to; i++) {
@@ -222,7 +222,7 @@ class Charts {
     ctx.lineWidth = 1.5 * devicePixelRatio;
     ctx.beginPath();
     for (let bin = 0; bin < bins; bin++) ctx.lineTo(x(bin + 0.5), y(delivered[bin]));
-    if (this.run.hasMessages) ctx.stroke();
+    if (this.run.hasDeliveries) ctx.stroke();
     ctx.restore();
   }
 

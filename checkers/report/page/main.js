@@ -32,7 +32,7 @@ function legend(run, charts) {
     return entry;
   }).reverse();
   const delivered = run.operations.consumer_groups.length ? "consumed" : "delivered";
-  element("legend").replaceChildren(...entries, run.hasMessages ? make("span.filter", make("i.dot.delivered"), delivered) : "");
+  element("legend").replaceChildren(...entries, run.hasDeliveries ? make("span.filter", make("i.dot.delivered"), delivered) : "");
 }
 
 // Shows what the address names: a part of the run, an instant, a message, or a section of the page, which may be folded.

@@ -98,8 +98,18 @@ function readRun(raw) {
   run.reads.stop = summed(reads.count);
   run.sendOf = firstRows(run.sends.operation, run.count);
   run.readOf = firstRows(run.reads.operation, run.count);
-  run.delivered = deliveries(run);
+  run.weights = weightsOfKinds(run);
+  run.hasDeliveries = run.hasMessages && !operations.left_out; // a long run's page lacks reads
+  run.delivered = run.hasDeliveries ? deliveries(run) : { time: [], count: [] };
   return run;
+}
+
+// For how many sends of its kind each send on the page stands. The page of a long run has an even sample of them.
+function weightsOfKinds({ operations, sends }) {
+  if (!operations.left_out || operations.calls) return KINDS.map(() => 1);
+  const shown = KINDS.map(() => 0);
+  for (const kind of sends.kind) shown[kind]++;
+  return KINDS.map(({ fates }, kind) => fates.reduce((sum, fate) => sum + operations.fate_counts[fate], 0) / (shown[kind] || 1));
 }
 
 const functionOf = (run, operation) => run.operations.functions[run.f[operation]];
