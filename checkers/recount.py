@@ -187,14 +187,15 @@ def _sends(history: History) -> Iterator[Send]:
 def _reads(history: History) -> Iterator[Read]:
     """Yield the reads that returned something or are final. Rounds 1 and 2 are final, or 3 and 4 after a restart."""
     last_round = max((number for kind, number in _rows(history.reads, "kind round") if kind == DRAIN), default=0)
-    entries = list(_rows(history.entries, "offset value"))
+    offsets, messages = history.entries.offset, history.entries.value
     rows = _rows(history.reads, "queue start stop group kind round complete type invoked")
     for queue, start, stop, group, kind, number, complete, outcome, invoked in rows:
         is_final = kind == DRAIN and (number + 1) // 2 == (last_round + 1) // 2
         is_final |= kind == DRAIN and history.meta.traits.from_programs  # a user's test may read at any time
         if is_final or stop > start:
             is_complete = bool(complete) and outcome == OK
-            yield Read(queue, entries[start:stop], group >= 0, is_final, is_complete, history.time_of(invoked))
+            entries = list(zip(offsets[start:stop].tolist(), messages[start:stop].tolist(), strict=True))
+            yield Read(queue, entries, group >= 0, is_final, is_complete, history.time_of(invoked))
 
 
 def _last_removing_commands(history: History) -> dict[str, int]:

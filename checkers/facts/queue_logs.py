@@ -163,7 +163,7 @@ def _packed_keys(queue: Int, offset: Int, value: Int) -> Int | None:
     value_count = int(value.max(initial=-1)) + 2  # values begin at -1
     if queue_count * offset_count * value_count >= 2**63:
         return None
-    return (queue * offset_count + offset) * value_count + (value + 1)
+    return (queue.astype(np.int64) * offset_count + offset) * value_count + (value + 1)
 
 
 def _truncatable_queues(history: History, faults: tuple[Window, ...]) -> Mask:
@@ -349,15 +349,15 @@ def _merged_rows(history: History, entry_queue: Int, entry_mask: Mask, send_mask
 
     Only those in the two masks are included. `of_entry` and `of_send` give each one's row in the table, or -1.
     """
-    queue = np.concatenate([entry_queue[entry_mask], history.sends.queue[send_mask]], dtype=np.int64)
+    queue = np.concatenate([entry_queue[entry_mask], history.sends.queue[send_mask]], dtype=np.int32)
     offset = np.concatenate([history.entries.offset[entry_mask], history.sends.offset[send_mask]])
-    value = np.concatenate([history.entries.value[entry_mask], history.sends.value[send_mask]], dtype=np.int64)
+    value = np.concatenate([history.entries.value[entry_mask], history.sends.value[send_mask]], dtype=np.int32)
     distinct_indices, table_row_by_input = _distinct_rows(queue, offset, value)
     entry_count = int(np.count_nonzero(entry_mask))  # the inputs are the entries, followed by the sends
     return _LogRows(
-        queue[distinct_indices],
+        queue[distinct_indices].astype(np.int64),
         offset[distinct_indices],
-        value[distinct_indices],
+        value[distinct_indices].astype(np.int64),
         of_entry=_expand_to_mask(table_row_by_input[:entry_count], entry_mask),
         of_send=_expand_to_mask(table_row_by_input[entry_count:], send_mask),
     )
@@ -399,7 +399,7 @@ class _ReportedOffsets:
         self.history = history
         # In `ALIAS_TOPICS`, such as retry and dead-letter topics, the broker stores copies of messages.
         self.is_copy_queue = np.array([name.startswith(ALIAS_TOPICS) for name in history.queues], dtype=bool)
-        self._queue_by_entry = history.reads.queue[history.entries.read].astype(np.int64)
+        self._queue_by_entry = history.reads.queue[history.entries.read]
         self._is_final_by_entry = drain.is_final_by_read[history.entries.read]
         self.rows = _reported_rows(history, self._queue_by_entry, self.is_copy_queue)
         self.send_by_value = _first_send_row_by_value(history)  # for each message, the row of its first send

@@ -146,15 +146,13 @@ def _parse_epochs(value: Any) -> tuple[Epoch, ...] | None:
     return tuple(epochs)
 
 
-def _verify_digest(path: Path, folder: Path, digest: Any) -> None:
-    """Raise ValueError if a dump file is not the one that the lab recorded. An event without a digest allows no such
-    check."""
-    if digest is None:
-        return
+def _verified_digest(path: Path, folder: Path, digest: Any) -> str:
+    """Return the digest of a dump file. Raise ValueError if the lab has recorded another one."""
     with open_regular(path, folder) as file:
         actual_digest = hashlib.file_digest(file, lambda: hashlib.blake2b(digest_size=_FILE_DIGEST_BYTES)).hexdigest()
-    if actual_digest != digest:
+    if digest is not None and actual_digest != digest:
         raise ValueError(f"{path} is not the file that was recorded: something changed it since")
+    return actual_digest
 
 
 class _RecordBuffer:
@@ -214,32 +212,35 @@ class _RecordBuffer:
 
     def columns(self) -> dict[str, Int]:
         """Return the records as one array for each one-letter JSON key of the dump file, such as "o" for the offset."""
-        rows = np.frombuffer(bytes(self.buffer), dtype=np.int64).reshape(-1, len(_COLUMN_KEYS))
+        rows = np.frombuffer(self.buffer, dtype=np.int64).reshape(-1, len(_COLUMN_KEYS))
         return {name: rows[:, number].copy() for number, name in enumerate(_COLUMN_KEYS)}
 
 
-def _read_records(value: dict[str, Any], folder: Path | None, records: _RecordBuffer) -> str | None:
-    """Read the file that the event of a dump names into `records`. Return why that failed, or None if it did not."""
-    name = str(value.get("file") or "")
-    if folder is None or not name:
-        return "no folder with dump files was given"
-    path = folder / name
-    if not path.is_file() and (folder / Path(name).name).is_file():
-        path = folder / Path(name).name
-    try:
-        _verify_digest(path, folder, value.get("digest"))
-        records.read(path, folder)
-    except (HistoryError, OSError, ValueError, OverflowError) as error:
-        return str(error)
-    return None
+def _dump_path(header: Mapping[str, Any], folder: Path) -> Path:
+    """Return the file that the event of a dump names, or else one of that name in `folder` itself."""
+    path = folder / str(header["file"])
+    return folder / path.name if not path.is_file() and (folder / path.name).is_file() else path
 
 
-def _read_dump(event: Event, folder: Path | None, records: _RecordBuffer) -> Dump:
-    """Read the dump file that an event names, with the empty collector `records`. A damaged dump has a `problem`."""
+def _read_dump(
+    event: Event, folder: Path | None, records: _RecordBuffer, columns_by_digest: dict[str, dict[str, Int]]
+) -> Dump:
+    """Read the dump file that an event names, with the empty collector `records`. A damaged dump has a `problem`.
+
+    Replicas that agree have equal files, and share their columns through `columns_by_digest`.
+    """
     header: dict[str, Any] = event.value if isinstance(event.value, dict) else {}
-    file_problem = _read_records(header, folder, records)
-    problem = _header_problem(header) if file_problem is None else file_problem
-    return _as_dump(event, header, records.columns(), problem)
+    if folder is None or not header.get("file"):
+        return _as_dump(event, header, records.columns(), "no folder with dump files was given")
+    path = _dump_path(header, folder)
+    try:
+        digest = _verified_digest(path, folder, header.get("digest"))
+        if digest not in columns_by_digest:
+            records.read(path, folder)
+            columns_by_digest[digest] = records.columns()
+    except (HistoryError, OSError, ValueError, OverflowError) as error:
+        return _as_dump(event, header, records.columns(), str(error))
+    return _as_dump(event, header, columns_by_digest[digest], _header_problem(header))
 
 
 def _header_problem(header: Mapping[str, Any]) -> str | None:
@@ -291,11 +292,15 @@ def load_replicas(
     values = history.value_numbers
     for name in history.queues:
         queues[name]  # a lookup assigns the next number, so these queues get the same numbers as in the history
+    columns_by_digest: dict[str, dict[str, Int]] = {}
     # Dumps make millions of short-lived tuples without reference cycles; the garbage collector would only cost time.
     collecting = gc.isenabled()
     gc.disable()
     try:
-        dumps = tuple(_read_dump(event, folder, _RecordBuffer(queues, values, reader)) for event in history.lab("dump"))
+        dumps = tuple(
+            _read_dump(event, folder, _RecordBuffer(queues, values, reader), columns_by_digest)
+            for event in history.lab("dump")
+        )
     finally:
         if collecting:
             gc.enable()

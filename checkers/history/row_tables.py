@@ -82,10 +82,10 @@ def send_columns(table: RowTable, events: Events, key_of_invocation: Mapping[int
     `key_of_invocation` maps the event index of an invocation to the number of its message key.
     """
     rows = table.rows()
-    rows = rows[np.lexsort((rows[:, table.column["batch"]], rows[:, table.column["invoked"]]))]
+    order = np.lexsort((rows[:, table.column["batch"]], rows[:, table.column["invoked"]]))
 
     def get(name: str, dtype: Any = np.int64) -> npt.NDArray[Any]:
-        return rows[:, table.column[name]].astype(dtype)
+        return table.get(name, dtype)[order]
 
     invoked = get("invoked", np.int32)
     returned = get("returned", np.int32)

@@ -96,4 +96,5 @@ def _read(name: str) -> str:
 
 def pack_data(data: Mapping[str, Any]) -> Markup:
     """Return data as compressed JSON in base64, which the browser unpacks without a library."""
-    return Markup(base64.b64encode(zlib.compress(msgspec.json.encode(data), _ZLIB_LEVEL)).decode())
+    text = msgspec.json.encode(data, enc_hook=lambda array: array.tolist())
+    return Markup(base64.b64encode(zlib.compress(text, _ZLIB_LEVEL)).decode())

@@ -271,7 +271,7 @@ def render_html(
     description = describe_run(history, folder)
     downtime = longest_downtime(fault.rto for fault in verdict.fault_rows)
     logs = log_result(verdict.linearizable)
-    data = _page_data(verdict, facts, folder, description.start)
+    data = pack_data(_page_data(verdict, facts, folder, description.start))
     return (
         templates()
         .get_template("report.html.j2")
@@ -305,7 +305,7 @@ def render_html(
             ),
             page={
                 **assets().members(),
-                "data": pack_data(data),
+                "data": data,
             },
         )
     )

@@ -1,7 +1,7 @@
 """Packs the operations of a run as columns for the page: requests, responses, and the fate of each message.
 
 The columns are JSON arrays of integers, and growing numbers are stored as differences, since these compress well and a
-browser reads them fast. `page/run.js` unpacks them.
+browser reads them fast. `page/run.js` unpacks them. To save memory, they stay numpy arrays until they are encoded.
 """
 
 from __future__ import annotations
@@ -54,12 +54,11 @@ def fates(facts: Facts) -> Int:
     return np.select([np.isin(facts.fates, members) for members in shown_as], list(shown_as.values()), undecided)
 
 
-def _differences(numbers: Int) -> list[int]:
-    listed: list[int] = np.diff(numbers, prepend=0).tolist()
-    return listed
+def _differences(numbers: Int) -> Int:
+    return np.diff(numbers, prepend=0)
 
 
-def _steps_within(queue: Int, offset: Int) -> list[int]:
+def _steps_within(queue: Int, offset: Int) -> Int:
     """Return the difference of each offset to the previous one in the same queue."""
     order = np.argsort(queue, kind="stable")
     steps = np.diff(offset[order], prepend=0)
@@ -67,8 +66,7 @@ def _steps_within(queue: Int, offset: Int) -> list[int]:
     steps[first] = offset[order][first]
     result = np.empty_like(steps)
     result[order] = steps
-    listed: list[int] = result.tolist()
-    return listed
+    return result
 
 
 def _places(queue: Int, offset: Int) -> Int:
@@ -154,7 +152,7 @@ def _holders(facts: Facts) -> tuple[list[str], Int]:
     for dumps in facts.replicas.final.values():
         for dump in dumps:
             if dump.problem is None and (dump.node in bits or len(bits) < 30):
-                held[np.unique(dump.value[dump.value >= 0])] |= 1 << bits.setdefault(dump.node, len(bits))
+                held[dump.value[dump.value >= 0]] |= 1 << bits.setdefault(dump.node, len(bits))
     return list(bits), held
 
 
@@ -173,17 +171,17 @@ def _sends(facts: Facts, rows: Int, fate: Int, place: Int) -> dict[str, Any]:
     return {
         "operation": _differences(place[sends.invoked[rows]]),
         "value": _differences(sends.value[rows].astype(np.int64)),
-        "queue": facts.send_queue[rows].tolist(),
+        "queue": facts.send_queue[rows],
         "offset": _steps_within(facts.send_queue[rows], sends.offset[rows]),
-        "status": sends.status[rows].tolist(),
-        "node": sends.node[rows].tolist(),
-        "late": ((facts.history.events.time[sends.invoked] - facts.history.intended_times())[rows] // LATE_NS).tolist(),
-        "term": facts.send_term[rows].tolist(),
-        "error": sends.error[rows].tolist(),
-        "attempts": sends.attempts[rows].tolist(),
-        "fate": fate[rows].tolist(),
-        "cause": cause[rows].tolist(),
-        "held": held[sends.value[rows]].tolist(),
+        "status": sends.status[rows],
+        "node": sends.node[rows],
+        "late": ((facts.history.events.time[sends.invoked] - facts.history.intended_times())[rows] // LATE_NS),
+        "term": facts.send_term[rows],
+        "error": sends.error[rows],
+        "attempts": sends.attempts[rows],
+        "fate": fate[rows],
+        "cause": cause[rows],
+        "held": held[sends.value[rows]],
         "replicas": nodes,
     }
 
@@ -202,12 +200,12 @@ def _reads(facts: Facts, sent: Int, place: Int) -> dict[str, Any]:
     expected = _expected(facts, sent, np.repeat(reads.queue[rows], count), entries.offset[taken])
     return {
         "operation": _differences(place[reads.invoked[rows]]),
-        "queue": reads.queue[rows].tolist(),
-        "count": count.tolist(),
-        "node": reads.node[rows].tolist(),
-        "group": reads.group[rows].tolist(),
+        "queue": reads.queue[rows],
+        "count": count,
+        "node": reads.node[rows],
+        "group": reads.group[rows],
         "offset": _differences(entries.offset[taken]),
-        "value": (entries.value[taken] - expected).tolist(),
+        "value": (entries.value[taken] - expected),
     }
 
 
@@ -233,7 +231,7 @@ def _commits(history: History, place: Int) -> dict[str, Any]:
             if isinstance(offset, int) and offset < 2**53
         ]
     operation, queue, offset = np.array([row for row in rows if min(row) >= 0], dtype=np.int64).reshape(-1, 3).T
-    return {"operation": _differences(operation), "queue": queue.tolist(), "offset": _steps_within(queue, offset)}
+    return {"operation": _differences(operation), "queue": queue, "offset": _steps_within(queue, offset)}
 
 
 def operations(facts: Facts, example_lines: Collection[int] = ()) -> dict[str, Any]:
@@ -261,13 +259,13 @@ def operations(facts: Facts, example_lines: Collection[int] = ()) -> dict[str, A
         "count": len(invocations),
         "left_out": total - len(invocations),
         "time": _differences(begun),
-        "took": took.tolist(),
-        "process": events.process[invocations].tolist(),
-        "f": events.f[invocations].tolist(),
-        "outcome": np.where(outcome == OK, 0, outcome).tolist(),
+        "took": took,
+        "process": events.process[invocations],
+        "f": events.f[invocations],
+        "outcome": np.where(outcome == OK, 0, outcome),
         "functions": list(history.functions),
         "fates": list(FATES),
-        "fate_counts": np.bincount(fate, minlength=len(FATES)).tolist(),
+        "fate_counts": np.bincount(fate, minlength=len(FATES)),
         "values": _numbered(() if has_calls else history.values),
         "queues": [clipped(name) for name in history.queues],
         "statuses": [clipped(name) for name in history.statuses],

@@ -321,6 +321,8 @@ def _rows_in_no_dump(facts: Facts, rows: Int, dumps: Sequence[Dump]) -> Int:
     wanted = _pack_with_queue(facts.logs.queue[rows], facts.logs.value[rows])
     is_held = np.zeros(len(rows), dtype=bool)
     for dump in dumps:
+        if is_held.all():
+            break
         has_value = dump.value >= 0
         is_held |= np.isin(wanted, _pack_with_queue(dump.queue[has_value], dump.value[has_value]))
     return rows[~is_held]

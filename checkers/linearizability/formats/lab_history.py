@@ -29,7 +29,7 @@ from checkers.facts.log_operations import (
     stored_by_attempts,
 )
 from checkers.history.builder import REGISTER_READ, RULE_RETIRED, SET_READ, HistoryBuilder
-from checkers.history.columns import ALIAS_TOPICS, FAIL, INFO, OK, History
+from checkers.history.columns import ALIAS_TOPICS, FAIL, INFO, OK, History, distinct
 from checkers.history.compiled_reader import COMPILED_READER, CompiledReader
 from checkers.history.event import SEND_OK, Event, HistoryError
 from checkers.history.files import decode_block
@@ -57,6 +57,11 @@ _NAMES: Final = {
     Code.ENQUEUE: "enqueue",
     Code.DEQUEUE: "dequeue",
 }
+_COLUMN_TYPES: Final[Mapping[str, Any]] = {
+    "code": np.int8, "outcome": np.int8, "queue": np.int32, "call": np.int32, "event": np.int32, "value": np.int64,
+    "offset": np.int64, "node": np.int16,
+}  # fmt: skip
+"""As narrow as the history's columns, since a long run has several rows for each message."""
 _OUTCOMES: Final[Mapping[int, Outcome]] = {OK: "ok", FAIL: "fail", INFO: "info"}
 
 
@@ -95,7 +100,7 @@ def read(
 def as_logs(history: History, lines: Sequence[int] | None = None) -> LabOperations:
     """Return the operations of a loaded history on logs without gaps. `lines` has the line of each event."""
     rows, positions, names = _log(history)
-    offsets = rows.offset.copy()
+    offsets = rows.offset
     renumbered = {}
     for queue, places in rows_by_queue(rows.queue).items():
         known = positions.get(queue, np.zeros(0, np.int64))
@@ -103,7 +108,7 @@ def as_logs(history: History, lines: Sequence[int] | None = None) -> LabOperatio
             placed = places[offsets[places] != NULL]
             offsets[placed] = np.searchsorted(known, offsets[placed])
             renumbered[history.queues[queue]] = _renumbering_text(known, history.meta.words.position)
-    return LabOperations(history, replace(rows, offset=offsets), lines or range(1, len(history) + 1), renumbered, names)
+    return LabOperations(history, rows, lines or range(1, len(history) + 1), renumbered, names)
 
 
 def _renumbering_text(positions: Int, word: str) -> str:
@@ -174,7 +179,9 @@ class _Rows:
     def of(cls, **columns: Any) -> _Rows:
         """Return rows. A single number stands for a column that repeats it."""
         size = len(columns["queue"])
-        return cls(**{name: np.broadcast_to(np.asarray(column, np.int64), size) for name, column in columns.items()})
+        return cls(
+            **{name: np.broadcast_to(np.asarray(column, _COLUMN_TYPES[name]), size) for name, column in columns.items()}
+        )
 
     def at(self, places: Int) -> _Rows:
         """Return some rows."""
@@ -183,8 +190,8 @@ class _Rows:
 
 def _in_order(parts: Sequence[_Rows]) -> _Rows:
     """Return all rows in the order of their invocations. Rows of the same call keep their order."""
-    joined = _Rows(*(np.concatenate([getattr(part, column.name) for part in parts]) for column in fields(_Rows)))
-    return joined.at(np.argsort(joined.call, kind="stable"))
+    order = np.argsort(np.concatenate([part.call for part in parts]), kind="stable")
+    return _Rows(*(np.concatenate([getattr(part, column.name) for part in parts])[order] for column in fields(_Rows)))
 
 
 def _sends(history: History, code: Code) -> _Rows:
@@ -202,12 +209,8 @@ def _sends(history: History, code: Code) -> _Rows:
 def _log(history: History) -> tuple[_Rows, dict[int, Int], Sequence[str]]:
     """Return the operations with their recorded positions, by queue all positions that have had a message, and the
     names of the values. Queues in which brokers keep copies, such as those for retries, are left out."""
-    entries = history.entries
-    usable = entries_read(history)
-    read, value = (column[usable].astype(np.int64) for column in (entries.read, entries.value))
-    messages_read = _reads(history, Code.LOG_READ, read, value, entries.offset[usable])
     appends = _sends(history, Code.APPEND)
-    attempts, messages_read, names = _further_attempts(history, appends, messages_read)
+    attempts, messages_read, names = _further_attempts(history, appends, _messages_read(history))
     empty = empty_reads(history)
     ends_read = _Rows.of(
         code=int(Code.LOG_END), outcome=OK, queue=empty.queue, call=empty.invoked, event=empty.returned, value=NULL,
@@ -220,7 +223,15 @@ def _log(history: History) -> tuple[_Rows, dict[int, Int], Sequence[str]]:
     ]
     rows = _in_order([appends, attempts, messages_read, ends_read, *skipped])
     logs = [number for number, name in enumerate(history.queues) if not name.startswith(ALIAS_TOPICS)]
-    return rows.at(np.flatnonzero(np.isin(rows.queue, logs))), positions, names
+    is_of_log = np.isin(rows.queue, logs)
+    return rows if is_of_log.all() else rows.at(np.flatnonzero(is_of_log)), positions, names
+
+
+def _messages_read(history: History) -> _Rows:
+    """Return a read of its offset for each message in an answer."""
+    entries = history.entries
+    usable = entries_read(history)
+    return _reads(history, Code.LOG_READ, entries.read[usable], entries.value[usable], entries.offset[usable])
 
 
 def _reads(history: History, code: Code, read: Int, value: Int | int, offset: Int) -> _Rows:
@@ -270,7 +281,7 @@ def _positions(parts: Sequence[_Rows]) -> dict[int, Int]:
     """Return for each queue the distinct positions of these operations, in ascending order."""
     queue = np.concatenate([part.queue[part.offset != NULL] for part in parts])
     offset = np.concatenate([part.offset[part.offset != NULL] for part in parts])
-    return {number: np.unique(offset[places]) for number, places in rows_by_queue(queue).items()}
+    return {number: distinct(offset[places]) for number, places in rows_by_queue(queue).items()}
 
 
 def _fifo(history: History) -> _Rows:
@@ -328,8 +339,8 @@ class LabOperations(LazyOperations):
         rows = self._rows.at(kept)
         value, names = _renumber(rows.value, self._values)
         return Operations(
-            call=rows.call,
-            ret=np.where((rows.outcome == INFO) | (rows.event < 0), NEVER, rows.event),
+            call=rows.call.astype(np.int64),
+            ret=np.where((rows.outcome == INFO) | (rows.event < 0), NEVER, rows.event.astype(np.int64)),
             f=rows.code.astype(np.uint8),
             a=value,
             b=rows.offset,

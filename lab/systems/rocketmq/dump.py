@@ -4,6 +4,7 @@ replica's own interface (rule D7)."""
 import asyncio
 import hashlib
 import io
+import shutil
 import struct
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
@@ -48,6 +49,9 @@ class Dump:
         default_factory=list
     )  # term, leader's id, start offset, as the no-op entries say
     digest: str = ""  # of the file, so that later changes of it are detected
+    path: Path | None = None
+    metadata: tuple[object, ...] = ()  # all that its lines depend on, apart from the log
+    pieces: list[tuple[int, int, bytes]] = field(default_factory=list)  # of the log: offset, decoded bytes, digest
 
 
 class Index:
@@ -59,6 +63,10 @@ class Index:
     def put(self, topic: str, queue_id: int, begin: int, data: bytes) -> None:
         """Store the entries of one queue; the first one has the queue offset ``begin``."""
         self._entries[topic, queue_id] = (begin, data)
+
+    def digests(self) -> dict[tuple[str, int], tuple[int, bytes]]:
+        """Return for each queue its first offset and a digest of its entries."""
+        return {queue: (begin, hashlib.sha256(data).digest()) for queue, (begin, data) in self._entries.items()}
 
     def begins_after(self, topic: str, queue_id: int, offset_queue: int) -> bool:
         """Return whether a queue begins after this offset, as it does after the deletion of its topic."""
@@ -89,7 +97,8 @@ class ReplicaLogs:
         itself knows terms whose no-op entry was trimmed.
         """
         status: NodeStatus = replace(view.detail, end=view.end)
-        dump = self.dumps[view.node] = await dump_replica(self._nodes, status, group.name, path)
+        others = [dump for node, dump in self.dumps.items() if node != view.node]
+        dump = self.dumps[view.node] = await dump_replica(self._nodes, status, group.name, path, others)
         logged_terms = {term for term, _, _ in dump.terms}
         terms = [epoch for epoch in status.epochs if epoch[0] not in logged_terms]
         terms += [(term, node_of(group, leader) or leader, start) for term, leader, start in dump.terms]
@@ -103,16 +112,25 @@ def committed(status: NodeStatus, dump: Dump) -> int:
     return reported if dump.complete else min(reported, dump.end)
 
 
-async def dump_replica(system: RecordCalls, status: NodeStatus, group: str, path: Path) -> Dump:
+async def dump_replica(
+    system: RecordCalls, status: NodeStatus, group: str, path: Path, others: Iterable[Dump] = ()
+) -> Dump:
     """Read the log of one replica up to the end that it reported, and its index, and write them to ``path``.
 
     Records that were appended later are left out. The index was read before them, and would appear incomplete. If
-    something cannot be read, ``complete`` is False and ``reason`` says why.
+    something cannot be read, ``complete`` is False and ``reason`` says why. If the replica has the same bytes as one
+    of the ``others``, that file is copied, since decoding the records takes most of the time.
     """
-    dump = Dump(status.node, status.begin, status.begin, complete=False)
+    dump = Dump(status.node, status.begin, status.begin, complete=False, path=path)
     index = await _read_index(system, status)
     if index is None:
         dump.reason = "the queue index could not be read"
+    else:
+        dump.metadata = (group, status.begin, status.end, status.epochs, index.digests())
+    twin = next((other for other in others if other.complete and other.metadata == dump.metadata), None)
+    if twin is not None and twin.path is not None and await _has_log_of(system, status, twin):
+        await asyncio.to_thread(shutil.copyfile, twin.path, path)
+        return replace(twin, node=status.node, path=path)
     with (
         path.open("wb") as raw,
         zstandard.ZstdCompressor(level=ZSTD_LEVEL, write_checksum=True).stream_writer(raw) as out,
@@ -129,6 +147,15 @@ async def dead_letters_after(system: RecordCalls, dump: Dump, status: NodeStatus
     rest = Dump(dump.node, dump.end, dump.end, complete=False)
     await _copy_log(system, replace(status, begin=dump.end), "", None, io.BytesIO(), rest)
     return None if rest.reason else rest.dead
+
+
+async def _has_log_of(system: RecordCalls, status: NodeStatus, other: Dump) -> bool:
+    """Read a replica's log, and return whether it has all the pieces from which another dump was made."""
+    for offset, size, digest in other.pieces:
+        piece = await system.read_log(status.node, offset)
+        if piece is None or hashlib.sha256(piece.data[:size]).digest() != digest:
+            return False
+    return True
 
 
 async def _copy_log(
@@ -154,6 +181,8 @@ async def _copy_log(
         if dump.end <= offset:  # the piece contains no complete record, so reading the next one would not help
             dump.reason = f"the record at offset {offset} could not be read completely"
             return
+        size = dump.end - offset
+        dump.pieces.append((offset, size, hashlib.sha256(piece.data[:size]).digest()))
         offset = dump.end
 
 

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import cast
 
 import msgspec
+import pytest
 import zstandard
 
 from checkers.facts.replica_dumps import load_replicas
@@ -140,6 +141,24 @@ def dump_of(replica: Replica, end: int, folder: Path) -> tuple[Dump, list[dict[s
     dump = asyncio.run(dump_replica(cast(System, replica), status(end), "broker-a", path))
     text = zstandard.ZstdDecompressor().decompressobj().decompress(path.read_bytes())
     return dump, [msgspec.json.decode(line) for line in text.splitlines()]
+
+
+@pytest.mark.parametrize("difference", ["none", "last body", "index", "terms", "end"])
+def test_the_dump_of_another_replica_is_copied_only_if_all_is_equal(tmp_path, difference):
+    data, positions = log_of(*(("lab", 0, n, b"0123abcd/1/%d ." % n) for n in range(5)))
+    index = b"".join(struct.pack(">qiq", *position, 0) for position in positions)
+    first, _ = dump_of(Replica(data, {("lab", 0): index}), len(data), tmp_path)
+    replica = Replica(
+        data.replace(b"1/4 .", b"1/4 !") if difference == "last body" else data,
+        {("lab", 0): index[:-20] if difference == "index" else index},
+    )
+    state = status(positions[-1][0] if difference == "end" else len(data), ((1 + (difference == "terms"), "a", 0),))
+    asyncio.run(dump_replica(replica, state, "broker-a", tmp_path / "alone"))
+    if difference == "none":
+        replica.entries = None  # nothing is decoded
+    second = asyncio.run(dump_replica(replica, state, "broker-a", tmp_path / "second", [first]))
+    assert (tmp_path / "second").read_bytes() == (tmp_path / "alone").read_bytes()
+    assert (second.digest == first.digest) == (difference == "none")
 
 
 def test_a_dump_reads_piece_by_piece(tmp_path: Path) -> None:
