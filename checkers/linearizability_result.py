@@ -54,7 +54,8 @@ class Linearizability:
     """`sends` answers for the sends with the final read, and `reads` for these together with all other reads.
 
     `empty_reads` counts the answers that there is nothing at an offset, which alone test freshness. `not_read_back`
-    counts the acknowledged messages whose fate is undecided. `reason` says why both answers are unknown.
+    counts the acknowledged messages whose fate is undecided. After an incomplete final read no answer is yes.
+    `reason` says why the run was not judged at all.
     """
 
     sends: str = UNKNOWN
@@ -83,8 +84,8 @@ class Linearizability:
         if self.reason:
             return f"linearizable: {UNKNOWN}, since {self.reason}"
         sends = self._answer_text(SENDS, self.sends)
-        if self.sends == YES and self.not_read_back:
-            sends += f" (but {self.not_read_back:,} not read back)"
+        if self.sends == UNKNOWN:
+            sends += f" ({self.not_read_back:,} not read back)" if self.not_read_back else " (incomplete final read)"
         reads = self._answer_text(READS, self.reads) + (", which these settings allow" if self.is_allowed else "")
         if not self.empty_reads:
             reads = "freshness of reads not tested" if self.reads == NOT_TESTED else f"{reads}; freshness not tested"

@@ -274,9 +274,9 @@ class Summary:
     """Beside `known_losses`: the names of the checks with a violation that none of these defects explains."""
     linearizable: Linearizability | None = None
     """For a system with logs: whether `sends` and `reads` were linearizable (`yes`, `no`, `not tested`, or `unknown`
-    with a `reason`), the line as `text`, and the numbers of `empty_reads` and of messages `not_read_back`. Each of the
-    `anomalies` has `of`, `kind`, `count`, `queues`, `stale_s`, a `text` and an `example` as in `operations`.
-    `is_allowed` says that the settings allow an anomaly, or all of them."""
+    after an incomplete final read or with a `reason`), the line as `text`, and the numbers of `empty_reads` and of
+    messages `not_read_back`. Each of the `anomalies` has `of`, `kind`, `count`, `queues`, `stale_s`, a `text` and an
+    `example` as in `operations`. `is_allowed` says that the settings allow an anomaly, or all of them."""
 
     def __post_init__(self) -> None:
         """Keep `sentences` in step with `why`, which a caller may give or replace alone."""

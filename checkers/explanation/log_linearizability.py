@@ -40,16 +40,20 @@ def linearizability_of(facts: Facts, records: Sequence[Record]) -> Linearizabili
     anomalies = (*_of_messages(found, records), *_skipping_reads(records), *_stale_reads(found))
     empty_reads = len(found.empty.queue)
     has_reads = empty_reads or (np.isin(history.reads.kind, (POLL, READ)) & (history.reads.type == OK)).any()
+    not_read_back = len(facts.lost.undecided)
+    queues = facts.send_queue[facts.is_acknowledged_by_send]
+    is_read_back = not not_read_back and facts.drain.is_conclusive_by_queue[queues[queues >= 0]].all()
+    without_anomaly = result.YES if is_read_back else result.UNKNOWN
     if anomalies and (has_reads or any(anomaly.of == READS for anomaly in anomalies)):
         reads = result.NO
     else:
-        reads = result.YES if empty_reads else result.NOT_TESTED
+        reads = without_anomaly if empty_reads else result.NOT_TESTED
     return Linearizability(
-        sends=result.NO if any(anomaly.of == SENDS for anomaly in anomalies) else result.YES,
+        sends=result.NO if any(anomaly.of == SENDS for anomaly in anomalies) else without_anomaly,
         reads=reads,
         anomalies=anomalies,
         empty_reads=empty_reads,
-        not_read_back=len(facts.lost.undecided),
+        not_read_back=not_read_back,
     )
 
 

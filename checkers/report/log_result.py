@@ -24,8 +24,7 @@ def log_result(result: Linearizability | None) -> LogResult | None:
     if result is None:
         return None
     if (anomaly := result.worst) is None:
-        has_passed = result.reads == YES and not result.not_read_back
-        return LogResult(result.render(), "valid" if has_passed else "note")
+        return LogResult(result.render(), "valid" if result.reads == YES else "note")
     return LogResult(result.render(), "allowed" if result.is_allowed else "invalid", anomaly.text, _picture(anomaly))
 
 
