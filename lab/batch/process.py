@@ -21,7 +21,7 @@ from lab.errors import ExitCode, LabBugError, LabError, SendsRefusedError, Setup
 from lab.finished_runs.outcome import REFUSAL, Outcome, read_outcome
 from lab.interpreter import python_command
 from lab.plans.plan import Plan
-from lab.plans.planfile import with_files_in, write_plan
+from lab.plans.planfile import value_text, with_files_in, write_plan
 from lab.recording.phases import ENDED_PHASES, Phase, read_phases
 from lab.recording.rundir import RunDir
 
@@ -34,14 +34,30 @@ AnyPlan = str | Path | Mapping[str, Any] | Plan
 """A plan's file, the name of a shipped plan, the tables of a plan, or a Plan."""
 
 
-def run(plan: AnyPlan, out: str | Path = "runs", *, simulated: bool = False) -> Verdict:
+def run(
+    plan: AnyPlan,
+    out: str | Path = "runs",
+    *,
+    simulated: bool = False,
+    settings: Mapping[str, object] | None = None,
+    seed: int | None = None,
+) -> Verdict:
     """Carry out a plan and judge the run. `plan` is a file, the name of a shipped plan, or a plan's tables.
+
+    `settings` has what ``--set`` takes, as in ``{"brokerRole": "SYNC_MASTER", "load.rate": 50}``. They and `seed`
+    override the plan.
 
     With `simulated` the run takes place in virtual time, as that of a plan which has this key. The report is in the
     verdict's ``folder``. Raises PlanError for an invalid plan, and SetupError if the cluster does not come up.
     """
-    with RunProcess(plan, out, simulated=simulated) as process:
+    assignments = tuple(f"{key}={_option_text(value)}" for key, value in (settings or {}).items())
+    with RunProcess(plan, out, simulated=simulated, settings=assignments, seed=seed) as process:
         return process.verdict()
+
+
+def _option_text(value: object) -> str:
+    """Return a value as it is written behind --set: a text as it is, and anything else as in TOML."""
+    return value_text(value) if isinstance(value, bool | list | dict) else str(value)
 
 
 def run_once(plan: Plan, out: Path, replayed: RunDir | None = None) -> Outcome:
@@ -66,21 +82,22 @@ def outcome_of(folder: RunDir) -> Outcome:
 class RunProcess:
     """A run in a child process. It starts at once, and the end of a ``with`` ends it if it still goes on."""
 
-    def __init__(
-        self, plan: AnyPlan, out: str | Path, *, simulated: bool = False, replayed: RunDir | None = None
-    ) -> None:
+    def __init__(self, plan: AnyPlan, out: str | Path, *, replayed: RunDir | None = None, **options: Any) -> None:
+        """`options` are fields of `RunOptions`. They go through a private file, since settings may be passwords."""
         self._folder = tempfile.TemporaryDirectory(prefix="brokerlab-")
         folder = Path(self._folder.name)
         self._result = folder / "result"
         self._errors = folder / "stderr"
         self._ended_phases = folder / ENDED_PHASES
         self._ended_phases.mkdir()
+        options_file = folder / "options"
+        options_file.write_bytes(pickle.dumps(options))
         arguments = [_plan_file(plan, folder), str(out), str(self._result), str(os.getpid())]
         if replayed is not None:
             arguments.append(f"--replay={replayed.path}")
         with self._errors.open("wb") as errors:
             self._process = subprocess.Popen(
-                python_command(PROGRAM, *arguments, *(["--simulated"] if simulated else [])),
+                python_command(PROGRAM, *arguments, f"--options={options_file}"),
                 stdin=subprocess.DEVNULL,
                 stderr=errors,
                 start_new_session=True,  # Ctrl-C reaches only the caller, which then ends the run in order

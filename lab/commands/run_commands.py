@@ -14,6 +14,7 @@ from typing import Any
 
 import click
 
+from lab.commands.comparison_options import ComparisonOptions, comparison_options, pop_comparison
 from lab.commands.console import BEGAN, RUNS, RunPath, end, enter_namespace, out_option, verbose_option, yes_option
 from lab.commands.machine_refusal import offers_simulation
 from lab.commands.pipeline_commands import simulated_option, times_option
@@ -26,15 +27,20 @@ from lab.workload_catalogue.lookup import workload_names
 def _fetch(
     plan: Path | None, out: Path, verbose: bool, as_json: bool, dry_run: bool, offline: bool, **options: Any
 ) -> None:
+    from lab.batch.comparison.combinations import combinations
     from lab.commands.run_and_judge import tables_to_run
     from lab.plan_checks.checked_plan import plan_of_tables
     from lab.plan_checks.options import RunOptions
     from lab.systems.fetching import fetch_missing
 
-    if offline:
+    comparison = pop_comparison(options) or ComparisonOptions()
+    if offline or comparison.scheduler:
         return
     with downloads_allowed(), contextlib.suppress(PlanError):  # the command reports it with all other mistakes
-        fetch_missing(plan_of_tables(*tables_to_run(plan, RunOptions(**options))))
+        cells = combinations(comparison.vary, RunOptions(**options), comparison.seed_count)
+        plans = [plan_of_tables(*tables_to_run(plan, cell.options)) for cell in cells]
+        for each in plans:
+            fetch_missing(each)
 
 
 def _check_plan(plan: Path | None, **asked: Any) -> None:
@@ -95,6 +101,7 @@ def _check_plan(plan: Path | None, **asked: Any) -> None:
 @click.option(
     "--client-flaw", "client_flaws", multiple=True, metavar="NAME", hidden=True, help="Plant a flaw into the clients."
 )
+@comparison_options
 @simulated_option
 @out_option
 @verbose_option
@@ -107,10 +114,16 @@ def run(plan: Path | None, out: Path, verbose: bool, as_json: bool, dry_run: boo
 
     Without one: three name servers, one DLedger group of three, a cut around the leader and a kill of the leader.
     A compose file in its place is run with a kill, a partition and, as root, a power cut.
+
+    With --vary or --seeds the result is a table of several runs, and the exit code is that of the worst.
     """
     from lab.commands.run_and_judge import run_and_report, tables_to_run
     from lab.plan_checks.options import RunOptions
 
+    if comparison := pop_comparison(options):
+        from lab.commands.comparison_run import run_comparison
+
+        end(*run_comparison(plan, RunOptions(**options), comparison, out, as_json=as_json, dry_run=dry_run))
     if dry_run:
         _tune_for_computing()
         from lab.run.preview import checked_preview

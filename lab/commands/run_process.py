@@ -19,7 +19,8 @@ def main() -> None:
     """Carry out a plan and write the result to a file, as a pickled Verdict or LabError.
 
     The arguments are the plan's file, the folder of runs, the result file, and the id of the parent process, which
-    waits for the result; ``--simulated`` and ``--replay=FOLDER`` may follow.
+    waits for the result; ``--options=FILE``, with pickled fields of `RunOptions`, and ``--replay=FOLDER``
+    may follow.
     """
     gc.disable()  # collections would take a fifth of the time of these imports
     import lab.run.runner  # noqa: F401
@@ -36,10 +37,12 @@ def main() -> None:
     gc.enable()
     atexit.register(gc.freeze)
     plan, out, result, caller, *flags = sys.argv[1:]
+    path_of = {name: Path(value) for name, _, value in (flag.partition("=") for flag in flags)}
     report_phase = partial(_report_phase, Path(result).with_name(ENDED_PHASES))
     result_or_error: Verdict | LabError
     try:
-        options = RunOptions(simulated="--simulated" in flags)
+        fields = pickle.loads(path_of["--options"].read_bytes()) if "--options" in path_of else {}
+        options = RunOptions(**fields)
         tables, source = tables_of(Path(plan), options, is_trusted=False)  # it may come from somebody else's run
         if not tables.get("simulated"):
             enter_namespace()
@@ -47,9 +50,9 @@ def main() -> None:
             ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, signal.SIGTERM)
         if os.getppid() != int(caller):
             return  # the parent ended before the death signal was set: nobody needs a verdict
-        folders = (RunDir(Path(flag.removeprefix("--replay="))) for flag in flags if flag.startswith("--replay="))
+        replayed = RunDir(path_of["--replay"]) if "--replay" in path_of else None
         checked = check_tables(tables, source)
-        run_result = carry_out_checked(checked, Path(out), on_phase_end=report_phase, replayed=next(folders, None))
+        run_result = carry_out_checked(checked, Path(out), on_phase_end=report_phase, replayed=replayed)
         result_or_error = replace(run_result.verdict, folder=str(run_result.folder.path))
     except LabError as error:
         result_or_error = error

@@ -32,6 +32,8 @@ class Fault(msgspec.Struct, frozen=True):
     rpo: dict[str, Any] | None = None
     failover_s: float | None = None
     follower_reads: int = 0
+    injection_proof: str = msgspec.field(default="missing", name="injection proven")
+    no_risk: str | None = None
 
 
 class Check(msgspec.Struct, frozen=True):

@@ -432,12 +432,15 @@ def _exceeded_anomaly(recovery: Recovery, problem: str, doubt: str) -> Anomaly:
 
 
 def _measure_availability(facts: Facts, all_scopes: Sequence[ScopeOperations], findings: Findings) -> None:
-    """Record the longest time without an acknowledgement, and the share of acknowledged sends before, during and after
-    the faults."""
+    """Record the longest time without an acknowledgement, the mean rate of acknowledgements, and the share of
+    acknowledged sends before, during and after the faults."""
     sends = next((scope for scope in all_scopes if scope.name == ALL_SENDS), None)
     if sends is None or not len(sends):
         return
     findings.metrics["largest gap s"] = _longest_unacknowledged_s(sends)
+    if (load_s := (facts.span.load_end - facts.span.load_begin) / 1e9) > 0:
+        is_of_load = (sends.begin >= facts.span.load_begin) & (sends.begin <= facts.span.load_end)
+        findings.metrics["acknowledged per s"] = round(int(np.count_nonzero(sends.good & is_of_load)) / load_s, 1)
     for phase, is_in_phase in _phase_masks(sends.begin, facts.windows).items():
         if is_in_phase.any():
             findings.metrics[f"available {phase}"] = _acknowledged_share(sends, is_in_phase)

@@ -1,0 +1,69 @@
+"""Renders a comparison for programs and spreadsheets, as JSON and as CSV (docs/reference/comparisons.md)."""
+
+import csv
+import io
+import json
+from typing import Any, Final
+
+from checkers.linearizability_result import NO, YES
+from checkers.text.escaping import spreadsheet_cell
+from lab.batch.comparison.figures import CellResult, Comparison, Run
+from lab.finished_runs.outcome import NOT_RUN
+
+_VERDICT_OF_KEY: Final = {"valid": "valid", "invalid": "invalid", "unknown": "unknown", "not_run": NOT_RUN}
+
+
+def render_json(comparison: Comparison) -> str:
+    """Return the cells with their ranges and all their runs."""
+    cells = [
+        {
+            "values": cell.values,
+            **_run_counts(cell),
+            "figures": {figure.key: cell.range_of(figure) for figure in comparison.figures},
+            "linearizable": {subject: cell.linearizable(subject) for subject in comparison.linearizable_subjects},
+            "runs": [_run_json(run) for run in cell.runs],
+        }
+        for cell in comparison.cells
+    ]
+    whole = {"plan": comparison.plan, "seeds": list(comparison.seeds), "missing_runs": comparison.missing_runs}
+    return json.dumps({**whole, "remarks": list(comparison.remarks), "cells": cells}, indent=1)
+
+
+def _run_counts(cell: CellResult) -> dict[str, int | None]:
+    verdicts = {key: cell.count(verdict) for key, verdict in _VERDICT_OF_KEY.items()}
+    return {**verdicts, "runs_with_loss": cell.runs_with_loss}
+
+
+def _run_json(run: Run) -> dict[str, Any]:
+    return {
+        "seed": run.seed,
+        "verdict": run.outcome.verdict,
+        "reason": run.outcome.reason,
+        "simulated": run.outcome.simulated,
+        "figures": {figure.key: bounds for figure, bounds in run.figures.items()},
+        "linearizable": run.linearizable,
+        "folder": run.outcome.folder,
+        "report": run.outcome.report,
+    }
+
+
+def render_csv(comparison: Comparison) -> str:
+    """Return a header and a line for each cell."""
+    rows = [_csv_fields(comparison, cell) for cell in comparison.cells]
+    text = io.StringIO()
+    writer = csv.writer(text, lineterminator="\n")
+    writer.writerow(spreadsheet_cell(name) for name, _ in rows[0])
+    writer.writerows([spreadsheet_cell(value) for _, value in row] for row in rows)
+    return text.getvalue().removesuffix("\n")
+
+
+def _csv_fields(comparison: Comparison, cell: CellResult) -> list[tuple[str, object]]:
+    """Return the name and the value of each column."""
+    fields: list[tuple[str, object]] = [*cell.values.items(), *_run_counts(cell).items()]
+    for figure in comparison.figures:
+        least, most = cell.range_of(figure) or (None, None)
+        is_endless = least is not None and most is None
+        fields += [(f"min_{figure.key}", least), (f"max_{figure.key}", float("inf") if is_endless else most)]
+    for subject in comparison.linearizable_subjects:
+        fields += [(f"linearizable_{subject}_{answer}", cell.linearizable(subject)[answer]) for answer in (YES, NO)]
+    return fields

@@ -1,0 +1,189 @@
+"""`lab run --vary` and `--seeds`: checks all cells, carries out the runs that they lack, and renders the table."""
+
+import hashlib
+import shutil
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from checkers.text.escaping import visible_line
+from checkers.text.formatting import many
+from lab.batch.attempts import plan_digest
+from lab.batch.comparison.combinations import Combination, combinations
+from lab.batch.comparison.data import render_csv, render_json
+from lab.batch.comparison.figures import CellResult, Comparison, Run
+from lab.batch.comparison.page import write_files
+from lab.batch.comparison.table import render_text, title
+from lab.batch.repeated_runs import batch_code
+from lab.batch.suite import Execution, TableRuns
+from lab.batch.suite_cells import Cell
+from lab.batch.suite_table import render_outcome
+from lab.batch.termination import sigterm_as_interrupt
+from lab.commands.comparison_options import ComparisonOptions
+from lab.commands.console import enter_namespace
+from lab.commands.run_and_judge import carry_out, tables_to_run
+from lab.errors import ExitCode, NotSurveyedError, PlanError, SetupError
+from lab.finished_runs.outcome import Outcome
+from lab.plan_checks.checked_plan import check_tables, plan_to_show
+from lab.plan_checks.machine import refuse_lacking
+from lab.plan_checks.options import RunOptions
+from lab.plans.plan import Plan
+from lab.plans.system_names import OWN_NODES
+from lab.run.foreign_programs import render_foreign_programs
+from lab.show import progress_display
+
+
+@dataclass(frozen=True, slots=True)
+class _CheckedCell:
+    """A combination with its plan for each seed. `fingerprint` also covers the servers and the files of the plan."""
+
+    combination: Combination
+    plans: dict[int, Plan]
+    fingerprint: str
+    remarks: Sequence[str]
+    notices: Sequence[str]  # about the programs that the plan runs
+
+    @property
+    def first_plan(self) -> Plan:
+        return next(iter(self.plans.values()))
+
+    def result(self, runs: Sequence[Run] = ()) -> CellResult:
+        cluster = self.first_plan.cluster
+        release = f"{Path(cluster.system).name} {cluster.version or ''}".strip()
+        system = "brokerlab's own nodes" if cluster.system == OWN_NODES else release
+        system += " (simulated)" if self.first_plan.simulated else ""
+        return CellResult(self.combination.shown_values, system, tuple(sorted(runs, key=lambda run: run.seed)))
+
+
+def run_comparison(
+    path: Path | None, options: RunOptions, asked: ComparisonOptions, out: Path, *, as_json: bool, dry_run: bool
+) -> tuple[ExitCode, str]:
+    """Return the exit code of the worst run, and the text for stdout. Raises PlanError and SetupError."""
+    if as_json and asked.as_csv:
+        raise PlanError("--json and --csv exclude each other; every comparison writes both files beside its page")
+    combined = combinations(asked.vary, options, asked.seed_count)
+    is_simulated = all(tables_to_run(path, each.options)[0].get("simulated") for each in combined)
+    execution = Execution(asked.jobs or 1, asked.scheduler, asked.fresh, carry_out if is_simulated else None)
+    execution.refuse_shared_cores()
+    runs_here = not (dry_run or asked.scheduler)
+    if runs_here and not is_simulated:
+        enter_namespace()
+    cells = _checked_cells(path, combined, asked.seed_count, runs_here=runs_here)
+    remarks = list(dict.fromkeys(remark for cell in cells for remark in cell.remarks))
+    comparison = Comparison(cells[0].first_plan.name, list(cells[0].plans), [cell.result() for cell in cells], remarks)
+    if dry_run:
+        lines = [*_announcement(comparison, cells), *(f"  {each.label}" for each in combined if each.label)]
+        return ExitCode.VALID, render_json(comparison) if as_json else "\n".join(map(visible_line, lines))
+    page = out / f"{comparison.plan}-compared-{_digest(cells)}.html"
+    comparison = _with_runs(comparison, cells, execution, page.with_suffix(".jsonl"))
+    write_files(comparison, page)
+    code = batch_code([run.outcome.verdict for run in comparison.runs] + ["unknown"] * comparison.missing_runs)
+    if as_json or asked.as_csv:
+        return code, render_json(comparison) if as_json else render_csv(comparison)
+    table = render_text(comparison, shutil.get_terminal_size().columns)
+    return code, f"{table}\n\npage: {page} (also .csv and .json)"
+
+
+def _checked_cells(
+    path: Path | None, combined: Sequence[Combination], seed_count: int, *, runs_here: bool
+) -> list[_CheckedCell]:
+    """Check each combination with each seed. Raises PlanError and SetupError, which name the combination."""
+    cells: dict[str, _CheckedCell] = {}
+    seeds: Sequence[int] = ()
+    for combination in combined:
+        try:
+            if not seeds:
+                seed = plan_to_show(*tables_to_run(path, combination.options)).seed
+                first_seed = 1 if seed is None else seed
+                seeds = range(first_seed, first_seed + seed_count)
+            cell = _checked_cell(path, combination, seeds, runs_here=runs_here)
+        except (PlanError, SetupError) as error:
+            if combination.label:
+                error.args = (f"with {combination.label}:\n{error}",)
+            raise
+        if (equal := cells.setdefault(cell.fingerprint, cell)) is not cell:
+            raise PlanError(f"{equal.combination.label} and {combination.label} give the same plan")
+    return list(cells.values())
+
+
+def _checked_cell(
+    path: Path | None, combination: Combination, seeds: Sequence[int], *, runs_here: bool
+) -> _CheckedCell:
+    tables, source = tables_to_run(path, combination.options)
+    plans = {seed: plan_to_show({**tables, "seed": seed}, source) for seed in seeds}  # each seed draws other faults
+    first_plan = plans[seeds[0]]
+    notices = render_foreign_programs(first_plan)
+    try:
+        checked = check_tables({**tables, "seed": seeds[0]}, source, may_start=runs_here)
+    except (SetupError, NotSurveyedError) as error:
+        if runs_here:
+            raise
+        notices.append(f"not checked in full on this machine: {error}")
+        return _CheckedCell(combination, plans, plan_digest(first_plan), (), notices)
+    if runs_here:
+        refuse_lacking(checked.plan)
+    notices += checked.about_services
+    return _CheckedCell(combination, plans, plan_digest(checked.plan), checked.remarks, notices)
+
+
+def _digest(cells: Sequence[_CheckedCell]) -> str:
+    """Return what tells the files of this comparison from those of others in the same folder."""
+    plans = "".join(plan_digest(plan) for cell in cells for plan in cell.plans.values())
+    return hashlib.sha256(plans.encode()).hexdigest()[:8]
+
+
+def _announcement(comparison: Comparison, cells: Sequence[_CheckedCell]) -> Iterator[str]:
+    yield from dict.fromkeys(notice for cell in cells for notice in cell.notices)
+    yield from comparison.remarks
+    yield f"{title(comparison)}: {many(comparison.missing_runs, 'run')}"
+
+
+def _with_runs(comparison: Comparison, cells: Sequence[_CheckedCell], execution: Execution, file: Path) -> Comparison:
+    """Carry out the runs that `file` lacks, until Ctrl-C. Return the comparison with all that have ended."""
+    show = progress_display()
+    for line in _announcement(comparison, cells):
+        show.line(line)
+    checked_of = {
+        Cell(
+            scenario=f"cell-{number}",
+            text=checked.combination.label or comparison.plan,
+            configuration="",
+            expected=None,
+            seed=comparison.seeds[0],
+            rate=checked.first_plan.load.rate,
+            more_runs=0,  # a further seed would make the cells unequal
+            fingerprint=checked.fingerprint,
+        ): checked
+        for number, checked in enumerate(cells, 1)
+    }
+
+    def plan_of_cell(cell: Cell, seed: int, rate: int) -> Plan:
+        return checked_of[cell].plans[seed]
+
+    def describe(cell: Cell, outcome: Outcome) -> str:
+        place = f"{len(runs.ended)} of {comparison.missing_runs}"
+        return f"{place}: {cell.text}, seed {runs.ended[-1].seed}: {render_outcome(outcome)}"
+
+    fingerprints = [cell.fingerprint for cell in cells]
+    with sigterm_as_interrupt(), TableRuns(file, fingerprints, file.parent, execution, show) as runs:
+        runs.carry_out(_InTurns(list(checked_of), runs), plan_of_cell, repeat=len(comparison.seeds), describe=describe)
+        if all(run.outcome.ran for run in runs.ended):  # otherwise the next call tries only the others again
+            runs.finish()
+    results = [
+        checked.result([Run(run.seed, run.outcome) for run in runs.of(cell)]) for cell, checked in checked_of.items()
+    ]
+    return replace(comparison, cells=results)
+
+
+@dataclass(frozen=True, slots=True)
+class _InTurns:
+    """An `Agenda` in which the cells take turns, so that a machine that gets busier slows all of them alike."""
+
+    all_cells: Sequence[Cell]
+    runs: TableRuns
+
+    def cells(self) -> Sequence[Cell]:
+        return sorted(self.all_cells, key=lambda cell: len(self.runs.of(cell)))
+
+    def note_running(self, running: Sequence[Cell]) -> None:
+        """The order does not depend on them."""
