@@ -1,0 +1,189 @@
+"""`lab run --vary`: which runs it makes, and what its table says about them."""
+
+import csv
+import json
+import subprocess
+from concurrent.futures import Future
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+import brokerlab
+from lab.batch import suite
+from lab.batch.comparison.combinations import combinations
+from lab.batch.comparison.data import render_csv, render_json
+from lab.batch.comparison.figures import CellResult, Comparison, Run
+from lab.batch.comparison.page import write_files
+from lab.batch.comparison.table import render_text
+from lab.commands.cli import main
+from lab.errors import ExitCode
+from lab.finished_runs.outcome import Fault, Outcome
+from lab.interpreter import python_command
+from lab.plan_checks.options import RunOptions
+from lab.plans.planfile import tables_text
+from tests.simulated import SMALL
+
+FLUSH = ("--vary", "flushDiskType=ASYNC_FLUSH,SYNC_FLUSH")
+VALID = Outcome(verdict="valid", lost=0, rto_s=(1.0, 1.5))
+LOSING = Outcome(verdict="invalid", lost=7, rto_s=(2.0, 2.5))
+UNKNOWN = Outcome(verdict="unknown", lost=0, undecided=99, rto_s=(50.0, None))
+
+
+def lab_run(plan, out, *arguments):
+    return CliRunner().invoke(main, ["run", str(plan), "--simulated", "--out", str(out), *arguments])
+
+
+class PlayedExecutor:
+    """Ends each run at once with the next of its `outcomes`. Without a further one, the user presses Ctrl-C."""
+
+    slots = 1
+
+    def __init__(self):
+        self.outcomes = []
+        self.started = []
+
+    def submit(self, plan, name):
+        if not self.outcomes:
+            raise KeyboardInterrupt
+        self.started.append((plan.broker["flushDiskType"], plan.seed))
+        future = Future()
+        future.set_result(self.outcomes.pop(0))
+        return future
+
+
+@pytest.fixture
+def executor(monkeypatch):
+    played = PlayedExecutor()
+    monkeypatch.setattr(suite.TableRuns, "_executor", played)
+    return played
+
+
+def test_cells_take_turns_with_the_same_seeds_and_resume(executor, tmp_path):
+    arguments = ("power-loss", tmp_path, *FLUSH, "--seeds", "2", "--set", "seed=4", "--json")
+    executor.outcomes = [VALID] * 3
+    interrupted = lab_run(*arguments)
+    assert (interrupted.exit_code, json.loads(interrupted.stdout)["missing_runs"]) == (ExitCode.UNKNOWN, 1)
+    executor.outcomes = [VALID] * 9
+    assert lab_run(*arguments).exit_code == ExitCode.VALID
+    assert executor.started == [("ASYNC_FLUSH", 4), ("SYNC_FLUSH", 4), ("ASYNC_FLUSH", 5), ("SYNC_FLUSH", 5)]
+
+
+@pytest.mark.parametrize(
+    ("outcomes", "code"),
+    [
+        ([VALID, UNKNOWN], ExitCode.UNKNOWN),
+        ([UNKNOWN, LOSING], ExitCode.INVALID),
+        ([VALID, Outcome(why=("no namespaces",))], ExitCode.SETUP_FAILED),
+    ],
+)
+def test_the_worst_run_decides_and_none_is_replaced(executor, tmp_path, outcomes, code):
+    executor.outcomes = [*outcomes, VALID]
+    assert lab_run("power-loss", tmp_path, *FLUSH, "--seeds", "1").exit_code == code
+    assert len(executor.started) == 2
+
+
+@pytest.mark.parametrize(
+    ("arguments", "words"),
+    [
+        (("--vary", "flushDiskType=SYNC_FLUSH,SYNK_FLUSH"), "with flushDiskType=SYNK_FLUSH"),
+        (("--vary", "time_limit=60s,1m"), "the same plan"),
+        (("--vary", "flushDiskType=SYNC_FLUSH"), "two or more"),
+        (("--vary", "load.rate=1,,2"), "two or more"),
+        (("--vary", "load.rate=1,1"), "twice"),
+        (("--vary", "load.rate=1,[2"), "not closed"),
+        (("--vary", "seed=1,2"), "--seeds"),
+        ((*FLUSH, *FLUSH), "another option"),
+        (("--vary", "cluster.mode=a,b", "--mode", "dledger"), "another option"),
+        ((*FLUSH, "--seeds", "501"), "at most 1,000"),
+        (("--csv",), "for a comparison"),
+    ],
+)
+def test_a_mistake_in_any_cell_prevents_all_runs(executor, tmp_path, arguments, words):
+    executor.outcomes = [VALID]
+    result = lab_run("power-loss", tmp_path, *arguments)
+    assert (result.exit_code, executor.started) == (ExitCode.USAGE, [])
+    assert words in result.output
+
+
+def test_a_value_may_have_commas_or_be_empty():
+    cells = combinations(['key=a, "b,c",[1,2],""'], RunOptions(), 1)
+    assert [cell.options.settings for cell in cells] == [("key=a",), ("key=b,c",), ("key=[1,2]",), ("key=",)]
+
+
+def test_our_nodes_get_one_cell_beside_several_releases():
+    cells = combinations(["system=python,rocketmq", "release=4.9.7,5.5.1"], RunOptions(), 1)
+    assert [cell.options.version for cell in cells] == [None, "4.9.7", "5.5.1"]
+
+
+def test_no_label_has_a_password():
+    cells = combinations(["requirepass=hunter-one,hunter-two"], RunOptions(), 1)
+    assert [("hunter" in cell.label, "hunter" in cell.options.settings[0]) for cell in cells] == [(False, True)] * 2
+
+
+def comparison_of(*outcomes, value="a"):
+    runs = tuple(Run(seed, outcome) for seed, outcome in enumerate(outcomes))
+    return Comparison("plan", range(len(runs)), [CellResult({"key": value}, "nats", runs)])
+
+
+def cell_of(*outcomes):
+    return json.loads(render_json(comparison_of(*outcomes)))["cells"][0]
+
+
+def test_unknown_runs_are_counted_apart():
+    cell = cell_of(VALID, LOSING, UNKNOWN)
+    assert [cell[key] for key in ("valid", "invalid", "unknown", "runs_with_loss")] == [1, 1, 1, 1]
+    assert (cell["figures"]["lost"], cell["figures"]["rto_s"]) == ([0, 7], [1.0, 2.5])
+    assert (cell_of(UNKNOWN)["runs_with_loss"], cell_of(UNKNOWN)["figures"]["lost"]) == (None, None)
+
+
+def test_a_range_includes_what_may_be_lost_and_an_outage_without_an_end():
+    comparison = comparison_of(VALID, replace(LOSING, undecided=3, rto_s=(9.0, None)))
+    (row,) = csv.DictReader(render_csv(comparison).splitlines())
+    assert [row[key] for key in ("max_lost", "min_rto_s", "max_rto_s", "max_send_p50_ms")] == ["10", "1.0", "inf", ""]
+
+
+def fault(title, lost, *, is_cause=True, proof="true", no_risk=None):
+    rpo = {"rpo_count": [lost, lost], "proven": is_cause}
+    return Fault(title=title, rpo=rpo, injection_proof=proof, no_risk=no_risk)
+
+
+def test_faults_are_matched_by_title_and_only_tested_ones_count_as_harmless():
+    first = (fault("kill", 0), fault("power", 7), fault("kill", 2, is_cause=False))
+    second = (fault("power", 5), fault("pause", 0, proof="false"), fault("disk", 0, no_risk="empty-queue"))
+    figures = cell_of(replace(LOSING, faults=first), replace(LOSING, faults=second))["figures"]
+    of_faults = {key: bounds for key, bounds in figures.items() if key.startswith("lost:")}
+    assert of_faults == {"lost:kill": [0, 0], "lost:power": [5, 7], "lost:kill #2": [0, 2]}
+
+
+def test_a_value_stays_text(tmp_path):
+    comparison = comparison_of(LOSING, value="=<script>\x1b")
+    write_files(comparison, tmp_path / "a.html")
+    assert "<script>" not in (tmp_path / "a.html").read_text()
+    assert (tmp_path / "a.csv").read_text().splitlines()[1].startswith("'=")
+    assert "\x1b" not in render_text(comparison, 80)
+
+
+def test_columns_that_do_not_fit_continue_below():
+    cells = [comparison_of(VALID, value=f"value-{number}").cells[0] for number in range(20)]
+    text = render_text(Comparison("plan", [0], cells), 80)
+    assert (text.count("value-"), max(map(len, text.splitlines())) <= 80) == (20, True)
+
+
+@pytest.mark.slow
+def test_a_power_cut_separates_the_flush_modes_also_in_python(tmp_path):
+    tables = {**SMALL, "cluster": {"replicas": 1}, "fault": [{"kind": "power:all", "at": "3s", "for": "1s"}]}
+    plan = tmp_path / "plan.toml"
+    plan.write_text(tables_text(tables | {"broker": {"flushDiskType": "SYNC_FLUSH"}}))
+    options = (*FLUSH, "--seed", "2", "--seeds", "1", "--simulated", "--json")
+    done = subprocess.run(python_command("lab", "run", str(plan), *options), cwd=tmp_path, capture_output=True)
+    assert done.returncode == ExitCode.INVALID, done.stderr
+    lossy, safe = json.loads(done.stdout)["cells"]
+    assert (lossy["linearizable"]["sends"], safe["linearizable"]["sends"]) == ({"no": 1}, {"yes": 1})
+    assert 20 < safe["figures"]["acknowledged_per_s"][0] < SMALL["load"]["rate"]
+    (page,) = tmp_path.glob("runs/*-compared-*.html")
+    assert str(Path(safe["runs"][0]["report"]).relative_to(page.parent)) in page.read_text()
+
+    verdict = brokerlab.run(plan, tmp_path, simulated=True, settings={"flushDiskType": "ASYNC_FLUSH"}, seed=2)
+    assert (verdict.seed, [verdict.summary.lost] * 2) == (2, lossy["figures"]["lost:power all"])
