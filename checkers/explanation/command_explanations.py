@@ -126,8 +126,8 @@ def _explanation(sent: str, sequel: str, commands: Sequence[Window]) -> LossExpl
 def _commands_text(commands: Sequence[Window]) -> str:
     """Return how a sentence names these commands, such as "the command f1 at 4.2 s"."""
     if len(commands) > 1:
-        return f"the commands {joined([f'{command.id} at {at(command.inject_end)}' for command in commands], 3)}"
-    return f"the command {commands[0].id} at {at(commands[0].inject_end)}"
+        return f"the commands {joined([f'{command.id} at {at(command.inject_begin)}' for command in commands], 3)}"
+    return f"the command {commands[0].id} at {at(commands[0].inject_begin)}"
 
 
 def excused_text(facts: Facts) -> str:

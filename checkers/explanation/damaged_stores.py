@@ -40,11 +40,11 @@ def corrupted(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | N
         return None
     if _is_beyond_reach_of(facts, loss, flips):
         return None
-    times = joined([at(flip.inject_end) for flip in flips])
+    times = joined([at(flip.inject_begin) for flip in flips])
     promise = f"{facts.history.meta.words.an_acknowledgement} meant {group.copies} of {len(group.nodes)} copies"
     others = f"No other fault damaged a store, and {promise}."
     if cuts:
-        cut_times = joined([at(cut.inject_end) for cut in cuts])
+        cut_times = joined([at(cut.inject_begin) for cut in cuts])
         others = f"The power was also cut at {cut_times}, but {promise}, all synced to disk."
     story = f"{sent_text(loss)}, and a bit was flipped in the store of {joined(nodes)} at {times}."
     return LossExplanation("corrupted", (story, others), faults=tuple(flips))
@@ -73,7 +73,7 @@ def gap_after_power_cut(facts: Facts, loss: Loss, group: GroupMeta) -> LossExpla
     are_all_cut = bool(lacking) and all(any(cut.touches([node]) for cut in cuts) for node in lacking)
     if len(holders) < group.copies or not is_only_cause or not are_all_cut:
         return None
-    times = joined([at(cut.inject_end) for cut in cuts])
+    times = joined([at(cut.inject_begin) for cut in cuts])
     them = pronoun(loss)
     return LossExplanation(
         "gap-after-power-cut",

@@ -35,7 +35,7 @@ def restart_on_failing_disk(facts: Facts, loss: Loss, group: GroupMeta) -> LossE
 def _explain_restart(facts: Facts, loss: Loss, stop: Window, node: str) -> LossExplanation:
     """Return the sentences that a node was stopped while its disk failed, and came back without the lost messages."""
     story = (
-        f"{sent_text(loss)}, and {node} {struck_text(stop)} at {at(stop.inject_end)}.",
+        f"{sent_text(loss)}, and {node} {struck_text(stop)} at {at(stop.inject_begin)}.",
         f"{node} came back without {pronoun(loss)} at {at(stop.heal_end)}.",
     )
     explanation = LossExplanation(RESTART_ON_FAILING_DISK, story, faults=(stop,))

@@ -30,7 +30,7 @@ def discarded_while_idle(facts: Facts, loss: Loss, group: GroupMeta) -> LossExpl
         away_s = (min(returned, fault.heal_end) - max(left, fault.inject_begin)) / 1e9
         if away_s >= limit.age_s and last_sent <= returned and left < first_passed:
             story = (
-                f"{sent_text(loss)}, and consumers were away for {away_s:.0f} s from {at(fault.inject_end)} on.",
+                f"{sent_text(loss)}, and consumers were away for {away_s:.0f} s from {at(fault.inject_begin)} on.",
                 f"After {limit.age_s:g} s without a consumer, the server discards messages because {limit.setting}.",
             )
             return LossExplanation("idle-limit", story, faults=(fault,))

@@ -35,7 +35,7 @@ def only_copy_destroyed(facts: Facts, loss: Loss, group: GroupMeta) -> LossExpla
         return None
     if any(have_shrunk(facts, loss.group, [node], loss.sent) for node in followers):
         return None
-    story = f"{sent_text(loss)}, and the only copy was lost with the disk of {loss.holder} at {at(fault.inject_end)}."
+    story = f"{sent_text(loss)}, and the only copy was lost with the disk of {loss.holder} at {at(fault.inject_begin)}."
     leaderless = f"No node became {facts.history.meta.words.leader} afterwards."
     explanation = LossExplanation("only-copy-destroyed", (story,), faults=(fault,), afterword=(leaderless,))
     return with_lone_leader(facts, loss, group, explanation, copied_until=loss.first_ack)
@@ -53,7 +53,7 @@ def acknowledged_alone(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplan
     fault = fatal_fault(facts, loss)
     if fault is not None and destroys_disk(fault):
         until = fault.inject_end
-        ending = f"The only copy was lost with its disk at {at(fault.inject_end)}."
+        ending = f"The only copy was lost with its disk at {at(fault.inject_begin)}."
     elif (next_leader := successor(facts, loss)) is not None:
         until = min(next_leader.since, next_leader.reported)
         fault = None

@@ -248,7 +248,7 @@ def died_in_memory(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanatio
     return LossExplanation(
         "died-in-memory",
         (
-            f"{sent_text(loss)}, just before {loss.holder} {struck_text(fault)} at {at(fault.inject_end)}.",
+            f"{sent_text(loss)}, just before {loss.holder} {struck_text(fault)} at {at(fault.inject_begin)}.",
             f"{loss.holder} had not written that to its file yet{weakness.because}.",
         ),
         weakness.change,
@@ -282,7 +282,7 @@ def power_lost(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | 
     copies = copies_in_logs(facts, loss)
     if all(copies.get(node) == len(loss.rows) for cut in cuts for node in cut.targets if node in group.nodes):
         return None  # no power was cut, or only that of nodes which still have the messages
-    times = joined([at(cut.inject_end) for cut in cuts])
+    times = joined([at(cut.inject_begin) for cut in cuts])
     may_lag = _is_deposed(loss) and weaknesses.to_copy is not None and not afterword
     state = "not yet replicated or not yet synced" if may_lag else "not yet synced"
     story = f"{sent_text(loss)}, and {state} to disk when the power{whose} was cut at {times}."
@@ -333,7 +333,7 @@ def disks_gone(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | 
     destroyed_disks = disks_lost(facts, loss, group.electors)
     if not 0 < fatal_count <= len(destroyed_disks):
         return None
-    disks = joined([f"{node} ({at(window.inject_end)})" for node, window in destroyed_disks.items()])
+    disks = joined([f"{node} ({at(window.inject_begin)})" for node, window in destroyed_disks.items()])
     destroyed = f"disk of {disks} was" if len(destroyed_disks) == 1 else f"disks of {disks} were"
     meant = f"{capitalized(meta.words.an_acknowledgement)} meant {group.copies} of {len(group.electors)} copies"
     copies_sentence = f"{meant}, and then the {destroyed} destroyed."
@@ -363,7 +363,7 @@ def allowed_by_setting(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplan
         at_most = "at most " if meta.programs_wait_for else ""
         sentences.append(
             f"{answer} meant {at_most}{setting.copies} of {len(group.nodes)} copies"
-            f"{setting.because}, which allows a loss by {takeover.title} at {at(takeover.inject_end)}."
+            f"{setting.because}, which allows a loss by {takeover.title} at {at(takeover.inject_begin)}."
         )
     power = next((window for window in later if window.has(Effect.LOSES_UNSYNCED)), None)
     if (setting := weaknesses.to_sync) is not None and power is not None:
@@ -371,7 +371,7 @@ def allowed_by_setting(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplan
         faults.append(power)
         sentences.append(
             f"{answer} did not wait for the disk{setting.because}, which allows a loss by "
-            f"{power.title} at {at(power.inject_end)}."
+            f"{power.title} at {at(power.inject_begin)}."
         )
     if not sentences:
         return None
@@ -387,7 +387,7 @@ def came_back_empty(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanati
     fault, node = found
     words = facts.history.meta.words
     struck = f"the disk of {node} was destroyed" if destroys_disk(fault) else f"{node} {struck_text(fault)}"
-    story = f"{sent_text(loss)}, and {struck} at {at(fault.inject_end)}."
+    story = f"{sent_text(loss)}, and {struck} at {at(fault.inject_begin)}."
     returned = f"{node} came back empty at {at(fault.heal_end)}"
     spared = [other for other in group.nodes if other not in fault.targets]
     if is_topic_missing(facts, loss.group, group.nodes):
@@ -425,7 +425,7 @@ def killed_unsynced(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanati
     kill = _first_kill(facts, loss, group)
     if kill is None or faults_in_reach(facts, loss, TAKES_COPIES, group.nodes) or bit_flips(facts, loss, group):
         return None
-    struck = f"{struck_text(kill)} at {at(kill.inject_end)}"
+    struck = f"{struck_text(kill)} at {at(kill.inject_begin)}"
     story = [f"{sent_text(loss)}, and the only replica, {group.nodes[0]}, {struck}."]
     slow_disks = proven_faults(facts, [Effect.SLOWS_DISK], group.nodes, 0)
     if meta.claims.written:
@@ -457,7 +457,7 @@ def elected_unclean(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanati
             if is_damaged and all(_is_down(facts, other, kill.heal_begin) for other in others):
                 restarted = f"was restarted at {at(kill.heal_begin)} while all other replicas were down"
                 story = (
-                    f"{sent_text(loss)}, and a bit was flipped in the store of {node} at {at(flip.inject_end)}.",
+                    f"{sent_text(loss)}, and a bit was flipped in the store of {node} at {at(flip.inject_begin)}.",
                     f"{node} {restarted}, and led with its damaged log: an unclean election.",
                 )
                 return LossExplanation("unclean-election", story, faults=(flip, kill))

@@ -70,13 +70,13 @@ def takeover_story(
     if absence.how == "behind":
         beginning = f"{sent}, and {node} did not have {them} yet when"
         if disk_fault is not None:
-            return (f"{beginning} the disk of {holder} was destroyed at {at(disk_fault.inject_end)}.",)
+            return (f"{beginning} the disk of {holder} was destroyed at {at(disk_fault.inject_begin)}.",)
         if fault is None:
             return (
                 f"{beginning} it {'was promoted' if next_leader.by_hand else 'took over'} at {at(next_leader.since)}.",
             )
         end_of_holder = f"{holder} {struck_text(fault)}"
-        return (f"{beginning} {end_of_holder} at {at(fault.inject_end)}.", f"{capitalized(takeover)}.")
+        return (f"{beginning} {end_of_holder} at {at(fault.inject_begin)}.", f"{capitalized(takeover)}.")
     separation = f"{node} was down" if absence.how == "down" else f"{holder} could not reach {node}"
     # Messages that were being replicated when the separation began are lost with the others.
     circumstance = (
@@ -88,10 +88,10 @@ def takeover_story(
     if disk_fault is None:
         return (first, f"{capitalized(takeover)}, which never had {them}.")
     if only_copy:
-        return (first, f"{holder} held the only {copies} when its disk was destroyed at {at(disk_fault.inject_end)}.")
+        return (first, f"{holder} held the only {copies} when its disk was destroyed at {at(disk_fault.inject_begin)}.")
     return (
         first,
-        f"The disk of {holder} was destroyed at {at(disk_fault.inject_end)}, and {takeover}, which never had {them}.",
+        f"The disk of {holder} was destroyed at {at(disk_fault.inject_begin)}, and {takeover}, which never had {them}.",
     )
 
 

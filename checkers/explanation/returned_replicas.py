@@ -61,7 +61,7 @@ def explain_by_follower_ahead(facts: Facts, loss: Loss, group: GroupMeta) -> Los
     words = facts.history.meta.words
     node = successor.node
     ends = f"{_log_end(first):,} against {_log_end(shorter):,} at {at(shorter.time)}"
-    struck = f"{loss.holder} {struck_text(fault)} at {at(fault.inject_end)}"
+    struck = f"{loss.holder} {struck_text(fault)} at {at(fault.inject_begin)}"
     story = (
         f"{sent_text(loss)}, after {node} had come back with a longer log than its {words.leader} ({ends}).",
         f"{node} kept its own records in place of the {words.leader}'s, and took over after {struck}.",

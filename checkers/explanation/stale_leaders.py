@@ -69,7 +69,7 @@ def _stale_leader_explanation(loss: Loss, leader: Successor, absence: Window, st
     takeover = f"{takeover_text(leader)} without {them}."
     if stop is None:
         return LossExplanation(STALE_LEADER, (sent, capitalized(takeover)), faults=(absence,))
-    ending = f"{loss.holder} {struck_text(stop)} at {at(stop.inject_end)}, and {takeover}"
+    ending = f"{loss.holder} {struck_text(stop)} at {at(stop.inject_begin)}, and {takeover}"
     return LossExplanation(STALE_LEADER, (sent, ending), faults=(absence, stop))
 
 

@@ -74,7 +74,7 @@ def _failover_text(facts: Facts, loss: Loss, fault: Window) -> str:
     them = pronoun(loss)
     new_leader = first_leader_after(facts, loss.group, fault)
     return (
-        f"{loss.holder} had released {them}, and {struck_text(fault)} at {at(fault.inject_end)}; "
+        f"{loss.holder} had released {them}, and {struck_text(fault)} at {at(fault.inject_begin)}; "
         f"{new_leader} took over, and did not release {them} again."
     )
 

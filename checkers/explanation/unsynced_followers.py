@@ -48,7 +48,7 @@ def successor_lost_power(facts: Facts, loss: Loss, group: GroupMeta) -> LossExpl
     whose = "all nodes" if len(nodes) == len(group.nodes) else joined(nodes)
     lacked = "synced" if to_copy is None else "received or not yet synced"
     story = (
-        f"{sent_text(loss)}, just before the power of {whose} was cut at {at(cut.inject_end)}.",
+        f"{sent_text(loss)}, just before the power of {whose} was cut at {at(cut.inject_begin)}.",
         f"{capitalized(takeover_text(next_leader))}, which had not yet {lacked} {pronoun(loss)}.",
     )
     reason = f"{meta.words.acknowledged} without waiting for the disk of a {meta.words.follower}"
@@ -76,10 +76,10 @@ def disk_and_power(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanatio
     )
     if power_fault is None:
         return None
-    power = f"{next_leader.node} lost its power at {at(power_fault.inject_end)}, before it had synced {pronoun(loss)}"
+    power = f"{next_leader.node} lost its power at {at(power_fault.inject_begin)}, before it had synced {pronoun(loss)}"
     confirms = f"a {words.follower} confirms what it has in memory"
     why = confirms if group.copies > 1 else f"{words.an_acknowledgement} did not wait for it"
-    disk = f"The disk of {loss.holder} was destroyed at {at(disk_fault.inject_end)}."
+    disk = f"The disk of {loss.holder} was destroyed at {at(disk_fault.inject_begin)}."
     return LossExplanation(
         "disk-and-power", (f"{sent_text(loss)}, and {power}: {why}.", disk), faults=(power_fault, disk_fault)
     )

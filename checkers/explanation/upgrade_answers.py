@@ -75,7 +75,7 @@ def limit_texts(facts: Facts, ways: Sequence[Way]) -> Iterator[str]:
     final_step = next((roll.final_step for roll in rolls(facts.history) if roll.final_step), "")
     finalized = [w for w in facts.windows if w.has(Effect.FINALIZES_UPGRADE) and w.is_injection_proven]
     for window in finalized:
-        yield f"The upgrade was finalized at {at(window.inject_end)}: the lab {window.done}."
+        yield f"The upgrade was finalized at {at(window.inject_begin)}: the lab {window.done}."
     if final_step and not finalized:
         yield f"{capitalized(final_step)} rules out a rollback, and was not tried. The fault finalize tests it."
     if ways and all(way.verdict == Validity.VALID.word for way in ways):

@@ -32,8 +32,8 @@ def setting_changed(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanati
     if fault is None:
         return None
     story = (
-        f"{sent_text(loss)}, and {loss.holder} {struck_text(fault)} at {at(fault.inject_end)}.",
-        f"After {step.title} at {at(step.inject_end)}, {change.clause}.",
+        f"{sent_text(loss)}, and {loss.holder} {struck_text(fault)} at {at(fault.inject_begin)}.",
+        f"After {step.title} at {at(step.inject_begin)}, {change.clause}.",
     )
     return LossExplanation(SETTING_CHANGED, story, faults=(step, fault), unpromised=change.clause)
 

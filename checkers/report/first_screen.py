@@ -9,6 +9,7 @@ from itertools import groupby
 from pathlib import Path
 from typing import Final
 
+from checkers.facts.group_outages import GroupOutage
 from checkers.reasons import SentenceKind
 from checkers.summary import Summary, outage_text
 
@@ -36,9 +37,12 @@ _WORDS: Final = {
 }
 
 
-def first_screen(summary: Summary, folder: Path | None = None, affected: str = "") -> FirstScreen:
+def first_screen(
+    summary: Summary, folder: Path | None = None, affected: str = "", avoided: GroupOutage | None = None
+) -> FirstScreen:
     """Return the texts of the first screen for the summary of a verdict. `folder` is that of the run, and
-    `affected` says what was down in the longest outage."""
+    `affected` says what was down in the longest outage. `avoided` is the longest outage of a group during which
+    producers used the others."""
     why = summary.why or (_WORDS[summary.verdict],)
     shown = next((count for count in range(len(why), 1, -1) if sum(map(len, why[1:count])) <= CHARS), 1)
     return FirstScreen(
@@ -46,7 +50,7 @@ def first_screen(summary: Summary, folder: Path | None = None, affected: str = "
         next=tuple(_paragraphs(why[1:shown])),
         more=why[shown:],
         advice=tuple(_without_local_path(command, folder) for command in summary.advice),
-        figures=tuple(_figures(summary, affected)),
+        figures=tuple(_figures(summary, affected, avoided)),
         edits=tuple(tuple(edit.split("`")) for edit in summary.edits),
     )
 
@@ -67,7 +71,7 @@ def _paragraphs(sentences: Iterable[str]) -> Iterator[str]:
         yield from [" ".join(texts)] if is_sentence else texts
 
 
-def _figures(summary: Summary, affected: str) -> Iterator[tuple[str, str, bool]]:
+def _figures(summary: Summary, affected: str, avoided: GroupOutage | None) -> Iterator[tuple[str, str, bool]]:
     """Yield the figures that apply to the run."""
     if (operations := summary.operations) is not None:
         yield f"{operations.succeeded:,}", "operations succeeded", False
@@ -89,6 +93,8 @@ def _figures(summary: Summary, affected: str) -> Iterator[tuple[str, str, bool]]
     if summary.rto_s is not None:
         label = f"longest outage ({affected})" if affected else "longest outage after a fault"
         yield outage_text(summary.rto_s), label, summary.rto_s[1] is None
+    if avoided is not None:
+        yield f"{avoided.seconds:.1f} s", f"outage of the group {avoided.group}", False
     # Consumers that only waited for the same outage need no figure of their own.
     outage_s = (summary.rto_s[1] or summary.rto_s[0]) if summary.rto_s else 0.0
     standstill = summary.longest_standstill_s

@@ -18,6 +18,7 @@ from checkers.check_names import CheckCode, name_of
 from checkers.facts.downtime import longest_downtime
 from checkers.facts.drain import excluded_nodes
 from checkers.facts.facts import Facts, gather
+from checkers.facts.group_outages import avoided_group_outages
 from checkers.facts.text import describe_event
 from checkers.fault_row import FaultRow
 from checkers.history.builder import load_history
@@ -26,7 +27,7 @@ from checkers.history.meta import Meta, StartedSetting
 from checkers.report.assets import assets, pack_data, templates
 from checkers.report.charts import timeline
 from checkers.report.cluster_data import cluster_data
-from checkers.report.first_screen import first_screen
+from checkers.report.first_screen import FirstScreen, first_screen
 from checkers.report.history_page.run_calls import call_section, example_of_run
 from checkers.report.history_page.run_queues import queue_section
 from checkers.report.leaders_and_faults import faults, leaders
@@ -258,6 +259,18 @@ def _fault(fault: FaultRow, words: Words, folder: Path | None) -> dict[str, Any]
     }
 
 
+def _first_screen(verdict: Verdict, folder: Path | None) -> FirstScreen:
+    """Return the texts of the first screen, whose outages say whether they are the topic's or a group's."""
+    recoveries = [fault.rto for fault in verdict.fault_rows if fault.rto]
+    group_outages = (outage for rto in recoveries for outage in avoided_group_outages(rto))
+    avoided = max(group_outages, key=lambda outage: outage.seconds, default=None)
+    if downtime := longest_downtime(recoveries):
+        affected = downtime.label(verdict.words)
+    else:
+        affected = f"whole {verdict.words.topic}" if avoided else ""
+    return first_screen(verdict.summary, folder, affected, avoided)
+
+
 def render_html(
     verdict: Verdict, history: History, folder: Path | None = None, *, changed: str | None = None, model: Any = None
 ) -> str:
@@ -269,7 +282,6 @@ def render_html(
     """
     facts = gather(history, folder, model)
     description = describe_run(history, folder)
-    downtime = longest_downtime(fault.rto for fault in verdict.fault_rows)
     logs = log_result(verdict.linearizable)
     data = pack_data(_page_data(verdict, facts, folder, description.start))
     return (
@@ -285,7 +297,7 @@ def render_html(
             date=description.date,
             system=own_nodes_text(verdict) or history.meta.system,
             claims=claims_text(verdict),
-            summary=first_screen(verdict.summary, folder, downtime.label(verdict.words) if downtime else ""),
+            summary=_first_screen(verdict, folder),
             promised=_promised(verdict),
             fate_columns=fate_columns(_promised(verdict)),
             faults=[_fault(fault, verdict.words, folder) for fault in verdict.fault_rows],

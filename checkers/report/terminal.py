@@ -106,8 +106,15 @@ def recovery_text(row: Mapping[str, Any] | None) -> str:
     return f"{figure}, same outage" if row.get("shared_with") or row.get("with_later_faults") else figure
 
 
+def served_until_text(row: Mapping[str, Any] | None) -> str:
+    """Return what stands in place of a downtime that began only with a later fault; empty for any other."""
+    return f"none until {row['served_until']:.1f} s" if row and "served_until" in row else ""
+
+
 def downtime_text(row: Mapping[str, Any] | None, words: Words) -> str:
     """Return a recovery time of the fault table as text, followed by what was down."""
+    if served := served_until_text(row):
+        return served
     downtime = downtime_of(row)
     label = downtime.label(words) if downtime else ""
     return f"{recovery_text(row)}, {label}" if label else recovery_text(row)

@@ -32,6 +32,7 @@ from checkers.report.terminal import (
     own_nodes_text,
     render_check,
     render_text,
+    served_until_text,
 )
 from checkers.risk import NO_RISK_CELL
 from checkers.summary import IDLE_CELL, RecoveryState, Summary, idle_suffix, outage_text, time_away, undelivered_text
@@ -326,7 +327,7 @@ def _fault_line(fault: FaultRow, faults_with_losses: Collection[str], words: Wor
     no_loss = NO_RISK_CELL if fault.no_risk else ""
     title = visible(fault.title) + (", outcome unknown" if fault.has_unknown_outcome else "")
     cells = (period, title, recovery if proven else "not proven", lost if high else no_loss)
-    downtime = downtime_of(fault.rto)
+    downtime = None if served_until_text(fault.rto) else downtime_of(fault.rto)
     affected = visible_line(downtime.label(words)) if downtime and proven else ""
     return _FaultLine(cells, _targets_text(fault), (high, not proven, seconds, -begin), affected)
 
@@ -343,6 +344,8 @@ def _recovery_text(rto: Mapping[str, Any] | None) -> tuple[str, float]:
     """Return how long the service was down, as text and in seconds for sorting."""
     if rto is None or rto.get("state") == RecoveryState.NO_DATA:
         return IDLE_CELL if rto and rto.get("idle_s") else "–", 0.0
+    if served := served_until_text(rto):
+        return served, 0.0
     low, high = time_away(rto)
     figure = outage_text((low, high), digits=1) + idle_suffix(rto)
     if rto["state"] == RecoveryState.NONE_VISIBLE and high is not None and high + rto.get("idle_s", 0) < NOTICEABLE_S:

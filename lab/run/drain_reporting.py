@@ -32,15 +32,14 @@ class PhaseRecordingWorkers(ClientWorkers):
 
 @dataclass(frozen=True, slots=True)
 class ShownSteps:
-    """Records the steps of the drain, and prints them too. A step for a single queue is printed only if it has failed
-    although its group was ready."""
+    """Records the steps of the drain, and prints those that have failed."""
 
     record: LabJournal
     show: Show
     _is_ready: dict[str, bool] = field(default_factory=dict)
 
     def step(self, rule: str, scope: str, ok: bool, detail: str, excluded: Sequence[str]) -> None:
-        """Record and print the result of one step (`rule`) of a run's final recovery and read.
+        """Record the result of one step (`rule`) of a run's final recovery and read.
 
         `scope` is a queue, a replica group or everything; `excluded` are the nodes that the plan has removed. A queue's
         step is printed only if it failed although the queue's group was ready.
@@ -49,5 +48,5 @@ class ShownSteps:
         if rule == DrainRule.READY:
             self._is_ready[scope] = ok  # for the later steps of this group's queues
         is_of_one_queue = "/" in scope  # only the name of a queue has a slash
-        if not is_of_one_queue or (not ok and self._is_ready.get(Queue.parse(scope).group, True)):
+        if not ok and (not is_of_one_queue or self._is_ready.get(Queue.parse(scope).group, True)):
             self.show.line(render_step(rule, scope, ok, detail[:160]))

@@ -190,7 +190,7 @@ class FaultScheduler:
         fault_run = self._fault_run(fault)
         if isinstance(fault_run.fault, Roll):
             return await self._run_rolling_restart(fault_run, fault_run.fault, notes, on_step)
-        record = await self._inject_and_print(fault_run, notes, title=f"{fault.id} {fault.spec}")
+        record = await self._inject_and_print(fault_run, notes, title=f"{fault.spec} ({fault.id})")
         if fault_run.fault.permanent and not record.skipped:
             await self._finish_permanent_fault(record)  # it is never healed, so its end hooks run now
         return record
@@ -236,7 +236,7 @@ class FaultScheduler:
         record = await fault_run.inject()  # returns when the roll has ended
         self._recorder.roll(record)
         if record.verified is not Verified.TRUE:
-            self._print_line(f"{fault_run.id} {roll.kind}:{roll.asked} stops: {record.evidence.get('reason')}")
+            self._print_line(f"{roll.kind}:{roll.asked} ({fault_run.id}) stops: {record.evidence.get('reason')}")
         return record
 
     async def _run_roll_step(
@@ -252,7 +252,7 @@ class FaultScheduler:
         A stop is also reported to ``on_stop``. All stops share the one-item iterator ``unused_notes``, so only the
         first gets those extra fields in its record.
         """
-        title = f"{step.id} {step.fault.kind}:{step.fault.asked}"
+        title = f"{step.fault.kind}:{step.fault.asked} ({step.id})"
         if action is Action.INJECT:
             self._open_roll_steps.append(step)
             record = await self._recorder.run_and_record(step, action, next(unused_notes, None))
@@ -274,7 +274,7 @@ class FaultScheduler:
         self._note_healing(record)
         spec = _spec_text(fault_run.fault)
         self._print_line(
-            f"{fault_id} {spec} healed at {record.t_done_ns / 1e9:.1f} s: {record.done} ({_proof_text(record)})"
+            f"{spec} ({fault_id}) healed at {record.t_done_ns / 1e9:.1f} s: {record.done} ({_proof_text(record)})"
         )
         return record
 
@@ -412,7 +412,7 @@ class FaultScheduler:
     def _give_up_from(self, fault: FaultPlan) -> None:
         """Leave out this fault and all later ones, and print why."""
         self._has_given_up = True
-        self._print_line(f"{fault.id} and all later faults are left out, since the cluster has not recovered")
+        self._print_line(f"the fault {fault.id} and all later faults are left out, since the cluster has not recovered")
 
     def _note_episode_leader(self, fault: FaultPlan, service: Service) -> None:
         """At the first fault of a scripted series (episode), remember the planned leader and the real one.

@@ -127,11 +127,11 @@ def test_a_lost_message_tells_its_life(invalid: Path, open_page: Open, lost: Los
     expect(story.locator("h2")).to_have_text(lost.value)
     told = story.inner_text()
     assert f"{lost.sent:.3f} s" in told
-    assert f"client {lost.client} sends it to {lost.queue}" in told
+    assert f"process {lost.client} sends it to {lost.queue}" in told
     assert re.search(
-        rf"client {lost.client} receives SEND_OK, from broker-a-0, stored at offset {lost.offset:,}, epoch 1", told
+        rf"process {lost.client} receives SEND_OK, from broker-a-0, stored at offset {lost.offset:,}, epoch 1", told
     )
-    assert re.search(rf"(delivered to|handled by) client \d+ of \w+.*offset {lost.offset:,}", told)
+    assert re.search(rf"(delivered to|handled by) process \d+ of \w+.*offset {lost.offset:,}", told)
     assert re.search(r"destroy .*: the fault that caused the loss", told)
     assert "at the end on none of broker-a-1, broker-a-2" in told
     assert "namesrv-1 broker connection closed" in told  # from the node's log, on the run's clock

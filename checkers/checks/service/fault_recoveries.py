@@ -254,6 +254,7 @@ def _fill_in_downtime(
         certain_span=_longest_span((outage.certain_span for outage in caused_outages), load_pauses),  # lower bound
         possible_span=_upper_bound_span(recovery, longest),
         has_later_faults=longest.possible_begin < next_fault_at < longest.possible_end,
+        first_outage=caused_outages[0],
         cut_short=_load_ended_soon_after(longest, load_pauses, load_end),
     )
 

@@ -8,7 +8,7 @@ from typing import Any
 from checkers.facts.drain import split_queue
 from checkers.facts.fault_windows import Window
 from checkers.facts.idle_time import IdleTime
-from checkers.facts.outages import MIN_OUTAGE_NS
+from checkers.facts.outages import MIN_OUTAGE_NS, Outage
 from checkers.facts.serving_conditions import Span
 from checkers.history.columns import NEVER
 from checkers.summary import Interval, RecoveryState
@@ -37,6 +37,7 @@ class Recovery:
     began_before: bool = False
     idle: IdleTime = field(default_factory=IdleTime)
     unobserved_s: float = 0.0
+    first_outage: Outage | None = None  # it need not be the longest
 
     @property
     def group_or_queue(self) -> str:

@@ -40,6 +40,7 @@ from checkers.facts.idle_time import IdleTime
 from checkers.facts.machine_pauses import machine_pauses, pause_excuse
 from checkers.facts.new_clients import new_clients
 from checkers.facts.outages import (
+    MIN_OUTAGE_NS,
     Outage,
     ScopeOperations,
     fault_periods,
@@ -201,13 +202,16 @@ def _producer_outages_json(
     """Return {fault id: the producers' outage as JSON}. Each also names the other faults with the same outage, a node
     that was short of CPU, and the part of the cluster that was down."""
     extent = _OutageExtent(facts, all_scopes, producer_rows)
+    rows_by_fault = _recoveries_by_fault(producer_rows)
     json_by_fault = {}
     for fault in facts.windows:
         outage = outage_by_fault.get(fault.id)
         if outage is not None:
+            sharing = _faults_with_same_outage(outage, outage_by_fault.values())
             json_by_fault[fault.id] = {
                 **outage.to_json(),
-                "shared_with": _faults_with_same_outage(outage, outage_by_fault.values()),
+                "shared_with": [other.id for other in sharing],
+                **_served_until_json(fault, rows_by_fault[fault.id], sharing),
                 **_cpu_wait_json(facts, outage),
                 **extent.to_json(outage, fault.id),
             }
@@ -411,10 +415,21 @@ def _cpu_wait_json(facts: Facts, outage: Recovery) -> dict[str, Any]:
     return {"processor_wait": {"node": node, "s": round(waited_s, 1)}} if is_notable else {}
 
 
-def _faults_with_same_outage(own: Recovery, of_all_faults: Iterable[Recovery | None]) -> list[str]:
-    """Return the ids of the other faults whose longest outage has the same proven begin and end as `own`."""
+def _faults_with_same_outage(own: Recovery, of_all_faults: Iterable[Recovery | None]) -> list[Window]:
+    """Return the other faults whose longest outage has the same proven begin and end as `own`."""
     others = (other for other in of_all_faults if other is not None and other is not own)
-    return [other.window.id for other in others if other.has_outage and other.certain_span == own.certain_span]
+    return [other.window for other in others if other.has_outage and other.certain_span == own.certain_span]
+
+
+def _served_until_json(fault: Window, rows: Sequence[Recovery], sharing: Sequence[Window]) -> dict[str, float]:
+    """Return as JSON when the next fault with the same outage began, if every queue served until then. Otherwise the
+    result is empty, as it is if that fault followed too soon to tell."""
+    next_at = min((other.inject_begin for other in sharing if other.inject_begin > fault.inject_begin), default=0)
+    if next_at < fault.inject_end + 2 * MIN_OUTAGE_NS:
+        return {}
+    outages = [row.first_outage for row in rows if row.first_outage]
+    has_served = all(one.noticed >= next_at and one.possible_begin > next_at - MIN_OUTAGE_NS for one in outages)
+    return {"served_until": next_at / 1e9} if has_served else {}
 
 
 def _rounded_bounds_s(row: Recovery) -> tuple[float, float]:

@@ -77,9 +77,9 @@ class OperationDetails {
     const { run } = this;
     const { sends, operations } = run;
     const operation = sends.operation[row];
-    const client = `client ${run.process[operation]}`;
+    const process = `process ${run.process[operation]}`;
     const queue = sends.queue[row] >= 0 ? ` to ${operations.queues[sends.queue[row]]}` : "";
-    const moments = [{ at: run.time[operation], kind: "sent", text: `${client} sends it${queue}` }];
+    const moments = [{ at: run.time[operation], kind: "sent", text: `${process} sends it${queue}` }];
     if (run.took[operation] < 0) return [...moments, { at: run.time[operation], kind: "sent", text: "no response" }];
     const words = [];
     const outcome = { [OK]: "receives an acknowledgement", [FAIL]: "gets an error", [INFO]: "gives up without a response" }[run.outcome[operation]];
@@ -89,7 +89,7 @@ class OperationDetails {
     if (sends.term[row] >= 0) words.push(`${run.words.term} ${termText(sends.term[row])}`);
     if (sends.error[row] >= 0) words.push(operations.errors[sends.error[row]]);
     if (sends.attempts[row] > 1) words.push(`${sends.attempts[row]} attempts`);
-    const text = `${client} ${[response, ...words].join(", ")}, after ${spanText(run.took[operation])}`;
+    const text = `${process} ${[response, ...words].join(", ")}, after ${spanText(run.took[operation])}`;
     return [...moments, { at: endOf(run, operation), kind: "answered", text }];
   }
 
@@ -101,7 +101,7 @@ class OperationDetails {
       const row = lowerBound(reads.stop, entry + 1);
       const operation = reads.operation[row];
       const f = functionOf(run, operation);
-      const client = `client ${run.process[operation]}`;
+      const process = `process ${run.process[operation]}`;
       const group = reads.group[row] >= 0 ? ` of ${operations.groups[reads.group[row]]}` : "";
       const from = reads.node[row] >= 0 ? ` from ${operations.nodes[reads.node[row]]}` : "";
       const position = reads.offset[entry] >= 0 ? `, ${run.words.position} ${counted(reads.offset[entry])}` : "";
@@ -110,13 +110,13 @@ class OperationDetails {
         const outcome = run.outcome[operation];
         const words = { [OK]: "handled", [FAIL]: "refused", [INFO]: "handling begun and not ended" }[outcome];
         const took = outcome === OK && run.took[operation] >= 0.001 ? `, after ${spanText(run.took[operation])} of work` : "";
-        moments.push({ at, kind: outcome === OK ? "read" : "gone", text: `${words} by ${client}${group}${position}${took}`, handled: outcome === OK });
+        moments.push({ at, kind: outcome === OK ? "read" : "gone", text: `${words} by ${process}${group}${position}${took}`, handled: outcome === OK });
       } else if (f === "drain") {
         moments.push({ at, kind: "final", text: `read back at the end${position}` });
       } else if (!group && operations.functions.includes("handle")) {
-        moments.push({ at, kind: "final", text: `read by ${client} outside the consumer group${from}${position}` });
+        moments.push({ at, kind: "final", text: `read by ${process} outside the consumer group${from}${position}` });
       } else {
-        moments.push({ at, kind: "read", text: `delivered to ${client}${group}${from}${position}` });
+        moments.push({ at, kind: "read", text: `delivered to ${process}${group}${from}${position}` });
       }
       if (group) moments.push(...this.commitPast(reads.queue[row], reads.offset[entry], at, moments));
     }
@@ -130,7 +130,7 @@ class OperationDetails {
     const row = commits.queue.findIndex((other, i) => other === queue && commits.offset[i] > offset && run.time[commits.operation[i]] >= since);
     if (offset < 0 || row < 0 || known.some((moment) => moment.commit === row)) return [];
     const operation = commits.operation[row];
-    const text = `client ${run.process[operation]} commits ${run.words.position} ${counted(commits.offset[row])}${UNCONFIRMED[run.outcome[operation]]}`;
+    const text = `process ${run.process[operation]} commits ${run.words.position} ${counted(commits.offset[row])}${UNCONFIRMED[run.outcome[operation]]}`;
     return [{ at: endOf(run, operation), kind: "answered", text, commit: row }];
   }
 
@@ -139,9 +139,9 @@ class OperationDetails {
     const { run } = this;
     const operations = [...run.receipts.operation].filter((_, row) => run.receipts.value[row] === value);
     return operations.map((operation) => {
-      const [at, client] = [endOf(run, operation), `client ${run.process[operation]}`];
-      if (functionOf(run, operation) !== "ack") return { at, kind: "read", text: `delivered to ${client}` };
-      return { at, kind: "answered", text: `${client} acknowledges it${UNCONFIRMED[run.outcome[operation]]}` };
+      const [at, process] = [endOf(run, operation), `process ${run.process[operation]}`];
+      if (functionOf(run, operation) !== "ack") return { at, kind: "read", text: `delivered to ${process}` };
+      return { at, kind: "answered", text: `${process} acknowledges it${UNCONFIRMED[run.outcome[operation]]}` };
     });
   }
 
@@ -171,7 +171,7 @@ class OperationDetails {
     const { run } = this;
     const operation = run.sends.operation[row];
     const around = this.around(run.time[operation] - RIM_S, endOf(run, operation) + RIM_S, this.sending(row));
-    const sentence = `By client ${run.process[operation]} at ${run.operations.nodes[run.sends.node[row]]}.`;
+    const sentence = `By process ${run.process[operation]} at ${run.operations.nodes[run.sends.node[row]]}.`;
     this.show(run.names[run.sends.value[row]], make("span.chip.note", KINDS[run.sends.kind[row]].label), sentence, around);
   }
 
@@ -191,8 +191,8 @@ class OperationDetails {
       if (stop - begin > 200) returned.push(make("li.soft", `and ${counted(stop - begin - 200)} more of ${queue}`));
     }
     const list = returned.length ? [make("h3", "What it returned"), make("ul.returned", ...returned)] : [];
-    const sentence = `By client ${run.process[operation]}, ${outcome} after ${spanText(end - run.time[operation])}.`;
-    const moment = { at: run.time[operation], kind: "sent", text: `client ${run.process[operation]} sends the request: ${f}` };
+    const sentence = `By process ${run.process[operation]}, ${outcome} after ${spanText(end - run.time[operation])}.`;
+    const moment = { at: run.time[operation], kind: "sent", text: `process ${run.process[operation]} sends the request: ${f}` };
     this.show(`${f} at ${secondsText(run.time[operation])}`, make("span.chip.note", f), sentence, [...list, ...this.around(moment.at - RIM_S, end + RIM_S, [moment])]);
   }
 

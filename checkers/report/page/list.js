@@ -128,7 +128,7 @@ class List {
     const { run } = this;
     const { sends, reads, operations } = run;
     const took = run.took[operation] < 0 ? "–" : spanText(run.took[operation]);
-    const cells = [make("td.num", secondsText(run.time[operation])), make("td.client", `client ${run.process[operation]}`)];
+    const cells = [make("td.num", secondsText(run.time[operation])), make("td.process", `process ${run.process[operation]}`)];
     if (row === undefined) {
       const first = run.readOf[operation];
       const count = first < 0 ? 0 : reads.count[first];

@@ -24,7 +24,7 @@ def restarted(lost, *, full=BROKERS[0], is_freed_before=False):
 def test_a_stop_on_a_full_disk_has_both_faults(lost, name):
     verdict = restarted(lost)
     assert [(cause.name, cause.faults) for cause in verdict.causes] == [(name, ("disk", "kill"))]
-    assert "stopped with SIGTERM at 5.1 s, while its disk was full" in verdict.told[1]
+    assert "stopped with SIGTERM at 5.0 s, while its disk was full" in verdict.told[1]
 
 
 @pytest.mark.parametrize("lost", [range(2), range(1, 2)])

@@ -5,6 +5,7 @@ import pytest
 from checkers.facts.downtime import Affected, downtime_of
 from checkers.judgement import judge
 from checkers.reasons import SentenceKind
+from checkers.report.html import _first_screen
 from checkers.summary import NewClient
 from checkers.verdict import Validity
 from tests.unit.checkers.cluster_story import ClusterStory
@@ -76,6 +77,12 @@ def test_failures_between_acknowledgements_are_no_outage_of_the_topic():
 def test_a_group_that_producers_avoid_gets_a_sentence(is_avoided):
     summary = with_outage(B, is_avoided=is_avoided).summary
     assert bool(summary.sentences_of(SentenceKind.GROUP_DOWN)) == is_avoided
+
+
+def test_the_figures_tell_the_outage_of_the_topic_from_that_of_a_group():
+    figures = {label: text for text, label, _ in _first_screen(with_outage(B, is_avoided=True), None).figures}
+    assert figures["longest outage (whole topic)"].startswith("≤")
+    assert float(figures[f"outage of the group {B}"].split()[0]) == pytest.approx(8, abs=0.5)
 
 
 def after_removal(*, refusing_until=2, is_proven=True, other_fails=False):

@@ -77,10 +77,18 @@ EMPTY_POLLS = {
 def test_only_a_brokers_answer_about_an_offset_tests_freshness(judged, outcome, extras, reads):
     story = Story().tell(SENT).at(2).tell("1>poll").at(9)
     story.add(1, outcome, "poll", {}, queue=QUEUE, **extras)
-    result = judged(story)
+    result = judged(story.drain("a"))
     assert (result.sends, result.reads) == ("yes", reads)
     if reads == "no":
         assert result.render().endswith("; reads no (1 stale, by up to 2.0 s), which these settings allow")
+
+
+@pytest.mark.parametrize(("content", "not_read_back"), [("a", 2), ("a,b", 1)])  # the end marker counts, too
+def test_nothing_is_called_linearizable_after_an_incomplete_final_read(content, not_read_back):
+    story = Story().tell(f"{SENT} 0>s(b) 0<s(b)@1 1>end 1<end=2").drain(content, complete=False)
+    result = judge(story.events, only=["log-follows-time"]).linearizable.to_json()
+    assert (result["sends"], result["reads"], result["not_read_back"]) == ("unknown", "unknown", not_read_back)
+    assert "yes" not in result["text"]
 
 
 ANOMALIES = {

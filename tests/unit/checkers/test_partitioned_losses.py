@@ -167,7 +167,7 @@ def restarted(kind, nodes, lost):
 
 def test_a_leader_returns_empty_and_its_followers_copy_it():
     why, advice = explained(restarted("destroy", 3, range(3)))
-    assert "the disk of broker-a-0 was destroyed at 4.1 s." in why
+    assert "the disk of broker-a-0 was destroyed at 4.0 s." in why
     assert (
         "broker-a-0 came back empty at 5.1 s, before any failover, and stayed primary; its followers copied it." in why
     )
@@ -203,7 +203,7 @@ def test_a_restart_loses_everything():
 def test_the_only_replica_is_killed_with_messages_in_memory(sync, lost, is_proven):
     story = PartitionedStory(1, 1, {"flush": "ASYNC_FLUSH"}, settings={"sync": sync}).load(1, 2, 3)
     why, advice = explained(story.strike("kill", BROKERS[:1], 4).heal("kill", 5).load(6, 7).forget(0, lost))
-    assert ("the only replica, broker-a-0, was killed at 4.1 s" in why) is is_proven
+    assert ("the only replica, broker-a-0, was killed at 4.0 s" in why) is is_proven
     assert advice == ("lab run mine.toml --set sync=true --seed 7" if is_proven else "")
 
 

@@ -9,6 +9,7 @@ import pytest
 from checkers.history import load_history
 from checkers.history.meta import Bounds
 from checkers.judgement import judge
+from checkers.report.terminal import render_text
 from checkers.summary import time_away
 from checkers.verdict import Severity, Validity
 from tests.unit.checkers.outage_stories import CUT_THEN_LOST, PERIOD_S, history_of, send
@@ -34,6 +35,18 @@ def test_weaker_answers_are_a_time_away_and_the_next_fault_prolongs_it(bound, ex
     assert list(verdict.summary.rto_s) == cut["with_later_faults"]
     assert verdict.record("C14").valid is expected
     assert verdict.record("C14").metrics["available during"] < 1
+
+
+@pytest.mark.parametrize(
+    ("earlier", "served_until"),
+    [([], 12), ([(5, "x")], None), ([(5, "x"), (6, "<")], None), ([(11.7, "x")], None)],
+    ids=["served", "down at once", "a shorter outage of its own", "down just before"],
+)
+def test_a_fault_does_not_show_the_downtime_that_began_with_a_later_one(earlier, served_until):
+    verdict = told([(0, "<"), *earlier, (12.1, "x"), (16, "<")], CUT_THEN_LOST[1])
+    cut, lost = (fault["rto"].get("served_until") for fault in verdict.faults)
+    assert (cut and round(cut), lost) == (served_until, None)
+    assert ("none until 12.0 s" in render_text(verdict)) is bool(served_until)
 
 
 def test_a_queue_that_came_back_for_a_moment_hides_none_that_did_not():

@@ -151,9 +151,10 @@ def test_a_node_without_the_topic_has_an_empty_dump_even_if_the_system_has_none(
 
 
 @pytest.mark.parametrize(
-    ("scope", "ok", "is_shown"), [("*", True, True), ("t/g/0", True, False), ("t/g/0", False, True)]
+    ("scope", "ok", "is_shown"),
+    [("*", True, False), ("*", False, True), ("t/g/0", True, False), ("t/g/0", False, True)],
 )
-def test_every_step_is_recorded_and_only_the_success_of_a_queue_is_not_shown(scope, ok, is_shown):
+def test_every_step_is_recorded_and_only_failures_are_shown(scope, ok, is_shown):
     steps = ShownSteps(mock.Mock(), mock.Mock())
     steps.step("D6", scope, ok, "detail", ())
     steps.record.step.assert_called_once_with("D6", scope, ok, "detail", ())

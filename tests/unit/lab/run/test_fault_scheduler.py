@@ -50,8 +50,8 @@ def test_a_fault_that_had_to_wait_lasts_as_long_as_another(tmp_path: Path) -> No
     assert done["value"]["t_done"] - injecting["time"] > lasting, "it had to wait for longer than it lasts"
     assert healing["time"] - done["value"]["t_done"] >= lasting
     begun, ended = messages
-    assert begun.startswith(f"f1 pause:broker-a-0 at {injecting['time'] / 1e9:.1f} s: "), "the times of the report"
-    assert ended.startswith(f"f1 pause:broker-a-0 healed at {healed['value']['t_done'] / 1e9:.1f} s: ")
+    assert begun.startswith(f"pause:broker-a-0 (f1) at {injecting['time'] / 1e9:.1f} s: "), "the times of the report"
+    assert ended.startswith(f"pause:broker-a-0 (f1) healed at {healed['value']['t_done'] / 1e9:.1f} s: ")
 
 
 class SlowToStart(FakeWorld):
