@@ -27,7 +27,7 @@ from lab.batch.real_search.result_files import write_result
 from lab.batch.real_search.result_text import render_spared, render_subject, spared_by
 from lab.batch.real_search.run_choice import RunChooser
 from lab.batch.real_search.search import Draw, Limits, Search
-from lab.batch.real_search.search_runs import Choice, DrawnRun, SearchRun, remove_other_runs
+from lab.batch.real_search.search_runs import Choice, DrawnRun, SearchRun, examine_keeping_report, remove_other_runs
 from lab.batch.result_file import ResultFile
 from lab.batch.suite import MOST_ADMITTED
 from lab.errors import PlanError, SetupError
@@ -310,7 +310,7 @@ def _subject(checked: Plan, envelope: Envelope | None, command: str) -> Subject:
 def _executor(scheduler: str | None, jobs: int | None, out: Path) -> DaskExecutor | LocalExecutor:
     if scheduler:
         return DaskExecutor(scheduler, out, partial(run_on_worker, examine=examine), reports="reports")
-    return LocalExecutor(jobs or MOST_ADMITTED, out.absolute(), examine)
+    return LocalExecutor(jobs or MOST_ADMITTED, out.absolute(), partial(examine_keeping_report, out.parent))
 
 
 def _announcement(subject: Subject, limits: Limits, slots: int | None) -> tuple[str, str]:

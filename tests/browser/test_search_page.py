@@ -9,18 +9,30 @@ from lab.batch.real_search.examined_run import examine
 from lab.batch.real_search.findings import group_of
 from lab.batch.real_search.result import Subject, result_of
 from lab.batch.real_search.result_files import write_result
-from lab.batch.real_search.search_runs import SearchRun
+from lab.batch.real_search.search_runs import SearchRun, examine_keeping_report
 from lab.plans.plan import Plan
 from lab.plans.planfile import build_plan
 from tests.simulated import SMALL
+
+
+def page_of(outcome, folder):
+    run = SearchRun(search="", plan="", seed=1, is_repetition=False, ended_s=1.0, took_s=1.0, outcome=outcome)
+    subject = Subject(system="python", nodes=1, settings={}, assumptions=(), versions={}, command="", fetch="")
+    groups = [] if outcome.passed else [group_of(run, Plan())]
+    return Path(write_result(result_of(subject, None, [run], groups, folder, 1.0, ""), (), {}).page)
+
+
+@pytest.mark.slow
+def test_without_a_finding_the_page_begins_with_what_was_tried_and_links_to_a_run(open_page, tmp_path):
+    outcome = examine_keeping_report(tmp_path, run_once(build_plan({**SMALL, "simulated": True}, ""), tmp_path))
+    page = open_page(page_of(outcome, tmp_path))
+    assert page.locator("h2").first.inner_text() == "What was tried"
+    assert (tmp_path / page.get_by_text("latest valid run").get_attribute("href")).is_file()
 
 
 @pytest.mark.slow
 def test_a_finding_shows_the_node_that_lost_power(open_page, tmp_path):
     tables = {**SMALL, "cluster": {"replicas": 1}, "fault": [{"kind": "power:all", "at": "3s", "for": "1s"}]}
     outcome = examine(run_once(build_plan({**tables, "simulated": True}, ""), tmp_path))
-    run = SearchRun(search="", plan="", seed=1, is_repetition=False, ended_s=1.0, took_s=1.0, outcome=outcome)
-    subject = Subject(system="python", nodes=1, settings={}, assumptions=(), versions={}, command="", fetch="")
-    result = result_of(subject, None, [run], [group_of(run, Plan())], tmp_path, 1.0, "")
-    page = open_page(Path(write_result(result, (), {}).page))
+    page = open_page(page_of(outcome, tmp_path))
     assert page.locator(".still .node.down[data-node=broker-a-0]").is_visible()

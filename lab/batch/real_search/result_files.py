@@ -12,6 +12,7 @@ from checkers.text.escaping import markdown_cell, visible
 from checkers.text.passwords import MASK
 from lab.batch.real_search import coverage_text, result_text
 from lab.batch.real_search.result import FailureGroup, RealSearchResult, Subject
+from lab.batch.real_search.search_runs import VALID_REPORT
 from lab.batch.real_search.shown_result import without_folders, without_secrets
 from lab.errors import SetupError
 from lab.finished_runs.html_pages import render_page
@@ -53,6 +54,7 @@ def _page(result: RealSearchResult, folder: Path) -> bytes:
         text=result_text,
         coverage=coverage_text,
         relative=relative,
+        valid_report=VALID_REPORT if (folder / VALID_REPORT).exists() else "",
         quote=shlex.quote,
         stills=still_assets(),
         picture_data=_picture_data,

@@ -1,5 +1,6 @@
 """Carries out the runs of a search on real servers, and stores each result at once."""
 
+import contextlib
 import shutil
 import time
 from collections.abc import Callable, Collection, Iterable, Sequence
@@ -15,7 +16,7 @@ from lab.batch.admission import USABLE_SHARE, Admission, Demand
 from lab.batch.attempts import REFUSALS, plan_digest
 from lab.batch.executors import EndsRuns, Executor, SharesMachine
 from lab.batch.machine_load import machine_load
-from lab.batch.real_search.examined_run import ExaminedRun, not_run
+from lab.batch.real_search.examined_run import ExaminedRun, examine, not_run
 from lab.batch.result_file import ResultFile
 from lab.errors import LabBugError, LabError
 from lab.finished_runs.outcome import Outcome
@@ -28,6 +29,7 @@ PROGRESS_S: Final = 30.0
 TICK_S: Final = 0.25
 KEPT: Final = 5
 """How many folders stay of the runs with one symptom, and of the unknown runs."""
+VALID_REPORT: Final = "valid-run.html"
 
 
 class Purpose(StrEnum):
@@ -219,6 +221,14 @@ class SearchRuns:
             digest = plan_digest(plan)
             return outcome.symptom is None or any(run.plan == digest for run in alike)
         return sum(not run.is_repetition for run in alike) >= KEPT
+
+
+def examine_keeping_report(search_folder: Path, outcome: Outcome) -> Outcome:
+    """`examine` a run, which removes a valid one. Its report first replaces the example in the search's folder."""
+    if outcome.passed and outcome.report:
+        with contextlib.suppress(OSError):
+            Path(outcome.report).replace(search_folder / VALID_REPORT)
+    return examine(outcome)
 
 
 def _examined(future: "Future[Outcome]") -> ExaminedRun:

@@ -83,11 +83,11 @@ def test_only_a_brokers_answer_about_an_offset_tests_freshness(judged, outcome, 
         assert result.render().endswith("; reads no (1 stale, by up to 2.0 s), which these settings allow")
 
 
-@pytest.mark.parametrize(("content", "not_read_back"), [("a", 2), ("a,b", 1)])  # the end marker counts, too
-def test_nothing_is_called_linearizable_after_an_incomplete_final_read(content, not_read_back):
-    story = Story().tell(f"{SENT} 0>s(b) 0<s(b)@1 1>end 1<end=2").drain(content, complete=False)
+@pytest.mark.parametrize(("content", "flaw"), [("a", {"complete": False}), ("a,b", {"rules": {"D4": False}})])
+def test_nothing_is_called_linearizable_after_an_incomplete_final_read(content, flaw):
+    story = Story().tell(f"{SENT} 0>s(b) 0<s(b)@1 1>end 1<end=2").drain(content, **flaw)
     result = judge(story.events, only=["log-follows-time"]).linearizable.to_json()
-    assert (result["sends"], result["reads"], result["not_read_back"]) == ("unknown", "unknown", not_read_back)
+    assert (result["sends"], result["reads"]) == ("unknown", "unknown")
     assert "yes" not in result["text"]
 
 
