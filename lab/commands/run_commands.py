@@ -44,12 +44,14 @@ def _fetch(
 
 
 def _check_plan(plan: Path | None, **asked: Any) -> None:
+    from lab.batch.comparison.combinations import combinations
     from lab.commands.run_and_judge import tables_to_run
     from lab.plan_checks.checked_plan import plan_of_tables
     from lab.plan_checks.options import RunOptions
 
     options = {field.name: asked[field.name] for field in fields(RunOptions) if field.name in asked}
-    plan_of_tables(*tables_to_run(plan, RunOptions(**options)))
+    for cell in combinations(asked["vary"], RunOptions(**options), seed_count=1):
+        plan_of_tables(*tables_to_run(plan, cell.options))
 
 
 @click.command(epilog="Shipped plans run by name, as in `lab run demo`; `lab new --list` and `lab drills` list them.")

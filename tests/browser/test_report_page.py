@@ -219,7 +219,7 @@ def test_a_long_run_fits_a_page(operations: int, tmp_path: Path, open_page: Open
     page.locator("#search").fill(f"/{operations * 4 // 5 - 1}")
     expect(page.locator("#rows tr")).to_have_count(4)  # sent, polled, and read back twice
     page.locator("#rows button").first.click()
-    expect(page.locator("#details")).to_contain_text("delivered to client")
+    expect(page.locator("#details")).to_contain_text("delivered to process")
 
 
 def test_each_queue_has_a_verdict_on_linearizability_that_opens_its_history(invalid: Path, open_page: Open) -> None:

@@ -271,4 +271,9 @@ def test_every_place_shows_the_figure_of_the_rule(seed: int) -> None:
     rows = [re.split(r"\s{2,}", row)[2] for row in screen.splitlines() if re.match(r"[\d.–]+ s  ", row)]
     for fault, row, figure in zip(verdict.faults, rows, figures, strict=True):
         assert outage_text(figure) in recovery_text(fault["rto"])
-        assert row.partition(",")[0] == outage_text(figure, digits=1) or (row, figure[0]) == ("no", 0)
+        if until_s := fault["rto"].get("served_until"):  # the row of a later fault has the figure
+            assert row == f"none until {until_s:.1f} s"
+            assert fault["rto"]["certain"][0] > until_s - 0.5
+            assert any(other.startswith((f"{figure[0]:.1f}", f"> {figure[0]:.1f}")) for other in rows)
+        else:
+            assert row.partition(",")[0] == outage_text(figure, digits=1) or (row, figure[0]) == ("no", 0)
