@@ -67,7 +67,7 @@ def test_one_sigterm_ends_a_run_that_waits_for_its_cluster(tmp_path: Path) -> No
     drain = '[drain]\nready_for = "1800s"\nrecover_within = "1800s"\n'
     before = list_resources(tmp_path)
     with running(tmp_path, None, drain, "--time-limit", "10s") as process:
-        wait_for(process, "restarting stopped nodes")
+        wait_for(process, "load ends")
         process.terminate()
         out, progress = process.communicate(timeout=2 * PATIENCE_S)
     assert (process.returncode, "the drain is not over" in progress) == (3, True), out
