@@ -99,14 +99,9 @@ class ClientWorkers:
         """Return every worker's answer to a final read. Until then, show how many of ``unit`` are read."""
         now_ns = self._pool.clock.monotonic_ns
         renewal_ns = deadline_ns - now_ns() if self._plan.drain.follows_progress else 0
-        last_count = 0
 
         def show(count: int) -> None:
-            nonlocal deadline_ns, last_count
-            if count > last_count:
-                deadline_ns = max(deadline_ns, now_ns() + renewal_ns)
-            last_count = count
-            self._waits.note(f"read back {count:,} {unit} so far", deadline_ns)
+            self._waits.note(f"read back {count:,} {unit} so far", max(deadline_ns, now_ns() + renewal_ns))
 
         return await self._collect_answers(kind, deadline_ns, show)
 

@@ -212,6 +212,7 @@ class Progress:
     rejected: int = 0
     members: dict[int, MemberReport] = field(default_factory=dict)  # by thread
     read_back: int = 0  # messages or keys, in the present round of the final read
+    last_batch_ns: int = 0  # when that read last got messages; a repeated attempt may arrive at the same count
 
 
 @dataclass(frozen=True, slots=True)

@@ -148,11 +148,11 @@ class WorkerPool:
     ) -> list[Kind]:
         """Wait for one answer of this kind from every worker that no fault keeps from answering; return them.
 
-        Whenever a final read gets further, the timeout begins anew, and ``on_read`` gets the number of its messages.
+        Whenever a final read gets a batch, the timeout begins anew, and ``on_read`` gets the number of its messages.
         Raises LabBugError if a worker died, SetupError if the machine made it fail, and TimeoutError.
         """
         deadline = self.clock.monotonic() + timeout_s
-        read_back = self._read_back()
+        last_batch_ns = self._last_batch_ns()
         answers: dict[str, Kind] = {}
         expected = [host for host in self._pipes if host not in (*self._killed, *self._starting, *self.paused)]
         while True:
@@ -169,10 +169,10 @@ class WorkerPool:
                 return list(answers.values())
             if self._gone:
                 raise self._death(self._gone[0])
-            if read_back != self._read_back():
-                read_back = self._read_back()
+            if last_batch_ns < self._last_batch_ns():
+                last_batch_ns = self._last_batch_ns()
                 deadline = self.clock.monotonic() + timeout_s
-                on_read(read_back)
+                on_read(sum(worker.read_back for worker in self.progress.values()))
             self._answered.clear()
             try:
                 async with asyncio.timeout(max(0.0, deadline - self.clock.monotonic())):
@@ -272,8 +272,8 @@ class WorkerPool:
 
     # --- inside
 
-    def _read_back(self) -> int:
-        return sum(worker.read_back for worker in self.progress.values())
+    def _last_batch_ns(self) -> int:
+        return max((worker.last_batch_ns for worker in self.progress.values()), default=0)
 
     def _receive(self, host: str, pipe: Connection) -> None:
         try:

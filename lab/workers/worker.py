@@ -390,6 +390,7 @@ class Worker:
                     tally.rejected,
                     {member.thread.number: member.report() for member in self._members},
                     read_back=self._context.read_progress.count,
+                    last_batch_ns=self._context.read_progress.last_batch_ns,
                 )
             )
             await asyncio.sleep(PROGRESS_S)

@@ -19,7 +19,7 @@ class ReadProgress:
         self._renewal_ns = renewal_ns
         self._counts: dict[Hashable, int] = {}
         self._highest_counts: dict[Hashable, int] = {}
-        self._attempts_until_ns = 0
+        self.last_batch_ns = 0
         self._retries_until_ns = 0
 
     @property
@@ -30,14 +30,14 @@ class ReadProgress:
     def note(self, queue: Hashable, count: int, now_ns: int) -> None:
         """Take note that the present attempt at a queue has got further, and has now read ``count`` messages."""
         self._counts[queue] = count
-        self._attempts_until_ns = now_ns + self._renewal_ns
+        self.last_batch_ns = now_ns
         if count > self._highest_counts.get(queue, 0):
             self._highest_counts[queue] = count
-            self._retries_until_ns = self._attempts_until_ns
+            self._retries_until_ns = now_ns + self._renewal_ns
 
     def attempt_deadline_ns(self, first_deadline_ns: int) -> int:
         """Return when an attempt is given up unless it gets further."""
-        return max(first_deadline_ns, self._attempts_until_ns)
+        return max(first_deadline_ns, self.last_batch_ns + self._renewal_ns)
 
     def retry_deadline_ns(self, first_deadline_ns: int) -> int:
         """Return until when a failed attempt is repeated. Only an attempt that gets further than all earlier ones

@@ -11,6 +11,7 @@ from checkers.history.drain_parts import DRAIN_PART
 from checkers.judgement import judge
 from lab.plans import drain_table
 from lab.plans.duration import Duration
+from lab.run.client_workers import ClientWorkers
 from lab.systems.rocketmq.clients import process
 from lab.systems.system_files import clients
 from lab.systems.system_files.connection import Connection
@@ -58,6 +59,22 @@ def test_a_long_read_resumes_after_a_failure_and_ends_if_it_gets_no_further(monk
     monkeypatch.setattr(clients, "RESUME_AFTER", 1)
     run = judged_run(CALM)
     assert (run.verdict, run.answer.lost) == (verdict, {})
+
+
+def test_a_worker_whose_second_attempt_stalls_at_the_same_message_is_not_taken_for_stuck(monkeypatch):
+    monkeypatch.setattr(drain_table, "DEFAULT_BUDGET", Duration.seconds(3))
+    monkeypatch.setattr(ClientWorkers, "_operation_max_s", lambda _: 1.5)
+    read = Connection.read
+    calls = iter(range(1000))
+
+    async def stalling_read(*arguments):
+        if next(calls) % 2:
+            await asyncio.sleep(2.7)
+            raise CallFailedError("no answer", is_mistake=False)
+        return (await read(*arguments))[:5]
+
+    monkeypatch.setattr(Connection, "read", stalling_read)
+    assert judged_run(CALM).verdict == "unknown"
 
 
 def test_a_repeated_attempt_may_read_on_but_earns_another_one_only_by_getting_further():
