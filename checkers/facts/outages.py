@@ -23,6 +23,8 @@ overlap it. All times are nanoseconds. docs/reference/verdicts.md publishes thes
   failed send.
 * If a send is in flight when a fault is injected or the load ends, its waiting time counts, but its failure does not.
 * If only the last send or transaction fails, after the recovery from all faults, it does not count.
+* If a recording breaks off during the load, its last moment does not count, since the nodes end with the lab. That
+  moment begins 0.2 s before the last acknowledgement, and at most 2 s before the lab's last event.
 * The wait of a send in the window before a fault counts from that fault.
 * The outage of a nearly idle topic ends half a second after its last unserved send, and not with its next message.
 * For consumers, a read with a new message takes the place of an acknowledgement, and a read that waits is not unserved.

@@ -123,9 +123,13 @@ class Load(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
             without="an even rate",
         ),
     ] = None
-    operation_timeout: Annotated[Duration, key_doc("how long a client waits for an answer; more than 0", "3s")] = (
-        Duration.seconds(1)
-    )
+    operation_timeout: Annotated[
+        Duration,
+        key_doc(
+            "how long a client waits for an answer; more than 0. From a latency of 250ms, 1s grows by 4 round trips",
+            "3s",
+        ),
+    ] = Duration.seconds(1)
     client: Annotated[
         str,
         key_doc(

@@ -68,3 +68,8 @@ def test_the_live_line_moves_the_cursor_and_what_it_quotes_does_not() -> None:
     assert "alert \\u001b[2J" in written
     assert "\x1b[2J" not in written
     assert "\x1b[3J" not in written
+
+
+def test_the_live_line_comes_back_for_the_judging() -> None:
+    program = "from lab.show import Live; show = Live(); show.close(); show.progress('judging'); show.close()"
+    assert "judging" in on_a_terminal("-c", program).decode()
