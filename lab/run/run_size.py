@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 from lab.plans.plan import Plan
 from lab.plans.system_names import is_compose_file
 from lab.plans.topology import Topology, disk_of, topology_of
-from lab.systems.registry import product_of
+from lab.systems import product_of
 
 MB: Final = 10**6
 STORE_OVERHEAD_BYTES: Final = 250

@@ -21,7 +21,7 @@ from lab.run.run_size import (
     storing_node_count,
 )
 from lab.run.testcluster import TestCluster
-from lab.systems.registry import product_of
+from lab.systems import product_of
 
 MEASURE_EVERY_S: Final = 0.2
 FULL_DISK_BYTES: Final = 64 * 1024
