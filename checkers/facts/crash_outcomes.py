@@ -46,6 +46,9 @@ class Excuse(StrEnum):
     """An earlier fault has damaged, filled or emptied a disk, or removed a node. For a failed start it must be this
     node's, and an emptied disk counts only until the node has served again. A topic or a group may also vanish if the
     plan has added a member or removed a group of brokers."""
+    LATER_FAULT = "later-fault"
+    """Such a fault began only when the node already lacked the topic or the group. It may have kept the node from
+    getting it back, so the run is unknown."""
     REPAIR = "repair"
     """A node does not start, and the vendor documents a repair, as Valkey does for its append-only file after a power
     cut."""
@@ -194,6 +197,7 @@ def _lost_metadata_outcome(facts: Facts, crashes: Sequence[Crash], vanished: Van
         return None
     # Nodes copy metadata from each other, so an earlier crash of any node may excuse the loss.
     crashes_so_far = [crash for crash in crashes if crash.time <= blamed.time]
+    missing_since = _first_reported_missing_at(facts, vanished)
     return CrashOutcome(
         finding=vanished.missing,  # says whether it is a topic or a group
         crash=blamed,
@@ -201,7 +205,7 @@ def _lost_metadata_outcome(facts: Facts, crashes: Sequence[Crash], vanished: Van
         time=vanished.time,
         name=vanished.name,
         is_recreated=vanished.is_recreated,
-        excuse=_excuse_for_lost_metadata(facts, vanished.missing, crashes_so_far, vanished.time),
+        excuse=_excuse_for_lost_metadata(facts, vanished.missing, crashes_so_far, missing_since, vanished.time),
     )
 
 
@@ -284,7 +288,7 @@ def _recreation_outcome(facts: Facts, creation: GroupCreation, suspects: Sequenc
         name=creation.group,
         is_recreated=True,
         is_cluster_wide=True,
-        excuse=_excuse_for_lost_metadata(facts, Missing.GROUP, suspects, creation.time),
+        excuse=_excuse_for_lost_metadata(facts, Missing.GROUP, suspects, creation.time, creation.time),
     )
 
 
@@ -319,7 +323,7 @@ def _last_successful_poll(facts: Facts, consumer_group: str, ended_before: int) 
 
 
 def _excuse_for_lost_metadata(
-    facts: Facts, lost_kind: Missing, crashes: Sequence[Crash], noticed_at: int
+    facts: Facts, lost_kind: Missing, crashes: Sequence[Crash], missing_since: int, noticed_at: int
 ) -> Excuse | None:
     """Return why the cluster was allowed to lose a topic or consumer group after these crashes; None if the loss is a
     defect.
@@ -328,13 +332,16 @@ def _excuse_for_lost_metadata(
     """
     claims = facts.history.meta.claims
     faults = _faults_begun_by(facts, noticed_at)
-    if any(fault.has(*DAMAGES_STORE, *MOVES_TOPICS) for fault in faults):
+    damaging = [fault for fault in faults if fault.has(*DAMAGES_STORE, *MOVES_TOPICS)]
+    if any(fault.inject_begin <= missing_since for fault in damaging):
         return Excuse.PLAN  # the test plan itself removed it
     if _is_topic_volatile(claims) or (lost_kind is Missing.GROUP and claims.groups_expire):
         return Excuse.NOT_DURABLE
     if not _syncs_metadata(claims) and _has_lost_power(facts, crashes):
         return Excuse.NO_SYNC
-    return Excuse.COMMAND if _may_command_have_deleted(lost_kind, faults) else None
+    if _may_command_have_deleted(lost_kind, faults):
+        return Excuse.COMMAND
+    return Excuse.LATER_FAULT if damaging else None
 
 
 def _syncs_metadata(claims: Claims) -> bool:

@@ -37,6 +37,8 @@ def excuse_text(outcome: CrashOutcome) -> str:
         reason = "the power was cut, and the settings promise no sync"
     elif outcome.excuse is Excuse.NOT_DURABLE:
         reason = "the settings do not promise to keep it"
+    elif outcome.excuse is Excuse.LATER_FAULT:
+        reason = "a later fault of the plan may have kept the node from getting it back"
     elif outcome.finding == FAILED_START:
         reason = "the plan had damaged, filled or emptied its disk"
     else:

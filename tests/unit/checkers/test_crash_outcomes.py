@@ -204,6 +204,16 @@ def test_a_command_excuses_a_vanished_group_only_if_it_has_deleted_the_topic(ste
     assert bool(record.valid) is holds
 
 
+@pytest.mark.parametrize(("lacks", "validity"), [([], Validity.VALID), (["vanished-group"], Validity.UNKNOWN)])
+def test_a_fault_of_a_disk_does_not_excuse_what_was_missing_before_it(lacks, validity):
+    story = story_with()
+    fault(story, "kill")
+    story.add("lab", "info", "status", {"node": NODE, "answered": True, "ready": True, "lacks": lacks})
+    fault(story.at(5), "disk", OTHER)
+    vanish(story, "vanished-group")
+    assert check_process_health(gather(story.history())).valid is validity
+
+
 def test_the_crash_after_which_a_node_began_to_deny_its_topic_is_blamed():
     story = story_with()
     names = []
