@@ -11,7 +11,7 @@ The names below are the stable interface (see checkers/api.py); each is imported
 the nodes and the cuts at any instant, and `node_logs` reads what the servers logged. `programs` judges users' own
 programs, `linearizability` histories of any system, and `log_comparison` the logs of a producer and a consumer. `text`
 formats values for all of them. `excuses` has the rule for what may turn a violation into a pass. `recount` states
-what may become of a message, and checks the facts against that.
+what may become of a message, and checks the facts against that. `export` has a row for each message.
 """
 
 from typing import TYPE_CHECKING, Any, Final

@@ -71,6 +71,11 @@ def code_of(word: str) -> str:
     return _CODES.get(word, word)
 
 
+def is_check_file(word: str) -> bool:
+    """Tell whether a word names a user's own check, whose name and code are the name of its file."""
+    return word.endswith(".py")
+
+
 def known_words() -> tuple[str, ...]:
     """Return the names of all checks, followed by their codes."""
     return tuple(dict.fromkeys((*NAMES.values(), *NAMES)))

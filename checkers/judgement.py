@@ -6,7 +6,7 @@ depends on the machine, and whether a search exceeds its budget, which makes its
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial, reduce
 from pathlib import Path
 from typing import Any, Final
@@ -20,6 +20,7 @@ from checkers.checks.declaration import Checker as Checker
 from checkers.checks.noted_excuses import noted_excuses
 from checkers.checks.service import progress_with_quorum
 from checkers.command_excuses import judge_with_commands
+from checkers.export.user_checks import UserCheck, user_records
 from checkers.facts.facts import Facts, gather
 from checkers.history.builder import build_history, load_history
 from checkers.history.columns import History
@@ -101,6 +102,7 @@ def judge(
     budget: Budget = DEFAULT_BUDGET,
     recognize: Recognizer | None = None,
     model: Any = None,
+    user_checks: Mapping[str, UserCheck] | None = None,
     progress: Callable[[str], None] = lambda _step: None,
 ) -> Verdict:
     """Judge a run.
@@ -112,6 +114,7 @@ def judge(
 
     `recognize` names the known defects of the tested system that the evidence of a loss matches. `model` judges the
     operations of a workload without messages; a run whose workload has a model of its own is unknown without it.
+    So is one that requires a user's check which `user_checks` lacks; its keys are the names of the files.
     `progress` is told each step as it begins.
     """
     only_codes = None if only is None else _codes_of(only)
@@ -132,6 +135,7 @@ def judge(
     for number, checker in enumerate(selected, 1):
         progress(f"check {number} of {len(selected)}: {checker.title}")
         records.append(run_checker(checker, facts, budget))
+    records += user_records(facts, user_checks or {}, budget)
     verdict = compose(facts, records, folder)
     return with_server_evidence(verdict, facts, folder, recognize)
 

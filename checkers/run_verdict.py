@@ -25,6 +25,7 @@ from checkers.facts.fault_sends import fault_sends
 from checkers.facts.fault_windows import phases
 from checkers.facts.follower_reads import follower_reads
 from checkers.facts.leaderships import failovers_s
+from checkers.facts.user_faults import user_fault_failures
 from checkers.fault_row import UNKNOWN_OUTCOME, FaultRow, Period
 from checkers.history.columns import History
 from checkers.history.meta import ODD_SETTING, Bounds
@@ -92,6 +93,8 @@ def verdict_of(facts: Facts, records: Sequence[Record], required: tuple[str, ...
         valid = max(valid, Validity.UNKNOWN)
     is_history_broken = is_broken(history)
     is_unreliable = is_history_broken or bool(programs.shared_topic or odd_settings(history))
+    if valid is Validity.INVALID and user_fault_failures(facts.windows) and not _has_loss(facts, records):
+        is_unreliable = True  # the user's code may have left a node broken
     if is_history_broken or programs.shared_topic or (is_unreliable and not _has_loss(facts, records)):
         valid = Validity.UNKNOWN
     reasons = [(record, reason) for record in records for reason in record.typed_reasons]
@@ -223,6 +226,7 @@ def _why(
         soundness = _record_of(records, CheckCode.HISTORY_SOUND)
         detail = f": {soundness.reasons[0]}" if soundness is not None and soundness.reasons else ""
         reasons.append(f"the history is broken, so nothing it shows can be relied on{detail}")
+    reasons.extend(user_fault_failures(facts.windows) if valid is Validity.UNKNOWN else ())
     odd = [Sentence(SentenceKind.ODD_SETTING, text) for text in odd_settings(facts.history)]
     survival = _survival(_record_of(records, CheckCode.ACKNOWLEDGED_SURVIVE), valid, facts.history.meta.words)
     reasons.extend([*survival, *odd] if valid is Validity.INVALID else [*odd, *survival])

@@ -17,6 +17,7 @@ The packages of the lab, each of which imports only from those below it:
 * `finished_runs`: the folders of finished runs, and their outcomes
 * `plan_checks`: whether a plan can be carried out
 * `simulation`: hosts, network, disks and nodes in virtual time
+* `extensions`: loads and calls users' own faults and checks
 * `systems`: the systems under test and their contract; `workers`: the processes that the clients run in
 * `workloads`: what clients do
 * `generator`: the seeded schedules of operations and faults; `monitoring`: watches a running cluster

@@ -118,7 +118,7 @@ def _split_kind(text: str) -> tuple[str, str]:
     rest = text.strip()[len(kind) :].removeprefix(":")
     if kind in WORDS:  # a target, such as "leader", in place of the kind
         raise CatalogueError(f"{text}: {kind} says who is hit; say what happens, too, for example pause:{kind}")
-    if kind not in KINDS:
+    if not vocabulary.is_declared(kind):
         if corrected_text := _guess_separators(text, kind, rest):
             raise CatalogueError(f"{text}: did you mean {corrected_text}?", corrected_text)
         raise unknown_word(text, "fault", kind, KINDS)

@@ -13,7 +13,7 @@ from enum import Enum, StrEnum
 from typing import Final, Protocol
 
 from nemesis.effects import Effect
-from nemesis.vocabulary import MODULES, effects_of
+from nemesis.vocabulary import MODULES, effects_of, is_declared
 from nemesis.world import LeverError, World
 
 NO_EFFECT: Final = "no_effect"
@@ -207,7 +207,7 @@ def start_value(fault_id: str, action: Action, kind: str, asked: str) -> dict[st
     another program defines has none.
     """
     value: dict[str, object] = {"id": fault_id, "action": action.value, "kind": kind, "asked": asked}
-    if kind in MODULES:
+    if is_declared(kind):
         effects = effects_of(f"{kind}:{asked}")
         value |= {"effects": sorted(map(str, effects.does)), "needs": sorted(map(str, effects.needs))}
     return value

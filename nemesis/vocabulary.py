@@ -78,9 +78,22 @@ MOMENTS: Final = {
 """The moments that a fault can wait for, as the option `when` names them."""
 
 
+def is_fault_file(word: str) -> bool:
+    """Tell whether the kind of a fault is a user's own file, such as ``stall.py``."""
+    return word.endswith(".py")
+
+
+def is_declared(word: str) -> bool:
+    """Tell whether `declared_kind` knows a kind of fault."""
+    return word in MODULES or is_fault_file(word)
+
+
 @cache
 def declared_kind(word: str) -> Kind:
     """Import the module of the fault named `word`, such as "kill", and return its `Kind`. Raises LookupError."""
+    if is_fault_file(word):
+        own_kind: Kind = importlib.import_module("nemesis.user_fault").kind_of_file(word)
+        return own_kind
     for member in vars(importlib.import_module(MODULES[word])).values():
         if isinstance(member, Kind) and member.word == word:
             return member
@@ -125,7 +138,7 @@ def effects_of(text: str) -> Effects:
 
 @lru_cache(maxsize=1024)
 def _cached_effects(text: str) -> Effects:
-    if kind_of(text) not in MODULES:
+    if not is_declared(kind_of(text)):
         return Effects()
     options = _options_of(text)
     effects = _declared_effects(declared_kind(kind_of(text)), target_of(text), options)

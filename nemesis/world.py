@@ -40,6 +40,7 @@ from nemesis.network_levers import Pair as Pair
 from nemesis.network_levers import PortFilter as PortFilter
 from nemesis.restarting import Restarts
 from nemesis.topic_lever import TopicAdmin
+from nemesis.user_fault_lever import UserFaults
 from nemesis.watching import Election as Election
 from nemesis.watching import Elections as Elections
 from nemesis.watching import Lag as Lag
@@ -353,6 +354,7 @@ class ProofTimeouts:
     line_s: float = 10.0  # until probes show the impairments of a link
     unsynced_s: float = 0.2  # for nodes to write what a power cut shall find unsynced
     end_s: float = 30.0  # for a node that is asked to end
+    user_probe_s: float = 5.0  # until the probe of a user's own fault shows its injection or its healing
 
 
 class Producers(Protocol):
@@ -405,6 +407,7 @@ class World:
     topic_watch: TopicWatch | None = None  # None: the load is not the lab's own
     clients_stay_connected: bool = False  # a partition cuts clients off only if it says so
     consumers: Consumers | None = None  # None: the load is not the lab's own
+    user_faults: UserFaults | None = None  # None: no plan with faults of the user's own is running
 
 
 # Names of earlier releases, by which other programs import these classes.

@@ -18,6 +18,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Proof, Window
 from checkers.facts.lost_leaders import LOST_LEADER, LostLeader
 from checkers.facts.restarts import recorded_values, rolls
+from checkers.facts.user_faults import user_fault_failure, user_fault_failures
 from checkers.history.columns import DRAIN
 from checkers.history.shortage import SHORTAGE
 from checkers.reasons import Reason, ReasonKind, Sentence, SentenceKind
@@ -104,13 +105,15 @@ def _injection_doubt(facts: Facts, window: Window) -> tuple[str, str]:
 def _faults(facts: Facts, records: Sequence[Record]) -> Iterator[str]:
     """Yield faults that are not proven to have had an effect: the cluster cannot be said to have survived them."""
     doubts: dict[tuple[tuple[str, str], str], list[str]] = {}
-    for window in (*facts.windows, *facts.idle.steps):
+    yield from user_fault_failures(facts.windows)
+    other_steps = [step for step in (*facts.windows, *facts.idle.steps) if not user_fault_failure(step)]
+    for window in other_steps:
         if not window.is_injection_proven or not window.has_hit:
             doubts.setdefault((_injection_doubt(facts, window), window.title), []).append(at(window.inject_begin))
         elif window.no_effect and not facts.history.meta.skip_missed:
             doubt = ("", f" tested nothing: {window.no_effect}.")
             doubts.setdefault((doubt, window.title), []).append(at(window.inject_begin))
-    for window in unhealed((*facts.windows, *facts.idle.steps), facts.drain.excluded):
+    for window in unhealed(other_steps, facts.drain.excluded):
         if window.is_injection_proven:
             doubts.setdefault((_NO_END, window.title), []).append(at(window.inject_begin))
     for ((before, after), title), times in doubts.items():

@@ -51,6 +51,8 @@ def family(kind: str, asked: str = "") -> str:
     `asked` has the fault's targets and options. A `disk` fault with an option such as `how=slow` keeps its data, while
     a plain one loses it, so the former gets a family of its own.
     """
+    if kind.endswith(".py"):  # a user's kill.py is not the lab's kill
+        return kind
     first_word = re.split(r"[^a-z0-9]+", kind.lower(), maxsplit=1)[0]
     return FAILING_DISK if first_word == "disk" and "how=" in asked else first_word
 

@@ -35,6 +35,7 @@ class Effect(StrEnum):
     ALTERS_TOPIC = "alters-topic"
     ADDS_PARTITIONS = "adds-partitions"
     CHANGES_CONSUMERS = "changes-consumers"
+    USER_DEFINED = "user-defined"
 
 
 SILENCES: Final = (Effect.ENDS_PROCESS, Effect.FREEZES_PROCESS)
@@ -55,7 +56,7 @@ TAKES_COPIES: Final = (*LOSES_DATA, Effect.REMOVES_MEMBER)
 HARMS_STORE: Final = (Effect.FAILS_DISK, Effect.SLOWS_DISK, Effect.CORRUPTS_STORE)
 """The store of the target stays, and works badly."""
 
-HARMS_MACHINE: Final = (*HARMS_STORE, Effect.LIMITS_RESOURCES)
+HARMS_MACHINE: Final = (*HARMS_STORE, Effect.LIMITS_RESOURCES, Effect.USER_DEFINED)
 """The target may go on, work badly, or exit."""
 
 DEGRADES: Final = (*HARMS_MACHINE, Effect.DEGRADES_NETWORK)

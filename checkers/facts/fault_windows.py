@@ -143,7 +143,8 @@ class Window:
         """Return the fault as text: its kind, and the targets that were asked for. A command goes by its id."""
         if self.is_command:
             return f"{self.kind} {self.id}"
-        return self.kind if not self.asked or self.asked in self.kind else f"{self.kind} {self.asked}"
+        names_target = self.asked in self.kind and not self.has(Effect.USER_DEFINED)  # "all" is in "stall.py"
+        return self.kind if not self.asked or names_target else f"{self.kind} {self.asked}"
 
     def touches(self, names: Iterable[str]) -> bool:
         """Tell whether the fault may have acted on one of these nodes.

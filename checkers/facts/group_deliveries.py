@@ -98,14 +98,17 @@ def _grpc_deliveries(history: History) -> Occurrences:
     return Occurrences(np.array(values, dtype=np.int64), np.array(events, dtype=np.int64))
 
 
+def consuming_groups(history: History) -> list[str]:
+    """Return the names of a run's consumer groups. gRPC consumers record none, so `RECEIVERS` stands for theirs."""
+    return [*history.meta.consumer_groups, *([RECEIVERS] if history.lab("receive") else [])]
+
+
 def undelivered_loss_count(facts: Facts) -> int | None:
     """Return how many of the lost acknowledged messages no consumer ever got; None without a loss or without
     consumers. The lab's readers belong to no group, and do not count."""
     history = facts.history
     lost_messages = history.sends.value[np.concatenate([facts.lost.never_read_sends, facts.lost.read_then_lost_sends])]
-    groups = list(history.meta.consumer_groups)
-    if history.lab("receive"):  # gRPC consumers record no group name, so `RECEIVERS` stands for it
-        groups.append(RECEIVERS)
+    groups = consuming_groups(history)
     if not len(lost_messages) or not groups:
         return None
     is_delivered_by_message = np.any([deliveries_to(history, group).mask(history) for group in groups], axis=0)

@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
+from checkers.check_names import is_check_file
 from checkers.drain_rules import DrainRule
 from checkers.history.drain_parts import DRAIN_PART
 from checkers.history.event import FORMAT_WITH_FEATURES, NEMESIS
@@ -74,6 +75,10 @@ def _requires_check_of_message_kind(meta: Mapping[str, Any]) -> bool:
     return any(check in (value_at(meta, "required") or ()) for check in ("held-messages-released", "handled-in-order"))
 
 
+def _requires_user_check(meta: Mapping[str, Any]) -> bool:
+    return any(is_check_file(str(check)) for check in value_at(meta, "required") or ())
+
+
 _PROGRAM_OBSERVATIONS: Final = (
     "program-start",
     "program-keys",
@@ -102,6 +107,9 @@ FEATURES: Final = (
     Feature(name="failed-sends", events=("program-failed-sends",)),
     # A command needs no target and no healing. It may remove messages, and shut a node down.
     Feature(name="commands", events=(FAULT,), when=has_effect("runs-command")),
+    # The target of a user's own fault may stall or exit, and a user's own check can make a run invalid.
+    Feature(name="user-faults", events=(FAULT,), when=has_effect("user-defined")),
+    Feature(name="user-checks", events=("meta",), when=_requires_user_check),
     # A step that stops the load is no fault, and its time is no downtime.
     Feature(name="idle-load", events=(FAULT,), when=has_effect("stops-load")),
     # A change of a topic excuses no outage, and may add queues to the routes.

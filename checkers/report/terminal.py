@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from checkers.call_results import CallResult
-from checkers.check_names import CheckCode, name_of
+from checkers.check_names import CheckCode, is_check_file, name_of
 from checkers.excuses import Excuse
 from checkers.facts.downtime import downtime_of
 from checkers.fault_row import FaultRow, Proof
@@ -277,7 +277,7 @@ def render_check(verdict: Verdict, record: Record, meanings: Mapping[str, str], 
     lines += _render_excuses(record.excuses, width)
     if record.checker in FAULT_CHECKS:
         lines += _render_faults(verdict, width)
-    for table in tables(verdict):
+    for table in () if is_check_file(record.checker) else tables(verdict):  # a user's check runs beside all others
         lines += [table.title, *_render_table(table.head, table.rows, right=table.right)]
         lines += [*(_wrap(table.note, width, "  ", "  ") if table.note else []), ""]
     return "\n".join(lines).rstrip()

@@ -9,6 +9,7 @@ from lab.errors import PlanError
 from lab.finished_runs.settings import stored_plan
 from lab.plans.plan import FaultStep, Plan
 from lab.plans.planfile import build_plan, read_plan
+from lab.plans.user_files import check_files, fault_files
 from lab.recording.injections import injections
 from lab.recording.rundir import RunDir
 from nemesis.catalogue import kind_of
@@ -28,6 +29,8 @@ def repeatable_plan(folder: RunDir, plan: Plan | None = None) -> Plan:
         # Only the faults are taken from this file: the programs that a user has agreed to run are those of the plan.
         if any(step.run is not None for step in schedule.fault):
             raise PlanError(f"{folder.schedule} has a command, which no adaptive run writes; nothing was run")
+        if fault_files(schedule) or not set(check_files(schedule)) <= set(check_files(plan)):
+            raise PlanError(f"{folder.schedule} names a Python file that the run's plan lacks; nothing was run")
         plan = replace(
             plan, fault=schedule.fault, nemesis=schedule.nemesis, time_limit=schedule.time_limit, judge=schedule.judge
         )

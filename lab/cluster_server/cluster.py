@@ -49,7 +49,7 @@ from lab.programs.messages import Lost, Messages
 from lab.programs.program import Program, Supervision
 from lab.programs.reporter import Reporter
 from lab.programs.unhandled_keys import await_keys_of_test, handling_advice
-from lab.run.judging_phase import own_model
+from lab.run.judging_phase import own_checks, own_model
 from lab.show import Plain
 from lab.systems.registry import product_of
 from nodes.terminal import visible
@@ -221,7 +221,7 @@ class Cluster:
             topics = [topic for topic in dict.fromkeys([*self.topics, self._followed, *self._key_patterns]) if topic]
             self._experiment.finish_programs(self, topics, {**self._key_patterns, "": key}, resume_within)
         self.keeps_folder = True
-        verdict = self._experiment.judge(self.plan.judge.remove, self._out, own_model(self.plan))
+        verdict = self._experiment.judge(self.plan.judge.remove, self._out, own_model(self.plan), own_checks(self.plan))
         self._faults.note_all_healed()  # by the drain, even if the block of a fault has not ended yet
         return verdict
 

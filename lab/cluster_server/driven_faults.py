@@ -32,6 +32,7 @@ from nemesis.catalogue import kind_of, parse
 from nemesis.command_lever import Command, CommandResult
 from nemesis.effects import Effect, Need
 from nemesis.fault import Fault, Record, Verified
+from nemesis.user_fault import ONLY_IN_PLANS
 from nemesis.world import World
 
 Result = TypeVar("Result")
@@ -241,6 +242,8 @@ class DrivenFaults:
         """Return the fault with a new id. Raises CatalogueError, PlanError or ValueError if it cannot be done."""
         cluster = self._cluster
         parsed = parse(spec)
+        if parsed.effects.has(Effect.USER_DEFINED):
+            raise ValueError(ONLY_IN_PLANS)
         if refusal := cluster.system.declaration.fault_refusal(spec):
             raise ValueError(refusal)
         parsed.check_names(cluster.topology.hosts, cluster.topology.target_names)

@@ -33,6 +33,7 @@ from nemesis.command import literal_arguments
 from nemesis.command_lever import Removal
 
 if TYPE_CHECKING:
+    from checkers.export.user_checks import UserCheck
     from checkers.verdict import Verdict
 
 RATES: Final = range(1, 100_001)
@@ -189,9 +190,15 @@ class Experiment:
             with contextlib.suppress(UnprovenError):
                 armed.wait()
 
-    def judge(self, without: Sequence[str], out: Path, model: object = None) -> "Verdict":
+    def judge(
+        self,
+        without: Sequence[str],
+        out: Path,
+        model: object = None,
+        user_checks: "Mapping[str, UserCheck] | None" = None,
+    ) -> "Verdict":
         """Return the verdict, and list the run in the index of the folder ``out``. The load is drained first, and is
-        judged ``without`` these checks, and with the user's ``model`` if its workload has one."""
+        judged ``without`` these checks, with the user's ``model`` if its workload has one, and with ``user_checks``."""
         from lab.finished_runs.index_page import (
             write_index,  # imported late, since tests without a verdict need no templates
         )
@@ -200,7 +207,7 @@ class Experiment:
             return self.verdict
         if self.has_load:
             self.drain()
-            verdict = judge_recording(self._folder, self._sizes or {}, without, Silent(), model)
+            verdict = judge_recording(self._folder, self._sizes or {}, without, Silent(), model, user_checks)
         else:
             write_unplanned(self._folder, self._unplanned)
             verdict = self._reporter.judge_programs()

@@ -14,7 +14,7 @@ from lab.finished_runs.settings import stored_plan
 from lab.plan_checks.checked_plan import check_plan
 from lab.plans.plan import Plan
 from lab.recording.rundir import RunDir
-from lab.run.judging_phase import judge_recording, own_model
+from lab.run.judging_phase import judge_recording, own_checks, own_model
 from lab.show import Show, progress_display
 from lab.systems.registry import product_of
 
@@ -46,7 +46,7 @@ def judge_and_stop(folder: RunDir, out: Path, *, as_json: bool, verbose: bool) -
             raise
         stop_cluster(folder)
         plan = stored_plan(folder)
-        verdict = judge_recording(folder, sizes, plan.judge.remove, show, _model_of(plan, show))
+        verdict = judge_recording(folder, sizes, plan.judge.remove, show, _model_of(plan, show), own_checks(plan))
         write_index(out)
         if others := still_running_text(out):
             show.line(others.strip())

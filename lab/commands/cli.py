@@ -15,6 +15,7 @@ MODULES: Final = {
     "cluster_commands": "up status inject hurt heal promote exec down serve admin",
     "defects": "defects",
     "docs": "docs",
+    "export": "export",
     "fetch": "fetch",
     "logs": "logs",
     "machine_commands": "doctor clean",
@@ -45,7 +46,8 @@ SECTIONS: Final[Mapping[str, Mapping[str, str]]] = {
     },
     "Read results": {
         "runs": "List the assessments and runs, with their verdicts",
-        "show": "All tables of a run, or one check in full",
+        "show": "All tables of a run, one check in full, or one message",
+        "export": "A row for each message of a run, as CSV or JSON lines",
         "open": "Show the latest assessment or run in the browser",
         "compare": "What differs between two runs: settings, then results",
         "check": "Judge a run again, or any stored history",

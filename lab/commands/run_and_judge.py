@@ -27,6 +27,7 @@ from lab.recording.rundir import RunDir
 from lab.show import Show, progress_display
 
 if TYPE_CHECKING:
+    from checkers.export.user_checks import UserCheck
     from checkers.verdict import Verdict
     from lab.plan_checks.checked_plan import CheckedPlan
     from lab.plan_checks.options import RunOptions
@@ -224,26 +225,28 @@ def check_history(
     from lab.commands.result_screen import check_text, result_text
 
     text = result_text(verdict, folder, verbose=verbose and not only)
-    return code, "\n\n".join([text, *(check_text(verdict, name) for name in only)])
+    return code, "\n\n".join([text, *(check_text(verdict, Path(name).name) for name in only)])
 
 
 def judge_history(path: Path, only: Sequence[str], model: str | None = None) -> tuple[Verdict, RunDir | None]:
-    """Judge a stored history. `model` is the value of --model.
+    """Judge a stored history. `model` is the value of --model. Files in `only` are users' checks, which are added.
 
     Returns the verdict, and the run's folder if the history belongs to one. Raises PlanError.
     """
-    from checkers.check_names import NAMES
+    from checkers.check_names import NAMES, is_check_file
     from checkers.judgement import check_words
     from lab.commands.run_models import run_model
     from lab.run.judging import judge_file
 
+    user_checks = _checks_in_files([name for name in only if is_check_file(name)])
+    only = [name for name in only if not is_check_file(name)]
     for name in only:
         if name not in check_words():
             raise PlanError(f"unknown checker {name!r}{nearest(name, check_words(), ', '.join(NAMES.values()))}")
     folder = path if path.is_dir() else None
     path = history_of(path)
     try:
-        verdict = judge_file(path, list(only) or None, folder, run_model(model, path))
+        verdict = judge_file(path, list(only) or None, folder, run_model(model, path), user_checks)
     except HistoryError as error:
         from lab.commands.model_hint import missing_model_text
 
@@ -256,18 +259,28 @@ def judge_history(path: Path, only: Sequence[str], model: str | None = None) -> 
     return verdict, RunDir(path.resolve().parent) if path.name == HISTORY else None
 
 
+def _checks_in_files(paths: Sequence[str]) -> dict[str, UserCheck]:
+    """Execute the files that --checker names, and return their checks. Raises PlanError."""
+    if not paths:
+        return {}
+    from lab.extensions.checks import checks_in
+    from lab.extensions.loading import loaded_files
+
+    return checks_in(loaded_files(paths, digests={}).values())
+
+
 def parse_show_arguments(run: str | None, check: str | None) -> tuple[Path, str | None]:
     """Interpret the arguments of `lab show`: return the run's folder and the check, or None for all.
 
     A single argument may name a run or a check. Raises PlanError for an unknown name.
     """
-    from checkers.check_names import NAMES, known_words
+    from checkers.check_names import NAMES, is_check_file, known_words
     from lab.commands.console import RUNS, RunPath
 
-    if check is None and run in known_words():
+    if check is None and (run in known_words() or is_check_file(run or "")):
         check = run
         run = None
-    if check is not None and check not in known_words():
+    if check is not None and check not in known_words() and not is_check_file(check):
         raise PlanError(f"unknown checker {check!r}{nearest(check, known_words(), ', '.join(NAMES.values()))}")
     name = run or "latest"
     path = Path(RunPath().convert(name, None, None))
@@ -276,16 +289,23 @@ def parse_show_arguments(run: str | None, check: str | None) -> tuple[Path, str 
     return (path if path.exists() else require_run(name, RUNS).path), check
 
 
-def show_run(path: Path, check: str | None, model: str | None = None) -> str:
-    """Carry out `lab show`: render one check in full, or all tables of a run."""
+def show_run(path: Path, check: str | None, model: str | None = None, check_files: Sequence[str] = ()) -> str:
+    """Carry out `lab show`: render one check in full, or all tables of a run. Only `check_files` are executed."""
+    from checkers.check_names import is_check_file
     from lab.commands.result_screen import check_text, result_text
 
-    verdict, folder = judge_history(path, () if check is None else (check,), model)
+    only = () if check is None or is_check_file(check) else (check,)
+    verdict, folder = judge_history(path, (*only, *check_files), model)
     return result_text(verdict, folder, verbose=True) if check is None else check_text(verdict, check)
 
 
 def report_again(
-    path: Path, *, as_json: bool = False, verbose: bool = False, model: str | None = None
+    path: Path,
+    *,
+    as_json: bool = False,
+    verbose: bool = False,
+    model: str | None = None,
+    check_files: Sequence[str] = (),
 ) -> tuple[ExitCode, str]:
     """Carry out `lab report`: judge a run again and replace its verdict and report."""
     from lab.commands.result_screen import result_text
@@ -297,8 +317,9 @@ def report_again(
         raise PlanError(f"{path} is not a run: there is no such folder")
     history_of(path)
     stored = stored_plan(folder)
+    user_checks = _checks_in_files(check_files)
     try:
-        verdict = judge_run(folder, stored.judge.remove, run_model(model, folder.history))
+        verdict = judge_run(folder, stored.judge.remove, run_model(model, folder.history), user_checks=user_checks)
     except HistoryError as error:
         raise PlanError(str(error)) from None
     except OSError as error:

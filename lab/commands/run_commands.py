@@ -23,6 +23,14 @@ from lab.errors import ExitCode, PlanError
 from lab.plans.system_names import names_text
 from lab.workload_catalogue.lookup import workload_names
 
+_check_files_option = click.option(
+    "--checker",
+    "check_files",
+    multiple=True,
+    metavar="FILE.py",
+    help="Also run this check of your own; may be repeated.",
+)
+
 
 def _fetch(
     plan: Path | None, out: Path, verbose: bool, as_json: bool, dry_run: bool, offline: bool, **options: Any
@@ -85,7 +93,19 @@ def _check_plan(plan: Path | None, **asked: Any) -> None:
     metavar="NAME|FILE.py",
     help=f"What clients do: {workload_names()}; a workload of the system, such as register; or your own.",
 )
-@click.option("--nemesis", multiple=True, metavar="FAULT[:TARGET]", help="Draw faults from these; may be repeated.")
+@click.option(
+    "--nemesis",
+    multiple=True,
+    metavar="FAULT[:TARGET]",
+    help="Draw faults from these, which may be your own FILE.py; may be repeated.",
+)
+@click.option(
+    "--checker",
+    "checkers",
+    multiple=True,
+    metavar="NAME|FILE.py",
+    help="A further check that must hold; may be repeated.",
+)
 @click.option("--rate", type=int, metavar="N", help="Sends a second.")
 @click.option("--clients", type=int, metavar="N", help="Sending clients.")
 @click.option("--time-limit", metavar="TIME", help="How long load lasts, for example 30s (10s at least).")
@@ -139,7 +159,13 @@ def run(plan: Path | None, out: Path, verbose: bool, as_json: bool, dry_run: boo
 
 @click.command()
 @click.argument("history", type=RunPath(), default="latest")
-@click.option("--checker", "checkers", multiple=True, metavar="NAME", help="Only this checker; may be repeated.")
+@click.option(
+    "--checker",
+    "checkers",
+    multiple=True,
+    metavar="NAME|FILE.py",
+    help="Only this checker, or also your own; may be repeated.",
+)
 @click.option("--model", metavar="NAME|module:Class", help="Is it linearizable? As fifo-queue, append-log, register, …")
 @click.option(
     "--format",
@@ -194,21 +220,34 @@ def check(history: Path, checkers: tuple[str, ...], verbose: bool, as_json: bool
 
 @click.command()
 @click.argument("run", required=False)
-@click.argument("check", required=False)
+@click.argument("check", metavar="[CHECK|ID]", required=False)
 @click.option("--model", metavar="FILE.py", help="The file of the run's workload, if that has a model of its own.")
-def show(run: str | None, check: str | None, model: str | None) -> None:
+@_check_files_option
+def show(run: str | None, check: str | None, model: str | None, check_files: tuple[str, ...]) -> None:
     """Show one check of a run in full (as read-as-written), or all tables; by default of the latest run.
 
-    Ends with 0 whatever the verdict is.
+    With a message's ID from `lab export`, tell what happened to it. Ends with 0 whatever the verdict is.
     """
     from lab.commands.older_run import print_newer_work
     from lab.commands.run_and_judge import parse_show_arguments, show_run
     from lab.recording.rundir import RunDir
 
     _tune_for_computing()
-    path, shown_check = parse_show_arguments(run, check)
     try:
-        end(ExitCode.VALID, show_run(path, shown_check, model))
+        path, shown_check = parse_show_arguments(run, check)
+    except PlanError as error:  # the last argument is no run and no check, but it may be a message
+        from lab.commands.stored_rows import stored_story
+
+        if run is None:
+            raise
+        run_name, row_id = ("latest", run) if check is None else (run, check)
+        if story := stored_story(run_name, row_id):
+            end(ExitCode.VALID, story)
+        if "/" in row_id:
+            raise PlanError(f"{error}\nThe run {run_name} has no message {row_id} either; see `lab export`.") from None
+        raise
+    try:
+        end(ExitCode.VALID, show_run(path, shown_check, model, check_files))
     finally:  # below the tables, which fill several screens
         if run in (None, "latest", shown_check):
             print_newer_work(RunDir(path).history, RUNS)
@@ -219,11 +258,12 @@ def show(run: str | None, check: str | None, model: str | None) -> None:
 @verbose_option
 @click.option("--json", "as_json", is_flag=True, help="The verdict as JSON on stdout.")
 @click.option("--model", metavar="FILE.py", help="The file of the run's workload, if that has a model of its own.")
-def report(folder: Path, verbose: bool, as_json: bool, model: str | None) -> None:
+@_check_files_option
+def report(folder: Path, verbose: bool, as_json: bool, model: str | None, check_files: tuple[str, ...]) -> None:
     """Judge a run again and write its report.html anew."""
     from lab.commands.run_and_judge import report_again
 
-    code, text = report_again(folder, as_json=as_json, verbose=verbose, model=model)
+    code, text = report_again(folder, as_json=as_json, verbose=verbose, model=model, check_files=check_files)
     end(code, text)
 
 

@@ -19,6 +19,7 @@ from lab.plans.synonyms import nearest
 from lab.plans.topology import topology_of
 from nemesis.catalogue import effects_of, kind_of
 from nemesis.effects import Effect, Need
+from nemesis.vocabulary import is_fault_file
 
 ADAPTIVE: Final = ("nemesis", "adaptive")
 SPARE_TARGETS: Final = ("", "one", "follower", "slave", "isolate-one", "isolate-follower", "isolate-slave")
@@ -47,6 +48,9 @@ def adaptive_mistakes(plan: Plan) -> Iterator[Mistake]:
     for number, word in enumerate(nemesis.faults):
         if EVERY in word:
             yield Mistake(f"{word}: adaptive faults choose their own times", ("nemesis", "faults", number))
+        if is_fault_file(kind_of(word)):
+            text = f"{word}: adaptive faults cannot know what a fault of your own does; use `lab run --nemesis`"
+            yield Mistake(text, ("nemesis", "faults", number))
 
 
 def outside_envelope(plan: Plan) -> Iterator[Mistake]:

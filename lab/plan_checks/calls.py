@@ -37,7 +37,10 @@ def _why_unsupported(load: Load) -> str:
     """Return why RocketMQ cannot run a workload that is not built in: it is a user's file, or an unknown name."""
     if load.has_workload_file:
         name = Path(load.workload).name
-        return f"workload {name} needs a system with a system file, and RocketMQ has none; choose one with --system"
+        return (
+            f"workload {name} needs a system with a system file, and RocketMQ has none; run your own producers and "
+            "consumers on RocketMQ with `lab try` (`lab docs your-tests`), or choose another --system"
+        )
     hint = nearest(load.workload, list(WORKLOADS))
     return f"load.workload: unknown word {load.workload!r}{hint}"
 

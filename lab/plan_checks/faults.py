@@ -12,8 +12,9 @@ from lab.plans.plan import MASTER_SLAVE, Plan
 from lab.plans.system_names import is_compose_file
 from lab.plans.topology import Topology, disk_of, disks_fail, topology_of
 from lab.systems.registry import product_of
-from nemesis.catalogue import KINDS, CatalogueError, FaultSpec, kind_of, parse, without_pattern
+from nemesis.catalogue import CatalogueError, FaultSpec, kind_of, parse, without_pattern
 from nemesis.effects import Effect, Need
+from nemesis.vocabulary import is_declared
 from nemesis.world import Lag
 
 WORDS_MAX = 5
@@ -99,7 +100,7 @@ def _impossible(text: str, kind_at: Place, target_at: Place, plan: Plan, topolog
                 return
             spec.check_names(topology.hosts, groups)
         except CatalogueError as error:
-            place = target_at if kind_of(text) in KINDS else kind_at
+            place = target_at if is_declared(kind_of(text)) else kind_at
             yield Mistake(str(error), place, () if spec is None or _is_word(error) else NAMED_BY)
             text = error.meant
             if not text:

@@ -1,5 +1,6 @@
 """Lays command-line options over the tables of a plan: an option overrides the plan's key of the same name."""
 
+import os
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
@@ -13,6 +14,7 @@ from lab.plans.system_names import system_named
 from lab.settings.assignments import SETTING_TABLES, Layer, Origin, Slot
 from lab.systems.product import Choices, Product
 from lab.systems.registry import product_named
+from nemesis.vocabulary import kind_of
 
 _OPTION_OF_KEY: Final = {"cluster.system": "system", "cluster.version": "version", "cluster.mode": "mode"}
 """The options that do more than set their key: they also choose the default plan, or convert the given one."""
@@ -39,6 +41,7 @@ class RunOptions:
     settings: tuple[str, ...] = ()
     workload: str | None = None
     nemesis: tuple[str, ...] = ()
+    checkers: tuple[str, ...] = ()
     rate: int | None = None
     clients: int | None = None
     time_limit: str | None = None
@@ -117,7 +120,9 @@ def apply_options(tables: Mapping[str, Any], options: RunOptions) -> dict[str, A
     if options.simulated:
         merged["simulated"] = True
     if options.nemesis:
-        _extend(_table(merged, "nemesis"), "faults", options.nemesis)
+        _extend(_table(merged, "nemesis"), "faults", [*map(_with_explicit_folder, options.nemesis)])
+    if options.checkers:
+        _extend(_table(merged, "judge"), "add", [*map(_with_explicit_folder, options.checkers)])
     _extend(merged, "flaws", options.flaws)
     _extend(merged, "lever_flaws", options.lever_flaws)
     _extend(merged, "client_flaws", options.client_flaws)
@@ -129,6 +134,11 @@ def apply_options(tables: Mapping[str, Any], options: RunOptions) -> dict[str, A
         cluster = merged["cluster"]
         cluster["version"] = version_named(str(cluster.get("system", ClusterTable().system)), cluster["version"])
     return merged
+
+
+def _with_explicit_folder(text: str) -> str:
+    """Return ``./quick.py`` for ``quick.py``, which could otherwise mean a file of that name in the plan's `files`."""
+    return os.path.join(os.curdir, text) if kind_of(text).endswith(".py") else text
 
 
 def version_named(system: str, text: str) -> str:

@@ -21,7 +21,8 @@ def seed_of(plan: Plan) -> int:
 def resolve(plan: Plan) -> Plan:
     """Return the plan with its seed and with the versions that will carry it out.
 
-    Raises SetupError if a server or a client that the plan names is missing.
+    Raises SetupError if a server or a client that the plan names is missing, and PlanError for a mistake in a user's
+    file.
     """
     plan = product_of(plan).with_versions(plan)
     of_lab = {
@@ -32,4 +33,9 @@ def resolve(plan: Plan) -> Plan:
     }
     if plan.load.has_workload_file and (workload := product_of(plan).workload(plan)) is not None:
         of_lab[WORKLOAD_DIGEST_KEY] = workload.digest
-    return msgspec.structs.replace(plan, seed=seed_of(plan), versions=of_lab | plan.versions)
+    versions = of_lab | plan.versions
+    if plan.files:
+        from lab.extensions.loading import checked_digests  # imported late, since few plans have files
+
+        versions |= checked_digests(plan)
+    return msgspec.structs.replace(plan, seed=seed_of(plan), versions=versions)

@@ -13,6 +13,7 @@ from lab.plans.plan import NOISE, PLAN_NAME, Plan
 from lab.plans.plan_keys import plan_keys
 from lab.plans.synonyms import nearest
 from lab.plans.system_names import ENTRIES, is_system
+from lab.plans.user_files import check_files
 from lab.recording.rundir import LATEST
 from lab.systems.registry import known_losses_of, product_of
 from lab.workloads.flaws import ClientFlaw
@@ -45,14 +46,15 @@ def unknown_words(plan: Plan) -> Iterator[Mistake]:
             yield from _unknown(key.path, value, key.words, (key.table, key.name))
     if plan.cluster.services and product_of(plan).survey is None:
         yield Mistake("cluster.services is for compose files; leave it out", ("cluster", "services"))
-    yield from _unknown_expectation(plan.judge.expect)
+    if plan.judge.expect not in check_files(plan):
+        yield from _unknown_expectation(plan.judge.expect)
     check_names = _checkers() if plan.judge.add or plan.judge.remove else ()
     for place, values, known in (
         (("flaws",), plan.flaws, tuple(flaw.value for flaw in Flaw)),
         (("lever_flaws",), plan.lever_flaws, tuple(flaw.value for flaw in LeverFlaw)),
         (("client_flaws",), plan.client_flaws, tuple(flaw.value for flaw in ClientFlaw)),
         (("judge", "remove"), plan.judge.remove, check_names),
-        (("judge", "add"), plan.judge.add, check_names),
+        (("judge", "add"), plan.judge.add, (*check_names, *check_files(plan))),
     ):
         for number, value in enumerate(values):
             yield from _unknown(place[0], value, known, (*place, number))

@@ -32,7 +32,9 @@ SERVING: Final = Duration.seconds(3)
 class FaultStep(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """One fault: its kind, its target, and when and for how long it is active."""
 
-    kind: Annotated[str, key_doc("what happens: a word of `lab faults`; the target may follow a colon", "kill")]
+    kind: Annotated[
+        str, key_doc("what happens: a word of `lab faults` or FILE.py; the target may follow a colon", "kill")
+    ]
     at: Annotated[
         Duration, key_doc("when, counted from the start of the load, or from after or during; before time_limit", "5s")
     ]

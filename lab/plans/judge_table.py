@@ -16,7 +16,7 @@ class Judge(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
 
     add: Annotated[
         tuple[str, ...],
-        key_doc("further checks that must hold (`lab docs checks`)", ["acknowledgement-levels-hold"]),
+        key_doc("further checks that must hold (`lab docs checks`), or FILE.py", ["acknowledgement-levels-hold"]),
     ] = ()
     remove: Annotated[
         tuple[str, ...],

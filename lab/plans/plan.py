@@ -369,6 +369,14 @@ class Plan(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
             True,
         ),
     ] = False
+    files: Annotated[
+        tuple[str, ...],
+        key_doc(
+            "the paths of [your own faults and checks](../your-faults-and-checks.md), which other keys may "
+            "then name without their folders; the lab fills it in",
+            ["faults/stall.py"],
+        ),
+    ] = ()
     simulated: Annotated[
         bool, key_doc("run in one process and in virtual time, without namespaces (`lab docs simulation`)", True)
     ] = False

@@ -11,6 +11,7 @@ from lab.plans.plan import ClusterTable, Plan
 from lab.plans.plan_from_tables import plan_from_tables
 from lab.plans.synonyms import nearest as nearest
 from lab.plans.toml_reader import read_source
+from lab.plans.user_files import with_located_files
 from lab.plans.workload_needs import WORKLOAD
 
 _RARE_KEYS: Final = ("services", "masked_settings", "topics", "prepare_for")  # of [cluster]; written only if set
@@ -41,14 +42,16 @@ def build_plan(tables: Mapping[str, Any], origin: str) -> Plan:
 
 
 def with_located_system(plan: Plan, source: Source) -> Plan:
-    """Return the plan with the absolute paths of its system file and its workload file. A path in a plan's file is
-    relative to that file, and one from the command line to the current folder."""
+    """Return the plan with the absolute paths of the files of its system, workload, faults and checks. A path in a
+    plan's file is relative to that file, and one from the command line to the current folder."""
+    plan = with_located_files(plan, lambda text, place: _folder_of(text, place, source))
     plan = plan.with_system_in(_folder_of(plan.cluster.system, SYSTEM, source))
     return _with_workload_in(plan, _folder_of(plan.load.workload, WORKLOAD, source))
 
 
 def with_files_in(plan: Plan, folder: Path) -> Plan:
     """Return the plan with the absolute paths of the files that it names relative to this folder."""
+    plan = with_located_files(plan, lambda _text, _place: folder)
     return _with_workload_in(plan.with_system_in(folder), folder)
 
 
@@ -79,6 +82,7 @@ def write_plan(plan: Plan) -> str:
         defaults = plan_tables(Plan())["cluster"]
         tables["cluster"] |= {key: None for key in _ROCKETMQ_KEYS if tables["cluster"][key] == defaults[key]}
     tables["cluster"] |= {key: tables["cluster"][key] or None for key in _RARE_KEYS}
+    tables["files"] = tables["files"] or None
     tables["from_experiment"] = plan.from_experiment or None
     return tables_text(tables if plan.aging != Plan().aging else tables | {"aging": None})
 

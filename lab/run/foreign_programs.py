@@ -41,6 +41,7 @@ def _notice_sentences(plan: Plan, *, is_full_run: bool) -> Iterator[str]:
     if is_full_run:
         yield from _monitor_sentences(plan)
     yield from _step_sentences(plan)
+    yield from (f"the plan runs the code in the file {path}" for path in plan.files)
     if is_full_run and plan.monitor.webhook:
         yield f"the plan accepts alerts from other machines at {plan.monitor.webhook}"
     for program in product_of(plan).foreign_programs(plan):

@@ -1,11 +1,12 @@
 """Produces the verdict, report page and summary of a run from its folder, for new and stored runs alike."""
 
 import shlex
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from checkers.export.user_checks import UserCheck
 from checkers.history.builder import load_history
 from checkers.history.columns import History
 from checkers.judgement import judge
@@ -22,6 +23,7 @@ def judge_run(
     without: Sequence[str] = (),
     model: Any = None,
     *,
+    user_checks: Mapping[str, UserCheck] | None = None,
     history: History | None = None,
     progress: Callable[[str], None] = lambda _step: None,
 ) -> Verdict:
@@ -35,7 +37,15 @@ def judge_run(
 
     history = history or load_history(folder.history, folder=folder.path)
     recognize = recognizer_for(history.meta)
-    verdict = judge(history, folder.path, without=without, model=model, recognize=recognize, progress=progress)
+    verdict = judge(
+        history,
+        folder.path,
+        without=without,
+        model=model,
+        user_checks=user_checks,
+        recognize=recognize,
+        progress=progress,
+    )
     replace_file(folder.verdict, verdict.encode())
     progress("writing the report")
     write_report(verdict, history, folder.report, changed=_changed_settings_text(folder), model=model)
@@ -53,7 +63,11 @@ def _changed_settings_text(folder: RunDir) -> str | None:
 
 
 def judge_file(
-    path: Path, only: Sequence[str] | None = None, folder: Path | None = None, model: object = None
+    path: Path,
+    only: Sequence[str] | None = None,
+    folder: Path | None = None,
+    model: object = None,
+    user_checks: Mapping[str, UserCheck] | None = None,
 ) -> Verdict:
     """Run the checkers, or ``only`` the named ones, on a stored history, and return the verdict.
 
@@ -61,7 +75,14 @@ def judge_file(
     HistoryError, OSError, and KeyError for an unknown checker.
     """
     history = load_history(path, folder=folder)
-    return judge(history, folder or path.parent, only=only, model=model, recognize=recognizer_for(history.meta))
+    return judge(
+        history,
+        folder or path.parent,
+        only=only,
+        model=model,
+        user_checks=user_checks,
+        recognize=recognizer_for(history.meta),
+    )
 
 
 def summary_of(verdict: Verdict, folder: RunDir | None) -> Summary:

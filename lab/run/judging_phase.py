@@ -7,12 +7,14 @@ from typing import TYPE_CHECKING, Any, Final
 
 from lab.errors import InterruptedJudgingError
 from lab.plans.plan import Plan
+from lab.plans.user_files import check_files
 from lab.recording.merge import merge_journals, remove_journals
 from lab.recording.rundir import RunDir
 from lab.show import Show
 from lab.systems import product_of
 
 if TYPE_CHECKING:
+    from checkers.export.user_checks import UserCheck
     from checkers.verdict import Verdict
 
 SHOWN_AFTER_S: Final = 2.0  # the steps of a shorter judging are not shown
@@ -25,8 +27,24 @@ def own_model(plan: Plan) -> Any:
     return None if workload is None else workload.own_model
 
 
+def own_checks(plan: Plan) -> "dict[str, UserCheck]":
+    """Return the user's checks of a plan by their names. Like `own_model`, this executes the plan's files."""
+    if not check_files(plan):
+        return {}
+    from lab.extensions.checks import checks_in
+    from lab.extensions.loading import files_of
+
+    files = files_of(plan)
+    return checks_in(files[name] for name in check_files(plan))
+
+
 def judge_recording(
-    folder: RunDir, sizes: Mapping[str, int], without: Sequence[str], show: Show, model: Any = None
+    folder: RunDir,
+    sizes: Mapping[str, int],
+    without: Sequence[str],
+    show: Show,
+    model: Any = None,
+    user_checks: "Mapping[str, UserCheck] | None" = None,
 ) -> "Verdict":
     """Merge a finished run's journals into one history, run the checks, and return the verdict.
 
@@ -50,7 +68,7 @@ def judge_recording(
         history = load_history(folder.history, folder=folder.path)
         if history.damage is None and len(history) == count:
             remove_journals(folder)
-        return judge_run(folder, without, model, history=history, progress=progress)
+        return judge_run(folder, without, model, user_checks=user_checks, history=history, progress=progress)
     except KeyboardInterrupt:
         raise InterruptedJudgingError(
             f"interrupted while the run was judged; its recording stays: lab report {shlex.quote(str(folder.path))}"

@@ -197,6 +197,11 @@ class Run:
         self._record_meta()
         if cluster.commands is not None:
             cluster.commands.check(self._faults)  # validates the commands that the plan will run
+            if self.plan.files:
+                from lab.run.user_faults import ClusterUserFaults  # imported late, since few plans have files
+
+                cluster.user_faults = user_faults = ClusterUserFaults(cluster, cluster.commands, self.show.line)
+                cluster.at_close.append(user_faults.heal_remaining)
         await record_odd_settings(cluster, self.recording.record, self.show)  # those that differ from the plan
         await load.await_clients(clients)
         if self._faults_of_clients():

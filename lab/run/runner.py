@@ -21,7 +21,7 @@ from lab.plans.planfile import write_plan
 from lab.recording.phases import OnPhaseEnd
 from lab.recording.rundir import RunDir
 from lab.run.foreign_programs import render_foreign_programs
-from lab.run.judging_phase import judge_recording, own_model
+from lab.run.judging_phase import judge_recording, own_checks, own_model
 from lab.run.planned_run import Run, Timings
 from lab.run.recorded_faults import RecordedFaults
 from lab.run.system_copy import with_copied_system_file
@@ -80,7 +80,9 @@ def _judge_and_index(run: Run, out: Path, began: float) -> "Verdict":
     from lab.finished_runs.index_page import write_index  # imported late, because the templates would delay the start
 
     disabled_checks = run.plan.judge.remove
-    verdict = judge_recording(run.folder, run.recording.sizes, disabled_checks, run.show, own_model(run.plan))
+    verdict = judge_recording(
+        run.folder, run.recording.sizes, disabled_checks, run.show, own_model(run.plan), own_checks(run.plan)
+    )
     run.timings.judged = time.monotonic() - began
     run.store_phases()
     write_index(out)

@@ -1,4 +1,4 @@
-"""Keeps a copy of a user's system file and workload file with their run."""
+"""Keeps a copy of the files of a user's system, workload, faults and checks with their run."""
 
 from pathlib import Path
 from typing import Final
@@ -12,11 +12,12 @@ from lab.systems import product_of
 
 SYSTEM_FOLDER: Final = "system"
 WORKLOAD_FOLDER: Final = "workload"
+FILES_FOLDER: Final = "files"
 
 
 def with_copied_system_file(plan: Plan, folder: RunDir) -> Plan:
-    """Copy a user's system file and workload file into the run's folder, and return the plan that names the copies, so
-    that the run can be repeated after the originals have changed."""
+    """Copy the user's Python files into the run's folder, and return the plan that names the copies, so that the
+    run can be repeated after the originals have changed."""
     product = product_of(plan)
     cluster = plan.cluster
     load = plan.load
@@ -24,6 +25,11 @@ def with_copied_system_file(plan: Plan, folder: RunDir) -> Plan:
         cluster = replace(cluster, system=_write_copy(folder, SYSTEM_FOLDER, cluster.system, content))
     if load.has_workload_file and (workload := product.workload(plan)) is not None:
         load = replace(load, workload=_write_copy(folder, WORKLOAD_FOLDER, load.workload, workload.file.source))
+    if plan.files:
+        from lab.extensions.loading import files_of  # imported late, since few plans have files
+
+        copies = [_write_copy(folder, FILES_FOLDER, name, file.source) for name, file in files_of(plan).items()]
+        plan = replace(plan, files=tuple(copies))
     return replace(plan, cluster=cluster, load=load)
 
 

@@ -42,6 +42,7 @@ from lab.systems import product_of
 from lab.systems.interface.contract import System, Views
 from nemesis.active_faults import ZONES, ActiveFaults
 from nemesis.impairment import UNIMPAIRED, Impairment, render_deviations
+from nemesis.user_fault_lever import UserFaults
 from nemesis.world import LeverError, NodeState, Pair, World
 
 ZONE_DELAY_CHECK_ATTEMPTS: Final = 5
@@ -87,6 +88,7 @@ class TestCluster:
         # Hooks that the owner of the cluster may set
         self.on_exit: Callable[[NodeExit], None] | None = None
         self.at_close: list[Callable[[], Awaitable[None]]] = []  # end other programs on the cluster's hosts
+        self.user_faults: UserFaults | None = None
         self.client_pids: Callable[[], Mapping[str, int]] = dict  # returns the pids by client host; at first none
 
         # Parts that observe and operate the nodes; None where the system lacks the ability
@@ -193,6 +195,7 @@ class TestCluster:
             restarts=self.restarts,
             broker_groups=None if group_calls is None else GroupOperator(self, self.roles, group_calls),
             commands=self.commands,
+            user_faults=self.user_faults,
             files=infrastructure.files,
             topics=self._topics,
         )

@@ -29,6 +29,7 @@ from checkers.facts.observations import as_strings
 from checkers.facts.restarts import Roll, rolls
 from checkers.facts.serving_conditions import answers_across_cut, answers_to_clients, answers_while_down, surely_down
 from checkers.facts.text import names_text, seconds_text
+from checkers.facts.user_faults import user_fault_failure
 from checkers.history.columns import INVOKE, History
 from checkers.history.event import Event
 from checkers.history.meta import Meta
@@ -282,7 +283,8 @@ def _no_fault_finding(facts: Facts, skipped_count: int) -> Anomaly:
 
 def _report_unproven(findings: Findings, fault: Window, kind: str, operation: str, proof: Proof, at: int) -> None:
     """Add an undecided finding that a fault's `operation`, "injection" or "healing", is not proven."""
-    text = f"the {operation} of {fault.kind} ({fault.id}) at {seconds_text(at)} is not proven: {_WHY_UNPROVEN[proof]}"
+    reason = user_fault_failure(fault) or _WHY_UNPROVEN[proof]
+    text = f"the {operation} of {fault.kind} ({fault.id}) at {seconds_text(at)} is not proven: {reason}"
     findings.found(Anomaly(kind, Severity.UNDECIDED, text, ops=fault.ops, core=fault.ops, fault=fault.id))
 
 

@@ -55,7 +55,8 @@ def group_of(run: SearchRun, base: Plan) -> Group:
     plan = build_plan(tomllib.loads(run.outcome.schedule), f"the schedule of seed {run.seed}")
     cluster = replace(plan.cluster, system=base.cluster.system)
     load = replace(plan.load, workload=base.load.workload) if plan.load.has_workload_file else plan.load
-    return Group(run.outcome.symptom, [run], replace(plan, cluster=cluster, load=load), faults_at_first=len(plan.fault))
+    plan = replace(plan, cluster=cluster, load=load, files=base.files)
+    return Group(run.outcome.symptom, [run], plan, faults_at_first=len(plan.fault))
 
 
 def merged(groups: Sequence[Group]) -> list[Group]:

@@ -1,0 +1,203 @@
+"""The rows of a run. Their fields are promised, and listed in docs/your-faults-and-checks.md."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Any, Final, NamedTuple, overload
+
+import numpy as np
+
+from checkers.explanation.loss_faults import blames
+from checkers.facts.facts import Facts
+from checkers.facts.fates import LOST_FATES, Fate
+from checkers.facts.group_deliveries import consuming_groups, deliveries_to
+from checkers.history.calls import CALL, is_of_load, is_rejection
+from checkers.history.columns import FAIL, NEVER, OK, TYPES, History, Int
+from checkers.history.rare_operations import Operation, operations_of
+
+BLOCK_ROWS: Final = 4096
+_OUTCOMES: Final = {OK: "ok", FAIL: "failed"}
+_FATE_WORDS: Final = tuple(fate.word for fate in Fate)
+
+
+class MessageRow(NamedTuple):
+    """One message that a client tried to send."""
+
+    id: str
+    sent_s: float
+    answered_s: float | None
+    client: int
+    queue: str | None
+    key: str | None
+    node: str | None
+    position: int | None  # "offset" is a reserved word in SQL
+    outcome: str
+    answer: str | None
+    acknowledged: bool
+    fate: str
+    lost: bool
+    fault: str | None
+    deliveries: int
+    first_delivery_s: float | None
+    end_marker: bool
+
+
+class OperationRow(NamedTuple):
+    """One operation of a workload without messages."""
+
+    id: str
+    sent_s: float
+    answered_s: float | None
+    client: int
+    node: str | None
+    operation: str
+    key: Any
+    argument: Any
+    result: Any
+    outcome: str
+    answer: str | None
+    added_by_lab: bool
+
+
+class FaultInterval(NamedTuple):
+    """One fault, from the start of its injection to the end of its healing."""
+
+    id: str
+    kind: str
+    targets: tuple[str, ...]
+    start_s: float
+    end_s: float | None
+
+
+def seconds(time_ns: int) -> float:
+    """Return a time of the history in seconds, to the microsecond."""
+    return time_ns // 1000 / 1e6
+
+
+def node_names(history: History) -> list[str]:
+    """Return the name of each node that answered a client, by its number. Clients often record an address."""
+    return [history.meta.node_at(name) or name for name in history.nodes]
+
+
+class MessageRows(Sequence[MessageRow]):
+    """A row for each send, in their order. Rows are made as they are read, so a long run needs no memory for them."""
+
+    def __init__(self, facts: Facts) -> None:
+        history = facts.history
+        self._facts = facts
+        self._deliveries_by_message = np.zeros(len(history.values), dtype=np.int64)
+        self._first_delivery_by_message = np.full(len(history.values), NEVER)
+        for group in consuming_groups(history):
+            deliveries = deliveries_to(history, group)
+            self._deliveries_by_message += np.bincount(deliveries.value, minlength=len(history.values))
+            self._first_delivery_by_message = np.minimum(
+                self._first_delivery_by_message, deliveries.first_times(history)
+            )
+        self._is_gone = np.isin(facts.fates, LOST_FATES)
+        gone_sends = np.flatnonzero(self._is_gone & (history.sends.type == OK))
+        blamed = zip(gone_sends.tolist(), blames(facts, gone_sends), strict=True)
+        self._fault_by_send = {send: blame.faults[-1] for send, blame in blamed if blame.is_proven}
+
+    def __len__(self) -> int:
+        return len(self._facts.fates)
+
+    @overload
+    def __getitem__(self, index: int) -> MessageRow: ...
+
+    @overload
+    def __getitem__(self, index: slice) -> list[MessageRow]: ...
+
+    def __getitem__(self, index: int | slice) -> MessageRow | list[MessageRow]:
+        selected = range(len(self))[index]  # raises IndexError as a list does
+        rows = self._rows(np.array(selected, dtype=np.int64, ndmin=1))
+        return rows if isinstance(index, slice) else rows[0]
+
+    def __iter__(self) -> Iterator[MessageRow]:
+        for start in range(0, len(self), BLOCK_ROWS):
+            yield from self[start : start + BLOCK_ROWS]
+
+    def _rows(self, selected: Int) -> list[MessageRow]:
+        """Return the rows of the sends with these numbers."""
+        facts = self._facts
+        history = facts.history
+        sends = history.sends
+        messages = sends.value[selected]
+        completions = sends.returned[selected]
+        statuses = _names(history.statuses, sends.status[selected])
+        errors = _names(history.errors, sends.error[selected])
+        is_acknowledged = facts.is_acknowledged_by_send[selected]
+        columns: dict[str, list[Any]] = {
+            "id": _names(history.values, messages),
+            "sent_s": _times(history.events.time[sends.invoked[selected]]),
+            "answered_s": _times(np.where(completions >= 0, history.events.time[completions], NEVER)),
+            "client": sends.process[selected].tolist(),
+            "queue": _names(history.queues, facts.send_queue[selected]),
+            "key": _names(history.keys, sends.key[selected]),
+            "node": _names(node_names(history), sends.node[selected]),
+            "position": [offset if offset >= 0 else None for offset in sends.offset[selected].tolist()],
+            "outcome": [_OUTCOMES.get(outcome, "unknown") for outcome in sends.type[selected].tolist()],
+            "answer": [status or error for status, error in zip(statuses, errors, strict=True)],
+            "acknowledged": is_acknowledged.tolist(),
+            "fate": _names(_FATE_WORDS, facts.fates[selected]),
+            "lost": (is_acknowledged & self._is_gone[selected]).tolist(),
+            "fault": [self._fault_by_send.get(send) for send in selected.tolist()],
+            "deliveries": self._deliveries_by_message[messages].tolist(),
+            "first_delivery_s": _times(self._first_delivery_by_message[messages]),
+            "end_marker": (sends.sentinel[selected] != 0).tolist(),
+        }
+        return list(map(MessageRow._make, zip(*(columns[name] for name in MessageRow._fields), strict=True)))
+
+
+def _names(names: Sequence[str], numbers: Int) -> list[str | None]:
+    return [names[number] if number >= 0 else None for number in numbers.tolist()]
+
+
+def _times(times_ns: Int) -> list[float | None]:
+    never = int(NEVER)
+    return [None if time_ns == never else seconds(time_ns) for time_ns in times_ns.tolist()]
+
+
+def _operation_row(call: Operation) -> OperationRow:
+    name, argument = call.argument
+    error = call.field("error")
+    is_rejected = call.returned is not None and is_rejection(call.returned)
+    return OperationRow(
+        id=f"op/{call.invoked.index}",
+        sent_s=seconds(call.invoked.time),
+        answered_s=None if call.returned is None else seconds(call.returned.time),
+        client=call.process,
+        node=call.field("node"),
+        operation=name,
+        key=call.invoked.key,
+        argument=argument,
+        result=call.result[1] if call.type == "ok" else None,
+        outcome="rejected" if is_rejected else _OUTCOMES.get(TYPES.index(call.type), "unknown"),
+        answer=str(error.get("code")) if isinstance(error, dict) else None,
+        added_by_lab=not is_of_load(call.invoked),
+    )
+
+
+def rows_of(facts: Facts) -> Sequence[MessageRow | OperationRow]:
+    """Return a row for each message of a run, or for each operation if its workload has no messages."""
+    if facts.history.meta.traits.sends_messages:
+        return MessageRows(facts)
+    return [_operation_row(call) for call in sorted(operations_of(facts.history, CALL), key=lambda call: call.begin)]
+
+
+def column_names(history: History) -> tuple[str, ...]:
+    """Return the fields of a run's rows."""
+    return MessageRow._fields if history.meta.traits.sends_messages else OperationRow._fields
+
+
+def fault_intervals(facts: Facts) -> list[FaultInterval]:
+    """Return the faults of a run in the order of their injection."""
+    return [
+        FaultInterval(
+            id=fault.id,
+            kind=fault.kind,
+            targets=fault.targets,
+            start_s=seconds(fault.inject_begin),
+            end_s=seconds(fault.heal_end) if fault.heal_seen and not fault.permanent else None,
+        )
+        for fault in facts.windows
+    ]

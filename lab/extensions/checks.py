@@ -1,0 +1,36 @@
+"""Turns users' files into checks that `checkers.judgement.judge` can run."""
+
+import contextlib
+import sys
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import partial
+from typing import Any
+
+from checkers.export.user_checks import UserCheck, UserCheckError
+from lab.extensions.loading import UserFile
+from lab.systems.system_files.failure_texts import CallFailedError
+
+
+def checks_in(files: Iterable[UserFile]) -> dict[str, UserCheck]:
+    """Return the check of each file by the file's name. Raises PlanError if one has none."""
+    return {file.name: partial(_violations, file, file.check_function()) for file in files}
+
+
+def _violations(file: UserFile, check: Any, rows: Sequence[object], faults: Sequence[object]) -> Iterator[str]:
+    """Yield the sentences of a user's check. Raises UserCheckError for an exception and for any other result, so that
+    neither `return False` nor a forgotten `return` passes."""
+    try:
+        with contextlib.redirect_stdout(sys.stderr):
+            sentences = check(rows, faults)
+            if isinstance(sentences, str | Mapping) or not isinstance(sentences, Iterable):
+                raise file.wrong_result(check, sentences, "`yield` or a list of strings")
+            for sentence in sentences:
+                if not isinstance(sentence, str):
+                    raise file.wrong_result(check, sentence, "a string for each violation")
+                yield file.masked(sentence)
+    except CallFailedError as error:
+        raise UserCheckError(str(error)) from None
+    except (KeyboardInterrupt, GeneratorExit):
+        raise
+    except BaseException as error:  # sys.exit(), too
+        raise UserCheckError(str(file.failure(error, check))) from None
