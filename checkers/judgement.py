@@ -137,7 +137,8 @@ def judge(
         records.append(run_checker(checker, facts, budget))
     records += user_records(facts, user_checks or {}, budget)
     verdict = compose(facts, records, folder)
-    return with_server_evidence(verdict, facts, folder, recognize)
+    repeat_by_code = {checker.name: partial(run_checker, checker, facts, budget) for checker in selected}
+    return with_server_evidence(verdict, facts, folder, recognize, repeat_by_code)
 
 
 def _codes_of(words: Sequence[str]) -> list[str]:

@@ -4,25 +4,27 @@ from __future__ import annotations
 
 import functools
 import re
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
 from checkers.explanation.crash_reports import crash_findings, crash_report
 from checkers.explanation.damage_traces import damage_traces, damaged_sends
+from checkers.explanation.loss_course import course_text
 from checkers.explanation.loss_explanations import KNOWN_DEFECT, UNKNOWN
+from checkers.explanation.loss_faults import explained_losses
 from checkers.explanation.loss_sentences import NO_KNOWN_CAUSE
 from checkers.explanation.loss_traces import loss_traces, trace_of_crash, trace_of_unindexed_copies
 from checkers.explanation.message_causes import causes_of_lost, totals
 from checkers.explanation.regression_traces import regression_traces
 from checkers.explanation.service_traces import redelivery_traces, stall_traces
 from checkers.explanation.term_traces import term_traces
-from checkers.explanation.unexplained_checks import unexplained_checks
+from checkers.explanation.unexplained_checks import unexplained_checks, unlisted_findings
 from checkers.facts.facts import Facts
 from checkers.node_logs.kinds import LINE_CHARS
 from checkers.node_logs.reading import LogEntry, log_files, node_entries
-from checkers.node_logs.traces import DAMAGED, LOST, LossTrace, Recognized, Recognizer
+from checkers.node_logs.traces import DAMAGED, LOST, LossTrace, Matches, Recognized, Recognizer
 from checkers.node_logs.unusual import RESOLUTION_NS, unusual_lines
 from checkers.reasons import Sentence, SentenceKind, distinct_sentences, texts_of
 from checkers.report.run_description import secrets_of_run, start_of
@@ -31,17 +33,25 @@ from checkers.text.crashes import crash_text
 from checkers.text.escaping import clipped, printable
 from checkers.text.formatting import between, many
 from checkers.text.passwords import masked_text
-from checkers.verdict import Validity, Verdict
+from checkers.verdict import Record, Validity, Verdict, keeping
 
 _ABOUT_LOSSES: Final = (SentenceKind.RESULT, SentenceKind.LOSS, SentenceKind.SHARED_CAUSE, SentenceKind.TOPIC_GONE)
 _RUN_FOLDER: Final = re.compile(r"(?<![\w/])/[^\s=,]*/nodes/")
+MAX_COMPARED_PER_TYPE: Final = 20_000
+"""So many findings of one type are compared with the known defects. With more, their check stays unexplained."""
 
-_Matches = Sequence[tuple[LossTrace, Sequence[Recognized]]]
+_Checks = Mapping[str, Callable[[], Record]]
 
 
-def with_server_evidence(verdict: Verdict, facts: Facts, folder: Path | None, recognize: Recognizer | None) -> Verdict:
+def with_server_evidence(
+    verdict: Verdict,
+    facts: Facts,
+    folder: Path | None,
+    recognize: Recognizer | None,
+    repeat_by_code: _Checks | None = None,
+) -> Verdict:
     """Return the verdict with the unusual lines of the affected nodes in `folder`, and with the defects that
-    `recognize` finds. Its result stays the same, also if this crashes."""
+    `recognize` finds. Its result stays the same, also if this crashes. `repeat_by_code` runs each check again."""
     if verdict.valid is not Validity.INVALID or not verdict.told:
         return verdict
     try:
@@ -55,10 +65,17 @@ def with_server_evidence(verdict: Verdict, facts: Facts, folder: Path | None, re
         matches = [(trace, recognize(trace) if recognize else ()) for trace in (*traces, *damage_traces(facts))]
         if recognize:
             matches += [(trace, recognize(trace)) for trace in _traces_beside_shifts(matches)]
+        complete = verdict
+        if recognize and any(matched for _, matched in matches):
+            complete = _with_all_findings(verdict, repeat_by_code or {})
+            traced = {(trace.cause, trace.regression) for trace in traces}
+            regressions = regression_traces(facts, complete, read_logs)
+            matches += [(one, recognize(one)) for one in regressions if (one.cause, one.regression) not in traced]
         defects = [defect for _, matched in matches for defect in matched]
         lines = _quoted_lines(facts, folder, traces, defects)
+        settled_courses = _settled_courses(facts, matches)
         causes = _with_defects_as_causes(verdict.causes, facts, matches)
-        unexplained = unexplained_checks(facts, verdict, matches) if defects else ()
+        unexplained = unexplained_checks(facts, complete, matches) if defects else ()
     except Exception as error:
         crash = Sentence(SentenceKind.CRASH, f"the servers' logs could not be evaluated: {crash_text(error)}")
         return _with_sentences(verdict, (*verdict.sentences, crash))
@@ -67,6 +84,7 @@ def with_server_evidence(verdict: Verdict, facts: Facts, folder: Path | None, re
         sentences = tuple(Sentence(one.kind, result) if one.kind is SentenceKind.RESULT else one for one in sentences)
     for times in _settled_doubts(matches):
         sentences = tuple(_without_doubt(sentence, times) for sentence in sentences)
+    sentences = tuple(sentence for sentence in sentences if sentence.text not in settled_courses)
     named = [Sentence(SentenceKind.KNOWN_DEFECT, text) for text in _naming_texts(matches)]
     named += _damage_sentences(facts, matches)
     place = _end_of_loss_story(sentences)
@@ -81,7 +99,19 @@ def with_server_evidence(verdict: Verdict, facts: Facts, folder: Path | None, re
     )
 
 
-def _traces_beside_shifts(matches: _Matches) -> Iterator[LossTrace]:
+def _with_all_findings(verdict: Verdict, repeat_by_code: _Checks) -> Verdict:
+    """Return the verdict with the violations that its checks have only counted, since a defect must explain each."""
+    records = []
+    for record in verdict.records:
+        repeated = record
+        if unlisted_findings(record) and record.checker in repeat_by_code:
+            with keeping(MAX_COMPARED_PER_TYPE):
+                repeated = repeat_by_code[record.checker]()
+        records.append(repeated if repeated.valid is record.valid else record)
+    return replace(verdict, records=tuple(records))
+
+
+def _traces_beside_shifts(matches: Matches) -> Iterator[LossTrace]:
     """Yield the traces of wrong indexes that need a cause of their own. A defect that shifts positions explains wrong
     entries for later messages, but not that another replica lacks entries for the lost ones."""
     for trace, defects in matches:
@@ -100,7 +130,7 @@ def _crash_traces(
     return traces
 
 
-def _with_defects_as_causes(causes: tuple[Cause, ...], facts: Facts, matches: _Matches) -> tuple[Cause, ...]:
+def _with_defects_as_causes(causes: tuple[Cause, ...], facts: Facts, matches: Matches) -> tuple[Cause, ...]:
     """Return the causes with `KNOWN_DEFECT` in place of `UNKNOWN` for the lost messages that a defect matches."""
     matched = (trace for trace, found in matches if found and (trace.outcome, trace.cause) == (LOST, UNKNOWN))
     if not (rows := {row for trace in matched for row in trace.rows}):
@@ -135,7 +165,7 @@ def _quoted_lines(
     return [replace(line, text=_shown_text(line.text, secrets)) for line in lines]
 
 
-def _naming_texts(matches: _Matches) -> Iterator[str]:
+def _naming_texts(matches: Matches) -> Iterator[str]:
     """Yield the sentences of each defect, and how many messages it explains if those are not all."""
     total = sum(trace.messages for trace, _ in matches)
     for defect in {defect.id: defect for _, matched in matches for defect in matched}.values():
@@ -145,7 +175,7 @@ def _naming_texts(matches: _Matches) -> Iterator[str]:
         yield from others
 
 
-def _damage_sentences(facts: Facts, matches: _Matches) -> Iterator[Sentence]:
+def _damage_sentences(facts: Facts, matches: Matches) -> Iterator[Sentence]:
     """Yield how many damaged messages the defects explain. If that is all of them, the sentence has that finding."""
     of_damage = [(trace, found) for trace, found in matches if found and trace.outcome == DAMAGED]
     if not of_damage:
@@ -157,7 +187,7 @@ def _damage_sentences(facts: Facts, matches: _Matches) -> Iterator[Sentence]:
     yield Sentence(SentenceKind.KNOWN_DEFECT, text, finding=DAMAGED if explained == total else "")
 
 
-def _hidden_messages_text(facts: Facts, matches: _Matches) -> str:
+def _hidden_messages_text(facts: Facts, matches: Matches) -> str:
     """Return the result of a run all of whose missing messages a defect has only hidden; empty for any other run."""
     of_messages = [(trace, found) for trace, found in matches if trace.messages]
     if not of_messages or not all(found and not any(one.loses_messages for one in found) for _, found in of_messages):
@@ -169,11 +199,19 @@ def _hidden_messages_text(facts: Facts, matches: _Matches) -> str:
     return f"{hidden:,} of {promised:,} acknowledged messages cannot be read; a known defect hides them on the disk."
 
 
-def _settled_doubts(matches: _Matches) -> set[str]:
+def _settled_doubts(matches: Matches) -> set[str]:
     """Return the times of sending, as sentences give them, of the losses for which the history alone proved no cause,
     but the logs have. Times that a loss without a defect shares are left out."""
     unknown = [(between(trace.first_sent, trace.last_ack), found) for trace, found in matches if trace.cause == UNKNOWN]
     return {times for times, found in unknown if found} - {times for times, found in unknown if not found}
+
+
+def _settled_courses(facts: Facts, matches: Matches) -> set[str]:
+    """Return the sentences about the course of those losses for which a defect now gives the cause."""
+    rows = {row for trace, found in matches if found and trace.cause == UNKNOWN for row in trace.rows}
+    losses = [loss for loss, story in explained_losses(facts) if story.cause == UNKNOWN] if rows else []
+    settled = {course_text(facts, loss) for loss in losses if loss.rows[0] in rows}
+    return settled - {course_text(facts, loss) for loss in losses if loss.rows[0] not in rows}
 
 
 def _without_doubt(sentence: Sentence, times: str) -> Sentence:

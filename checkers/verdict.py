@@ -8,7 +8,9 @@ from __future__ import annotations
 
 import enum
 import math
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager
+from contextvars import ContextVar
 from dataclasses import dataclass, field, replace
 from functools import reduce
 from itertools import chain
@@ -46,6 +48,22 @@ ALLOWED: Final = "allowed"
 
 KEPT_PER_TYPE: Final = 32
 """How many anomalies of one type a record keeps, worst first; the counts stay exact."""
+_kept_per_type: Final = ContextVar("kept_per_type", default=KEPT_PER_TYPE)
+
+
+def kept_per_type() -> int:
+    """Return how many anomalies of one type a check must describe: `KEPT_PER_TYPE`, except within `keeping`."""
+    return _kept_per_type.get()
+
+
+@contextmanager
+def keeping(per_type: int) -> Iterator[None]:
+    """Let the checks that run within this context keep so many anomalies of each type."""
+    token = _kept_per_type.set(per_type)
+    try:
+        yield
+    finally:
+        _kept_per_type.reset(token)
 
 
 class Validity(enum.IntEnum):
@@ -244,7 +262,7 @@ def call_result_of(record: Record | None) -> CallResult | None:
 class Findings:
     """Collects the anomalies of one check and builds its record.
 
-    `found` counts every anomaly, but keeps only the first `KEPT_PER_TYPE` of each type, so add the worst first. A check
+    `found` counts every anomaly, but keeps only the first `kept_per_type` of each type, so add the worst first. A check
     with very many anomalies of a type adds the worst with `found` and only counts the others with `more`.
     """
 
@@ -267,7 +285,7 @@ class Findings:
         key = (anomaly.type, anomaly.severity)
         self._found[key] = self._found.get(key, 0) + 1
         kept = self._kept.setdefault(key, [])
-        if len(kept) < KEPT_PER_TYPE:
+        if len(kept) < kept_per_type():
             kept.append(anomaly)
 
     def more(self, kind: str, severity: Severity, count: int) -> None:
@@ -329,8 +347,8 @@ class Findings:
         return reduce(Record.with_excuse, self.excuses, record)
 
     def count_beyond_kept(self, kind: str, severity: Severity, *, total: int) -> None:
-        """Count the rest of `total` anomalies, of which the caller adds the first `KEPT_PER_TYPE` with `found`."""
-        self.more(kind, severity, total - KEPT_PER_TYPE)
+        """Count the rest of `total` anomalies, of which the caller adds the first `kept_per_type` with `found`."""
+        self.more(kind, severity, total - kept_per_type())
 
 
 @dataclass(frozen=True, slots=True)

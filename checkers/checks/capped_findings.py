@@ -3,12 +3,12 @@
 from collections.abc import Iterator
 from itertools import islice
 
-from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings
+from checkers.verdict import Anomaly, Findings, kept_per_type
 
 
 def report_capped(findings: Findings, anomalies: Iterator[Anomaly], *, total: int) -> None:
     """Add the first few of `total` anomalies, and only count the rest. All must have the same type and severity."""
-    examples = list(islice(anomalies, KEPT_PER_TYPE))
+    examples = list(islice(anomalies, kept_per_type()))
     for example in examples:
         findings.found(example)
     if examples:

@@ -21,6 +21,7 @@ from checkers.explanation.failing_disks import restart_on_failing_disk, with_fai
 from checkers.explanation.idle_consumers import discarded_while_idle
 from checkers.explanation.limit_explanations import eviction_text, last_eviction_ns
 from checkers.explanation.lone_leaders import acknowledged_alone, only_copy_destroyed, with_lone_leader
+from checkers.explanation.loss_course import course_text
 from checkers.explanation.loss_evidence import (
     BEHIND_NS,
     AbsenceReason,
@@ -122,7 +123,8 @@ def unexplained(facts: Facts, loss: Loss) -> LossExplanation:
     if facts.history.meta.flaws:  # no setting is named, since a planted flaw may have caused any loss
         by = f" and acknowledged by {loss.acknowledger}" if loss.acknowledger else ""
         return LossExplanation("planted-flaw", (f"{sent_text(loss)}{by}.",))
-    story = (last_seen_text(facts, loss), *promised_to_programs(facts))
+    course = () if facts.history.meta.traits.from_programs else (course_text(facts, loss),)
+    story = (last_seen_text(facts, loss), *course, *promised_to_programs(facts))
     faults = faults_in_reach(facts, loss, list(Effect), facts.history.meta.entry_nodes())
     if faults and may_have_been_delivered(facts, loss):
         story += (f"A delivery counts as consumed, so a fault may also have hit {pronoun(loss)} on the way.",)

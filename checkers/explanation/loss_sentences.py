@@ -119,19 +119,16 @@ def last_seen_text(facts: Facts, loss: Loss) -> str:
     if copies_by_node:
         nodes_text = joined([f"{node} ({count:,})" for node, count in copies_by_node.items()])
         return f"{sent} In the end there are copies in the log of {nodes_text}, out of the readers' reach."
-    sightings = [(loss.last_ack, loss.holder, "acknowledged")] if loss.acknowledger else []
     is_sighting = (entries.value >= 0) & lost[entries.value] & (reads.kind[entries.read] != DRAIN)
     rows = entries.read[is_sighting & (reads.node[entries.read] >= 0) & (reads.type[entries.read] == OK)]
-    if len(rows):
-        last_read = int(rows[np.argmax(time[reads.returned[rows]])])
-        sightings.append(
-            (int(time[reads.returned[last_read]]), node_of(facts, int(reads.node[last_read])), "delivered")
-        )
-    if not sightings:
+    if not len(rows):
         return sent
-    when, node, event = max(sightings)
-    message_text = "the last one" if len(loss.rows) > 1 else "it"
-    return f"{sent} {node} held the last copy that was seen: it {event} {message_text} at {at(when)}." if node else sent
+    last_read = int(rows[np.argmax(time[reads.returned[rows]])])
+    node = node_of(facts, int(reads.node[last_read]))
+    delivered = (
+        f"delivered {'one of them' if len(loss.rows) > 1 else 'it'} at {at(int(time[reads.returned[last_read]]))}"
+    )
+    return f"{sent} {node} last {delivered}." if node else sent
 
 
 def promised_to_programs(facts: Facts) -> list[str]:

@@ -19,9 +19,9 @@ from checkers.facts.crashes import recorded_crashes, recorded_repairs
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
-from checkers.facts.lost_names import lost_names
+from checkers.facts.lost_names import lost_names, unsynced_files
 from checkers.facts.subscriptions import are_between_filters
-from checkers.history.columns import Int
+from checkers.history.columns import FAIL, OK, Int
 from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import (
     AFTER_CRASH,
@@ -118,6 +118,7 @@ def _trace_of_outage(facts: Facts, group: str, read_logs: Callable[[str], Sequen
     if not faults:
         return None
     last = max(faults, key=lambda fault: fault.heal_end)
+    last_served, refusals = _end_of_service(facts, group)
     return LossTrace(
         outcome=UNREACHABLE,
         cause=NEVER_RECOVERED,
@@ -131,7 +132,24 @@ def _trace_of_outage(facts: Facts, group: str, read_logs: Callable[[str], Sequen
         begin=last.inject_begin - BEFORE_NS,
         end=min(last.heal_end + AFTER_NS, facts.span.end),
         not_ready_at=_not_ready_at(facts, group),
+        last_served=last_served,
+        refusals=refusals,
+        group=group,
     )
+
+
+def _end_of_service(facts: Facts, group: str) -> tuple[int, dict[tuple[str, str], int]]:
+    """Return when the last send began that a group stored, and when each node first gave each error to a later one."""
+    history = facts.history
+    sends = history.sends
+    queues = [queue for queue in range(len(history.queues)) if facts.group_of(queue) == group]
+    sent_at = history.events.time[sends.invoked]
+    last_served = int(sent_at[np.isin(facts.send_queue, queues) & (sends.type == OK)].max(initial=0))
+    refusals: dict[tuple[str, str], int] = {}
+    for row in np.flatnonzero((sent_at > last_served) & (sends.type == FAIL) & (sends.error >= 0)).tolist():
+        _phase, _, code = history.errors[sends.error[row]].rpartition(" ")
+        refusals.setdefault((node_of(facts, int(sends.node[row])), code), history.time_of(int(sends.returned[row])))
+    return last_served, refusals
 
 
 def _not_ready_at(facts: Facts, group: str) -> int | None:
@@ -150,7 +168,14 @@ def members_and_faults(facts: Facts, group: str) -> tuple[list[str], list[Window
 
 
 def traced_fault(fault: Window) -> TracedFault:
-    return TracedFault(fault.effects, fault.targets, fault.inject_begin, fault.heal_end, lost_names(fault.evidence))
+    return TracedFault(
+        fault.effects,
+        fault.targets,
+        fault.inject_begin,
+        fault.heal_end,
+        lost_names(fault.evidence),
+        unsynced_files(fault.evidence),
+    )
 
 
 def _crashes(facts: Facts, nodes: Sequence[str]) -> tuple[TracedCrash, ...]:

@@ -9,7 +9,7 @@ import numpy as np
 from checkers.check_names import CheckCode
 from checkers.checks.consumers import delivery_to_consumer_groups
 from checkers.checks.consumers.redeliveries import BY_FAULT, EXCEEDED
-from checkers.checks.service.progress_with_quorum import STALL
+from checkers.checks.service.progress_with_quorum import PROVEN_STALLS, STALL
 from checkers.explanation.loss_traces import members_and_faults, traced_fault
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
@@ -24,26 +24,21 @@ _LogReader = Callable[[str], Sequence[LogEntry]]
 
 
 def stall_traces(facts: Facts, verdict: Verdict, read_logs: _LogReader) -> Iterator[LossTrace]:
-    """Yield the evidence (times, faults, logs and routes) about the longest stall of each replica group that the
-    verdict reports as stalled.
+    """Yield the evidence (times, faults, logs and routes) about each stall that the verdict counts as a violation.
 
     Known defects are recognized from such evidence. `read_logs` returns the log of the node with a given name.
     """
     record = verdict.record(CheckCode.PROGRESS_WITH_QUORUM)
     if record is None:
         return
-    for group in dict.fromkeys(stall.scope for stall in _violations(verdict, CheckCode.PROGRESS_WITH_QUORUM, STALL)):
-        stalls = (stall for row in record.details["obligations"] if row["group"] == group for stall in row["stalls"])
-        spans_s = [(begin, end) for what, begin, end in stalls if what != "idle"]
-        if not spans_s:
-            continue
-        begin_s, end_s = max(spans_s, key=lambda span: span[1] - span[0])
+    for group, begin, end in record.details.get(PROVEN_STALLS, ()):
         members, faults = members_and_faults(facts, group)
         yield LossTrace(
             outcome=STALLED,
             cause=STALL,
-            first_sent=round(begin_s * 1e9),
-            last_ack=round(end_s * 1e9),
+            first_sent=begin,
+            last_ack=end,
+            group=group,
             claims=facts.history.meta.claims,
             faults=tuple(map(traced_fault, faults)),
             logs={node: read_logs(node) for node in (*members, *facts.history.meta.name_servers)},

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
@@ -11,16 +12,16 @@ from checkers.check_names import CheckCode
 from checkers.checks.consumers.redeliveries import EXCEEDED
 from checkers.explanation.consumer_explanations import EXPLAINED_FINDINGS
 from checkers.explanation.damage_traces import damaged_name, damaged_sends
+from checkers.explanation.explained_outages import ExplainedOutages
 from checkers.explanation.loss_consequences import LostMessages
 from checkers.explanation.regression_traces import REGRESSION_FINDINGS
 from checkers.explanation.term_traces import TERM_FINDINGS
 from checkers.facts.facts import Facts
 from checkers.history.columns import Int, Mask
 from checkers.node_logs import traces
-from checkers.node_logs.traces import LossTrace, Recognized
+from checkers.node_logs.traces import LossTrace, Matches
+from checkers.reasons import ReasonKind
 from checkers.verdict import Anomaly, Record, Severity, Validity, Verdict
-
-Matches = Sequence[tuple[LossTrace, Sequence[Recognized]]]
 
 _AVAILABILITY_CHECKS: Final = (CheckCode.PROGRESS_WITH_QUORUM, CheckCode.RECOVERY_TIME, CheckCode.LATENCY)
 _REPLICA_CHECKS: Final = (CheckCode.REPLICAS_AGREE, CheckCode.POSITIONS_GO_FORWARD)
@@ -51,7 +52,8 @@ _POSITION_FINDINGS_BY_CHECK: Final[Mapping[str, tuple[str, ...]]] = {
     CheckCode.NO_DIRTY_READS: ("dirty-read",),
 }
 """The findings in a queue whose messages have moved to other positions."""
-_OUTAGE_OUTCOMES: Final = frozenset({traces.UNREACHABLE, traces.STALLED})
+_LISTED_BY_PAIR_OF_LOGS: Final = "prefix-violation"
+"""Its count is that of records, for all of which one listed finding stands."""
 
 
 def unexplained_checks(facts: Facts, verdict: Verdict, matches: Matches) -> tuple[str, ...]:
@@ -64,6 +66,13 @@ def unexplained_checks(facts: Facts, verdict: Verdict, matches: Matches) -> tupl
     return tuple(record.name for record in failed if not consequences.explain(record))
 
 
+def unlisted_findings(record: Record) -> set[str]:
+    """Return the types of violations of which a check has counted more than it lists."""
+    listed = Counter(anomaly.type for anomaly in record.anomalies if anomaly.severity is Severity.VIOLATION)
+    found = {reason.finding for reason in record.typed_reasons if reason.kind is ReasonKind.VIOLATION}
+    return {finding for finding in found - {_LISTED_BY_PAIR_OF_LOGS} if record.counts.get(finding, 0) > listed[finding]}
+
+
 def _consequences_of_defects(facts: Facts, verdict: Verdict, matches: Matches) -> _DefectConsequences:
     """Return an object that tells which violations of a run follow from known defects of the broker.
 
@@ -73,7 +82,13 @@ def _consequences_of_defects(facts: Facts, verdict: Verdict, matches: Matches) -
     explained_traces = [trace for trace, defects in matches if defects]
     unexplained = {trace.outcome for trace, defects in matches if not defects}
     partly_explained = _partly_unexplained_outcomes(facts, verdict, explained_traces)
-    return _DefectConsequences(facts, explained_traces, unexplained | partly_explained, _OffsetShifts(facts, matches))
+    return _DefectConsequences(
+        facts,
+        explained_traces,
+        unexplained | partly_explained,
+        _OffsetShifts(facts, matches),
+        ExplainedOutages(facts, matches),
+    )
 
 
 def _partly_unexplained_outcomes(facts: Facts, verdict: Verdict, recognized: Sequence[LossTrace]) -> set[str]:
@@ -171,35 +186,17 @@ def _damaged_rows(recognized: Sequence[LossTrace]) -> set[int]:
     return set[int]().union(*(trace.rows for trace in recognized if trace.outcome == traces.DAMAGED))
 
 
-def _defects_explain_outages(recognized: Sequence[LossTrace], unexplained_outcomes: set[str]) -> bool:
-    """Tell whether known defects of the broker account for a run's downtime.
-
-    They do if a defect broke a crashed node or removed the topic, or if there were outages and each matches a defect.
-    `recognized` has the evidence (traces) of the incidents that match one.
-    """
-    if any(trace.crash is not None or trace.is_topic_gone for trace in recognized):
-        return True
-    has_recognized_outage = any(trace.outcome in _OUTAGE_OUTCOMES for trace in recognized)
-    return has_recognized_outage and unexplained_outcomes.isdisjoint(_OUTAGE_OUTCOMES)
-
-
-def _ends_of_outages_s(record: Record) -> Iterator[float]:
-    """Yield when each stall of a failed check ended, and each downtime that exceeds its bound and has an end."""
-    for obligation in record.details.get("obligations", ()):
-        yield from (end_s for what, _, end_s in obligation["stalls"] if what != "idle")
-    exceeded = {(one.fault, one.scope) for one in record.anomalies if one.severity is Severity.VIOLATION}
-    for recovery in record.details.get("recoveries", ()):
-        _, end_s = recovery["possible"]
-        if (recovery["fault"], recovery["scope"]) in exceeded and end_s is not None:
-            yield end_s
-
-
 class _DefectConsequences:
     """The findings that follow from the ``recognized`` traces. Of each of the ``unexplained_outcomes``, the run also
     has a trace without a defect."""
 
     def __init__(
-        self, facts: Facts, recognized: Sequence[LossTrace], unexplained_outcomes: set[str], shifts: _OffsetShifts
+        self,
+        facts: Facts,
+        recognized: Sequence[LossTrace],
+        unexplained_outcomes: set[str],
+        shifts: _OffsetShifts,
+        outages: ExplainedOutages,
     ) -> None:
         """Build the lookups with which `explain` attributes violations to known defects of the broker.
 
@@ -211,11 +208,7 @@ class _DefectConsequences:
         self._damaged_values = {damaged_name(facts, row) for row in _damaged_rows(recognized)}
         self._affected_servers = _AffectedServers(facts, recognized)
         self._explained_findings = _finding_types(recognized)
-        self._explains_outages = _defects_explain_outages(recognized, unexplained_outcomes)
-        # A group's trace has only its longest stall, so the defect may have begun sooner.
-        self._first_harm_s = min(
-            (0 if trace.outcome in _OUTAGE_OUTCOMES else trace.first_sent / 1e9 for trace in recognized), default=0
-        )
+        self._outages = outages
         # (type of finding, event indices) for each time that a node went back on a commit, a term or a vote.
         self._regressions = {(trace.cause, trace.regression.events) for trace in recognized if trace.regression}
         self._unexplained_checks = {_CHECK_OF_OUTCOME.get(outcome) for outcome in unexplained_outcomes}
@@ -223,18 +216,25 @@ class _DefectConsequences:
     def explain(self, record: Record) -> bool:
         """Return whether known defects explain all violations of a failed check."""
         if record.checker in _AVAILABILITY_CHECKS:
-            return self._explains_outages and all(end_s >= self._first_harm_s for end_s in _ends_of_outages_s(record))
+            return self._outages.explain(record)
         violations = [anomaly for anomaly in record.anomalies if anomaly.severity is Severity.VIOLATION]
         if record.checker in self._unexplained_checks or not violations:
             return False
+        if not all(self._explains_all_of(record.checker, finding) for finding in unlisted_findings(record)):
+            return False
         return all(self._is_explained(record.checker, violation) for violation in violations)
+
+    def _explains_all_of(self, check: str, finding: str) -> bool:
+        """Tell whether the recognized traces account for all messages with this type of finding."""
+        return finding in self._explained_findings and check in _CHECK_OF_OUTCOME.values()
 
     def _is_explained(self, check: str, violation: Anomaly) -> bool:
         """Tell whether a known defect explains a violation: by its type, its messages, its offsets or its servers."""
         if violation.type in REGRESSION_FINDINGS:  # a node went back on a commit, a term or a vote
             return (violation.type, violation.ops) in self._regressions
         return (
-            (violation.type in self._explained_findings and check in _CHECK_OF_OUTCOME.values())
+            self._explains_all_of(check, violation.type)
+            or self._outages.explain_missing_route(violation)
             or self._lost.covers(violation)
             or (bool(violation.values) and self._damaged_values.issuperset(violation.values))
             or self._offset_shift_times.explain(check, violation)

@@ -1,4 +1,4 @@
-"""Reads which files and folders a power cut has removed because their parent folder was not synced."""
+"""Reads which files and folders were not synced at a power cut, and which of them it has removed."""
 
 from collections.abc import Mapping
 from typing import Final
@@ -16,6 +16,15 @@ def lost_names(evidence: Mapping[str, object]) -> dict[str, tuple[str, ...]]:
     if not isinstance(reports, Mapping):
         return {}
     return {node: _unsynced_paths(report["files"]) for node, report in reports.items() if _lists_posix_losses(report)}
+
+
+def unsynced_files(evidence: Mapping[str, object]) -> dict[str, tuple[str, ...]]:
+    """Return by node all paths over whose unsynced name or data a power cut has decided."""
+    reports = evidence.get("inject")
+    if not isinstance(reports, Mapping):
+        return {}
+    files_by_node = {node: report.get("files") for node, report in reports.items() if isinstance(report, Mapping)}
+    return {node: tuple(files) for node, files in files_by_node.items() if isinstance(files, Mapping)}
 
 
 def _lists_posix_losses(report: object) -> bool:

@@ -26,7 +26,7 @@ from checkers.linearizability.decision import (
 from checkers.linearizability.encoding import encode_model
 from checkers.linearizability.operations import NEVER, NULL, Code, HistoryError, Int, Operation, Operations
 from checkers.linearizability.search import search_columns
-from checkers.verdict import Validity
+from checkers.verdict import Validity, kept_per_type
 
 DOUBTFUL: Final = "perhaps anomalies"
 _OF_ONE_KEY: Final = ("order", "lost")
@@ -210,7 +210,7 @@ def _decide_by_key(
                 for witness in queues.witnesses(swept(rows))
                 if witness.anomaly in _OF_ONE_KEY
             ]
-        return Explanation(tuple(witnesses[: queues.KEPT * len(queues.CLASSES)]), loss=_loss(whole))
+        return Explanation(tuple(witnesses[: kept_per_type() * len(queues.CLASSES)]), loss=_loss(whole))
 
     def order() -> tuple[int, ...]:
         counted: list[tuple[int, int, int]] = []

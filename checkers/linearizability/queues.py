@@ -19,10 +19,10 @@ from checkers.linearizability.decision import Witness
 from checkers.linearizability.event_order import rank
 from checkers.linearizability.operations import NEVER, NULL, Code, Int, Mask, Operations
 from checkers.linearizability.sentences import call_text, operation_text, return_text, value_text
+from checkers.verdict import kept_per_type
 
 CLASSES: Final = ("duplicate", "unexpected", "premature", "order", "lost", "empty")
 METRICS: Final = ("missing", "unknown dequeues", "recovered")
-KEPT: Final = 32
 _LEAST: Final = np.iinfo(np.int64).min
 _ENDLESS: Final = 1 << 30
 
@@ -139,7 +139,7 @@ def _impossible_empties(ops: Operations, call: Int, ret: Int, e: Int, d: Int, en
 
 
 def witnesses(queue: Queue) -> tuple[Witness, ...]:
-    """Return up to 32 anomalies of each class with the operations that alone prove each."""
+    """Return the first anomalies of each class with the operations that alone prove each."""
     ops = queue.ops
     assert ops.a is not None
     make = {
@@ -151,7 +151,9 @@ def witnesses(queue: Queue) -> tuple[Witness, ...]:
         "empty": _empty,
     }
     return tuple(
-        Witness(name, *make[name](queue, row)) for name, rows in queue.rows.items() for row in rows[:KEPT].tolist()
+        Witness(name, *make[name](queue, row))
+        for name, rows in queue.rows.items()
+        for row in rows[: kept_per_type()].tolist()
     )
 
 

@@ -65,6 +65,8 @@ class TracedFault:
     end: int
     lost_names: Mapping[str, Sequence[str]] = field(default_factory=dict, hash=False)
     """By node, the paths in its store that a power cut has removed because their folder was not synced."""
+    unsynced_files: Mapping[str, Sequence[str]] = field(default_factory=dict, hash=False)
+    """By node, all paths whose name or data was not synced at a power cut with a crash state."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -153,8 +155,10 @@ class LossTrace:
     rollbacks: Sequence[OffsetRollback] = ()  # only with `REDELIVERED`
     is_between_filters: bool = False  # all were sent before their label moved from one consumer group to another
     not_ready_at: int | None = None  # only with `UNREACHABLE`: when the lab gave up waiting for the group to be ready
-    group: str = ""  # only with `TERMS_DIFFER`
-    term_starts: Mapping[str, Mapping[int, int]] = field(default_factory=dict)  # likewise: log offsets by node and term
+    last_served: int = 0  # likewise: when the last send began that the group has stored
+    refusals: Mapping[tuple[str, str], int] = field(default_factory=dict)  # since then: first times by node and error
+    group: str = ""  # only with `STALLED`, `UNREACHABLE` and `TERMS_DIFFER`
+    term_starts: Mapping[str, Mapping[int, int]] = field(default_factory=dict)  # `TERMS_DIFFER`: by node and term
     regression: Regression | None = None  # only with `REGRESSED`
 
     def logged(self, node: str, pattern: re.Pattern[str]) -> Iterator[tuple[int, re.Match[str], LogEntry]]:
@@ -173,6 +177,8 @@ class Recognized:
     lines: Sequence[LogEntry] = ()
     loses_messages: bool = True  # False if it only hides them, and they stay on the disk
     shifts_positions: bool = False  # True if the other messages of the group get new positions in their queues
+    removes_topic: bool = False  # True if a group that it leaves `UNREACHABLE` has lost its topic
 
 
 Recognizer = Callable[[LossTrace], Sequence[Recognized]]
+Matches = Sequence[tuple[LossTrace, Sequence[Recognized]]]

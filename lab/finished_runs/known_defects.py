@@ -31,7 +31,9 @@ def recognizer_for(meta: Meta) -> Recognizer:
         possible = (loss for loss in possible if loss.damages or trace.outcome not in DAMAGE_OUTCOMES)
         matches = ((loss, loss.evidence(trace)) for loss in possible if loss.evidence is not None)
         return [
-            Recognized(loss.id, naming_sentences(loss), lines, loss.loses_messages, loss.shifts_positions)
+            Recognized(
+                loss.id, naming_sentences(loss), lines, loss.loses_messages, loss.shifts_positions, loss.removes_topic
+            )
             for loss, lines in matches
             if lines is not None
         ]

@@ -15,7 +15,7 @@ from checkers.facts.fault_windows import Window
 from checkers.facts.group_deliveries import client_kills, deliveries_to, occurrences
 from checkers.facts.text import send_text, value_text
 from checkers.history.columns import FAIL, HANDLE, INFO, History, Int, Mask
-from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Severity
+from checkers.verdict import Anomaly, Findings, Severity, kept_per_type
 
 NEVER_HANDLED: Final = "never handled"
 """The name of the count of these messages, and of the table of their causes."""
@@ -173,7 +173,7 @@ def report_unhandled(
     skipped = [message for message in messages if message.kill is None and message.cause != STUCK]
     stuck = [message for message in messages if message.cause == STUCK]
     for kind, of_kind in (("unfinished", unfinished), ("skipped", skipped), (STUCK, stuck)):
-        for message in of_kind[:KEPT_PER_TYPE]:
+        for message in of_kind[: kept_per_type()]:
             findings.found(_unhandled_anomaly(facts, kind, severity, group, message))
         findings.count_beyond_kept(kind, severity, total=len(of_kind))
 

@@ -12,7 +12,7 @@ from checkers.facts.message_order import receipts
 from checkers.facts.subscriptions import forbidden_values, named_queues
 from checkers.facts.text import value_text
 from checkers.history.columns import NEVER, Int
-from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Severity
+from checkers.verdict import Anomaly, Findings, Severity, kept_per_type
 
 MISROUTED: Final = "misrouted"
 
@@ -24,7 +24,7 @@ def report_misrouted(facts: Facts, findings: Findings) -> None:
         return
     for group in routes.groups:
         wrong_sends, first_reads = _misrouted_sends(facts, group)
-        for send, read in zip(wrong_sends[:KEPT_PER_TYPE].tolist(), first_reads.tolist(), strict=False):
+        for send, read in zip(wrong_sends[: kept_per_type()].tolist(), first_reads.tolist(), strict=False):
             findings.found(_misrouted_anomaly(facts, group, send, read))
         findings.count_beyond_kept(MISROUTED, Severity.VIOLATION, total=len(wrong_sends))
 

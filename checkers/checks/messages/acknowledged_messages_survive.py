@@ -29,7 +29,7 @@ from checkers.facts.text import names_text, send_text, value_text
 from checkers.history.columns import FAIL, INFO, OK, History, Int, Mask
 from checkers.history.event import DAMAGED
 from checkers.history.rare_operations import operations_of
-from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
+from checkers.verdict import Anomaly, Findings, Record, Severity, kept_per_type
 
 NAME: Final = CheckCode.ACKNOWLEDGED_SURVIVE
 TITLE: Final = "acknowledged messages survive"
@@ -61,7 +61,7 @@ def check_acknowledged_survive(facts: Facts) -> Record:
 
 def _report_sends(facts: Facts, findings: Findings, kind: str, severity: Severity, rows: Int, outcome: str) -> None:
     """Report these rows of `Sends`: the first few in full, the rest as a count. `outcome` says what became of them."""
-    examples = rows[:KEPT_PER_TYPE]
+    examples = rows[: kept_per_type()]
     faults = causing_faults(facts, examples) if kind in _LOSS_KINDS else [None] * len(examples)
     for row, fault in zip(examples.tolist(), faults, strict=False):
         anomaly = _send_anomaly(facts, kind, severity, row, outcome)
@@ -250,7 +250,7 @@ def _report_unreadable(facts: Facts, findings: Findings) -> None:
     logs = facts.logs
     position = facts.history.meta.words.position
     rows = np.flatnonzero(logs.observed & (logs.value < 0))
-    for row in rows[:KEPT_PER_TYPE].tolist():
+    for row in rows[: kept_per_type()].tolist():
         name = facts.queue_name(int(logs.queue[row]))
         offset = int(logs.offset[row])
         ops = events_of_row(facts, row)

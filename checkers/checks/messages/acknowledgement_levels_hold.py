@@ -32,7 +32,7 @@ from checkers.facts.text import send_text, value_text
 from checkers.facts.weaker_promises import weaker_promises
 from checkers.history.columns import NEVER, OK, Int, Mask
 from checkers.history.meta import GroupMeta
-from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
+from checkers.verdict import Anomaly, Findings, Record, Severity, kept_per_type
 
 NAME: Final = CheckCode.ACKNOWLEDGEMENT_LEVELS_HOLD
 TITLE: Final = "each level of acknowledgement holds"
@@ -80,7 +80,7 @@ def _report_missing(
 ) -> None:
     """Add a finding for each send whose message is missing, with the fault that caused the loss."""
     sends = facts.history.sends
-    examples = missing[:KEPT_PER_TYPE]
+    examples = missing[: kept_per_type()]
     faults = causing_faults(facts, np.array([send.row for send in examples], dtype=np.int64))
     ending = "and the drain cannot tell where it is" if severity is Severity.UNDECIDED else "and it is gone"
     for (row, reason), fault in zip(examples, faults, strict=False):

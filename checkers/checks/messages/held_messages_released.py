@@ -18,7 +18,7 @@ from checkers.checks.messages.due_times import TIMING_FINDINGS, Delivery, report
 from checkers.facts.facts import Facts
 from checkers.facts.held_messages import StuckMessages, is_cluster_healed, stuck_messages
 from checkers.history.columns import DRAIN, History, Int
-from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
+from checkers.verdict import Anomaly, Findings, Record, Severity, kept_per_type
 
 
 def check_release(facts: Facts) -> Record:
@@ -104,7 +104,7 @@ def _note_repeated_releases(facts: Facts, findings: Findings) -> None:
     history = facts.history
     copies_by_send = _copies_in_final_read(history)
     repeated = np.flatnonzero(copies_by_send > np.maximum(1, history.sends.attempts))
-    for row in repeated[:KEPT_PER_TYPE].tolist():
+    for row in repeated[: kept_per_type()].tolist():
         value = history.values[int(history.sends.value[row])]
         ops = (int(history.sends.invoked[row]),)
         text = f"{value} was released {copies_by_send[row]} times"

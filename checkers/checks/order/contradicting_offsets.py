@@ -16,7 +16,7 @@ from checkers.checks.order.log_rows import keeps_offset
 from checkers.facts.facts import Facts
 from checkers.facts.text import value_text
 from checkers.history.columns import DRAIN, HANDLE, OK, History, Int, Mask, equals_next, mask_of
-from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Severity
+from checkers.verdict import Anomaly, Findings, Severity, kept_per_type
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -362,7 +362,7 @@ def report_lost_writes(facts: Facts, findings: Findings) -> None:
         ("lost-write", Severity.VIOLATION, np.flatnonzero(is_lost & facts.is_acknowledged_by_send)),
         ("lost-write-weak", Severity.NOTE, np.flatnonzero(is_lost & ~facts.is_acknowledged_by_send)),
     ):
-        for row in rows[:KEPT_PER_TYPE].tolist():  # the first few in full; the rest are only counted
+        for row in rows[: kept_per_type()].tolist():  # the first few in full; the rest are only counted
             findings.found(_lost_write_anomaly(facts, kind, severity, row, read_in_order))
         findings.count_beyond_kept(kind, severity, total=len(rows))
 

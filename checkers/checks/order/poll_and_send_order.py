@@ -27,7 +27,7 @@ from checkers.history.columns import (
     equals_next,
     mask_of,
 )
-from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Severity
+from checkers.verdict import Anomaly, Findings, Severity, kept_per_type
 
 MAX_QUEUES_LISTED: Final = 64
 """The largest number of queues whose lag is listed one by one."""
@@ -185,7 +185,7 @@ def report_inside_polls(facts: Facts, findings: Findings) -> None:
         ("hole", has_hole, "leaves offsets between them that nobody ever saw filled"),
     ):
         wrong = _indices_largest_first(is_wrong, offset_step)
-        for entry in wrong[:KEPT_PER_TYPE].tolist():  # the worst few in full; the rest are only counted
+        for entry in wrong[: kept_per_type()].tolist():  # the worst few in full; the rest are only counted
             findings.found(_batch_anomaly(facts, kind, description, entry))
         findings.count_beyond_kept(kind, Severity.VIOLATION, total=len(wrong))
 

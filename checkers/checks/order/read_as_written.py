@@ -28,7 +28,7 @@ from checkers.checks.order.send_order import report_send_order
 from checkers.facts.facts import Facts
 from checkers.facts.text import seconds_text, value_text
 from checkers.history.columns import FAIL, HANDLE, OK, Int, Mask
-from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
+from checkers.verdict import Anomaly, Findings, Record, Severity, kept_per_type
 
 NAME: Final = CheckCode.READ_AS_WRITTEN
 TITLE: Final = "queues read as they were written"
@@ -85,7 +85,7 @@ def _report_forbidden_reads(facts: Facts, findings: Findings, kind: str, matchin
     `explanation` ends the sentence of each violation."""
     _, first = np.unique(facts.history.entries.value[matching], return_index=True)
     distinct = matching[np.sort(first)]
-    for entry in distinct[:KEPT_PER_TYPE].tolist():
+    for entry in distinct[: kept_per_type()].tolist():
         findings.found(_forbidden_read_anomaly(facts, kind, entry, explanation))
     findings.count_beyond_kept(kind, Severity.VIOLATION, total=len(distinct))
 

@@ -12,7 +12,7 @@ from checkers.facts.serving_conditions import surely_down, surely_unreachable
 from checkers.facts.term_leaders import Acks, prefix_maximum
 from checkers.facts.text import send_text
 from checkers.history.columns import Int, Mask
-from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Severity
+from checkers.verdict import Anomaly, Findings, Severity, kept_per_type
 
 
 def term_decreases(terms: Int, *, begin: Int, end: Int) -> tuple[Int, Int]:
@@ -83,9 +83,9 @@ class _StaleAcks(NamedTuple):
         return int(delays.max(initial=0))
 
     def report(self, facts: Facts, findings: Findings, kind: str, severity: Severity) -> None:
-        """Add a finding for each of the first `KEPT_PER_TYPE` stale acknowledgements, and only count the rest. Each
+        """Add a finding for each of the first `kept_per_type` stale acknowledgements, and only count the rest. Each
         finding also cites the earlier acknowledgement from a newer term."""
-        for stale, newer in zip(self.rows[:KEPT_PER_TYPE], self.newer_rows[:KEPT_PER_TYPE], strict=True):
+        for stale, newer in zip(self.rows[: kept_per_type()], self.newer_rows[: kept_per_type()], strict=True):
             findings.found(_stale_anomaly(facts, self.acks, kind, severity, int(stale), int(newer)))
         findings.count_beyond_kept(kind, severity, total=len(self.rows))
 
@@ -148,7 +148,7 @@ class _LeaderPromises:
         kind = "impossible-ack-weak" if may_answer_alone else "impossible-ack"
         severity = Severity.NOTE if may_answer_alone else Severity.VIOLATION
         impossible = self._sends_with_too_few_peers()
-        for index in impossible[:KEPT_PER_TYPE].tolist():
+        for index in impossible[: kept_per_type()].tolist():
             findings.found(self._impossible_ack_anomaly(index, kind, severity))
         findings.count_beyond_kept(kind, severity, total=len(impossible))
 

@@ -15,7 +15,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.replica_dumps import Dump, Epoch
 from checkers.facts.text import term_text
 from checkers.history.columns import Int, Mask
-from checkers.verdict import KEPT_PER_TYPE, Findings, Severity
+from checkers.verdict import Findings, Severity, kept_per_type
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -167,7 +167,7 @@ def _check_log_matching(facts: Facts, pair: _LogPair, findings: Findings) -> Non
 
 def _report_different_records(pair: _LogPair, left_rows: Int, findings: Findings) -> None:
     """Report records of the left log for which the right log has another content at the same offset and epoch."""
-    for row in left_rows[:KEPT_PER_TYPE].tolist():
+    for row in left_rows[: kept_per_type()].tolist():
         offset = int(pair.left.offset[row])
         text = f"{pair.name} hold different records at {offset}, both of epoch {term_text(int(pair.left.epoch[row]))}"
         pair.report(findings, "matching-violation", Severity.VIOLATION, text, offset)

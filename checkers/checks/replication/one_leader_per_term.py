@@ -36,7 +36,7 @@ from checkers.facts.serving_conditions import has_unknown_cut
 from checkers.facts.term_leaders import Acks, Claim, Term, acknowledgements, claims, timeline
 from checkers.facts.text import seconds_text
 from checkers.history.columns import Int, Mask
-from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
+from checkers.verdict import Anomaly, Findings, Record, Severity, kept_per_type
 
 NAME: Final = CheckCode.ONE_LEADER_PER_TERM
 TITLE: Final = "one leader a term, and deposed ones are silent"
@@ -370,7 +370,9 @@ def _split_at(observations: _SeenTerms, sorted_times: Sequence[int]) -> list[_Se
 def _report_lower_terms(node: str, seen: _SeenTerms, findings: Findings) -> None:
     """Report each time that a node's term went backwards. Observations that overlap in time are not compared."""
     lower_rows, higher_rows = term_decreases(seen.term, begin=seen.begin, end=seen.end)
-    for later, earlier in zip(lower_rows[:KEPT_PER_TYPE].tolist(), higher_rows[:KEPT_PER_TYPE].tolist(), strict=True):
+    for later, earlier in zip(
+        lower_rows[: kept_per_type()].tolist(), higher_rows[: kept_per_type()].tolist(), strict=True
+    ):
         findings.found(_regression_anomaly(node, seen, earlier, later))
     findings.count_beyond_kept("term-regression", Severity.VIOLATION, total=len(lower_rows))
 

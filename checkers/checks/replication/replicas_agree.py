@@ -36,7 +36,7 @@ from checkers.facts.replica_dumps import Dump
 from checkers.facts.text import names_text, value_text
 from checkers.history.columns import Int, Mask, mask_of
 from checkers.history.meta import GroupMeta
-from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
+from checkers.verdict import Anomaly, Findings, Record, Severity, kept_per_type
 
 NAME: Final = CheckCode.REPLICAS_AGREE
 TITLE: Final = "replicas agree"
@@ -166,8 +166,8 @@ def _count_copies(facts: Facts, group: str, replica_count: int) -> _Copies:
 def _report_under_replicated(
     facts: Facts, copies: _Copies, send_rows: Int, severity: Severity, findings: Findings
 ) -> None:
-    """Report sends whose message has too few copies. Those after the first `KEPT_PER_TYPE` are only counted."""
-    for send in send_rows[:KEPT_PER_TYPE].tolist():
+    """Report sends whose message has too few copies. Those after the first `kept_per_type` are only counted."""
+    for send in send_rows[: kept_per_type()].tolist():
         message = value_text(facts.history, int(facts.history.sends.value[send]))
         text = (
             f"{message} was acknowledged as on {int(copies.required[send])} replica(s) of {copies.group} and "
@@ -242,8 +242,8 @@ def _report_stranded(facts: Facts, findings: Findings) -> None:
 
 
 def _report_stranded_records(facts: Facts, dump: Dump, rows: Int, findings: Findings) -> None:
-    """Report records that a replica stores but no client can read. Beyond `KEPT_PER_TYPE` they are only counted."""
-    for row in rows[:KEPT_PER_TYPE].tolist():
+    """Report records that a replica stores but no client can read. Beyond `kept_per_type` they are only counted."""
+    for row in rows[: kept_per_type()].tolist():
         text = _stranded_text(facts, dump.group, dump, row)
         offsets = (int(dump.offset[row]),)
         report_in_dumps(findings, "stranded", Severity.VIOLATION, text, dump.group, offsets, dump)

@@ -23,7 +23,7 @@ from checkers.facts.replica_dumps import Dump
 from checkers.facts.text import value_text
 from checkers.history.columns import NEVER, Int, Mask, mask_of
 from checkers.history.event import DAMAGED
-from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Severity
+from checkers.verdict import Anomaly, Findings, Severity, kept_per_type
 
 _KEYS_PER_QUEUE: Final = 2**40
 
@@ -211,7 +211,7 @@ def report_misplaced(facts: Facts, findings: Findings) -> None:
         severity = _violation_if_caught_up(facts, group)
         for dump in dumps:
             misplaced = read_positions.misplaced(dump, _readable_records(facts, dump, client_queues))
-            for row in misplaced[:KEPT_PER_TYPE].tolist():
+            for row in misplaced[: kept_per_type()].tolist():
                 findings.found(_misplaced_anomaly(facts, dump, row, final_read_rows, severity))
             findings.count_beyond_kept("index-mismatch", severity, total=len(misplaced))
 
@@ -278,7 +278,7 @@ def report_unheld(facts: Facts, findings: Findings) -> None:
     for group, dumps in facts.replicas.final.items():
         if _are_dumps_conclusive(facts, group, dumps):
             unheld = _missing_in_dumps(facts, group, dumps, read_rows)
-            for row in unheld[:KEPT_PER_TYPE].tolist():
+            for row in unheld[: kept_per_type()].tolist():
                 findings.found(_read_but_not_stored_anomaly(facts, group, dumps, row))
             findings.count_beyond_kept("index-mismatch", Severity.VIOLATION, total=len(unheld))
 
@@ -409,7 +409,7 @@ def _report_records_of_later_terms(
     record_terms = dump.epoch[rows]
     ack_terms = ack_term_by_message[dump.value[rows]]
     too_new = np.flatnonzero(record_terms > ack_terms)
-    for index in too_new[:KEPT_PER_TYPE].tolist():
+    for index in too_new[: kept_per_type()].tolist():
         findings.found(_early_answer_anomaly(facts, dump.group, dump, int(rows[index]), int(ack_terms[index])))
     findings.count_beyond_kept("ack-before-record", Severity.VIOLATION, total=len(too_new))
 

@@ -13,7 +13,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.replica_dumps import Dump
 from checkers.facts.text import term_text, value_text
 from checkers.history.columns import Int, Mask, equals_next
-from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Severity
+from checkers.verdict import Anomaly, Findings, Severity, kept_per_type
 
 
 def report_in_dumps(
@@ -52,7 +52,7 @@ def _report_holes(dump: Dump, replica: str, findings: Findings) -> None:
     actual = np.concatenate([dump.offset, [dump.end]])
     expected = np.concatenate([[dump.begin], dump.offset + dump.size])
     holes = np.flatnonzero(actual != expected)
-    for row in holes[:KEPT_PER_TYPE].tolist():
+    for row in holes[: kept_per_type()].tolist():
         offsets = (int(expected[row]), int(actual[row]))
         text = f"{replica}: after offset {offsets[0]} the next record stands at {offsets[1]}"
         report_in_dumps(findings, "hole", Severity.VIOLATION, text, replica, offsets, dump)
@@ -62,7 +62,7 @@ def _report_holes(dump: Dump, replica: str, findings: Findings) -> None:
 def _report_bad_checksums(dump: Dump, replica: str, findings: Findings) -> None:
     """Report the first records that do not match their checksums, and count the others."""
     damaged = np.flatnonzero(dump.checksum == 0)  # the column has the result of the comparison
-    for offset in dump.offset[damaged[:KEPT_PER_TYPE]].tolist():
+    for offset in dump.offset[damaged[: kept_per_type()]].tolist():
         text = f"{replica}: the checksum of the record at {offset} does not hold"
         report_in_dumps(findings, "bad-checksum", Severity.VIOLATION, text, replica, (offset,), dump)
     findings.count_beyond_kept("bad-checksum", Severity.VIOLATION, total=len(damaged))
@@ -87,7 +87,7 @@ def _report_wrong_epochs(facts: Facts, dump: Dump, replica: str, findings: Findi
         return
     expected = _expected_epochs(facts, dump)
     mismatches = np.flatnonzero(expected != dump.epoch)
-    for row in mismatches[:KEPT_PER_TYPE].tolist():
+    for row in mismatches[: kept_per_type()].tolist():
         _report_wrong_epoch(dump, row, int(expected[row]), replica, findings)
     findings.count_beyond_kept("term-table-mismatch", Severity.VIOLATION, total=len(mismatches))
 
@@ -149,10 +149,10 @@ def _indexing_is_due(facts: Facts, dump: Dump) -> Mask:
 
 
 def _report_index_misses(facts: Facts, dump: Dump, rows: Int, severity: Severity, findings: Findings) -> None:
-    """Report records (`rows` of a log dump) that their queue's index does not point at. The first `KEPT_PER_TYPE` get a
+    """Report records (`rows` of a log dump) that their queue's index does not point at. The first `kept_per_type` get a
     finding each, and the rest are only counted."""
     replica = f"{dump.group}/{dump.node}"
-    for row in rows[:KEPT_PER_TYPE].tolist():
+    for row in rows[: kept_per_type()].tolist():
         offset = int(dump.offset[row])
         text = f"{replica}: {_index_entry_text(facts, dump, row)} does not point at its record at {offset}"
         report_in_dumps(findings, "index-mismatch", severity, text, replica, (offset,), dump)
@@ -168,7 +168,7 @@ def _report_duplicate_queue_offsets(
     # Sorting by queue, then queue offset, then log offset makes such records neighbours.
     rows = rows[np.lexsort((dump.offset[rows], dump.queue_offset[rows], dump.queue[rows]))]
     same_as_next = np.flatnonzero(equals_next(dump.queue[rows]) & equals_next(dump.queue_offset[rows]))
-    for index in same_as_next[:KEPT_PER_TYPE].tolist():
+    for index in same_as_next[: kept_per_type()].tolist():
         first, second = dump.offset[rows[index : index + 2]].tolist()
         entry = _index_entry_text(facts, dump, int(rows[index]))
         text = f"{replica}: the records at {first} and {second} both claim {entry}"

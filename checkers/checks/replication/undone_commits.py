@@ -20,7 +20,7 @@ from checkers.facts.observations import Status
 from checkers.facts.replica_dumps import Dump, Epoch
 from checkers.facts.time_index import RunningMaximum
 from checkers.history.columns import Int, Mask
-from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Severity
+from checkers.verdict import Anomaly, Findings, Severity, kept_per_type
 
 _FINDING: Final = "truncated-commit"
 
@@ -68,7 +68,7 @@ def _report_truncated(facts: Facts, before: Dump, after: Dump, findings: Finding
     excuse = _excuse_between(store_losses(facts, after.node), before.time, after.time)
     events = (before.index, after.index)
     judged = []
-    for row in gone[:KEPT_PER_TYPE].tolist():
+    for row in gone[: kept_per_type()].tolist():
         record = record_text(facts, before, row)
         text = f"{before.node} of {before.group} had confirmed {record} and no longer holds it when read again"
         violation = _truncation_anomaly(before.group, text, offsets=(int(before.offset[row]),), events=events)

@@ -66,6 +66,7 @@ from checkers.verdict import Anomaly, Findings, Record, Severity
 NAME: Final = CheckCode.PROGRESS_WITH_QUORUM
 TITLE: Final = "progress whenever a quorum is reachable"
 
+PROVEN_STALLS: Final = "proven stalls"  # in the details: the group, begin and end in ns of each
 STALL: Final = "stall"
 """The finding about a group that did not serve although it had to."""
 NEVER_RECOVERED: Final = "never-recovered"
@@ -316,8 +317,11 @@ def _report_stall(facts: Facts, stall: Stall, pauses: Sequence[Span], findings: 
     excuse = vacancy_excuse(facts, stall.group, stall.consumer_group, (stall.begin, stall.end))
     if excuse:
         findings.excuses.append(excuse)
-    else:
-        findings.found(_stall_anomaly(facts, stall, other_cause=_other_cause_text(facts, stall, pauses)))
+        return
+    anomaly = _stall_anomaly(facts, stall, other_cause=_other_cause_text(facts, stall, pauses))
+    findings.found(anomaly)
+    if anomaly.severity is Severity.VIOLATION:
+        findings.details.setdefault(PROVEN_STALLS, []).append([stall.group, int(stall.begin), int(stall.end)])
 
 
 def _other_cause_text(facts: Facts, stall: Stall, pauses: Sequence[Span]) -> str:

@@ -160,6 +160,9 @@ class KnownLoss:
     """A mode that is known to be free of the loss."""
     avoided_by: Avoidance | None = None
     """A remedy or procedure that leaves the promise of the settings as it is."""
+    removes_topic: bool = False
+    """True if `evidence` matches a group that never recovers only when its topic is gone. The defect then also explains
+    the missing route."""
 
     def __post_init__(self) -> None:
         if not self.source:

@@ -4,7 +4,9 @@ from dataclasses import replace
 
 import pytest
 
+from checkers.explanation.loss_course import course_of, course_text
 from checkers.explanation.loss_evidence import emptying_restart
+from checkers.explanation.loss_faults import explained_losses
 from checkers.explanation.loss_parts import loss_parts
 from checkers.facts.facts import gather
 from checkers.judgement import judge
@@ -41,6 +43,17 @@ def test_an_asynchronous_standby_takes_over_without_terms():
 def test_a_change_of_leader_is_not_blamed_for_what_it_cannot_have_lost(story):
     why, advice = explained(story())
     assert ("no known cause" in why, "took over" in why, advice) == (True, False, "")
+
+
+def test_a_loss_without_a_cause_tells_its_leaders_and_the_faults_between_them():
+    history = failover(group={"copies": 2, "elects": "majority"}).end().history()
+    facts = gather(history)
+    ((loss, explanation),) = explained_losses(facts)
+    course = course_of(facts, loss)
+    assert (loss.holder, course.leader.node) == tuple(BROKERS[:2])
+    assert [fault.kind for fault in course.faults] == ["partition", "kill"]
+    assert (explanation.cause, explanation.faults) == ("unknown", ())
+    assert course_text(facts, loss) in judge(history).told
 
 
 def causes(story):

@@ -5,7 +5,7 @@ import pytest
 from checkers.explanation.service_traces import redelivery_traces, stall_traces
 from checkers.facts.facts import gather
 from checkers.judgement import judge
-from checkers.node_logs.traces import REDELIVERED, STALLED
+from checkers.node_logs.traces import REDELIVERED, STALLED, Recognized
 from tests.unit.checkers.offset_stories import answered_by
 from tests.unit.checkers.raft import SERVERS, THREE
 from tests.unit.checkers.raft_load import run
@@ -19,12 +19,23 @@ def traces_of(collect, story):
     return list(collect(gather(history), judge(history), lambda node: ()))
 
 
-def test_the_longest_stall_is_traced_with_the_logs_of_the_name_servers():
+def test_a_stall_is_traced_with_the_logs_of_the_name_servers():
     story = run(lambda _, load: load.until(5).until(9, "fail").until(12).until(22, "fail").until(25))
-    (trace,) = traces_of(stall_traces, story)
+    trace, *_ = traces_of(stall_traces, story)
     assert (trace.outcome, trace.first_sent // 10**9) == (STALLED, 12)
     assert set(trace.logs) == {*THREE, *SERVERS}
     assert traces_of(stall_traces, run(lambda _, load: load.until(25))) == []
+
+
+@pytest.mark.parametrize(("known_from_s", "is_explained"), [(0, True), (20, False)])
+def test_a_defect_that_explains_the_longest_stall_explains_no_other(known_from_s, is_explained):
+    def recognize(trace):
+        return [Recognized("slow", ("It is slow.",))] if trace.first_sent >= known_from_s * 1e9 else []
+
+    story = run(lambda _, load: load.until(5).until(15, "fail").until(22).until(40, "fail").until(45))
+    verdict = judge(story.history(), recognize=recognize)
+    assert verdict.known_losses == ("slow",)
+    assert ("progress-with-quorum" not in verdict.unexplained_checks) == is_explained
 
 
 def redelivering(bound, fetched):

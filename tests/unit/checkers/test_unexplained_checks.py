@@ -7,12 +7,15 @@ import numpy as np
 import pytest
 
 from checkers.check_names import CheckCode
+from checkers.checks.service.progress_with_quorum import PROVEN_STALLS
 from checkers.explanation.regression_traces import regression_traces
 from checkers.explanation.unexplained_checks import unexplained_checks
 from checkers.facts.facts import gather
 from checkers.facts.replica_dumps import Replicas
+from checkers.judgement import judge
 from checkers.node_logs.traces import LOST, LossTrace, Recognized, TracedFault
-from checkers.verdict import Anomaly, Record, Severity, Validity
+from checkers.server_evidence import with_server_evidence
+from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity, Validity
 from tests.unit.checkers.partitioned import failover
 
 
@@ -72,9 +75,29 @@ def test_each_commit_position_that_goes_back_needs_a_defect_of_its_own(matched, 
 
 @pytest.mark.parametrize(("end_s", "unexplained"), [(9.0, ("progress-with-quorum",)), (30.0, ())])
 def test_a_defect_explains_no_stall_that_had_ended_before_it(end_s, unexplained):
-    details = {"obligations": [{"stalls": [["send", 2.0, end_s]]}]}
+    details = {PROVEN_STALLS: [["partition-0", (end_s - 7) * 1e9, end_s * 1e9]]}
     record = Record(CheckCode.PROGRESS_WITH_QUORUM, "", Validity.INVALID, details=details)
     trace = LossTrace(outcome=LOST, cause="", first_sent=20 * 10**9, last_ack=21 * 10**9, is_topic_gone=True)
     verdict = SimpleNamespace(causes=(), records=(record,))
     facts = gather(failover().end().history())
     assert unexplained_checks(facts, verdict, [(trace, [Recognized("gone", ())])]) == unexplained
+
+
+@pytest.mark.parametrize(("is_last_lost", "can_repeat", "is_explained"), [(1, 1, True), (0, 1, False), (1, 0, False)])
+def test_the_findings_that_a_record_only_counts_need_a_defect_too(is_last_lost, can_repeat, is_explained):
+    history = failover(nodes=2).end().history()
+    facts = gather(history)
+    lost = history.values[history.sends.value[facts.lost.lost[0]]]
+
+    def check():
+        findings = Findings(CheckCode.READ_AS_WRITTEN, "")
+        for value in [*[lost] * KEPT_PER_TYPE, lost if is_last_lost else "another"]:
+            findings.found(Anomaly("inconsistent-offsets", Severity.VIOLATION, "", values=(value,)))
+        return findings.record()
+
+    verdict = replace(judge(history), records=(check(),))
+    checks = {CheckCode.READ_AS_WRITTEN: check} if can_repeat else {}
+    verdict = with_server_evidence(verdict, facts, None, lambda _: [Recognized("known", ("It is known.",))], checks)
+    assert verdict.known_losses == ("known",)
+    assert verdict.unexplained_checks == (() if is_explained else ("read-as-written",))
+    assert len(verdict.records[0].anomalies) == KEPT_PER_TYPE

@@ -17,6 +17,7 @@ from lab.systems.interface.known_losses import UNBOUNDED, UNREPORTED, KnownLoss,
 from lab.systems.interface.reproductions import Control, ControlKind, Frequency, Symptom
 
 _EPOCH_FILE: Final = "epochFileCheckpoint"
+_TOPIC_PATHS: Final = frozenset({"config", "config/topics.json"})
 _MISSING_NUMBER: Final = re.compile(r"NumberFormatException: (?:Cannot parse null string|null)")
 _QUEUE_FILE: Final = r"\S*/consumequeue/(?P<queue>[^/\s]+/\d+)/(?P<file>\d{20})"
 _QUEUE_FILE_LOADED: Final = re.compile(rf"load {_QUEUE_FILE} OK")
@@ -56,9 +57,21 @@ def empty_epoch_file(trace: LossTrace) -> Sequence[LogEntry] | None:
     return [entry for entry in entries if _MISSING_NUMBER.search(entry.text)][:1] or None
 
 
+def cuts_that_took_topics(trace: LossTrace) -> Iterator[tuple[str, TracedFault]]:
+    """Yield each node and power cut for which the file of the topics was not synced, and after which the node denied
+    the topic, and its group stored no message any more."""
+    for cut in trace.faults:
+        for node, paths in cut.unsynced_files.items():
+            denied_at = trace.refusals.get((node, "TOPIC_NOT_EXIST"), -1)
+            if not _TOPIC_PATHS.isdisjoint(paths) and trace.last_served < cut.end and cut.begin < denied_at:
+                yield node, cut
+
+
 def damaged_config(trace: LossTrace) -> Sequence[LogEntry] | None:
     """Return the lines in which a broker that did not start after a power cut could read neither a JSON file nor its
-    backup; otherwise None."""
+    backup. A broker that has started without its topics logs nothing. For any other trace, return None."""
+    if any(cuts_that_took_topics(trace)):
+        return ()
     if trace.crash is None or trace.cause != FAILED_START:
         return None
     if not any(Effect.LOSES_UNSYNCED in fault.effects and fault.begin <= trace.begin for fault in trace.faults):
@@ -167,9 +180,11 @@ _DAMAGED_CONFIG: Final = KnownLoss(
     affects=Versions(last="5.3.3"),
     remedies=(Remedy(version="5.3.4"),),
     reports=("#1498", "#3401", "#9705"),
-    mechanism="`ConfigManager.persist` syncs neither of them, and copies a damaged file over its backup.",
+    mechanism="`ConfigManager.persist` syncs neither of them, and copies a damaged file over its backup. "
+    "If `topics.json` and its backup are empty or gone, the broker starts without its topics.",
     mitigation="No message is destroyed: restore the file. Deleting both loses the topics, groups or offsets in them.",
     evidence=damaged_config,
+    removes_topic=True,
     symptom=Symptom(CheckCode.PROCESSES_HEALTHY, after_crash=FAILED_START, logged=_BACKUP_REFUSED.pattern),
     loses_messages=False,
     control=Control(ControlKind.RELEASE, "--version 5.5.1 --set timerWheelEnable=false"),

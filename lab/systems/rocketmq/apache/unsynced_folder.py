@@ -11,6 +11,7 @@ from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import LOST, LossTrace, StoredCopy, TracedFault
 from lab.systems.interface.known_losses import UNBOUNDED, UNREPORTED, Avoidance, Category, KnownLoss, Promise
 from lab.systems.interface.reproductions import Control, ControlKind, Frequency
+from lab.systems.rocketmq.apache.unsynced_files import cuts_that_took_topics
 
 _UNEXPLAINED_OR_EMPTY_RESTART: Final = (UNKNOWN, "came-back-empty")
 _LOG_FOLDER: Final = "commitlog"
@@ -47,6 +48,9 @@ def unsynced_log_folder(trace: LossTrace) -> Sequence[LogEntry] | None:
 
     Return the log lines of the master's restarts as evidence; None for any other loss.
     """
+    for node, cut in cuts_that_took_topics(trace):  # nothing can be read then, so no message counts as lost
+        if (removal := _files_lost_in_power_cut(cut, trace, node)) and removal.is_whole_log:
+            return [removal.line]
     if trace.outcome != LOST or trace.cause not in _UNEXPLAINED_OR_EMPTY_RESTART or len(trace.acknowledgers) != 1:
         return None
     (master,) = trace.acknowledgers

@@ -1,0 +1,67 @@
+"""Tells what happened around a loss that has no known cause. It states observations, and blames none of them."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Final
+
+from checkers.explanation.loss_evidence import Loss, copies_in_logs
+from checkers.explanation.loss_sentences import pronoun
+from checkers.facts.facts import Facts
+from checkers.facts.fault_windows import Window
+from checkers.facts.leaderships import Leadership, leaderships
+from checkers.text.formatting import at, joined
+
+SHOWN_FAULTS: Final = 4
+
+
+@dataclass(frozen=True, slots=True)
+class LossCourse:
+    """The proven faults from the first send until the messages were missed, and the node that led at that time.
+
+    `leader` is None if the nodes' answers leave that open.
+    """
+
+    faults: tuple[Window, ...]
+    leader: Leadership | None
+
+
+def course_of(facts: Facts, loss: Loss) -> LossCourse:
+    """Return what happened between the sends of a loss and the first sign that its messages were missing."""
+    first_sign = min(loss.missing_by, facts.span.end, loss.gone_by if loss.is_displaced else facts.span.end)
+    missed_at = max(loss.last_ack, loss.last_read, first_sign)
+    proven = (fault for fault in facts.cluster_windows if fault.is_injection_proven)
+    faults = [fault for fault in proven if fault.inject_begin <= missed_at and loss.sent <= fault.heal_end]
+    possible = [leader for leader in leaderships(facts, loss.group) if leader.after <= missed_at <= leader.before]
+    newest_term = max((leader.term for leader in possible), default=0)
+    newest = [leader for leader in possible if leader.term == newest_term]
+    is_certain = len({leader.node for leader in newest}) == 1
+    return LossCourse(tuple(sorted(faults, key=lambda fault: fault.inject_begin)), newest[0] if is_certain else None)
+
+
+def course_text(facts: Facts, loss: Loss) -> str:
+    """Return sentences with the node that acknowledged the messages, the faults that followed, and the later leader."""
+    course = course_of(facts, loss)
+    them = pronoun(loss)
+    they_were = "it was" if len(loss.rows) == 1 else "they were"
+    sentences = []
+    if loss.acknowledger:
+        sentences.append(f"{loss.acknowledger} acknowledged {them}.")
+    elif loss.holder:
+        sentences.append(f"{loss.holder} led when {they_were} acknowledged.")
+    faults = joined([_fault_text(fault) for fault in course.faults], SHOWN_FAULTS) if course.faults else "none"
+    sentences.append(f"Faults until {they_were} missed: {faults}.")
+    if leader := course.leader:
+        has_log = any(
+            dump.node == leader.node and not dump.problem for dump in facts.replicas.final.get(loss.group, ())
+        )
+        lacks_all = has_log and leader.node not in copies_in_logs(facts, loss)
+        led = "still led" if leader.first <= loss.sent else f"led (since {at(leader.first)})"
+        sentences.append(f"By then {leader.node} {led}{f', and its final log lacks {them}' if lacks_all else ''}.")
+    return " ".join(sentences)
+
+
+def _fault_text(fault: Window) -> str:
+    unnamed = [node for node in fault.targets if node not in fault.title]
+    nodes = f" on {'+'.join(fault.targets)}" if unnamed else ""
+    return f"{fault.title}{nodes} at {at(fault.inject_end)}"
