@@ -19,6 +19,8 @@ class Context:
     workload: str = "queue"
     topic: str = ""  # the name of the load's topic
     configures_servers: bool = True  # False if they run as a compose file says, and so without the lab's deviations
+    compresses: bool = False  # the plan's load.compress
+    sends_batches: bool = False
 
 
 class Shadowed(NamedTuple):

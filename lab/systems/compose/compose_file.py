@@ -46,6 +46,7 @@ class ServicesSystem:
 
     add_member = remove_member = None  # the file has no service for a further node
     alter_topic = None  # the shipped systems do that without the file's ports and logins
+    load_features = None  # the clients of a driver may be others than those of the shipped system
 
     def __init__(self, system: Any, project: Project, findings: Findings) -> None:
         self._system = system

@@ -29,6 +29,8 @@ def context_of(plan: Plan, version: str, roles: Mapping[str, int], modes: Sequen
         workload=plan.load.workload,
         topic=plan.load.topic,
         configures_servers=not plan.cluster.names_compose_file,
+        compresses=plan.load.compress,
+        sends_batches=plan.load.send_batch > 1,
     )
 
 

@@ -2,6 +2,7 @@
 
 import contextlib
 from collections.abc import Generator, Iterator, Mapping, Sequence
+from functools import partial
 from typing import Any
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
@@ -14,12 +15,14 @@ from lab.systems.kafka.protocol import PORTS, log_ends
 from lab.systems.kafka.setting_names import jvm
 from lab.systems.kafka.settings import DECLARED, JAVA, is_on
 from lab.systems.system_files.api import Delivery, NeverComplete, Node, Settings, Stored
+from lab.systems.system_files.error_kinds import raise_for_batch
 from lab.workload_catalogue.lookup import workload_named
 
 STANDSTILL_S = 20.0  # so long stored() waits for the high watermark; by default a dead follower holds it for 9 s
 MEMBER_WAIT_MS = 100
 READER_WAIT_MS = 10
 BATCH = 20  # a consumer takes up to so many waiting messages at once
+BATCH_SETTINGS = ("linger.ms", "client.batch.size", "client.batch.num.messages", "client.message.max.bytes")
 
 
 def options(nodes: Sequence[Node]) -> dict[str, Any]:
@@ -43,6 +46,20 @@ def client_settings(settings: Settings) -> dict[str, Any]:
     """
     load_uses_java = settings.library == JAVA
     return {} if load_uses_java else load_settings(settings)
+
+
+def load_features(settings: Settings) -> list[str]:
+    """See `load_features` of system files. Without idempotence, only a batch in a single request keeps its order."""
+    values = settings.resolved(DECLARED)
+
+    def is_given(name: str) -> bool:
+        value = values.in_force(name)
+        return value is not None and value.is_given
+
+    is_one_request = settings.library != JAVA and not any(map(is_given, BATCH_SETTINGS))
+    keys = ["send_batch"] if is_one_request or is_on(values, "enable.idempotence") else []
+    forbids_compression = is_given("client.compression.type") and values.has("client.compression.type", "none")
+    return keys if forbids_compression else [*keys, "compress"]
 
 
 def fixed_options(settings: Settings, timeout_s: float) -> dict[str, tuple[object, object]]:
@@ -85,6 +102,11 @@ class Client:
             return self.java.send(topic, body, timeout_s, partition)
         return int(self.produce(topic, body, timeout_s, partition=partition).offset())
 
+    def send_batch(self, topic: str, bodies: Sequence[bytes], timeout_s: float, partition: int) -> list[int]:
+        if self.java is not None:
+            return self.java.send_batch(topic, bodies, timeout_s, partition)
+        return [int(message.offset()) for message in self._produce_all(topic, bodies, timeout_s, partition=partition)]
+
     def publish(self, topic: str, body: bytes, keys: Sequence[str], timeout_s: float) -> tuple[int, int | None]:
         """The first key is the message's key and chooses its partition; the others become headers."""
         headers = [("key", key) for key in keys[1:]]
@@ -92,17 +114,24 @@ class Client:
         return message.partition(), message.offset()
 
     def produce(self, topic: str, body: bytes, timeout_s: float, **fields: Any) -> Any:
+        return self._produce_all(topic, [body], timeout_s, **fields)[0]
+
+    def _produce_all(self, topic: str, bodies: Sequence[bytes], timeout_s: float, **fields: Any) -> list[Any]:
         if self.producer is None:
             self.producer = Producer({"message.timeout.ms": int(timeout_s * 1000)} | self.options)
-        reports = []
-        self.producer.produce(topic, body, on_delivery=lambda *report: reports.append(report), **fields)
+        reports: dict[int, Any] = {}
+
+        def note_report(place: int, error: KafkaError | None, message: Any) -> None:
+            reports[place] = message if error is None else delivery_exception(error)
+
+        for place, body in enumerate(bodies):
+            self.producer.produce(topic, body, on_delivery=partial(note_report, place), **fields)
         self.producer.flush(timeout_s)
-        if not reports:
+        if len(reports) < len(bodies):
             raise TimeoutError("no answer")
-        error, message = reports[0]
-        if error is not None:
-            raise delivery_exception(error)
-        return message
+        answers = [reports[place] for place in sorted(reports)]
+        raise_for_batch(answers)
+        return answers
 
     def ends(self, topic: str, partition: int) -> tuple[int, int]:
         first, end = self.reader().get_watermark_offsets(TopicPartition(topic, partition), timeout=10)

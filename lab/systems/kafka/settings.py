@@ -244,6 +244,13 @@ def _default_linger(values: Resolved) -> str:
     return "0" if is_java(values) and values.version < (4, 0) else "5"
 
 
+def _linger_of_load(values: Resolved) -> str | None:
+    """librdkafka must wait for the rest of a batch. The flush after its last message ends that wait."""
+    if is_java(values):
+        return None
+    return "50" if values.context.sends_batches else "0"
+
+
 def _single_sends(value: Computed) -> Deviation:
     return Deviation(value, "to send each message once and without delay", with_files=True)
 
@@ -259,15 +266,16 @@ _CLIENTS: Final = (
         lab=Deviation(_idempotence_of_transactions, "for transactions", with_files=True),
     ),
     _client(_PRODUCER, "retries", "2147483647", lab=_single_sends(_no_retries)),
-    _client(
-        _PRODUCER, "linger.ms", _default_linger, float, lab=_single_sends(_by_library(librdkafka="0")), deciding=False
-    ),
+    _client(_PRODUCER, "linger.ms", _default_linger, float, lab=_single_sends(_linger_of_load), deciding=False),
     _client(_PRODUCER, IN_FLIGHT, _by_library(librdkafka="1000000", java="5"), deciding=False),
     _minor(
         "client.compression.type",
         "none",
         _word(),
         spellings=("client.producer.compression.type", "client.compression.type", "client.compression.codec"),
+        lab=Deviation(
+            lambda values: "gzip" if values.context.compresses else None, "for load.compress", with_files=True
+        ),
     ),
     _client(_CONSUMER, "enable.auto.commit", "true", _boolean),
     _client(_CONSUMER, "enable.auto.offset.store", _by_library(librdkafka="true"), _boolean),

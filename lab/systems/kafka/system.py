@@ -14,7 +14,7 @@ from lab.plans.aging_table import CHECKPOINT, ROLLED_FILE, AgingSign
 from lab.systems.interface.programs import Habit, ProgramGuide
 from lab.systems.kafka import programs, reassignment, topics, zookeeper
 from lab.systems.kafka.clients import Client as Client
-from lab.systems.kafka.clients import Member, client_settings, fixed_options, java_client, options
+from lab.systems.kafka.clients import Member, client_settings, fixed_options, java_client, load_features, options
 from lab.systems.kafka.features import FINALIZED, METADATA_VERSION, feature_levels, raise_all_features
 from lab.systems.kafka.java.clients import JavaMember, JavaTransactor
 from lab.systems.kafka.modes import MODES
@@ -116,6 +116,9 @@ class System:
 
     def coordinates(self, node: Node, topic: str, group: str) -> bool:
         return coordinator(node, group) == node_id(node)
+
+    def load_features(self, settings: Settings) -> list[str]:
+        return load_features(settings)
 
     def client_departures(self, settings: Settings, timeout_s: float) -> dict[str, tuple[object, object]]:
         return fixed_options(settings, timeout_s)

@@ -142,6 +142,10 @@ class System:
         info = await request(node, f"CONSUMER.INFO.{topic}.{group}", None, timeout_s=2)
         return bool(info.get("cluster", {}).get("leader") == node.access.get("server_name", node.name))
 
+    def load_features(self, settings: Settings) -> list[str]:
+        """Poison messages count towards max_ack_pending. The library has neither batches nor compression."""
+        return ["poison_share"] if settings.resolved(DECLARED)["client.max_ack_pending"] in ("0", "-1") else []
+
     def client_departures(self, settings: Settings, timeout_s: float) -> dict[str, tuple[object, object]]:
         options = fixed_options() | {"timeout of a request": (timeout_s, 5)}
         if settings.group:

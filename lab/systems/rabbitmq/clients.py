@@ -17,6 +17,7 @@ from lab.systems.rabbitmq.application_queues import DROPPED, reached_limit
 from lab.systems.rabbitmq.queue_setup import typed
 from lab.systems.rabbitmq.queue_state import CLASSIC_COUNTS, QUORUM_COUNTS
 from lab.systems.system_files.api import Delivery, Extent, NeverComplete, Node, NotStored, Settings, Stored
+from lab.systems.system_files.error_kinds import raise_for_batch
 
 PREFETCH_MAX = 65535
 LABEL_EXCHANGE = "amq.direct"
@@ -90,6 +91,12 @@ class Client:
 
     async def send(self, topic: str, body: bytes, timeout_s: float) -> None:
         await self.publish(topic, body, (), timeout_s)
+
+    async def send_batch(self, topic: str, bodies: Sequence[bytes], timeout_s: float) -> list[None]:
+        """Publish all messages, and only then wait for their confirms."""
+        answers = await asyncio.gather(*(self.send(topic, body, timeout_s) for body in bodies), return_exceptions=True)
+        raise_for_batch(answers)
+        return [None] * len(bodies)
 
     async def send_labelled(self, topic: str, body: bytes, timeout_s: float, label: str) -> None:
         """The label is the routing key, so the exchange's bindings choose the queue."""

@@ -198,6 +198,10 @@ class System:
         finally:
             await client.close()
 
+    def load_features(self, settings: Settings) -> list[str]:
+        """A requeued message comes again at once, so poison messages would keep the consumers from all others."""
+        return ["send_batch"]
+
     def client_departures(self, settings: Settings, timeout_s: float) -> dict[str, tuple[object, object]]:
         """Unlike most libraries, aio-pika asks for confirms and sets mandatory by default."""
         values = self.values(settings)

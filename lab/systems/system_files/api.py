@@ -47,6 +47,7 @@ class Settings(dict[str, str]):
     labels: Mapping[str, Sequence[str]] = MappingProxyType({})  # each topic of the load, with its messages' labels
     library: str = "python"  # the plan's load.client; only a shipped system can have another one
     workload: str = "queue"  # the plan's load.workload
+    compresses: bool = False  # the plan's load.compress
     members_change: bool = False  # the plan has spare nodes, or may remove a node
     node_values: Mapping[str, Sequence[int]] = MappingProxyType({})  # the plan's cluster.node_values
     _resolved: Resolved | None = None

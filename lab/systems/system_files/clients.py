@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Final
 
@@ -86,6 +86,8 @@ class FileClients(Clients):
     def consumers(self, clocks: Clocks) -> list[ConsumerWork]:
         """See `Clients`."""
         self._members = [self._consumer(thread) for thread in self.threads if thread.kind in MEMBERS]
+        for member in self._members:
+            member.has_load_ended = clocks.load.stopped
         return [ConsumerWork(member, member.process, partial(member.run, clocks.consuming)) for member in self._members]
 
     def _consumer(self, thread: Thread) -> FileConsumer:
@@ -136,8 +138,20 @@ class FileProcess(ClientProcess):
         self._numbers: Numbers = {}  # kept after a restart of all nodes, too: another number would be a duplicate
 
     async def send(self, queue: Queue, body: bytes, *, roaming: bool, is_late: bool) -> Completion:
-        """Send one message in one attempt. It has certainly failed only if no client could be made, or if the file says
-        so."""
+        """See `ClientProcess`."""
+        timeout_s = self.context.plan.load.operation_timeout.s
+        partition = self._partitions[queue.group]
+        label = "" if queue.topic in self.unlabelled_topics else self.label_of(queue.topic, body)
+        return await self._attempt(lambda connection: connection.send(queue.topic, body, timeout_s, partition, label))
+
+    async def send_batch(self, queue: Queue, bodies: Sequence[bytes], *, roaming: bool) -> Completion:
+        """See `ClientProcess`."""
+        timeout_s = self.context.plan.load.operation_timeout.s
+        partition = self._partitions[queue.group]
+        return await self._attempt(lambda connection: connection.send_batch(queue.topic, bodies, timeout_s, partition))
+
+    async def _attempt(self, send: Callable[[Connection], Awaitable[object]]) -> Completion:
+        """Send once. That has certainly failed only if no client could be made, or if the file says so."""
         connection = self._connect()
         try:
             await connection.open()
@@ -145,9 +159,7 @@ class FileProcess(ClientProcess):
             self._note_mistake(failure)
             return self._failed_send("fail", fault_text("NOT_SENT", "before-append", str(failure)), is_refusal=False)
         try:
-            timeout_s = self.context.plan.load.operation_timeout.s
-            label = "" if queue.topic in self.unlabelled_topics else self.label_of(queue.topic, body)
-            position = await connection.send(queue.topic, body, timeout_s, self._partitions[queue.group], label)
+            position = await send(connection)
         except NotStored as refusal:
             error = fault_text("NOT_SENT", "before-append", self._file.error_text(refusal, "send"))
             return self._failed_send("fail", error, is_refusal=is_answer(refusal.__cause__ or refusal))

@@ -88,7 +88,24 @@ class Connection:
         method = client.send_labelled if label else client.send
         labels = (label,) if label else ()
         send = partial(method, topic, body, timeout_s, *labels, *self._file.partition_argument(partition))
-        position = await self._call(method, send, timeout_s + SEND_GRACE_S)
+        return self._checked_position(method, await self._call(method, send, timeout_s + SEND_GRACE_S))
+
+    async def send_batch(
+        self, topic: str, bodies: Sequence[bytes], timeout_s: float, partition: int
+    ) -> list[int | None] | None:
+        """Like `send`, for several messages."""
+        client: Any = await self.open()
+        if not self._file.has("send_batch", client):
+            text = "load.send_batch needs a client with send_batch(self, topic, bodies, timeout_s)"
+            raise CallFailedError(f"{self._file.name}: {text}", is_mistake=True)
+        send = partial(client.send_batch, topic, bodies, timeout_s, *self._file.partition_argument(partition))
+        answers = await self._call(client.send_batch, lambda: as_list(send()), timeout_s + SEND_GRACE_S)
+        if not isinstance(answers, list | tuple) or len(answers) != len(bodies):
+            raise self._file.wrong_result(client.send_batch, answers, "a list with what send() returns for each body")
+        positions = [self._checked_position(client.send_batch, answer) for answer in answers]
+        return positions if self._file.has_positions else None
+
+    def _checked_position(self, method: Callable[..., Any], position: Any) -> int | None:
         if not self._file.has_positions and position is None:
             return None
         if not is_position(position):  # for example False, or a future: neither is an acknowledgement
@@ -215,7 +232,7 @@ class Connection:
         try:
             return await self._thread.call(call, timeout_s)
         except Exception as error:
-            sends = [getattr(self._client, name, None) for name in ("send", "send_labelled", "publish")]
+            sends = [getattr(self._client, name, None) for name in ("send", "send_labelled", "send_batch", "publish")]
             if isinstance(error, NotStored) and method in sends:
                 raise
             if isinstance(error, NeverComplete) and method == getattr(self._client, "stored", None):

@@ -25,7 +25,7 @@ def stated_promise(system: MessageSystem, settings: Settings, node_count: int) -
         promise: object = system.promise(settings, node_count)
     finally:
         _has_own_consumer.reset(token)
-    if isinstance(promise, Promise) and _overrides_only_consumer(system):
+    if isinstance(promise, Promise) and is_overridden_without(system, "consumer", "promise"):
         return _without_consumer_claims(promise)
     return promise
 
@@ -47,11 +47,11 @@ def _is_shipped(method: object) -> bool:
     )
 
 
-def _overrides_only_consumer(system: MessageSystem) -> bool:
-    """Return whether the system has a consumer() of which its inherited promise() does not know."""
+def is_overridden_without(system: MessageSystem, method: str, description: str) -> bool:
+    """Return whether the system has overridden a method, and only inherits the method that describes it."""
     for ancestor in type(system).__mro__:
-        if "promise" in vars(ancestor):
+        if description in vars(ancestor):
             return False
-        if "consumer" in vars(ancestor):
+        if method in vars(ancestor):
             return True
     return False

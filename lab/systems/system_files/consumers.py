@@ -29,6 +29,7 @@ from lab.workloads.load_clock import LoadClock
 from lab.workloads.outcomes import Completion
 from lab.workloads.poll_pace import rest_after_round
 from lab.workloads.reading import value_text
+from lab.workloads.values import is_poison
 
 RECEIVE_S: Final = 0.5  # how long the server may keep a receive waiting
 FAILURE_PAUSE_S: Final = 0.2
@@ -158,7 +159,7 @@ class FileConsumer:
         self._nodes = nodes
         self._queues = [str(queue) for queue in queues]
         self._load = process.context.plan.load
-        self._rejects = bool(self._load.reconsume_share) and consumers_can_reject(file, process.context.plan)
+        self._rejects = self._load.rejects and consumers_can_reject(file, process.context.plan)
         self._rng = random_stream(process.context.seed, "later", process.thread)
         self._rejected: set[str] = set()
         self._member: Member | None = None
@@ -167,6 +168,7 @@ class FileConsumer:
         self._shall_suspend = False
         self._has_left = asyncio.Event()
         self.reached = asyncio.Event()
+        self.has_load_ended = asyncio.Event()
         self.is_ready = asyncio.Event()  # a receive has succeeded, so the server knows the member and its position
 
     async def suspend(self) -> None:
@@ -222,7 +224,10 @@ class FileConsumer:
         return True
 
     def _draw_failure(self, delivery: Delivery) -> bool:
-        """Return whether this handling fails. A member rejects no message twice, so all are handled in the end."""
+        """Return whether this handling fails. A member rejects a poison message until the load ends, and no other
+        twice, so all are handled in the end."""
+        if self._load.poison_share and is_poison(self._value(delivery), self._load.poison_share):
+            return not self.has_load_ended.is_set()
         if not self._rejects or self._rng.random() >= self._load.reconsume_share:
             return False
         value = self._value(delivery)

@@ -20,6 +20,7 @@ OPTIONAL_METHODS: Final = {
     "begin_checkpoint": ("node",),
     "aging_signs": ("settings",),
     "client_departures": ("settings", "timeout_s"),
+    "load_features": ("settings",),
     "version": ("node",),
     "read_settings": ("node", "topic"),
     "delete_topics": ("node",),
@@ -50,18 +51,19 @@ OPTIONAL_CLIENT_METHODS: Final = {
     "stored": ("topic",),
     "extent": ("topic",),
     "send_labelled": ("topic", "body", "timeout_s", "label"),
+    "send_batch": ("topic", "bodies", "timeout_s"),
     "publish": ("topic", "body", "keys", "timeout_s"),
 }
 CONSUMER_METHODS: Final = {"receive": ("timeout_s",), "acknowledge": ("delivery",), "close": ()}
 REJECTING_METHODS: Final = {"reject": ("delivery",)}
 TRANSACTOR_METHODS: Final = {"begin": (), "send": ("topic", "body"), "commit": (), "abort": (), "close": ()}
 PIPELINE_METHODS: Final = {"consumed": ("topic", "position"), "progress": ("topic",)}
-PARTITION_METHODS: Final = ("replica", "send", "ends", "read", "extent", "send_labelled")
+PARTITION_METHODS: Final = ("replica", "send", "ends", "read", "extent", "send_labelled", "send_batch")
 """The methods that take the number of a partition as their last argument, in a system that has several."""
 LATER_NAMES: Final = (
     "step_down", "why_unsupported", "features", "finalize", "coordinates", "begin_checkpoint",
     "promote", "leads", "version", "read_settings", "stored", "consumer", "publish", "delete_topics", "topics", "guide",
     "habits", "transactor", "in_mode", "aging_signs", "pending", "topic_changes", "alter_topic", "topic_value",
-    "extent", "filtered_consumer", "send_labelled", "rebind", "client_departures",
+    "extent", "filtered_consumer", "send_labelled", "rebind", "client_departures", "load_features", "send_batch",
 )  # fmt: skip
 """A file for an earlier release may use these names for something else. They count only with the right arguments."""

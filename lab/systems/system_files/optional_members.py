@@ -144,6 +144,13 @@ class OptionalMethods(Protocol):
         send."""
         ...
 
+    def load_features(self, settings: Settings) -> Iterable[str]:
+        """Return the keys of [load] that the clients obey with these settings, and that a search may then set:
+        ``"send_batch"`` if the client has that method; ``"compress"`` if it follows `Settings.compresses`; and, with
+        `Promise.can_reject`, ``"poison_share"`` if 500 rejected messages hold up no others. A subclass with its own
+        ``client`` must define this method itself."""
+        ...
+
     def aging_signs(self, settings: Settings) -> Mapping[str, AgingSign]:
         """Return an `AgingSign` for ``"rolled-file"``, ``"checkpoint"`` or both. This enables ``aging.until`` in
         plans."""
@@ -224,6 +231,11 @@ class OptionalClientMethods(Protocol):
 
     def send_labelled(self, topic: str, body: bytes, timeout_s: float, label: str) -> int | None:
         """Like `send`, for a message with a label by which `filtered_consumer` selects."""
+        ...
+
+    def send_batch(self, topic: str, bodies: Sequence[bytes], timeout_s: float) -> Sequence[int | None]:
+        """Like `send`, for several messages that must be stored in this order. Return their positions when all are
+        acknowledged. Raise `NotStored` only if none of them is stored. It needs `load_features`."""
         ...
 
     def extent(self, topic: str) -> Extent:

@@ -127,7 +127,8 @@ def system_file_mistakes(plan: Plan) -> Iterator[Mistake]:
     if plan.load.queues > 1 and not file.is_partitioned:
         is_known = False
         yield Mistake(f"load.queues = {plan.load.queues}: a topic of {file.name} has one partition", ("load", "queues"))
-    yield from need_mistakes(plan, unmet_needs(file))
+    if is_known:  # the file is asked about these settings
+        yield from need_mistakes(plan, unmet_needs(file, plan))
     if plan.load.handling is not None and not file.has("consumer"):
         is_known = False
         header = "consumer(self, nodes, topic, group, name)"

@@ -77,7 +77,7 @@ class FileProduct(Product):
         from lab.systems.system_files.client_needs import unmet_needs
         from lab.systems.system_files.system_file import system_file_of
 
-        return unmet_needs(system_file_of(plan))
+        return unmet_needs(system_file_of(plan), plan)
 
     def installed_review(self, plan: Plan) -> Review:
         from lab.systems.system_files.plan_checks import system_file_mistakes

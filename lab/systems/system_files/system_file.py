@@ -273,6 +273,7 @@ class SystemFile(FileSource):
         settings.node_values = plan.cluster.node_values
         settings.library = plan.load.client
         settings.workload = plan.load.workload
+        settings.compresses = plan.load.compress
         settings.members_change = plan.cluster.spares > 0 or has_effect(plan, Need.MEMBERSHIP, Need.SPARE_NODE)
         return settings
 

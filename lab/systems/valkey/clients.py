@@ -13,6 +13,7 @@ from lab.systems.system_files.api import (
     NotStored,
     Stored,
 )
+from lab.systems.system_files.error_kinds import raise_for_batch
 from lab.systems.valkey.before_redis_7 import add_next, added_id, is_before_redis_7
 from lab.systems.valkey.connections import PORT, connect, evicted_keys, keys_of_type, stream_info
 from lab.systems.valkey.lists import jobs_of, schedules_of, why_incomplete
@@ -33,19 +34,23 @@ class MasterLink:
 
     def confirmed_id(self, commands: Any, timeout_s: float) -> Any:
         """Execute one write, and return its answer when enough replicas have it."""
+        return self.confirmed_ids(commands, timeout_s, writes=1)[0]
+
+    def confirmed_ids(self, commands: Any, timeout_s: float, writes: int) -> list[Any]:
+        """Like `confirmed_id`, for a pipeline with so many writes of the same form."""
         if self.replicas:
             commands.wait(self.replicas, int(timeout_s * 1000))
         answers = commands.execute(raise_on_error=False)
         confirmed = [answers.pop()] if self.replicas else []
-        name = answers[0] if len(answers) == 1 else added_id(answers)
-        if isinstance(name, redis.ResponseError):  # a server executes nothing of a write that it refuses
-            raise NotStored(str(name))
-        for answer in (name, *confirmed):
-            if isinstance(answer, Exception):
-                raise answer
+        if (size := len(answers) // writes) > 1:  # each write is a transaction
+            answers = [added_id(answers[first : first + size]) for first in range(0, len(answers), size)]
+        # A server executes nothing of a write that it refuses.
+        raise_for_batch([NotStored(str(one)) if isinstance(one, redis.ResponseError) else one for one in answers])
+        if confirmed and isinstance(confirmed[0], Exception):
+            raise confirmed[0]
         if confirmed and confirmed[0] < self.replicas:
             raise TimeoutError(f"WAIT {self.replicas} was answered with {confirmed[0]}")
-        return name
+        return list(answers)
 
     def stored(self, topic: str) -> Iterator[Stored]:
         """Yield the messages of a stream or a list, whichever a program has made of the topic."""
@@ -109,6 +114,12 @@ class Client(MasterLink):
         commands = self.server.pipeline(transaction=False)  # WAIT counts what was written on its own connection
         self.add(commands, topic, body)
         return position_of(self.confirmed_id(commands, timeout_s))
+
+    def send_batch(self, topic: str, bodies: Sequence[bytes], timeout_s: float) -> list[int]:
+        commands = self.server.pipeline(transaction=False)
+        for body in bodies:
+            self.add(commands, topic, body)
+        return [position_of(name) for name in self.confirmed_ids(commands, timeout_s, len(bodies))]
 
     def publish(self, topic: str, body: bytes, keys: Sequence[str], timeout_s: float) -> tuple[int, None]:
         """The keys become further fields, and the server chooses the id."""

@@ -208,6 +208,9 @@ class System:
             server.bgsave()
         return "a snapshot"
 
+    def load_features(self, settings: Settings) -> list[str]:
+        return [] if uses_list(settings.resolved(DECLARED)) else ["send_batch", "poison_share"]
+
     def client_departures(self, settings: Settings, timeout_s: float) -> dict[str, tuple[object, object]]:
         values = settings.resolved(DECLARED)
         options = fixed_options()

@@ -14,6 +14,7 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.TimeoutException;
+import java.util.concurrent.atomic.AtomicInteger;
 import org.apache.kafka.clients.consumer.ConsumerConfig;
 import org.apache.kafka.clients.consumer.ConsumerRebalanceListener;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
@@ -128,13 +129,23 @@ public final class KafkaClients {
                 throw new TimeoutException("an earlier send() blocked");
             }
             int partition = (int) number(fields.get(1));
-            producer.send(new ProducerRecord<>(text(fields.get(0)), partition, null, fields.get(3)), (stored, error) -> {
-                if (error == null) {
-                    answer(id, List.of(stored.offset()));
-                } else {
-                    fail(id, error);
-                }
-            });
+            List<byte[]> bodies = fields.subList(3, fields.size());
+            Object[] offsets = new Object[bodies.size()];
+            AtomicInteger awaited = new AtomicInteger(offsets.length);
+            for (int next = 0; next < offsets.length; next++) {
+                int place = next;
+                byte[] body = bodies.get(place);
+                producer.send(new ProducerRecord<>(text(fields.get(0)), partition, null, body), (stored, error) -> {
+                    if (error != null) {
+                        fail(id, error); // the lab takes only the first answer
+                        return;
+                    }
+                    offsets[place] = stored.offset();
+                    if (awaited.decrementAndGet() == 0) {
+                        answer(id, List.of(offsets));
+                    }
+                });
+            }
         } catch (Exception error) {
             fail(id, error);
         }

@@ -26,8 +26,12 @@ class JavaProducer:
 
     def send(self, topic: str, body: bytes, timeout_s: float, partition: int) -> int:
         """Return the offset of the acknowledged message."""
-        (offset,) = self._java.ask("send", topic, partition, round(timeout_s * 1000), body, timeout_s=timeout_s)
-        return int(offset)
+        return self.send_batch(topic, [body], timeout_s, partition)[0]
+
+    def send_batch(self, topic: str, bodies: Sequence[bytes], timeout_s: float, partition: int) -> list[int]:
+        """Hand all messages to the producer, and return their offsets when all are acknowledged."""
+        offsets = self._java.ask("send", topic, partition, round(timeout_s * 1000), *bodies, timeout_s=timeout_s)
+        return [int(offset) for offset in offsets]
 
 
 class JavaMember:
