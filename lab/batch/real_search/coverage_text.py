@@ -2,9 +2,10 @@
 
 from collections.abc import Iterable, Iterator
 
-from checkers.text.formatting import many
+from checkers.text.formatting import listed, many
 from lab.batch.real_search.coverage import SituationCoverage, WorkloadCoverage
 from lab.batch.real_search.result import RealSearchResult
+from lab.batch.real_search.storage_coverage import USES
 from lab.finished_runs.known_defects import category_noun_of
 
 
@@ -41,11 +42,14 @@ def render_omission(workload: WorkloadCoverage) -> str:
 
 
 def limit_sentences(result: RealSearchResult) -> Iterator[str]:
-    """Yield what else the search has not tested: consumers, large messages, and faults that it stopped drawing."""
+    """Yield what else the search has not tested: consumers, uses of the store, large messages, and faults that it
+    stopped drawing."""
     tried = result.tried
     if result.subject.sends_messages and not any(workload.with_consumers for workload in tried.workloads):
         reason = f": {tried.why_no_consumers}" if tried.why_no_consumers else ""
         yield f"Consumers, their offsets and their acknowledgements were not tested{reason}."
+    if result.subject.sends_messages and (unseen := [USES[use] for use, runs in tried.uses.items() if not runs]):
+        yield f"Never seen in a run with a verdict: {listed(unseen)}."
     if tried.refused_message_bytes:
         yield f"{render_refused_size(tried.refused_message_bytes).capitalize()}, so the search drew smaller ones."
     for fault, defect in tried.dropped_faults.items():

@@ -27,6 +27,7 @@ from checkers.safe_files import read_regular
 from checkers.summary import ENDLESS_STALLS
 from checkers.text.escaping import clipped
 from lab.batch.real_search.log_lines import kinds_before_load, log_kinds
+from lab.batch.real_search.storage_coverage import uses_of
 from lab.batch.repeatable_plans import repeatable_plan
 from lab.batch.same_failure import HEALTH, STALL_CHECKS
 from lab.errors import PlanError
@@ -109,6 +110,7 @@ class ExaminedRun(Outcome):
     file_operations: dict[str, OperationCount] = field(default_factory=dict)  # by kind, if the nodes were watched
     has_posix_state: bool = False  # of an invalid run: a power cut left a state that only POSIX allows
     situations: tuple[str, ...] = ()  # the ids of those that occurred
+    uses: tuple[str, ...] = ()  # likewise, of `storage_coverage.USES`
     violations: dict[str, tuple[str, ...]] = field(default_factory=dict)  # the findings of each failed check
     other_symptom: Symptom | None = None  # the worst failure that its known defects do not explain
     other_evidence: tuple[str, ...] = ()
@@ -172,6 +174,7 @@ def examine(outcome: Outcome) -> Outcome:
     folder = RunDir(Path(outcome.folder))
     verdict = msgspec.json.decode(read_regular(folder.verdict, folder.path), type=_Verdict)
     faults = injections(folder)
+    history = load_history(folder.history, folder=folder.path)
     known: dict[str, Any] = {
         **{member.name: getattr(outcome, member.name) for member in fields(outcome)},
         "faults": (),
@@ -181,6 +184,7 @@ def examine(outcome: Outcome) -> Outcome:
         "log_lines": log_kinds(folder.nodes),
         "file_operations": read_file_operations(folder),
         "situations": tuple(occurred_situations(folder)),
+        "uses": uses_of(history, stored_plan(folder).load),
     }
     if outcome.verdict == "valid":
         shutil.rmtree(folder.path, ignore_errors=True)
@@ -203,7 +207,7 @@ def examine(outcome: Outcome) -> Outcome:
         symptom=symptom,
         violations={name_of(record.checker): record.violations for record in failed},
         has_endless_stall=any(record.counts.endless_stalls for record in verdict.records),
-        kinds_before_load=kinds_before_load(folder, load_history(folder.history, folder=folder.path)),
+        kinds_before_load=kinds_before_load(folder, history),
         has_posix_state=any(map(_left_posix_state, faults)),
         evidence=evidence,
         promise=verdict.promise,

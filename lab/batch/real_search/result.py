@@ -27,6 +27,7 @@ from lab.batch.real_search.file_coverage import FileCoverage, file_coverage
 from lab.batch.real_search.findings import Group
 from lab.batch.real_search.known_defects import dropped_faults
 from lab.batch.real_search.search_runs import SearchRun
+from lab.batch.real_search.storage_coverage import USES
 from lab.errors import ExitCode
 from lab.generator.admin_operations import operations_among
 from lab.generator.tolerated_faults import Envelope, Reach
@@ -127,6 +128,7 @@ class Tried(msgspec.Struct, frozen=True, kw_only=True):
     refused_message_bytes: int | None = None  # the smallest drawn size of which no message was acknowledged
     dropped_faults: dict[str, str] = {}  # each with the known defect that it kept showing
     repaired_seeds: tuple[int, ...] = ()  # of the runs in which the lab ran the vendor's repair for a node
+    uses: dict[str, int] = {}  # the runs with a verdict that had batches, a recovery of several files, and the like
 
 
 class RealSearchResult(msgspec.Struct, frozen=True, kw_only=True):
@@ -321,6 +323,7 @@ def _tried(all_runs: Sequence[SearchRun], scope: Scope) -> Tried:
         last_new_log_line=last_new,
         situations=situation_coverage(scope, runs),
         workloads=workload_coverage(scope, runs),
+        uses={use: sum(use in run.outcome.uses for run in runs if run.outcome.is_decided) for use in USES},
         why_no_consumers=scope.why_no_consumers,
         refused_message_bytes=min(refused_sizes, default=None),
         dropped_faults=dropped_faults(runs) if scope.drops_faults else {},

@@ -3,12 +3,15 @@
 import numpy as np
 import pytest
 
-from checkers.history.builder import load_history
+from checkers.history.builder import build_history, load_history
+from checkers.history.event import Event
 from checkers.judgement import judge
+from lab.batch.real_search.storage_coverage import uses_of
 from lab.errors import PlanError
 from lab.generator.operations import due_ns, send_schedule
 from lab.generator.threads import Kind, threads_of
 from lab.plan_checks.checked_plan import NOWHERE, check_tables
+from lab.plans.plan import Load
 from lab.plans.planfile import build_plan
 from lab.plans.topology import topology_of
 from lab.recording.journal import Journal
@@ -71,6 +74,16 @@ def test_the_watches_of_a_run_see_each_message_of_a_batch(tmp_path):
     assert positions.reused_position() == "position 1 of lab/g/0"
 
 
+@pytest.mark.parametrize(("crashed", "uses"), [("a", ("recovery-of-several-files",)), ("b", ())])
+def test_a_recovery_of_several_files_needs_the_crash_of_a_node_whose_log_has_rolled(crashed, uses):
+    values = {
+        "aging": {"until": "rolled-file", "files": {"a": "log/2"}},
+        "crash": {"node": crashed, "fault": "f1", "files": [["log/2", 9]]},
+    }
+    events = [Event(index=n, time=n, process="lab", type="info", f=f, value=values[f]) for n, f in enumerate(values)]
+    assert uses_of(build_history(events), Load()) == uses
+
+
 def judged(tmp_path, **load):
     """The retry takes so long that the last dead letters are stored after the dump of the replicas."""
     tables = {"load": {**SMALL["load"], **FEATURES, **load}, "broker": {"messageDelayLevel": "1s 1s 5s"}}
@@ -87,6 +100,7 @@ def test_correct_nodes_are_valid_and_each_poison_message_becomes_a_dead_letter(t
     history, verdict = judged(tmp_path, routing=routing)
     assert verdict, verdict.why
     assert history.sends.batch.max() == 3
+    assert uses_of(history, Load(poison_share=0.1)) == ("batches", "poison-messages")
     assert counts(verdict, "delivery")["readers dead"] == sum(is_poison(value, 0.1) for value in history.values) > 0
 
 
