@@ -83,8 +83,9 @@ def with_server_evidence(
     if result := _hidden_messages_text(facts, matches):
         sentences = tuple(Sentence(one.kind, result) if one.kind is SentenceKind.RESULT else one for one in sentences)
     for times in _settled_doubts(matches):
-        sentences = tuple(_without_doubt(sentence, times) for sentence in sentences)
-    sentences = tuple(sentence for sentence in sentences if sentence.text not in settled_courses)
+        sentences = tuple(_reworded(one, f"sent {times}{NO_KNOWN_CAUSE}", f"sent {times}") for one in sentences)
+    for course in settled_courses:  # among several losses, it ends the sentence of its own
+        sentences = tuple(_reworded(one, f" {course}", "") for one in sentences if one.text != course)
     named = [Sentence(SentenceKind.KNOWN_DEFECT, text) for text in _naming_texts(matches)]
     named += _damage_sentences(facts, matches)
     place = _end_of_loss_story(sentences)
@@ -214,9 +215,8 @@ def _settled_courses(facts: Facts, matches: Matches) -> set[str]:
     return settled - {course_text(facts, loss) for loss in losses if loss.rows[0] not in rows}
 
 
-def _without_doubt(sentence: Sentence, times: str) -> Sentence:
-    doubt = f"sent {times}{NO_KNOWN_CAUSE}"
-    text, standalone = (each.replace(doubt, f"sent {times}") for each in (sentence.text, sentence.standalone))
+def _reworded(sentence: Sentence, old: str, new: str) -> Sentence:
+    text, standalone = (each.replace(old, new) for each in (sentence.text, sentence.standalone))
     return replace(sentence, text=text, standalone=standalone)
 
 

@@ -56,7 +56,8 @@ def course_text(facts: Facts, loss: Loss) -> str:
             dump.node == leader.node and not dump.problem for dump in facts.replicas.final.get(loss.group, ())
         )
         lacks_all = has_log and leader.node not in copies_in_logs(facts, loss)
-        led = "still led" if leader.first <= loss.sent else f"led (since {at(leader.first)})"
+        is_unchanged = leader.node == loss.holder and leader.first <= loss.last_ack
+        led = "still led" if is_unchanged else f"had led since {at(leader.first)}"
         sentences.append(f"By then {leader.node} {led}{f', and its final log lacks {them}' if lacks_all else ''}.")
     return " ".join(sentences)
 

@@ -51,7 +51,7 @@ def test_a_loss_without_a_cause_tells_its_leaders_and_the_faults_between_them():
     ((loss, explanation),) = explained_losses(facts)
     course = course_of(facts, loss)
     assert (loss.holder, course.leader.node) == tuple(BROKERS[:2])
-    assert [fault.kind for fault in course.faults] == ["partition", "kill"]
+    assert [fault.kind for fault in course.faults] == ["partition:replication", "kill"]
     assert (explanation.cause, explanation.faults) == ("unknown", ())
     assert course_text(facts, loss) in judge(history).told
 
