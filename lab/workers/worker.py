@@ -222,7 +222,7 @@ class Worker:
             case Guarantees():
                 self._context.guarantees = dict(command.of)
             case StopLoad():
-                self._load_clock.stopped.set()
+                self._stop_load()
             case ReportJournalSize():
                 self._send(JournalSize(self._spec.host, self._context.journal.size))
             case Ping():
@@ -268,9 +268,13 @@ class Worker:
         self._begin(command.begin_ns)
         self._load_clock.is_idle = command.is_idle
         if command.is_load_stopped:
-            self._load_clock.stopped.set()
+            self._stop_load()
         self._expect_faults(*command.expected_faults)
         self._pass_orders(command.member_orders)
+
+    def _stop_load(self) -> None:
+        self._load_clock.stopped.set()
+        self._context.is_load_stopped = True  # consumers that have joined before the load lack its clock
 
     def _pass_orders(self, orders: dict[int, MemberOrder]) -> None:
         for member in self._members:

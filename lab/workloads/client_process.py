@@ -60,6 +60,7 @@ class WorkerContext:
     closing: set[asyncio.Task[None]] = field(default_factory=set)
     clock: Any = field(default=None, kw_only=True)  # the wall clock of a simulated host; None: that of the machine
     first_process: int = field(default=0, kw_only=True)  # the process number with which thread 0 would begin
+    is_load_stopped: bool = field(default=False, kw_only=True)
     read_progress: ReadProgress = field(default_factory=ReadProgress, kw_only=True)  # of the final read's present round
 
     def close_in_background(self, closing: Coroutine[Any, Any, None]) -> None:

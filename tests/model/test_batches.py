@@ -37,7 +37,7 @@ def run_of(system, scenario, folder):
 )
 def test_only_a_flawed_broker_is_invalid(tmp_path, system, findings):
     answer, _ = run_of(system, SYNCED, tmp_path)
-    assert {violation.type for violation in answer.violations} == findings
+    assert {violation.kind for violation in answer.violations} == findings
     assert answer.summary.verdict == ("invalid" if findings else "valid"), answer.summary.why
 
 

@@ -86,8 +86,6 @@ class FileClients(Clients):
     def consumers(self, clocks: Clocks) -> list[ConsumerWork]:
         """See `Clients`."""
         self._members = [self._consumer(thread) for thread in self.threads if thread.kind in MEMBERS]
-        for member in self._members:
-            member.has_load_ended = clocks.load.stopped
         return [ConsumerWork(member, member.process, partial(member.run, clocks.consuming)) for member in self._members]
 
     def _consumer(self, thread: Thread) -> FileConsumer:

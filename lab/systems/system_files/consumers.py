@@ -168,7 +168,6 @@ class FileConsumer:
         self._shall_suspend = False
         self._has_left = asyncio.Event()
         self.reached = asyncio.Event()
-        self.has_load_ended = asyncio.Event()
         self.is_ready = asyncio.Event()  # a receive has succeeded, so the server knows the member and its position
 
     async def suspend(self) -> None:
@@ -227,7 +226,7 @@ class FileConsumer:
         """Return whether this handling fails. A member rejects a poison message until the load ends, and no other
         twice, so all are handled in the end."""
         if self._load.poison_share and is_poison(self._value(delivery), self._load.poison_share):
-            return not self.has_load_ended.is_set()
+            return not self.process.context.is_load_stopped
         if not self._rejects or self._rng.random() >= self._load.reconsume_share:
             return False
         value = self._value(delivery)
