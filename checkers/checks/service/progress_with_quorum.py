@@ -14,8 +14,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
-import numpy as np
-
 from checkers.check_names import CheckCode
 from checkers.checks.declaration import Checker
 from checkers.checks.service.changed_consumers import rebalance_text, vacancy_excuse
@@ -34,7 +32,7 @@ from checkers.checks.service.stall_search import (
     end_of_fault,
     gaps_under_load,
     last_before,
-    queues_of,
+    stalled_sends,
     stalls_of_all_readers,
 )
 from checkers.checks.service.stalls import (
@@ -340,20 +338,10 @@ def _stall_anomaly(facts: Facts, stall: Stall, other_cause: str) -> Anomaly:
     """Return the finding for a stall: undecided if it may have another cause, and otherwise a violation."""
     severity = Severity.UNDECIDED if other_cause else Severity.VIOLATION
     text = stall_text(facts, stall) + other_cause
-    events = _stalled_sends(facts, stall)
+    events = stalled_sends(facts, stall)
     return Anomaly(
         STALL, severity, text, scope=stall.group, ops=events, core=events, fault=fault_of_stall(facts, stall)
     )
-
-
-def _stalled_sends(facts: Facts, stall: Stall) -> tuple[int, ...]:
-    """Return the event indices of the first two sends to a group during its stall, as evidence for the finding."""
-    sends = facts.history.sends
-    time = facts.history.events.time
-    to_group = np.flatnonzero(queues_of(facts, stall.group)[facts.send_queue])
-    begun = time[sends.invoked[to_group]]
-    inside = to_group[(begun >= stall.begin) & (begun < stall.end)]
-    return tuple(event for row in inside[:2].tolist() for event in sends.events_of(row))
 
 
 def _check_recovery(facts: Facts, findings: Findings) -> dict[str, bool]:

@@ -269,3 +269,13 @@ def queues_of(facts: Facts, group: str) -> Mask:
     is_in_group = [facts.group_of(number) == group for number in range(len(facts.history.queues))]
     includes_no_queue = not facts.history.meta.traits.sends_messages
     return np.array([*is_in_group, includes_no_queue])
+
+
+def stalled_sends(facts: Facts, stall: Stall) -> tuple[int, ...]:
+    """Return the event indices of the first two sends to a group during its stall, as evidence for the finding."""
+    sends = facts.history.sends
+    time = facts.history.events.time
+    to_group = np.flatnonzero(queues_of(facts, stall.group)[facts.send_queue])
+    begun = time[sends.invoked[to_group]]
+    inside = to_group[(begun >= stall.begin) & (begun < stall.end)]
+    return tuple(event for row in inside[:2].tolist() for event in sends.events_of(row))
