@@ -65,4 +65,4 @@ def course_text(facts: Facts, loss: Loss) -> str:
 def _fault_text(fault: Window) -> str:
     unnamed = [node for node in fault.targets if node not in fault.title]
     nodes = f" on {'+'.join(fault.targets)}" if unnamed else ""
-    return f"{fault.title}{nodes} at {at(fault.inject_end)}"
+    return f"{fault.title}{nodes} at {at(fault.inject_begin)}"
