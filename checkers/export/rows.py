@@ -37,7 +37,7 @@ class MessageRow(NamedTuple):
     fate: str
     lost: bool
     fault: str | None
-    deliveries: int
+    deliveries: int | None
     first_delivery_s: float | None
     end_marker: bool
 
@@ -85,14 +85,16 @@ class MessageRows(Sequence[MessageRow]):
     def __init__(self, facts: Facts) -> None:
         history = facts.history
         self._facts = facts
-        self._deliveries_by_message = np.zeros(len(history.values), dtype=np.int64)
-        self._first_delivery_by_message = np.full(len(history.values), NEVER)
+        self._deliveries_by_message: Int = np.zeros(len(history.values), dtype=np.int64)
+        self._first_delivery_by_message: Int = np.full(len(history.values), NEVER)
         for group in consuming_groups(history):
             deliveries = deliveries_to(history, group)
             self._deliveries_by_message += np.bincount(deliveries.value, minlength=len(history.values))
             self._first_delivery_by_message = np.minimum(
                 self._first_delivery_by_message, deliveries.first_times(history)
             )
+        if history.meta.traits.from_programs or not consuming_groups(history):
+            self._deliveries_by_message.fill(-1)  # none are recorded, which must not read as "never delivered"
         self._is_gone = np.isin(facts.fates, LOST_FATES)
         gone_sends = np.flatnonzero(self._is_gone & (history.sends.type == OK))
         blamed = zip(gone_sends.tolist(), blames(facts, gone_sends), strict=True)
@@ -134,14 +136,14 @@ class MessageRows(Sequence[MessageRow]):
             "queue": _names(history.queues, facts.send_queue[selected]),
             "key": _names(history.keys, sends.key[selected]),
             "node": _names(node_names(history), sends.node[selected]),
-            "position": [offset if offset >= 0 else None for offset in sends.offset[selected].tolist()],
+            "position": _numbers(sends.offset[selected]),
             "outcome": [_OUTCOMES.get(outcome, "unknown") for outcome in sends.type[selected].tolist()],
             "answer": [status or error for status, error in zip(statuses, errors, strict=True)],
             "acknowledged": is_acknowledged.tolist(),
             "fate": _names(_FATE_WORDS, facts.fates[selected]),
             "lost": (is_acknowledged & self._is_gone[selected]).tolist(),
             "fault": [self._fault_by_send.get(send) for send in selected.tolist()],
-            "deliveries": self._deliveries_by_message[messages].tolist(),
+            "deliveries": _numbers(self._deliveries_by_message[messages]),
             "first_delivery_s": _times(self._first_delivery_by_message[messages]),
             "end_marker": (sends.sentinel[selected] != 0).tolist(),
         }
@@ -150,6 +152,10 @@ class MessageRows(Sequence[MessageRow]):
 
 def _names(names: Sequence[str], numbers: Int) -> list[str | None]:
     return [names[number] if number >= 0 else None for number in numbers.tolist()]
+
+
+def _numbers(numbers: Int) -> list[int | None]:
+    return [number if number >= 0 else None for number in numbers.tolist()]
 
 
 def _times(times_ns: Int) -> list[float | None]:

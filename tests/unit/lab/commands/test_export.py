@@ -67,7 +67,7 @@ def test_the_rows_add_up_to_the_verdict(path):
     lost = [row for row in rows if row["lost"]]
     assert len(lost) == summary.lost
     assert sum(row["acknowledged"] for row in rows) == summary.acknowledged
-    assert summary.lost_undelivered in (None, sum(not row["deliveries"] for row in lost))
+    assert summary.lost_undelivered in (None, sum(row["deliveries"] == 0 for row in lost))
     blamed = Counter()
     for cause in summary.causes:
         if cause.outcome == "lost":
@@ -106,6 +106,11 @@ def test_a_workload_without_messages_has_a_row_for_each_operation():
         ("read", None, 3, "ok"),
     ]
     assert "read() on k" in lab("show", run, rows[1]["id"]).stdout
+
+
+def test_a_run_that_records_no_deliveries_does_not_report_zero():
+    rows = exported(ROOT / "tests/released/histories/lab-programs-format-2.jsonl.zst")
+    assert {row["deliveries"] for row in rows} == {None}
 
 
 def test_rows_behave_like_a_list(monkeypatch):
