@@ -1,10 +1,10 @@
 """The interface that workloads use for a client library. Brokerlab's own Python client has it; others get adapters.
 
-Both protocols raise the exceptions of `nodes.client.results`; a failure is never returned as an answer.
+All protocols raise the exceptions of `nodes.client.results`; a failure is never returned as an answer.
 """
 
 from collections.abc import Mapping, Sequence
-from typing import Protocol
+from typing import Protocol, runtime_checkable
 
 from nodes.client.messages import Outgoing
 from nodes.client.pull_consumer import BrokerChoice
@@ -32,6 +32,11 @@ class Sender(Protocol):
         Without ``wait_store_ok`` the broker may answer before the message is flushed or replicated.
         """
         ...
+
+
+@runtime_checkable
+class BatchSender(Protocol):
+    """A producer that can also send batches."""
 
     async def send_batch(
         self,
