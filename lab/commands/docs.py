@@ -1,5 +1,6 @@
 """The command `lab docs`, which shows the manual without a clone or a network."""
 
+import re
 from pathlib import Path
 from typing import Final
 
@@ -12,6 +13,8 @@ PACKAGED: Final = Path(__file__).resolve().parent / "manual"
 REPOSITORY_ROOT: Final = Path(__file__).resolve().parents[2]
 FOLDERS_WITH_PAGES: Final = ("checkers", "nodes", "examples")
 """The manual links to pages beside the sources in these folders."""
+_CHAPTER_LINK: Final = re.compile(r"([\w.-]+)\.md\)")
+_CODE_BLOCK: Final = re.compile(r"^```.*?^```", re.MULTILINE | re.DOTALL)
 
 
 def _root() -> Path:
@@ -29,8 +32,34 @@ def chapter_files() -> dict[str, Path]:
     return {path.stem.lower(): path for path in paths}
 
 
+def manual_parts() -> dict[str, dict[str, Path]]:
+    """Return the chapters of each part of the manual, in the order in which README lists them below "Manual"."""
+    unlisted = chapter_files()
+    contents = unlisted["readme"].read_text(encoding="utf-8").partition("\n## Manual\n")[2]
+    parts: dict[str, dict[str, Path]] = {}
+    for part in contents.split("\n### ")[1:]:
+        title, _, text = part.partition("\n")
+        parts[title] = {name: unlisted.pop(name) for name in _CHAPTER_LINK.findall(text.lower()) if name in unlisted}
+    return {**parts, "Other pages": unlisted}
+
+
+def _headings(path: Path) -> list[str]:
+    """Return the title of a page, and then the headings of its sections."""
+    return re.findall(r"(?m)^#+ (.+)", _CODE_BLOCK.sub("", path.read_text(encoding="utf-8")))
+
+
+def _chapter_about(word: str) -> Path | None:
+    """Return the first chapter with a word that begins so in its title, or else in one of its headings."""
+    pattern = re.compile(rf"(?<!\w){re.escape(word)}", re.IGNORECASE)
+    headings = {path: _headings(path) for part in manual_parts().values() for path in part.values()}
+    by_title = [path for path in headings if pattern.search(headings[path][0])]
+    by_heading = [path for path in headings if any(map(pattern.search, headings[path]))]
+    return next(iter(by_title or by_heading), None)
+
+
 def chapter_file(reference: str) -> Path:
-    """Return the file for a chapter's name, or for a link such as `../results.md#downtime`. Raises UsageError."""
+    """Return the file for a chapter's name, for a link such as `../results.md#downtime`, or for a word in a heading.
+    Raises UsageError."""
     from lab.plans.synonyms import nearest
 
     files = chapter_files()
@@ -43,29 +72,31 @@ def chapter_file(reference: str) -> Path:
     name = wanted[-1] if wanted else ""
     if "docs" in wanted and name in files and name != "readme":  # a URL, or the path of a chapter before it moved
         return files[name]
+    if len(wanted) == 1 and (about := _chapter_about(name)):
+        return about
     hint = "" if name == "readme" else nearest(name, files, synonyms={})
     raise click.UsageError(f"the manual has no chapter {reference!r}{hint}")
 
 
 def _contents_text() -> str:
-    """Return a line for each chapter, with its name and its title."""
-    files = chapter_files()
-    width = max(map(len, files))
+    """Return the parts of the manual, with a line for the name and the title of each chapter."""
+    width = max(map(len, chapter_files()))
     lines = []
-    for name, path in files.items():
-        heading = path.read_text(encoding="utf-8").partition("\n")[0]
-        lines.append(f"{name:{width}}  {heading.removeprefix('# ')}")
-    return "\n".join(lines)
+    for title, chapters in manual_parts().items():
+        lines += ["", title]
+        lines += [f"  {name:{width}}  {_headings(path)[0]}" for name, path in chapters.items()]
+    return "\n".join(lines[1:])
 
 
 @click.command()
 @click.argument("chapter", required=False)
 @click.option("--path", "prints_path", is_flag=True, help="Print the path of the Markdown file instead of its text.")
 def docs(chapter: str | None, prints_path: bool) -> None:
-    """Show a chapter of the manual. Without CHAPTER, list all chapters.
+    """Show a chapter of the manual. Without CHAPTER, list all chapters in reading order.
 
     \b
     lab docs troubleshooting
+    lab docs downtime            # a word in a title or a heading
     lab docs docs/rocketmq.md    # a path from a message or a link
     """
     if prints_path:

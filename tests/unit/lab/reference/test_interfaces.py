@@ -76,6 +76,17 @@ def test_a_chapter_opens_by_its_name_or_by_a_link(name):
     assert lab("docs", name).output == (ROOT / "docs/rocketmq.md").read_text()
 
 
+@pytest.mark.parametrize(("word", "chapter"), [("downtime", "results"), ("Redis", "valkey"), ("install", "machines")])
+def test_a_chapter_opens_by_a_word(word, chapter):
+    assert docs.chapter_file(word).stem == chapter
+
+
+def test_all_chapters_are_listed_once_in_reading_order():
+    listed = re.findall(r"(?m)^  (\S+)", lab("docs").output)
+    assert sorted(listed) == sorted(docs.chapter_files())
+    assert listed.index("tutorial") == 0 < listed.index("results") < listed.index("audit") < listed.index("design")
+
+
 def test_each_link_between_pages_opens_its_own_page():
     links = {
         (page.parent, link)
