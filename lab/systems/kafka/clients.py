@@ -3,6 +3,7 @@
 import contextlib
 from collections.abc import Generator, Iterator, Mapping, Sequence
 from functools import partial
+from itertools import islice
 from typing import Any
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
@@ -83,6 +84,18 @@ def java_client(nodes: Sequence[Node]) -> tuple[list[str], list[str], dict[str, 
     return java_command(jvm(), settings.version), servers, load_settings(settings)
 
 
+def _next_offset(message: Any) -> int:
+    """Return the offset after a polled message. The marker for the end of a partition already has that offset."""
+    offset: int = message.offset()
+    return offset if message.error() else offset + 1
+
+
+def _keys_of(message: Any) -> list[str]:
+    """Return a message's key and the values of its headers."""
+    header_values = [value for _, value in message.headers() or ()]
+    return [field.decode(errors="replace") for field in (message.key(), *header_values) if field]
+
+
 class Client:
     """A producer and a reader outside of any group; see `lab.systems.system_files.api.Client`."""
 
@@ -139,7 +152,7 @@ class Client:
 
     def read(self, topic: str, position: int, limit: int, partition: int) -> Iterator[tuple[int, bytes]]:
         with contextlib.closing(self.fetch(topic, partition, position, 5.0)) as messages:
-            for _, message in zip(range(limit), messages, strict=False):
+            for message in islice(messages, limit):
                 if message.error():
                     return
                 yield message.offset(), message.value() or b""
@@ -150,15 +163,13 @@ class Client:
         self.options["isolation.level"] = "read_committed"  # an aborted transaction has stored nothing
         deleted = 0
         for partition, end in enumerate(log_ends(self.nodes, topic)):
-            position = self.ends(topic, partition)[0]
+            position, _ = self.ends(topic, partition)
             deleted = max(deleted, position)
             with contextlib.closing(self.fetch(topic, partition, position, STANDSTILL_S)) as messages:
                 while position < end and (message := next(messages, None)) is not None:
-                    position = message.offset() + (not message.error())
+                    position = _next_offset(message)
                     if not message.error():
-                        fields = [message.key(), *(value for _, value in message.headers() or ())]
-                        keys = [field.decode(errors="replace") for field in fields if field]
-                        yield Stored(message.value() or b"", keys, partition, message.offset())
+                        yield Stored(message.value() or b"", _keys_of(message), partition, message.offset())
             if position < end:
                 raise TimeoutError(
                     f"partition {partition} can be read up to offset {position}, and its log ends at {end}: the "
@@ -229,7 +240,10 @@ class Member:
                 raise TimeoutError("the group has not assigned its partitions yet")
             self.consumer.list_topics(self.topic, timeout=2)
         ends = {one.partition: self.consumer.get_watermark_offsets(one, timeout=2)[1] for one in partitions}
-        if not self.has_reached(ends) and not (deliveries := self.poll(timeout_s)) and not self.has_reached(ends):
+        if self.has_reached(ends):
+            return []
+        deliveries = self.poll(timeout_s)
+        if not deliveries and not self.has_reached(ends):
             raise TimeoutError(f"nothing was fetched, and the partitions end at {ends}")
         return deliveries
 
@@ -238,14 +252,17 @@ class Member:
 
     def poll(self, wait_s: float) -> list[Delivery]:
         deliveries: list[Delivery] = []
-        while len(deliveries) < BATCH and (message := self.consumer.poll(0 if deliveries else wait_s)) is not None:
+        while len(deliveries) < BATCH:
+            message = self.consumer.poll(0 if deliveries else wait_s)  # it waits only for the first
+            if message is None:
+                break
             if not message.error():
                 deliveries.append(Delivery(message.value() or b"", message.partition(), message.offset(), message))
             elif message.error().code() != KafkaError._PARTITION_EOF:
                 if deliveries:  # the library does not hand these over again
                     break
                 raise KafkaException(message.error())
-            self.reached[message.partition()] = message.offset() + (not message.error())
+            self.reached[message.partition()] = _next_offset(message)
         return deliveries
 
     def acknowledge(self, delivery: Delivery) -> None:

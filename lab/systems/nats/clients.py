@@ -27,6 +27,7 @@ from lab.systems.system_files.api import (
 
 BATCH: Final = 256
 MIN_PIPELINED: Final = 16  # for fewer messages, a subscription costs more than it saves
+NO_MESSAGE_FOUND: Final = 10037  # an error code of JetStream
 LONGEST_RETRY_DELAY_S: Final = 4.0  # of a rejected message
 
 
@@ -71,7 +72,8 @@ class Client:
         failure = None
         for retries_left in range(self.retries, -1, -1):
             try:
-                return (await self.jetstream.publish(topic, body, timeout=attempt_s, headers=headers)).seq
+                acknowledgement = await self.jetstream.publish(topic, body, timeout=attempt_s, headers=headers)
+                return acknowledgement.seq
             except TimeoutError as error:
                 failure = error
             except nats.js.errors.NoStreamResponseError:
@@ -86,9 +88,10 @@ class Client:
         await self._leave_lame_duck()
         headers = {f"Key-{number}": key for number, key in enumerate(keys, 1)}
         try:
-            return 0, (await self.jetstream.publish(topic, body, timeout=timeout_s, headers=headers or None)).seq
+            acknowledgement = await self.jetstream.publish(topic, body, timeout=timeout_s, headers=headers or None)
         except nats.js.errors.NoStreamResponseError:
             raise NotStored("no server listens for the stream") from None
+        return 0, acknowledgement.seq
 
     async def ends(self, topic: str) -> tuple[int, int]:
         await self._leave_lame_duck()
@@ -151,7 +154,8 @@ class Client:
         the end, since a new leader may not have applied its whole log yet."""
         messages = await asyncio.gather(*(self.message(topic, number) for number in numbers))
         if None in messages:
-            if (await self.ends(topic))[1] < numbers.stop:
+            _, end = await self.ends(topic)
+            if end < numbers.stop:
                 raise LookupError(f"the end of {topic} has moved back")
             messages = await asyncio.gather(*(self.message(topic, number) for number in numbers))
         return [message for message in messages if message is not None]
@@ -161,7 +165,7 @@ class Client:
         try:
             return await self.jetstream.get_msg(topic, seq=number)
         except nats.js.errors.NotFoundError as error:
-            if error.err_code != 10037:  # "no message found"; the stream itself may be missing, too
+            if error.err_code != NO_MESSAGE_FOUND:  # the stream itself may be missing, too
                 raise
             return None
 
@@ -196,7 +200,8 @@ class Consumer:
             with contextlib.suppress(TimeoutError):
                 if messages := await self.subscription.fetch(self.batch, timeout_s):
                     return [Delivery(one.data, position=one.metadata.sequence.stream, receipt=one) for one in messages]
-            if not (await self.subscription.consumer_info()).num_pending:
+            state = await self.subscription.consumer_info()
+            if not state.num_pending:
                 return []
 
     async def acknowledge(self, delivery: Delivery) -> None:
@@ -249,8 +254,6 @@ def is_new_consumer(info: Any, asked: datetime) -> bool:
     The server does not tell. Its time of creation alone is no proof, since a fault may have shifted its clock.
     """
     has_delivered = info.get("delivered", {}).get("consumer_seq") != 0
-    return (
-        not has_delivered
-        and "created" in info
-        and asked <= datetime.fromisoformat(info["created"]) <= datetime.now(UTC)
-    )
+    if has_delivered or "created" not in info:
+        return False
+    return asked <= datetime.fromisoformat(info["created"]) <= datetime.now(UTC)

@@ -59,10 +59,15 @@ class Consumer:
                 messages += [self.delivered.get_nowait() for _ in range(self.delivered.qsize())]
                 return [Delivery(message.body, receipt=message) for message in messages]
             counts = await self.queue.declare(timeout=3)  # passive; a queue without a leader reports two zeros
-            if not counts.consumer_count or self.tag not in (await self.channel.get_underlay_channel()).consumers:
+            if not counts.consumer_count or not await self._is_subscribed():
                 raise ConnectionError("the queue does not serve this consumer any more")
             if not counts.message_count and self.delivered.empty():
                 return []
+
+    async def _is_subscribed(self) -> bool:
+        """Tell whether the node has not cancelled this consumer."""
+        channel = await self.channel.get_underlay_channel()
+        return self.tag in channel.consumers
 
     async def acknowledge(self, delivery: Delivery) -> None:
         if not self.auto_ack:
@@ -152,7 +157,8 @@ class Client:
         delivered: asyncio.Queue[Any] = asyncio.Queue()
         tag = f"{programs.READER_TAG}{secrets.token_hex(8)}"
         await self.channel.set_qos(prefetch_count=count)
-        await (await self.channel.get_queue(topic, ensure=False)).consume(delivered.put, consumer_tag=tag)
+        queue = await self.channel.get_queue(topic, ensure=False)
+        await queue.consume(delivered.put, consumer_tag=tag)
         messages = []
         for _ in range(count):
             async with asyncio.timeout(10):

@@ -47,7 +47,7 @@ from lab.systems.system_files.consumer_promises import inheritable
 from nemesis.topic_lever import TopicChange
 
 EVALUATE_S = 5.0
-RETURN_LOOKS = 50
+RETURN_LOOKS = 50  # how often replica() asks whether an earlier reader has given its messages back
 SMALL_WAL_BYTES = 2 << 20
 SMALL_SEGMENTS = {"raft.segment_max_entries": "128"}
 CONNECT_S = 3
@@ -93,7 +93,8 @@ class System:
         )
 
     async def create(self, node: Node, topic: str) -> None:
-        if (joined := self.ask(node, "length(rabbit_nodes:all_running())")) < len(node.peers):
+        joined = self.ask(node, "length(rabbit_nodes:all_running())")
+        if joined < len(node.peers):
             raise RuntimeError(f"only {joined} of {len(node.peers)} nodes have joined the cluster")
         self.ask(node, self.policies_expression(node))
         await self.declare(node, topic)
@@ -130,7 +131,10 @@ class System:
     def topics(self, node: Node) -> dict[str, str]:
         """A node counts only what its own channels have consumed, and only since its start."""
         queues = self.ask(node, f"Host = {erlang.binary(self.virtual_host)}, {TOPICS}")
-        return {name: WHY_INCOMPLETE[facts.index(True)] if any(facts) else "" for name, *facts in queues}
+        reason_by_queue = {}
+        for name, *applies in queues:  # a flag for each reason in WHY_INCOMPLETE
+            reason_by_queue[name] = WHY_INCOMPLETE[applies.index(True)] if any(applies) else ""
+        return reason_by_queue
 
     def topic_changes(self, settings: Settings) -> dict[str, str]:
         return offered_changes(self.values(settings), has_labels=bool(settings.labels.get(settings.topic)))
@@ -147,7 +151,8 @@ class System:
             await self._declare_bound(node, topic, node.settings.labels[node.settings.topic])
         else:
             async with await self.connect(node) as connection:
-                await (await connection.channel()).queue_delete(topic, timeout=15)
+                channel = await connection.channel()
+                await channel.queue_delete(topic, timeout=15)
 
     def topic_value(self, node: Node, topic: str, change: str) -> int:
         """The limit comes from the state of the running queue. A member counts once it knows the leader."""
@@ -248,7 +253,8 @@ class System:
 
     def remove_member(self, leader: Node, node: Node, topic: str) -> None:
         others = [address for address in self.status(leader, topic).members if address != node.address]
-        members.remove(others[0] if leader.name == node.name else leader.address, node, COOKIE)
+        remaining_member = others[0] if leader.name == node.name else leader.address
+        members.remove(remaining_member, node, COOKIE)
 
     def features(self, node: Node) -> Any:
         return self.ask(node, upgrades.FEATURE_FLAGS)
@@ -288,7 +294,8 @@ class System:
         """AMQP cannot list a queue's bindings, and removing one that does not exist is no error."""
         all_labels = set[str]().union(*nodes[0].settings.labels.values())
         async with await self.connect(nodes[0]) as connection:
-            queue = await (await connection.channel()).get_queue(topic)
+            channel = await connection.channel()
+            queue = await channel.get_queue(topic)
             for label in labels:
                 await queue.bind(LABEL_EXCHANGE, label, timeout=3)
             for label in sorted(all_labels.difference(labels)):

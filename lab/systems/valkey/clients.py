@@ -41,15 +41,16 @@ class MasterLink:
         if self.replicas:
             commands.wait(self.replicas, int(timeout_s * 1000))
         answers = commands.execute(raise_on_error=False)
-        confirmed = [answers.pop()] if self.replicas else []
-        if (size := len(answers) // writes) > 1:  # each write is a transaction
+        confirmed = answers.pop() if self.replicas else 0
+        size = len(answers) // writes
+        if size > 1:  # each write is a transaction
             answers = [added_id(answers[first : first + size]) for first in range(0, len(answers), size)]
         # A server executes nothing of a write that it refuses.
         raise_for_batch([NotStored(str(one)) if isinstance(one, redis.ResponseError) else one for one in answers])
-        if confirmed and isinstance(confirmed[0], Exception):
-            raise confirmed[0]
-        if confirmed and confirmed[0] < self.replicas:
-            raise TimeoutError(f"WAIT {self.replicas} was answered with {confirmed[0]}")
+        if isinstance(confirmed, Exception):
+            raise confirmed
+        if confirmed < self.replicas:
+            raise TimeoutError(f"WAIT {self.replicas} was answered with {confirmed}")
         return list(answers)
 
     def stored(self, topic: str) -> Iterator[Stored]:
@@ -83,17 +84,16 @@ class MasterLink:
             )
 
     def _entries(self, topic: str) -> Iterator[Stored]:
-        """Yield the entries of a stream with any ids and fields. The keys are the id and the values; the body is the
-        only field, the field "body", or else a line NAME=VALUE for each field."""
+        """Yield the entries of a stream with any ids and fields. The keys are the id and the values."""
         start = b"-"
         count = 0
         while entries := self.server.xrange(topic, min=start, count=1000):
             for name, fields in entries:
-                lines = b"\n".join(b"=".join(field) for field in fields.items())
-                body = next(iter(fields.values())) if len(fields) == 1 else fields.get(b"body", lines)
                 count += 1
-                yield Stored(body, [key.decode(errors="replace") for key in (name, *fields.values())], position=count)
-            start = b"(" + entries[-1][0]
+                keys = [key.decode(errors="replace") for key in (name, *fields.values())]
+                yield Stored(_body_of(fields), keys, position=count)
+            last_id, _ = entries[-1]
+            start = b"(" + last_id  # the parenthesis excludes that entry
         stream = stream_info(self.server, topic)
         if removed := stream["entries-added"] - stream["length"]:
             raise NeverComplete(f"a client has trimmed or deleted {removed} entries of {topic}")
@@ -124,7 +124,8 @@ class Client(MasterLink):
     def publish(self, topic: str, body: bytes, keys: Sequence[str], timeout_s: float) -> tuple[int, None]:
         """The keys become further fields, and the server chooses the id."""
         fields = {"body": body} | {f"key-{index}": key for index, key in enumerate(keys, 1)}
-        self.confirmed_id(self.server.pipeline(transaction=False).xadd(topic, fields, **self.trimming), timeout_s)
+        commands = self.server.pipeline(transaction=False).xadd(topic, fields, **self.trimming)
+        self.confirmed_id(commands, timeout_s)
         return 0, None
 
     def add(self, commands: Any, topic: str, body: bytes) -> None:
@@ -136,7 +137,10 @@ class Client(MasterLink):
 
     def ends(self, topic: str) -> tuple[int, int]:
         last = self.server.xrevrange(topic, count=1)
-        return 1, position_of(last[0][0]) + 1 if last else 1
+        if not last:
+            return 1, 1
+        last_id, _ = last[0]
+        return 1, position_of(last_id) + 1
 
     def extent(self, topic: str) -> Extent:
         if not self.server.exists(topic):
@@ -205,10 +209,23 @@ class Consumer:
         self.server.close()
 
 
+def _body_of(fields: dict[bytes, bytes]) -> bytes:
+    """Return an entry's only field, its field "body", or else a line NAME=VALUE for each field."""
+    if len(fields) == 1:
+        (body,) = fields.values()
+        return body
+    if b"body" in fields:
+        return fields[b"body"]
+    return b"\n".join(name + b"=" + value for name, value in fields.items())
+
+
 def _called_removal(server: Any) -> str:
     """Return a command that removes entries of streams, if a server has executed one since its start."""
     statistics = server.info("commandstats")
-    return next((name for name in ("XTRIM", "XDEL") if statistics.get(f"cmdstat_{name.lower()}", {}).get("calls")), "")
+    for command in ("XTRIM", "XDEL"):
+        if statistics.get(f"cmdstat_{command.lower()}", {}).get("calls"):
+            return command
+    return ""
 
 
 def messages(entries: Any) -> list[tuple[int, bytes]]:

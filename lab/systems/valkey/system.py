@@ -95,7 +95,8 @@ class System:
 
     def check_sentinels(self, node: Node) -> None:
         """Raise RuntimeError until the Sentinels know all nodes, since no failover works before that."""
-        for index, address in enumerate(sentinels := sentinels_of(node)):
+        sentinels = sentinels_of(node)
+        for index, address in enumerate(sentinels):
             master = master_at(address)
             replicas, others = discoverable(node, index, len(sentinels))
             if master["num-slaves"] < replicas or master["num-other-sentinels"] < others:
@@ -107,7 +108,11 @@ class System:
             raise RuntimeError("a node that is started again would load the old keys from its snapshot")
         with server_of(node, socket_timeout=15) as server:
             replicas = len(node.peers) - 1
-            if server.pipeline(transaction=False).flushall().wait(replicas, 10_000).execute()[1] < replicas:
+            commands = server.pipeline(transaction=False)  # WAIT counts what was written on its own connection
+            commands.flushall()
+            commands.wait(replicas, 10_000)
+            _, confirmed = commands.execute()
+            if confirmed < replicas:
                 raise TimeoutError("not all replicas have deleted their keys")
         self._topics.clear()
         for peer in self.peers_of(node):
@@ -126,7 +131,8 @@ class System:
             lists = keys_of_type(server, "list")
             reason = why_incomplete(server)
             schedules = dict.fromkeys(schedules_of(server), why_incomplete(server, SORTED_SET))
-        queues = dict.fromkeys([*lists, *(self._topics if reason else ())], reason)
+        perhaps_emptied = self._topics if reason else ()
+        queues = dict.fromkeys([*lists, *perhaps_emptied], reason)
         return queues | schedules | dict.fromkeys(streams, "")
 
     def topic_changes(self, settings: Settings) -> dict[str, str]:
@@ -153,9 +159,8 @@ class System:
     def topic_value(self, node: Node, topic: str, change: str) -> int:
         with server_of(node) as server:
             if TopicChange(change).is_of_group and server.exists(node.settings.topic):
-                return sum(
-                    group["name"] in (topic, topic.encode()) for group in server.xinfo_groups(node.settings.topic)
-                )
+                groups = server.xinfo_groups(node.settings.topic)
+                return sum(group["name"] in (topic, topic.encode()) for group in groups)
             return int(server.exists(topic))
 
     def pending(self, nodes: Sequence[Node], topic: str) -> list[Pending]:
@@ -175,20 +180,25 @@ class System:
     def status(self, node: Node, topic: str) -> Status:
         replication, held = self.server_state(node, topic)
         leader = _followed(node, replication)
-        epoch = 0  # only Sentinels know it
-        if not node.roles["sentinel"]:
-            master = master_at(node.address)
-            epoch = int(master["config-epoch"])
-            if leader != node.address:
-                self._led_in.pop(node.folder, None)
-                leader = leader if leader == master["ip"] else None
-            elif leader == master["ip"] and not is_failing_over(master):
-                self._led_in[node.folder] = epoch
-            elif node.folder in self._led_in:  # a replaced master takes messages until a Sentinel makes it a replica
-                epoch = self._led_in[node.folder]
-            else:
-                leader = None
+        if node.roles["sentinel"]:  # only Sentinels know the epoch, and none runs beside this server
+            return replace(held, leader=leader, term=0)
+        leader, epoch = self._confirmed_by_sentinel(node, leader)
         return replace(held, leader=leader, term=epoch)
+
+    def _confirmed_by_sentinel(self, node: Node, followed: str | None) -> tuple[str | None, int]:
+        """Return the master that a server follows, or None if the Sentinel beside it disagrees, and the epoch."""
+        master = master_at(node.address)
+        epoch = int(master["config-epoch"])
+        is_named = followed == master["ip"]
+        if followed != node.address:
+            self._led_in.pop(node.folder, None)
+            return (followed if is_named else None), epoch
+        if is_named and not is_failing_over(master):
+            self._led_in[node.folder] = epoch
+        if node.folder not in self._led_in:
+            return None, epoch
+        # A replaced master takes messages until a Sentinel makes it a replica, so it keeps its old epoch.
+        return followed, self._led_in[node.folder]
 
     def server_state(self, node: Node, topic: str) -> tuple[Any, Status]:
         """Return a server's answer to INFO REPLICATION, and how much of the topic it holds."""
@@ -197,7 +207,9 @@ class System:
 
     def replica(self, node: Node, topic: str) -> list[tuple[int, bytes]]:
         with server_of(node, socket_timeout=60) as server:
-            return list(enumerate(jobs_of(server, topic))) if _has_list(node) else messages(server.xrange(topic))
+            if _has_list(node):
+                return list(enumerate(jobs_of(server, topic)))
+            return messages(server.xrange(topic))
 
     def begin_checkpoint(self, node: Node) -> str:
         """Without an append-only file, a server uses its disk only for snapshots."""
@@ -238,7 +250,8 @@ class System:
 
     def version(self, node: Node) -> str:
         is_sentinel = node.role == "sentinel" and not node.access
-        with connect(node.address, SENTINEL_PORT) if is_sentinel else server_of(node) as server:
+        connection = connect(node.address, SENTINEL_PORT) if is_sentinel else server_of(node)
+        with connection as server:
             info = server.info("server")
         return str(info.get("valkey_version") or f"(Redis {info['redis_version']})")
 
@@ -257,7 +270,8 @@ class System:
 
     def sentinel_link(self, node: Node) -> tuple[Any, str]:
         """Return a client of a Sentinel that does not end with this node, and its name for the master."""
-        return connect(next(address for address in sentinels_of(node) if address != node.address), SENTINEL_PORT), "lab"
+        other_sentinel = next(address for address in sentinels_of(node) if address != node.address)
+        return connect(other_sentinel, SENTINEL_PORT), "lab"
 
     def read_settings(self, node: Node, topic: str) -> dict[str, str]:
         return reported_settings(node)
