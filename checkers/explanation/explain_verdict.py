@@ -510,7 +510,8 @@ def command_with(meta: Meta, change: Remedy, folder: Path | None) -> str | None:
     typed_words = _split_command(meta.started.command)
     if meta.traits.from_programs:
         return _application_command(typed_words, change)
-    if typed_words[:2] == ["lab", "run"] and MASK not in meta.started.command:
+    is_comparison = any(word.partition("=")[0] in ("--vary", "--seeds") for word in typed_words)
+    if typed_words[:2] == ["lab", "run"] and not is_comparison and MASK not in meta.started.command:
         command = list(_without_settings(typed_words, change))
         has_seed = meta.seed is None or any(word.partition("=")[0] == "--seed" for word in typed_words)
         seed = [] if has_seed else ["--seed", str(meta.seed)]

@@ -267,7 +267,7 @@ def _first_screen(verdict: Verdict, folder: Path | None) -> FirstScreen:
     if downtime := longest_downtime(recoveries):
         affected = downtime.label(verdict.words)
     else:
-        affected = f"whole {verdict.words.topic}" if avoided else ""
+        affected = verdict.words.topic if avoided else ""
     return first_screen(verdict.summary, folder, affected, avoided)
 
 

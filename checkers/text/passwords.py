@@ -153,7 +153,7 @@ def masked_arguments(words: Sequence[str]) -> list[str]:
     """Return the words of a command without the secrets in its options."""
     shown = []
     for before, word in zip(("", *words), words, strict=False):
-        target, equals, value = word.removeprefix("--set=").removeprefix("--brokerlab-set=").partition("=")
+        target, equals, value = re.sub("^--(set|vary|brokerlab-set)=", "", word).partition("=")
         name = target.rpartition(":")[2]  # `lab assess` takes CANDIDATE:KEY=VALUE
         follows_option = before.startswith("--") and "=" not in before and not word.startswith("-")
         if follows_option and _is_secret_value(before, word):

@@ -5,6 +5,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from checkers.reasons import SentenceKind
 from checkers.summary import Interval
 from checkers.text.escaping import clipped, visible_line
 from checkers.text.formatting import many
@@ -116,6 +117,11 @@ def notes(comparison: Comparison) -> Iterator[str]:
     runs = comparison.runs
     if any(fault.rpo and fault.rpo.get("shared_with") for run in runs for fault in run.outcome.faults):
         yield "A message that several faults have lost together counts for each of them."
+    if allowed := sum(run.outcome.linearizable.is_allowed for run in runs if run.outcome.linearizable):
+        yield f"In {many(allowed, 'run')}, the settings allow the reads that were not linearizable."
+    slowing = (SentenceKind.OVERLOAD, SentenceKind.CPU_WAIT)
+    if overloaded := sum(any(map(run.outcome.sentences_of, slowing)) for run in runs):
+        yield f"The machine was overloaded in {many(overloaded, 'run')}, which distorts their times and rates."
     if any(run.outcome.simulated for run in runs):
         yield "Simulated runs take place in virtual time, and measure no latency."
     yield from comparison.remarks

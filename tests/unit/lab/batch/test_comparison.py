@@ -3,6 +3,7 @@
 import csv
 import json
 import subprocess
+import sys
 from concurrent.futures import Future
 from dataclasses import replace
 from pathlib import Path
@@ -11,6 +12,7 @@ import pytest
 from click.testing import CliRunner
 
 import brokerlab
+from checkers.text.passwords import masked_command
 from lab.batch import suite
 from lab.batch.comparison.combinations import combinations
 from lab.batch.comparison.data import render_csv, render_json
@@ -19,12 +21,12 @@ from lab.batch.comparison.page import write_files
 from lab.batch.comparison.table import render_text
 from lab.commands.cli import main
 from lab.errors import ExitCode
-from lab.finished_runs.outcome import Fault, Outcome
-from lab.interpreter import python_command
+from lab.finished_runs.outcome import Fault, Outcome, read_outcome
 from lab.plan_checks.options import RunOptions
 from lab.plans.planfile import tables_text
 from tests.simulated import SMALL
 
+LAB = Path(sys.executable).with_name("lab")
 FLUSH = ("--vary", "flushDiskType=ASYNC_FLUSH,SYNC_FLUSH")
 VALID = Outcome(verdict="valid", lost=0, rto_s=(1.0, 1.5))
 LOSING = Outcome(verdict="invalid", lost=7, rto_s=(2.0, 2.5))
@@ -120,6 +122,7 @@ def test_our_nodes_get_one_cell_beside_several_releases():
 def test_no_label_has_a_password():
     cells = combinations(["requirepass=hunter-one,hunter-two"], RunOptions(), 1)
     assert [("hunter" in cell.label, "hunter" in cell.options.settings[0]) for cell in cells] == [(False, True)] * 2
+    assert "hunter" not in masked_command(["lab", "run", "--vary=requirepass=hunter-one,hunter-two"])
 
 
 def comparison_of(*outcomes, value="a"):
@@ -177,11 +180,13 @@ def test_a_power_cut_separates_the_flush_modes_also_in_python(tmp_path):
     plan = tmp_path / "plan.toml"
     plan.write_text(tables_text(tables | {"broker": {"flushDiskType": "SYNC_FLUSH"}}))
     options = (*FLUSH, "--seed", "2", "--seeds", "1", "--simulated", "--json")
-    done = subprocess.run(python_command("lab", "run", str(plan), *options), cwd=tmp_path, capture_output=True)
+    done = subprocess.run([LAB, "run", plan, *options], cwd=tmp_path, capture_output=True)
     assert done.returncode == ExitCode.INVALID, done.stderr
     lossy, safe = json.loads(done.stdout)["cells"]
     assert (lossy["linearizable"]["sends"], safe["linearizable"]["sends"]) == ({"no": 1}, {"yes": 1})
     assert 20 < safe["figures"]["acknowledged_per_s"][0] < SMALL["load"]["rate"]
+    (advice,) = read_outcome(Path(lossy["runs"][0]["folder"], "verdict.json")).advice
+    assert "--vary" not in advice
     (page,) = tmp_path.glob("runs/*-compared-*.html")
     assert str(Path(safe["runs"][0]["report"]).relative_to(page.parent)) in page.read_text()
 
