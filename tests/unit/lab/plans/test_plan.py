@@ -60,7 +60,9 @@ def test_every_plan_in_the_repository_is_possible(path: Path) -> None:
     """A plan file that ships is accepted, and its text form gives the same plan again."""
     built = build_plan(read_plan(path), str(path))
     refuse_mistakes(built)
-    assert not any(product_of(built).settings_review(built))
+    review = product_of(built).settings_review(built)
+    for_apache = ["flushCommitLogTimed"] if built.name == "power-then-failover" else []  # it runs on both systems
+    assert (list(review.mistakes), list(review.without_effect)) == ([], for_apache)
     assert build_plan(tomllib.loads(write_plan(built)), "stored") == built
 
 
