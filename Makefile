@@ -23,7 +23,7 @@ AREA :=
 TEST_FOLDERS = $(sort $(patsubst %/,%,$(dir $(shell find tests -name 'test_*.py'))))
 AREA_FOLDERS = $(filter %/$(AREA),$(TEST_FOLDERS))
 
-.PHONY: mutants model test-headlines coverage docs pictures pins help tools bytecode install demo test test-slow test-rest test-wheel rest-in-turn rest-in-background test-clusters test-others test-compiled unit lint test-partition test-all soak soak-dledger killed flaws bench bench-rocketmq bench-checkers bench-search compared brokers libraries forecasts track-record reference rocketmq nats valkey kafka rabbitmq test-interop wheels clean
+.PHONY: flaw-matrix mutants model test-headlines coverage docs pictures pins help tools bytecode install demo test test-slow test-rest test-wheel rest-in-turn rest-in-background test-clusters test-others test-compiled unit lint test-partition test-all soak soak-dledger killed flaws bench bench-rocketmq bench-checkers bench-search compared brokers libraries forecasts track-record reference rocketmq nats valkey kafka rabbitmq test-interop wheels clean
 
 help: ## this list
 	@grep -hE '^[a-z -]+:.*##' $(MAKEFILE_LIST) | awk -F':.*## ' '{gsub(" ", "|", $$1); printf "  make %-16s %s\n", $$1, $$2}'
@@ -115,6 +115,9 @@ kafka nats rabbitmq rocketmq valkey: ## bring that server and its client library
 
 model: tools ## compare the lab's answers with the record of a model broker; SEEDS=10000 FIRST=300 COMMAND=excuses, or SEED=7 to show one
 	$(BIN)/python -m tests.model $(addprefix --seeds=,$(SEEDS)) $(addprefix --first=,$(FIRST)) $(addprefix --seed=,$(SEED)) $(addprefix --command=,$(COMMAND))
+
+flaw-matrix: tools ## run each planted flaw with each step that must not hide it, in virtual time; ARGS="--flaw release-early --step 'clock*'"
+	BROKERLAB_TESTS=compiled $(BIN)/python -m tests.matrix $(ARGS)
 
 mutants: tools ## make one-line changes in the code that decides verdicts, and list those that no test notices; SEED=7 COUNT=100 ONLY=facts/drain (goes on where it was)
 	PYTHONDONTWRITEBYTECODE= $(BIN)/python -m benches.mutants $(addprefix --seed=,$(SEED)) $(addprefix --count=,$(COUNT)) $(addprefix --only=,$(ONLY)) $(ARGS)

@@ -1,0 +1,87 @@
+"""Runs the cells of one row of the matrix, and tells whether a step has hidden the flaw.
+
+A row has a method `run(seed, step, folder)`, which returns an `Outcome`; `step` is empty for the flaw alone.
+"""
+
+from dataclasses import dataclass
+from enum import StrEnum
+
+from checkers.judgement import judge
+from checkers.verdict import Validity
+from lab.campaigns.flawtable import FIRST_SEED
+from lab.errors import PlanError
+from lab.recording.merge import merge_journals, remove_journals
+
+SEEDS = range(FIRST_SEED, FIRST_SEED + 6)
+
+
+class Cell(StrEnum):
+    INVALID = "invalid"
+    UNKNOWN = "unknown"
+    HIDDEN = "HIDDEN"  # fails the matrix
+    NO_HARM = "no harm"  # the step has prevented it
+    REFUSED = "refused"  # no plan can have this step with this system and workload
+    NOT_CAUGHT = "not caught alone"
+
+
+@dataclass(frozen=True)
+class Outcome:
+    """A run's verdict, the result of each check, and whether a source that those checks do not read shows harm."""
+
+    verdict: Validity
+    by_check: dict[str, Validity]
+    has_recorded_harm: bool = False
+
+    @property
+    def failed_checks(self):
+        """The checks that make the run invalid, or unknown."""
+        return [check for check, result in self.by_check.items() if result is self.verdict is not Validity.VALID]
+
+
+def outcome_of(run):
+    """Judge a run that has ended, and store its verdict. A report would only cost time."""
+    merge_journals(run.folder, run.recording.sizes)
+    remove_journals(run.folder)
+    verdict = judge(run.folder.history, run.folder.path)
+    run.folder.verdict.write_bytes(verdict.encode())
+    return Outcome(verdict.valid, {record.name: record.valid for record in verdict.records})
+
+
+def cells_of(flaw, steps, folder):
+    """Yield each step with its cell. The runs are stored below the folder."""
+    seed, alone = _caught_alone(flaw, folder)
+    for step in steps:
+        try:
+            yield step, cell_of(alone, _outcome(flaw, seed, step, folder)) if alone else Cell.NOT_CAUGHT
+        except PlanError:
+            yield step, Cell.REFUSED
+
+
+def _caught_alone(flaw, folder):
+    """Return the first seed that is invalid, with its outcome. A flaw such as an unreadable topic allows no verdict,
+    and counts as caught if all seeds are unknown."""
+    is_always_unknown = True
+    for seed in SEEDS:
+        alone = _outcome(flaw, seed, "", folder)
+        if alone.verdict is Validity.INVALID and alone.failed_checks:
+            return seed, alone
+        is_always_unknown &= alone.verdict is Validity.UNKNOWN
+    return seed, alone if is_always_unknown else None
+
+
+def _outcome(flaw, seed, step, folder):
+    out = folder / (step or "alone")
+    out.mkdir(parents=True, exist_ok=True)
+    return flaw.run(seed, step, out)
+
+
+def cell_of(alone, with_step):
+    """Compare two outcomes. Only the checks that catch the flaw alone count, since a missed gate or an unrelated
+    violation would keep a run from being valid only by chance."""
+    results = {with_step.by_check.get(check) for check in alone.failed_checks}
+    if with_step.verdict is not Validity.VALID:
+        if Validity.INVALID in results:
+            return Cell.INVALID
+        if Validity.UNKNOWN in results:
+            return Cell.UNKNOWN
+    return Cell.NO_HARM if alone.has_recorded_harm and not with_step.has_recorded_harm else Cell.HIDDEN

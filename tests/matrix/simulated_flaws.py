@@ -1,0 +1,65 @@
+"""The rows of the matrix from plans/flaws.toml: the flaws of our own nodes and clients that can be simulated."""
+
+from dataclasses import dataclass, replace
+from math import ceil
+
+from checkers.verdict import Validity
+from lab.campaigns.flawtable import Row, read_flaws
+from lab.plan_checks.checked_plan import check_plan
+from lab.run.runner import record_plan
+from nemesis.effects import Need
+from nemesis.vocabulary import effects_of
+from tests.matrix.cells import SEEDS, outcome_of
+from tests.matrix.steps import BEFORE_END_S, BUSY, BUSY_SHARE
+from tests.model.additions import FAULT_S
+from tests.model.scenario import Fault
+
+LIGHT_LOAD = {"clients": 4, "queues": 2, "consumers": 2, "poll_pause": "250ms"}
+RATE_BY_SEED = dict(zip(SEEDS, (10, 10, 30, 30, 45, 80), strict=True))
+"""The cost of a run grows with its rate, so only a flaw that the first seeds miss gets a higher one."""
+GATES = {"send_ok": 20, "deliveries": 20, "warm_send_ok": 0, "recovered_send_ok": 2, "attempts_per_fault": 0}
+"""A run at the lowest rate can meet these, and thus be valid."""
+LOAD_BY_FLAW = {"read-above-commit": {"readers": 2}}
+"""Busy consumers never get to the uncommitted end of the log, so only readers meet this flaw."""
+
+
+@dataclass(frozen=True)
+class SimulatedFlaw:
+    """A row of that table under a light load. Real runs lack `invariants-hold`, so it only tells whether there was
+    harm, and another check must find it."""
+
+    row: Row
+
+    def run(self, seed, step, folder):
+        plan = replace(self.row, tables=self._tables(seed, step), simulated=True).plan(seed)
+        outcome = outcome_of(record_plan(check_plan(plan), folder, keeps_stores=False))
+        invariants = outcome.by_check.pop("invariants-hold")
+        return replace(outcome, has_recorded_harm=invariants is Validity.INVALID)
+
+    def _tables(self, seed, step):
+        """Return the row's tables with a step, and with what that step needs."""
+        limit_s = self._time_limit_s(seed)
+        load = LIGHT_LOAD | self.row.tables.get("load", {}) | LOAD_BY_FLAW.get(self.row.name, {})
+        load["rate"] = RATE_BY_SEED[seed]
+        judge = {"gates": GATES} | self.row.tables.get("judge", {})
+        cluster = {"namesrvs": 1} | self.row.tables.get("cluster", {})
+        faults = list(self.row.tables["fault"])
+        if step == BUSY:
+            load["handling"] = f"{round(1000 * BUSY_SHARE * load['consumers'] / load['rate'])}ms"
+        elif step:
+            effects = effects_of(step)
+            faults.append(Fault(step, limit_s - BEFORE_END_S, 0 if effects.permanent else FAULT_S).table())
+            if effects.has(Need.SECOND_LINK):
+                cluster["lines"] = 2
+        changed = {"time_limit": f"{limit_s}s", "load": load, "cluster": cluster, "fault": faults, "judge": judge}
+        return {**self.row.tables, **changed, "simulation": {"slower_polls": 4}}
+
+    def _time_limit_s(self, seed):
+        """Return the shortest load in which a step follows all faults of the row."""
+        ends_ns = (fault.at.ns + (fault.lasting.ns if fault.lasting else 0) for fault in self.row.plan(seed).fault)
+        return ceil(max(ends_ns, default=0) / 1e9 + FAULT_S + BEFORE_END_S)
+
+
+def simulated_flaws():
+    """Return the rows by their names."""
+    return {row.name: SimulatedFlaw(row) for row in read_flaws() if row.can_be_simulated}
