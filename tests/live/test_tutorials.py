@@ -108,7 +108,7 @@ def test_a_stale_output_and_a_failing_command_are_found(tmp_path):
     assert [text.splitlines()[0] for text in found] == ["$ echo 3 gone", "$ false", "$ echo a; exit 2"]
 
 
-@pytest.mark.live
+@pytest.mark.live("loop-ext4")
 @pytest.mark.thorough
 def test_the_whole_first_tutorial(tmp_path):
     server_or_skip("rocketmq", "5.5.1")
