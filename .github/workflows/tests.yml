@@ -2,6 +2,7 @@ name: tests
 
 on:
   push:
+    branches: [main] # other branches run as pull requests, so that no commit runs twice
   pull_request:
   schedule:
     - cron: "17 2 * * *"
@@ -10,20 +11,26 @@ on:
 permissions:
   contents: read
 
+concurrency: # a new commit ends the run of its pull request's previous one
+  group: ${{ github.workflow }}-${{ github.event.pull_request.number || github.run_id }}
+  cancel-in-progress: true
+
 jobs:
   tests:
-    name: ${{ matrix.part }} on Python ${{ matrix.python }}
-    runs-on: ubuntu-24.04
+    name: ${{ matrix.part }} on Python ${{ matrix.python }}, ${{ matrix.machine }}
+    runs-on: ${{ matrix.machine }}
     timeout-minutes: ${{ matrix.part == 'all' && 330 || 50 }}
     strategy:
       fail-fast: false
       matrix:
+        machine: [ubuntu-24.04]
         python: ["3.11", "3.12", "3.13", "3.14"]
         # The parts of .ci/run for a change, and `make test-all` at night or on request.
         part: ${{ fromJSON((github.event_name == 'push' || github.event_name == 'pull_request') && '["quick", "slow", "headlines"]' || '["all"]') }}
         include:
-          - python: "3.14"
-            part: wheel
+          - { machine: ubuntu-24.04, python: "3.14", part: wheel }
+          - { machine: ubuntu-24.04-arm, python: "3.14", part: wheel }
+          - { machine: ubuntu-24.04-arm, python: "3.13", part: quick }
     env:
       PART: ${{ matrix.part }}
     steps:
@@ -40,6 +47,11 @@ jobs:
           go-version: stable
           cache: false
       - uses: mamba-org/setup-micromamba@v2
+      - name: Cache the libraries and servers
+        uses: actions/cache@v4
+        with:
+          path: /var/tmp/downloads
+          key: ${{ matrix.machine }}-${{ matrix.python }}-${{ matrix.part }}-${{ hashFiles('constraints.txt', 'lab/systems/**/download.py') }}
       - name: Check out Porcupine for its histories
         if: matrix.part != 'headlines' && matrix.part != 'wheel'
         uses: actions/checkout@v4
@@ -55,7 +67,12 @@ jobs:
         run: |
           command=(.ci/run "$PART")
           if [ "$PART" = all ]; then command=(make test-all); fi
-          sudo -H env "PATH=$PATH" "JAVA_HOME=$JAVA_HOME" "PORCUPINE_HISTORIES=$RUNNER_TEMP/histories" CI=true PYTHON=python3 "${command[@]}"
+          cache=/var/tmp/downloads
+          mkdir -p "$cache" && sudo chown -R root: "$cache"
+          sudo -H env "XDG_CACHE_HOME=$cache" "PIP_CACHE_DIR=$cache/pip" "UV_CACHE_DIR=$cache/uv" \
+            "PATH=$PATH" "JAVA_HOME=$JAVA_HOME" "PORCUPINE_HISTORIES=$RUNNER_TEMP/histories" CI=true PYTHON=python3 "${command[@]}"
+      - name: Let the runner save the cache, without the images, whose files have several owners
+        run: sudo sh -c "rm -rf /var/tmp/downloads/brokerlab/unpacked-images* && chown -R $USER /var/tmp/downloads"
       - name: Collect the reports of the runs
         if: failure()
         run: |
@@ -64,5 +81,40 @@ jobs:
       - uses: actions/upload-artifact@v4
         if: failure()
         with:
-          name: reports-${{ matrix.part }}-${{ matrix.python }}
+          name: reports-${{ matrix.machine }}-${{ matrix.part }}-${{ matrix.python }}
           path: reports.tar.gz
+
+  macos:
+    name: all that needs no cluster, on macOS
+    runs-on: macos-15
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-python@v5
+        with:
+          python-version: "3.13"
+          cache: pip
+          cache-dependency-path: constraints.txt
+      - run: make demo PYTHON=python3
+      - run: .venv/bin/python -m pip install --constraint constraints.txt pytest pytest-timeout pytest-xdist
+      - run: .venv/bin/pytest --noconftest tests/unit/lab/commands/test_other_machines.py
+
+  image:
+    name: the image on ${{ matrix.machine }}
+    runs-on: ${{ matrix.machine }}
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        machine: [ubuntu-24.04, ubuntu-24.04-arm]
+    steps:
+      - uses: actions/checkout@v4
+      - uses: docker/setup-buildx-action@v3
+      - uses: docker/build-push-action@v6
+        with:
+          context: .
+          load: true
+          tags: brokerlab
+          cache-from: type=gha,scope=${{ matrix.machine }}
+          cache-to: type=gha,scope=${{ matrix.machine }}
+      - run: sh bin/try-image docker
