@@ -69,8 +69,8 @@ jobs:
           if [ "$PART" = all ]; then command=(make test-all); fi
           cache=/var/tmp/downloads
           mkdir -p "$cache" && sudo chown -R root: "$cache"
-          sudo -H env "XDG_CACHE_HOME=$cache" "PIP_CACHE_DIR=$cache/pip" "UV_CACHE_DIR=$cache/uv" \
-            "PATH=$PATH" "JAVA_HOME=$JAVA_HOME" "PORCUPINE_HISTORIES=$RUNNER_TEMP/histories" CI=true PYTHON=python3 "${command[@]}"
+          sudo -H env "PATH=$PATH" "XDG_CACHE_HOME=$cache" PYTHON=python3 make tools # the quick tests get an empty cache
+          sudo -H env "PATH=$PATH" "XDG_CACHE_HOME=$cache" "JAVA_HOME=$JAVA_HOME" "PORCUPINE_HISTORIES=$RUNNER_TEMP/histories" CI=true PYTHON=python3 "${command[@]}"
       - name: Let the runner save the cache, without the images, whose files have several owners
         run: sudo sh -c "rm -rf /var/tmp/downloads/brokerlab/unpacked-images* && chown -R $USER /var/tmp/downloads"
       - name: Collect the reports of the runs

@@ -118,13 +118,13 @@ def test_every_chapter_that_the_source_names_exists():
 @pytest.mark.slow
 def test_a_built_package_has_all_chapters(tmp_path, monkeypatch):
     contents = lab("docs").output
-    copy_manual = (
+    copy_data = (
         "import runpy, setuptools, sys\n"
         "setuptools.setup = lambda **_: None\n"
-        "runpy.run_path('setup.py')['copy_manual'](sys.argv[1])"
+        "runpy.run_path('setup.py')['copy_data'](sys.argv[1])"
     )
     # On Python 3.11, setuptools cannot be imported into a process in which another test has looked for pip.
-    subprocess.run([sys.executable, "-c", copy_manual, tmp_path], cwd=ROOT, check=True)
+    subprocess.run([sys.executable, "-c", copy_data, tmp_path], cwd=ROOT, check=True)
     monkeypatch.setattr(docs, "PACKAGED", tmp_path / docs.PACKAGED.relative_to(ROOT))
     assert lab("docs").output == contents
     for page in ("checks", "../checkers/history/README.md", "../nodes/README.md", "../examples/etcd/README.md"):
