@@ -70,7 +70,7 @@ def _run_plans(server: Subject, out: Path) -> bool:
 
 @click.command(context_settings={"show_default": True})
 @click.option(
-    "--only", multiple=True, help="A server, a system, or mutants, weakened, defects or controls; repeatable."
+    "--only", multiple=True, help="A server, a system, or mutants, stores, weakened, defects, controls or coverage; repeatable."
 )
 @click.option("--first", default=1, type=click.IntRange(min=0), help="The lowest seed; each round begins 1000 later.")
 @click.option(
@@ -80,7 +80,7 @@ def _run_plans(server: Subject, out: Path) -> bool:
     "--within",
     type=_whole_seconds,
     metavar="TIME",
-    help="For each search; by default 10m for a mutant, 20m for a known defect, else 15m.",
+    help="For each search; by default 10m for a mutant, 20m for a known defect, 60m for twelve runs, else 15m.",
 )
 @click.option("--table", is_flag=True, help="Print the stored scores for these options, and run nothing.")
 @click.option("--plans", is_flag=True, help="Run the written plans that show each bug's harm, instead of searching.")

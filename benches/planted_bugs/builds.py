@@ -15,7 +15,8 @@ from typing import ClassVar, Final, Protocol
 
 import msgspec
 
-from benches.planted_bugs.subjects import NATS, SUBJECTS, Cluster, Subject
+from benches.java_tools import tool_jar
+from benches.planted_bugs.subjects import NATS, SUBJECTS, Cluster, Kind, Subject
 from lab.errors import SetupError
 from lab.systems.downloads.client_libraries import install_library
 from lab.systems.downloads.downloading import ToolFailed, cache_root, fill_cache, tool_output
@@ -24,17 +25,8 @@ from lab.systems.nats.download import SERVER as NATS_SERVER
 from lab.systems.rocketmq.apache.download import ReleaseDownload
 from lab.systems.servers import download
 from lab.systems.toolchains.java_releases import java
-from lab.systems.toolchains.maven import copy_dependencies
 
 CHANGES: Final = Path(__file__).with_name("changes")
-JAVASSIST_POM: Final = """<project xmlns="http://maven.apache.org/POM/4.0.0">
-  <modelVersion>4.0.0</modelVersion>
-  <groupId>brokerlab</groupId><artifactId>planted-bugs</artifactId><version>1</version><packaging>pom</packaging>
-  <dependencies>
-    <dependency><groupId>org.javassist</groupId><artifactId>javassist</artifactId><version>3.30.2-GA</version></dependency>
-  </dependencies>
-</project>
-"""
 
 
 class Change(Protocol):
@@ -150,11 +142,22 @@ class JavaMethod:
         """
         jar = scratch / f"server/{self.jar}-{cluster.release}.jar"
         shutil.copytree(_download_release(cluster), jar.parent)
-        javassist = scratch / "javassist"
-        javassist.mkdir()
-        copy_dependencies(JAVASSIST_POM, javassist)
-        patch_command = [java(), "-cp", f"{javassist}/server/*", str(CHANGES / self.sources[0])]
+        patch_command = [java(), "-cp", tool_jar("javassist"), str(CHANGES / self.sources[0])]
         tool_output([*patch_command, str(jar), self.owner, self.method, self.result], scratch)
+
+
+@dataclass(frozen=True, slots=True)
+class StoreMutant:
+    """Plants the mistake with this `name` in the bytecode of RocketMQ's store or broker."""
+
+    sources: ClassVar[tuple[str, ...]] = ("StoreMutants.java",)
+    name: str
+
+    def build(self, cluster: Cluster, scratch: Path) -> None:
+        """Copy the release to ``scratch/server``, and rewrite its jars."""
+        lib = shutil.copytree(_download_release(cluster), scratch / "server/lib")
+        patch_command = [java(), "-cp", tool_jar("javassist"), str(CHANGES / self.sources[0])]
+        tool_output([*patch_command, str(lib), cluster.release, self.name], scratch)
 
 
 @dataclass(frozen=True, slots=True)
@@ -219,6 +222,8 @@ def prepared_version(subject: Subject) -> str:
     _download_release(subject.cluster)
     if not subject.has_planted_bug:
         return subject.cluster.release
+    if subject.kind is Kind.STORE_MUTANT:
+        return str(_build_cached(StoreMutant(subject.name.removeprefix("rocketmq-")), subject.cluster))
     return str(_build_cached(change=WEAKENINGS[subject.name], cluster=subject.cluster))
 
 

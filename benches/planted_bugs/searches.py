@@ -13,9 +13,11 @@ from typing import Final
 
 import msgspec
 
+from benches.java_coverage.builds import ProbedBuild
+from benches.java_coverage.reports import Branches, branches_by_area
 from benches.planted_bugs.builds import prepared_version
 from benches.planted_bugs.lab_process import running_lab
-from benches.planted_bugs.subjects import SUBJECTS, Subject
+from benches.planted_bugs.subjects import SUBJECTS, Kind, Subject
 from checkers.safe_files import replace_file
 from lab.batch.real_search.examined_run import Category
 from lab.batch.real_search.search_runs import SearchRun
@@ -48,6 +50,7 @@ class Score(msgspec.Struct, kw_only=True):
     known_defects: list[FailedRun] = []
     stalls: list[FailedRun] = []
     other_findings: list[FailedRun] = []
+    branches: dict[str, Branches] = {}  # by area of the code, if the search has measured them
 
     def add_miss(self, run: SearchRun, accepted_defects: Sequence[str]) -> None:
         """Record a run that did not hit the searched bug, unless it passed.
@@ -115,6 +118,7 @@ class Search:
             *(f"--accept={defect}" for defect in self.subject.accepted),
             f"--first={self.first_seed}",
             f"--within={self.within_s}s",
+            *([f"--seeds={self.subject.kind.runs}"] if self.subject.kind.runs else []),
             "--keep-going",
             "--no-shrink",
             "--repeats=0",
@@ -129,13 +133,24 @@ class Search:
         if any(map(has_runs_of_other_code, self._result_files())):
             shutil.rmtree(self.folder)  # `lab search` would start over, too
         score = self._final_score() or self._run_lab_search()
+        if self.subject.kind is Kind.COVERAGE:
+            score.branches = branches_by_area(self._probed_build().report())
         replace_file(self.folder / "score.json", msgspec.json.encode(score))
         return score
+
+    def _probed_build(self) -> ProbedBuild:
+        """Return this search's copy of the server that records its coverage, after creating it if it is missing."""
+        build = ProbedBuild(self.folder / "build")
+        if not build.is_complete:
+            build.create(prepared_version(self.subject))
+        return build
 
     def _run_lab_search(self) -> Score:
         """Run `lab search` until it has found the bug or used its time, and return the score. Raises SetupError."""
         log = self.folder / "output.txt"
-        with running_lab(self.arguments(prepared_version(self.subject)), log) as process:
+        is_probed = self.subject.kind is Kind.COVERAGE
+        version = str(self._probed_build().folder) if is_probed else prepared_version(self.subject)
+        with running_lab(self.arguments(version), log) as process:
             while process.returncode is None:
                 with contextlib.suppress(subprocess.TimeoutExpired):
                     process.wait(POLL_INTERVAL_S)

@@ -5,24 +5,35 @@ from enum import Enum
 from pathlib import Path
 from typing import Final
 
-from benches.planted_bugs.harms import DUPLICATES, LOSS, LOSS_BY_POWER_CUT, NEVER_HANDLED, Harm
+from benches.planted_bugs.harms import DUPLICATES, LOSS, LOSS_BY_POWER_CUT, NEVER_HANDLED, WRONG_INDEX, WRONG_PROGRESS, Harm
 from lab.systems.registry import known_losses_of
 
 PLANS: Final = Path(__file__).with_name("plans")
 
 
 class Kind(Enum):
-    """A group of subjects with its word for `--only`, and the usual length and number of its searches."""
+    """A group of subjects with its word for `--only`, and the usual length and number of its searches.
+
+    With `runs`, a search also ends after so many, which does not depend on the machine's speed.
+    """
 
     MUTANT = "mutants", 10, 2
     WEAKENED = "weakened", 15, 1
     KNOWN_DEFECT = "defects", 20, 1
     CONTROL = "controls", 15, 1
+    STORE_MUTANT = "stores", 60, 1, 12
+    COVERAGE = "coverage", 60, 1, 12
 
-    def __init__(self, word: str, minutes: int, searches: int) -> None:
+    def __init__(self, word: str, minutes: int, searches: int, runs: int | None = None) -> None:
         self.word = word
         self.within_s = 60 * minutes
         self.searches = searches
+        self.runs = runs
+
+    @property
+    def is_control(self) -> bool:
+        """Whether its servers have no bug to find."""
+        return self in (Kind.CONTROL, Kind.COVERAGE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,7 +64,7 @@ class Subject:
     @property
     def has_planted_bug(self) -> bool:
         """Whether the benchmark has added a bug to the vendor's release of this server."""
-        return self.kind in (Kind.MUTANT, Kind.WEAKENED)
+        return self.kind in (Kind.MUTANT, Kind.WEAKENED, Kind.STORE_MUTANT)
 
     @property
     def accepted(self) -> list[str]:
@@ -75,6 +86,7 @@ RABBITMQ: Final = Cluster("rabbitmq", "3.10.8", 3)
 ROCKETMQ: Final = Cluster(
     "rocketmq", "5.5.1", 2, ("brokerRole=SYNC_MASTER", "inSyncReplicas=2", "flushDiskType=SYNC_FLUSH")
 )
+ROCKETMQ_4: Final = Cluster("rocketmq", "4.9.7", 2, ("brokerRole=SYNC_MASTER", "flushDiskType=SYNC_FLUSH"))
 SINGLE_NATS: Final = Cluster("nats", "2.12.1", 1, ("sync_interval=always",))
 SINGLE_ROCKETMQ: Final = Cluster("rocketmq", "4.9.7", 1)
 LOSSES_OF_A_RETURN: Final = ("returning-slave-ahead", "emptied-slave-lacks-files")
@@ -106,6 +118,11 @@ SUBJECTS: Final = (
     Subject("kafka-control", Kind.CONTROL, KAFKA, Harm()),
     Subject("rabbitmq-control", Kind.CONTROL, RABBITMQ, Harm()),
     Subject("rocketmq-control", Kind.CONTROL, ROCKETMQ, Harm()),
+    Subject("rocketmq-split-message", Kind.STORE_MUTANT, ROCKETMQ_4, WRONG_INDEX),
+    Subject("rocketmq-pulled-offset", Kind.STORE_MUTANT, ROCKETMQ_4, WRONG_PROGRESS),
+    Subject("rocketmq-last-force", Kind.STORE_MUTANT, ROCKETMQ_4, LOSS_BY_POWER_CUT),
+    Subject("rocketmq-batch-at-file-end", Kind.STORE_MUTANT, ROCKETMQ_4, LOSS),
+    Subject("rocketmq-coverage", Kind.COVERAGE, ROCKETMQ_4, Harm()),
 )
 
 

@@ -4,6 +4,7 @@ import math
 import statistics
 from collections.abc import Mapping, Sequence
 
+from benches.java_coverage.reports import render_branches
 from benches.planted_bugs.searches import FailedRun, Score, Search
 from benches.planted_bugs.subjects import SUBJECTS, Kind
 from checkers.text.formatting import many
@@ -22,8 +23,8 @@ def render_result(search: Search, score: Score) -> str:
 
     A server without a planted bug (`CONTROL`) gets its number of findings instead.
     """
-    limit = render_span(search.within_s)
-    if search.subject.kind is Kind.CONTROL:
+    limit = many(score.runs, "run") if search.subject.kind.runs else render_span(search.within_s)
+    if search.subject.kind.is_control:
         return f"{many(len(score.other_findings), 'finding')} in {limit}"
     if score.found is None:
         return f"missed in {limit}"
@@ -44,7 +45,11 @@ def render_scores(searches: Sequence[Search]) -> str:
             scores[search] = score
             cells = _cells(search, score)
         lines.append(f"| {search.subject.name} | {search.first_seed} | {' | '.join(cells)} |")
-    return "\n".join([*lines, "", *_summary_lines(scores), "", *_failed_run_lines(scores)]).rstrip()
+    lines += ["", *_summary_lines(scores), ""]
+    for search, score in scores.items():
+        if score.branches:
+            lines += [render_branches(score.branches), "", f"each method: {search.folder}/build/html/index.html", ""]
+    return "\n".join([*lines, *_failed_run_lines(scores)]).rstrip()
 
 
 def _summary_lines(scores: Mapping[Search, Score]) -> list[str]:
@@ -53,7 +58,7 @@ def _summary_lines(scores: Mapping[Search, Score]) -> list[str]:
     for kind in Kind:
         of_kind = {search: score for search, score in scores.items() if search.subject.kind is kind}
         if of_kind:
-            summary = _summary_of_controls(of_kind) if kind is Kind.CONTROL else _summary_of_bugs(of_kind)
+            summary = _summary_of_controls(of_kind) if kind.is_control else _summary_of_bugs(of_kind)
             lines.append(f"* {kind.word}: {summary}")
     if len({score.code for score in scores.values()}) > 1:
         lines.append("* The lab's code has changed between these searches.")

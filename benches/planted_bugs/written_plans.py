@@ -5,7 +5,7 @@ from pathlib import Path
 
 from benches.planted_bugs.builds import prepared_version
 from benches.planted_bugs.lab_process import running_lab
-from benches.planted_bugs.subjects import PLANS, SUBJECTS, Kind, Subject
+from benches.planted_bugs.subjects import PLANS, SUBJECTS, Subject
 from lab.batch.process import outcome_of
 from lab.batch.real_search.examined_run import ExaminedRun, examine
 from lab.errors import SetupError
@@ -40,7 +40,7 @@ class PlanRun:
 
     def expects(self, run: ExaminedRun) -> bool:
         """Tell whether a run ended as expected: a server without a bug (control) passed, or another showed its bug."""
-        return run.passed if self.server.kind is Kind.CONTROL else bool(self.harm_in(run))
+        return run.passed if self.server.kind.is_control else bool(self.harm_in(run))
 
 
 def _judged_runs(folder: Path) -> set[Path]:
@@ -62,7 +62,7 @@ def plan_runs_of(server: Subject) -> list[PlanRun]:
 
     A control has no bug. It runs the plans of all bugs that are planted in the same release with the same settings.
     """
-    if server.kind is Kind.CONTROL:
+    if server.kind.is_control:
         bugs = [other for other in SUBJECTS if other.has_planted_bug and other.cluster == server.cluster]
     else:
         bugs = [server]
