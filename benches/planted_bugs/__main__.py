@@ -70,7 +70,9 @@ def _run_plans(server: Subject, out: Path) -> bool:
 
 @click.command(context_settings={"show_default": True})
 @click.option(
-    "--only", multiple=True, help="A server, a system, or mutants, stores, weakened, defects, controls or coverage; repeatable."
+    "--only",
+    multiple=True,
+    help="A server, a system, or mutants, stores, weakened, defects, controls or coverage; repeatable.",
 )
 @click.option("--first", default=1, type=click.IntRange(min=0), help="The lowest seed; each round begins 1000 later.")
 @click.option(

@@ -5,7 +5,15 @@ from enum import Enum
 from pathlib import Path
 from typing import Final
 
-from benches.planted_bugs.harms import DUPLICATES, LOSS, LOSS_BY_POWER_CUT, NEVER_HANDLED, WRONG_INDEX, WRONG_PROGRESS, Harm
+from benches.planted_bugs.harms import (
+    DUPLICATES,
+    LOSS,
+    LOSS_BY_POWER_CUT,
+    NEVER_HANDLED,
+    WRONG_INDEX,
+    WRONG_PROGRESS,
+    Harm,
+)
 from lab.systems.registry import known_losses_of
 
 PLANS: Final = Path(__file__).with_name("plans")

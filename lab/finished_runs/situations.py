@@ -6,6 +6,7 @@ import numpy as np
 
 from checkers.claims import Claims
 from checkers.facts.drain import promises, split_queue
+from checkers.facts.extents import extents_by_queue
 from checkers.facts.fault_windows import Window, phases, windows
 from checkers.facts.observations import Status, observe
 from checkers.facts.risk_windows import Stopped
@@ -65,6 +66,9 @@ def _group_timeline(
         held=_unhandled_periods(history, queues) if load.handling_s else (),  # delivered, and not yet handled
         # The periods from a rejection to the redelivery, if consumers reject a share of the messages.
         rejected=_redelivery_waits(history, is_of_group & is_acknowledged) if load.reconsume_share else (),
+        # A broker's backlog is that of all its partitions. Messages that it holds back on purpose are none.
+        undelivered=() if _max_wait_in_broker_ns(load) else _delivery_waits(history, is_acknowledged),
+        removal_seen_at=_first_removal_time(history, queues),
         clients=frozenset(history.meta.clients),
         message_bytes=load.message_bytes if load.sends_messages else 0,
         waiting_ns=_max_wait_in_broker_ns(load),  # how long the broker may hold a delayed or uncommitted message
@@ -170,6 +174,29 @@ def _unhandled_periods(history: History, queues: list[int]) -> list[Span]:
             message = (int(reads.group[row]), message_id)
             first_times.setdefault(message, history.time_of(int(reads.returned[row])))
     return [Span(time, handled_at.get(message, int(NEVER))) for message, time in delivered_at.items()]
+
+
+def _first_removal_time(history: History, queues: list[int]) -> int | None:
+    """Return when a reading first showed that one of these queues begins later than before; None if none did."""
+    readings = extents_by_queue(history)
+    times = []
+    for queue in queues:
+        # An empty queue may report a lower beginning than the position of its first message.
+        filled = [one for one in readings.get(history.queues[queue], ()) if one.count != 0 and one.first != one.end]
+        times += [extent.time for extent in filled if (extent.first or 0) > (filled[0].first or 0)]
+    return min(times, default=None)
+
+
+def _delivery_waits(history: History, is_selected_send: Mask) -> list[Span]:
+    """Return the time from the answer to each selected send until some consumer group got its message, if one did."""
+    sends = history.sends
+    answer_times = history.events.time[sends.returned[is_selected_send]]
+    answered_at = dict(zip(sends.value[is_selected_send].tolist(), answer_times.tolist(), strict=True))
+    waits = []
+    for (_group, message_id), time, _is_rejection in _consumer_events(history, is_selected_send):
+        if message_id in answered_at:
+            waits.append(Span(answered_at.pop(message_id), time))
+    return sorted(waits, key=lambda wait: wait.begin)
 
 
 def _redelivery_waits(history: History, is_selected_send: Mask) -> list[Span]:

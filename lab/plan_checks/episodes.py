@@ -46,6 +46,7 @@ def _why_load_unfit(situation: Situation, plan: Plan, envelope: Envelope) -> str
     traits = plan.load.traits
     is_met = {
         LoadNeed.CONSUMERS: plan.load.consumes,
+        LoadNeed.RETENTION: bool(envelope.claims.limits),
         LoadNeed.WAITING_MESSAGES: traits.is_delayed or traits.in_transactions,
         LoadNeed.REJECTIONS: envelope.claims.consumers_can_reject and plan.load.reconsume_share > 0,
     }

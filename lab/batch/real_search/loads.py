@@ -5,6 +5,7 @@ new workload needs no entry here.
 """
 
 import contextlib
+import dataclasses
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
@@ -18,10 +19,11 @@ from lab.generator.tolerated_faults import Envelope
 from lab.plan_checks.checked_plan import CheckedPlan
 from lab.plan_checks.remedied import with_changes
 from lab.plan_checks.slow_consumers import backlog_load
-from lab.plans.aging_table import AgingSigns
+from lab.plans.aging_table import ROLLED_FILE, AgingSigns
 from lab.plans.mistakes import OPTIONS
 from lab.plans.plan import Plan
 from lab.plans.plan_from_tables import plan_from_tables
+from lab.plans.workload_needs import NEED_BY_KEY, unavailable_load_keys
 from lab.systems.registry import product_of
 from lab.workload_catalogue.lookup import WORKLOADS
 from nemesis.catalogue import kind_of
@@ -46,6 +48,8 @@ _LOAD_OPTIONS_FOR_REJECTING: Final[tuple[Tables, ...]] = (
 _LAGGING_CONSUMERS: Final = {**FAST_HANDLING_OPTIONS, **FIXED_LAG_OPTIONS}
 BACKLOG_DRAIN_OPTIONS: Final = {"consume_within": "120s", "skip_handling": True}
 """The backlog grows with the length of the run, so no fixed limit is enough for consumers that stay slow."""
+READERS_ONLY: Final = {"consumers": 0, "readers": 2}
+"""A group that retention overtakes has missed messages, which is a violation and no defect of the broker."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -57,6 +61,8 @@ class SearchLoad:
     signs: AgingSigns
     has_retries: bool = False  # the system promises to drop their duplicates
     tolerates_consumer_faults: bool = False
+    has_short_retention: bool = False  # the search has added the settings for it
+    free_keys: frozenset[str] = frozenset()  # of [load]: features that its clients have, and the user has not set
 
     @property
     def workload(self) -> str:
@@ -71,12 +77,13 @@ class SearchLoad:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Loads:
-    """All loads of a search. The first four have the plan's workload, and may be equal."""
+    """All loads of a search. The first five have the plan's workload, and may be equal."""
 
     plain: SearchLoad  # as the user has described it
     with_consumers: SearchLoad
     with_retries: SearchLoad  # and with consumers
     with_rejections: SearchLoad  # by consumers
+    with_retention: SearchLoad  # and without consumers
     others: tuple[SearchLoad, ...]  # one for each further workload
     left_out: Mapping[str, str]  # the remaining workloads, each with the reason
     why_no_consumers: str
@@ -129,6 +136,7 @@ class LoadMaker:
             with_consumers=self._to_search_load(consuming),
             with_retries=self._to_search_load(retrying),
             with_rejections=self._to_search_load(rejecting),
+            with_retention=self._with_retention(plain),
             others=tuple(others),
             left_out=left_out,  # {workload: why it cannot run}
             why_no_consumers=why_no_consumers,
@@ -147,7 +155,9 @@ class LoadMaker:
     def _remarks_on_added_settings(self) -> tuple[str, ...]:
         """Return a sentence with all settings that `_with_settings` has added so far; none if there are none."""
         added = _assignments_text(self._added_settings)
-        return (f"The search adds these settings to runs with consumers or retries: {added}.",) if added else ()
+        return (
+            (f"The search adds these settings to runs with consumers, retries or retention: {added}.",) if added else ()
+        )
 
     def _other_workloads(self, plain: _Draft) -> tuple[list[SearchLoad], dict[str, str]]:
         """Try the user's load (`plain`) with each other workload, built-in or specific to the system.
@@ -179,6 +189,7 @@ class LoadMaker:
             signs=signs_of_aged_store,
             has_retries=_has_safe_retries(draft),
             tolerates_consumer_faults=_tolerates_consumer_faults(draft),
+            free_keys=_free_feature_keys(draft),
         )
 
     def _with_workload(self, plain: _Draft, name: str) -> _Draft:
@@ -245,6 +256,28 @@ class LoadMaker:
                     return draft
         return None
 
+    def _with_retention(self, plain: _Draft) -> SearchLoad:
+        """Return the user's load (`plain`) with readers, and with settings that soon delete its oldest files.
+
+        It stays as it is if the system names no such settings, or if the user has chosen consumers or files.
+        """
+        unchanged = self._to_search_load(plain)
+        sign = unchanged.signs.get(ROLLED_FILE)
+        if sign is None or not sign.retention or not plain.user_has_set_none_of(sign.sooner):
+            return unchanged
+        if plain.claims.consuming_removes or not plain.plan.load.declared.is_plain:
+            return unchanged
+        try:
+            reading = self._with_defaults(plain, table="load", keys=READERS_ONLY)
+        except PlanError:
+            return unchanged
+        if reading.plan.load.consumes:
+            return unchanged
+        expiring = self._with_settings(reading, sign.retention)
+        if expiring is reading or not expiring.claims.limits:
+            return unchanged
+        return dataclasses.replace(self._to_search_load(expiring), has_short_retention=True)
+
     def _with_slow_consumers(self, draft: _Draft) -> _Draft:
         """Return the load with consumers that stay behind the producers.
 
@@ -296,6 +329,12 @@ def _requests_consumer_fault(plan: Plan) -> bool:
 
 def _assignments_text(settings: Mapping[str, str]) -> str:
     return ", ".join(f"{key}={value}" for key, value in settings.items())
+
+
+def _free_feature_keys(draft: _Draft) -> frozenset[str]:
+    """Return the keys of [load] for batches and the like that can work in this load, and that the user has not set."""
+    unavailable = unavailable_load_keys(draft.plan, product_of(draft.plan).unmet_needs(draft.plan))
+    return frozenset(NEED_BY_KEY).difference(unavailable, draft.tables.get("load", {}))
 
 
 def _has_safe_retries(draft: _Draft) -> bool:

@@ -19,11 +19,14 @@ from lab.batch.real_search.loads import Loads, SearchLoad
 from lab.batch.real_search.search_runs import Choice, DrawnRun, Purpose, SearchRun
 from lab.generator.admin_operations import PROMOTE, ROUND, drawn_operations, operations_among
 from lab.generator.consumer_faults import CONSUMER_FAULTS, with_consumer_faults
+from lab.generator.load_features import with_load_features
+from lab.generator.rolling_files import with_filled_files, with_rolling_files
 from lab.generator.search_plans import MESSAGE_BYTES, largest_bytes, search_plan
 from lab.generator.situations.catalogue import BY_ID, SITUATIONS
 from lab.generator.situations.declaration import LoadNeed, Situation
 from lab.generator.situations.plans import next_situations, situation_plan
 from lab.plan_checks.deployments import why_impossible
+from lab.plans.aging_table import CHECKPOINT, ROLLED_FILE
 from lab.plans.plan import Load, Plan
 from nemesis.catalogue import kind_of
 
@@ -31,6 +34,8 @@ MAX_URGENT_TRIES: Final = 2
 """A situation that has not occurred precedes all else until so many runs have tried it."""
 CYCLE: Final = (Purpose.RANDOM_FAULTS, Purpose.RARE_SITUATIONS, Purpose.RANDOM_FAULTS, Purpose.OTHER_WORKLOAD)
 NO_RETRIES_EVERY_NTH_SEED: Final = 3
+USUAL_FILES_EVERY_NTH_RUN: Final = 7
+"""These runs get small files only if their faults need them, since a bug may also need a large file."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -106,7 +111,8 @@ class RunChooser:
         Either the scenario exceeds the faults that the system tolerates (`envelope`), or the load lacks a feature.
         """
         usual_load = self._loads.with_retries  # the first choice for scenarios: it has consumers and retries
-        if any(_fits(situation, load) for load in (usual_load, self._loads.with_rejections, *self._loads.others)):
+        special_loads = (self._loads.with_rejections, self._loads.with_retention, *self._loads.others)
+        if any(_fits(situation, load) for load in (usual_load, *special_loads)):
             return ""
         return situation.refusal(usual_load.envelope) or _missing_load_feature(situation, usual_load)
 
@@ -219,12 +225,14 @@ class RunChooser:
     def _load_for(self, situation: Situation, progress: _Progress) -> SearchLoad:
         """Return a load that can test a fault scenario (`situation`).
 
-        In order of preference: the load whose consumers reject messages, if the scenario needs that; the load with
-        retries; the least used of the other workloads.
+        In order of preference: the load whose consumers reject messages or whose files expire, if the scenario needs
+        that; the load with retries; the least used of the other workloads.
         """
         loads = self._loads
         if LoadNeed.REJECTIONS in situation.needs and _fits(situation, loads.with_rejections):
             return loads.with_rejections
+        if LoadNeed.RETENTION in situation.needs:
+            return loads.with_retention
         if _fits(situation, loads.with_retries):
             return loads.with_retries
         return _least_used_load([other for other in loads.others if _fits(situation, other)], progress)
@@ -237,6 +245,8 @@ class RunChooser:
         """
         load = _least_used_load(self._loads.others, progress)
         fitting = [situation for situation in rarest if _fits(situation, load)]
+        if not _run_count_of_workload(load, progress):  # it begins with those that only such a workload can test
+            fitting.sort(key=lambda situation: LoadNeed.WAITING_MESSAGES not in situation.needs)
         chosen = next_situations(fitting) if fitting and _run_count_of_workload(load, progress) % 2 == 0 else ()
         return load, Choice(purpose=Purpose.OTHER_WORKLOAD, situations=tuple(situation.id for situation in chosen))
 
@@ -265,6 +275,15 @@ class RunChooser:
         return self._crash_seeds.includes(turn) or any(action.has_own_runs for action in actions_of_run)
 
     def _draw_plan(self, load: SearchLoad, choice: Choice, seed: int, runs: Sequence[SearchRun]) -> Plan:
+        """Return the plan of a run with its faults, the sizes of its files, and the features of its load."""
+        plan = self._plan_with_faults(load, choice, seed, runs)
+        needs = {need for name in choice.situations for need in BY_ID[name].needs}
+        run_number = seed - self._first_seed
+        if load.has_short_retention or (run_number + 1) % USUAL_FILES_EVERY_NTH_RUN:
+            plan = _with_several_files(plan, load, needs)
+        return with_load_features(plan, run_number, load.free_keys, needs)
+
+    def _plan_with_faults(self, load: SearchLoad, choice: Choice, seed: int, runs: Sequence[SearchRun]) -> Plan:
         """Return the plan of a run: the chosen fault scenarios (situations), or else random faults.
 
         Unless the user has chosen the faults, random faults also hit consumers where possible, and leave out the kinds
@@ -291,6 +310,16 @@ class RunChooser:
             return search_plan(load.base, allowed_faults, seed, load.signs)
         # Like `search_plan`, but some turns crash nodes at file operations that the earlier `runs` have not covered.
         return next_plan(load.base, allowed_faults, load.signs, self._crash_seeds, turn, runs)
+
+
+def _with_several_files(plan: Plan, load: SearchLoad, needs: Collection[LoadNeed]) -> Plan:
+    """Return the plan whose logs roll before its faults, and expire if its `load` is meant for that."""
+    if (sign := load.signs.get(ROLLED_FILE)) is None:
+        return plan
+    needs_small_messages = LoadNeed.SMALL_MESSAGES in needs or plan.aging.until == CHECKPOINT
+    may_resize = _is_size_drawn(load.base) and not needs_small_messages
+    plan = with_rolling_files(plan, load.base, sign, may_resize_messages=may_resize)
+    return with_filled_files(plan, sign.retention_s) if load.has_short_retention else plan
 
 
 def _next_in_cycle(progress: _Progress) -> Purpose:
@@ -357,7 +386,6 @@ def _all_fit(situations: Sequence[Situation], load: SearchLoad) -> bool:
 
 def _missing_load_feature(situation: Situation, load: SearchLoad) -> str:
     """Return which feature a load lacks to test a fault scenario (`situation`); "" if none."""
-    traits = load.base.load.traits
     needs = situation.needs - situation.optional_needs
     if LoadNeed.CONSUMERS in needs and not load.tolerates_consumer_faults:
         return "the load has no consumers that are promised every message"
@@ -369,9 +397,17 @@ def _missing_load_feature(situation: Situation, load: SearchLoad) -> str:
         return "the workload gets no large messages"
     if LoadNeed.REJECTIONS in needs and not load.has_rejections:
         return "the load has no consumers that can reject a message and get it again"
-    if LoadNeed.WAITING_MESSAGES in needs and not (traits.is_delayed or traits.in_transactions):
+    if LoadNeed.RETENTION in needs and not load.has_short_retention:
+        return "the search cannot shorten the retention with this system and this plan"
+    if LoadNeed.WAITING_MESSAGES in needs and not _has_waiting_messages(load):
         return "no workload has delayed messages or transactions"
     return ""
+
+
+def _has_waiting_messages(load: SearchLoad) -> bool:
+    """Return whether the broker holds this load's messages back, for a delay or for a transaction."""
+    traits = load.base.load.traits
+    return traits.is_delayed or traits.in_transactions
 
 
 def _try_counts(choices: Sequence[Choice]) -> Counter[str]:
@@ -385,11 +421,13 @@ def _try_counts(choices: Sequence[Choice]) -> Counter[str]:
 def _urgent_situations(situations: Sequence[Situation], progress: _Progress) -> list[Situation]:
     """Return the fault scenarios (situations) that need another try and that no run is trying now.
 
-    Those in which consumers reject messages come last, since each takes a whole run.
+    Those in which consumers reject messages or files expire come last, since each takes a whole run.
     """
     being_tried = _try_counts(progress.running)
     urgent = [situation for situation in _tried_too_rarely(situations, progress) if situation.id not in being_tried]
-    return sorted(urgent, key=lambda situation: LoadNeed.REJECTIONS in situation.needs)
+    return sorted(
+        urgent, key=lambda situation: (LoadNeed.REJECTIONS in situation.needs, LoadNeed.RETENTION in situation.needs)
+    )
 
 
 def _tried_too_rarely(situations: Sequence[Situation], progress: _Progress) -> Iterator[Situation]:
@@ -412,8 +450,11 @@ def _run_count_of_workload(load: SearchLoad, progress: _Progress) -> int:
 
 
 def _least_used_load(loads: Sequence[SearchLoad], progress: _Progress) -> SearchLoad:
-    """Return the load whose workload has had the fewest runs in this search."""
-    return min(loads, key=lambda load: _run_count_of_workload(load, progress))
+    """Return the load whose workload has had the fewest runs in this search.
+
+    In a tie, delays and transactions come first, since brokers store those with code of their own.
+    """
+    return min(loads, key=lambda load: (_run_count_of_workload(load, progress), not _has_waiting_messages(load)))
 
 
 def _smallest_refused_size(runs: Sequence[SearchRun], workload: str) -> int:

@@ -3,7 +3,7 @@
 from typing import Final
 
 from lab.generator.situations import evidence, steps
-from lab.generator.situations.declaration import COMPACTED_BYTES, LoadNeed, Situation
+from lab.generator.situations.declaration import BACKLOG_MESSAGES, COMPACTED_BYTES, LoadNeed, Situation
 from lab.generator.tolerated_faults import Envelope, Reach
 
 
@@ -155,6 +155,41 @@ SITUATIONS: Final = (
         conditions=(_why_no_safe_election, _why_no_follower_may_fail),
         steps=steps.leader_paused,
         has_occurred=evidence.leader_paused,
+    ),
+    Situation(
+        id="backlog-at-crash",
+        title=f"the leader crashes with a backlog of {BACKLOG_MESSAGES} messages",
+        exposes="stored progress that is ahead of a group; reads of older files",
+        conditions=(_why_no_leader, _why_no_redelivery),
+        steps=steps.backlog_at_crash,
+        has_occurred=evidence.backlog_at_crash,
+        needs=frozenset({LoadNeed.CONSUMERS}),
+    ),
+    Situation(
+        id="pending-at-crash",
+        title="a delayed or half-committed message is pending when all nodes crash",
+        exposes="timers and transactions that a start does not resume",
+        conditions=(),
+        steps=steps.pending_at_crash,
+        has_occurred=evidence.pending_at_crash,
+        needs=frozenset({LoadNeed.WAITING_MESSAGES}),
+    ),
+    Situation(
+        id="clean-restart",
+        title="each broker is shut down and started in turn",
+        exposes="state that a shutdown does not store; the shorter recovery after a clean stop",
+        conditions=(),
+        steps=steps.clean_restart,
+        has_occurred=evidence.clean_restart,
+    ),
+    Situation(
+        id="files-expire",
+        title="retention deletes the oldest messages beside readers, and then all nodes crash",
+        exposes="reads of deleted files; the recovery of a log that lacks its beginning",
+        conditions=(),
+        steps=steps.all_killed,
+        has_occurred=evidence.files_expire,
+        needs=frozenset({LoadNeed.RETENTION}),
     ),
     Situation(
         id="leader-cut-off",

@@ -16,6 +16,8 @@ from nemesis.targets import names_clients
 
 COMPACTED_BYTES: Final = 12_000_000
 """After so many bytes, a replication log has usually been compacted or rolled."""
+BACKLOG_MESSAGES: Final = 100
+"""A consumer needs several requests for so many."""
 _FAULT_WITH_OPTIONS_BY_KIND: Final = {"destroy": "destroy,rejoin=yes"}
 
 
@@ -26,6 +28,7 @@ class LoadNeed(Enum):
     RETRIES = "producers that retry"
     WAITING_MESSAGES = "delayed messages or transactions"
     REJECTIONS = "consumers that can reject messages, and load.reconsume_share"
+    RETENTION = "a retention limit"
     LARGE_MESSAGES = "large messages"
     SMALL_MESSAGES = "small messages"
 

@@ -8,7 +8,7 @@ from itertools import product
 from typing import Final
 
 from checkers.facts.fault_effects import SILENCES, Effect
-from lab.generator.situations.declaration import COMPACTED_BYTES
+from lab.generator.situations.declaration import BACKLOG_MESSAGES, COMPACTED_BYTES
 from lab.generator.situations.timeline import ProvenFault, Span, Timeline
 from lab.plans.duration import NS_PER_S
 
@@ -112,9 +112,38 @@ def all_lose_power(timeline: Timeline) -> bool:
 
 def all_killed(timeline: Timeline) -> bool:
     """Return whether one fault ended all replicas right after an acknowledgement."""
-    crashes = timeline.faults_with(Effect.ENDS_PROCESS)
-    crashes_of_all = [crash for crash in crashes if crash.targets.issuperset(timeline.replicas)]
-    return any(_follows_acknowledgement(timeline, crash) for crash in crashes_of_all)
+    return any(_follows_acknowledgement(timeline, crash) for crash in _crashes_of_all(timeline))
+
+
+def pending_at_crash(timeline: Timeline) -> bool:
+    """Return whether all replicas crashed while they may have held a delayed or uncommitted message."""
+    crash_times = [crash.begin for crash in _crashes_of_all(timeline)]
+    return any(timeline.acknowledged_in(time - timeline.waiting_ns, time) for time in crash_times)
+
+
+def files_expire(timeline: Timeline) -> bool:
+    """Return whether all replicas crashed after a queue was seen without its oldest messages."""
+    removed_at = timeline.removal_seen_at
+    return removed_at is not None and any(removed_at < crash.begin for crash in _crashes_of_all(timeline))
+
+
+def clean_restart(timeline: Timeline) -> bool:
+    """Return whether every replica had a planned restart after messages were acknowledged."""
+    restarts = [one for one in timeline.faults_with(Effect.RESTARTS_PROCESS) if timeline.acknowledged_in(0, one.begin)]
+    return timeline.replicas <= {node for restart in restarts for node in restart.targets}
+
+
+def backlog_at_crash(timeline: Timeline) -> bool:
+    """Return whether the leader crashed with `BACKLOG_MESSAGES` that consumers got only later."""
+    for crash, _leader in timeline.faults_of_leader(Effect.ENDS_PROCESS):
+        if sum(wait.begin < crash.begin < wait.end for wait in timeline.undelivered) >= BACKLOG_MESSAGES:
+            return True
+    return False
+
+
+def _crashes_of_all(timeline: Timeline) -> list[ProvenFault]:
+    """Return the faults that ended the processes of all replicas."""
+    return _crashes_of_exactly(timeline, timeline.replicas)
 
 
 def _follows_acknowledgement(timeline: Timeline, fault: ProvenFault) -> bool:

@@ -20,7 +20,9 @@ SLOW_LINK_PRODUCER_COUNT: Final = 36
 TIMEOUT_WITH_RETRIES: Final = Duration.seconds(8)
 """A send with its retries must outlast a transfer of the leadership, and each attempt a slow link."""
 CONSUMER_UTILIZATION: Final = 0.95
-_NEEDS_WITH_OWN_LOAD: Final = frozenset({LoadNeed.LARGE_MESSAGES, LoadNeed.WAITING_MESSAGES, LoadNeed.REJECTIONS})
+_NEEDS_WITH_OWN_LOAD: Final = frozenset(
+    {LoadNeed.LARGE_MESSAGES, LoadNeed.WAITING_MESSAGES, LoadNeed.REJECTIONS, LoadNeed.RETENTION}
+)
 
 
 def next_situations(wanted: Sequence[Situation]) -> tuple[Situation, ...]:

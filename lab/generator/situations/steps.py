@@ -11,7 +11,7 @@ from typing import Any, Final, NamedTuple
 from msgspec.structs import replace
 
 from lab.generator.recorded_schedule import rounded_duration
-from lab.generator.situations.declaration import COMPACTED_BYTES, InitialGroup
+from lab.generator.situations.declaration import BACKLOG_MESSAGES, COMPACTED_BYTES, InitialGroup
 from lab.plans.duration import Duration
 from lab.plans.fault_tables import ELECTION, SENDS, FaultStep
 from lab.plans.plan import Load
@@ -31,6 +31,7 @@ HEAD_START_SHARE: Final = 0.4
 MAX_LOG_FILL_TIME_S: Final = 60
 IN_SYNC_REJOIN_S: Final = 6.0  # until a follower that has caught up counts as in sync again
 BACKLOG_BUILD_UP_S: Final = 4.0  # until enough messages wait in the broker or in its consumers
+PROGRESS_STORED_S: Final = 7.0  # until a broker's timer has written the progress of its groups
 DELAYED_DELIVERY_S: Final = 12.0  # until a broker has released the messages that waited when a lag began
 
 
@@ -245,6 +246,24 @@ def all_lose_power(group: InitialGroup) -> list[FaultStep]:
 def all_killed(group: InitialGroup) -> list[FaultStep]:
     """Kill all replicas at once."""
     return [_step(LAST_STEP_ID, _kill(group.leader, *group.followers), lasting_s=DOWNTIME_S)]
+
+
+def pending_at_crash(group: InitialGroup) -> list[FaultStep]:
+    """Kill all replicas once they hold waiting messages, and have stored how far they have released others."""
+    return [replace(step, at=rounded_duration(PROGRESS_STORED_S)) for step in all_killed(group)]
+
+
+def clean_restart(group: InitialGroup) -> list[FaultStep]:
+    """Restart the brokers one after the other, as an operator would."""
+    return [_step(LAST_STEP_ID, "roll:brokers")]
+
+
+def backlog_at_crash(group: InitialGroup) -> list[FaultStep]:
+    """Kill all consumers, crash the leader once a backlog has grown, and start the consumers after its return."""
+    growth_s = min(MAX_LOG_FILL_TIME_S, max(PROGRESS_STORED_S, 2 * BACKLOG_MESSAGES / group.load.rate))
+    kill_consumers = _step(LAST_STEP_ID, "kill:consumers", at_s=BACKLOG_BUILD_UP_S)
+    kill_leader = _step("leader", _kill(group.leader), at_s=growth_s, lasting_s=DOWNTIME_S)
+    return _nested(outer=kill_consumers, inner=kill_leader)
 
 
 def caught_up_replica_leads(group: InitialGroup) -> list[FaultStep]:

@@ -51,6 +51,8 @@ class Timeline:
     unanswered: Sequence[Span] = ()  # sends with an unknown outcome
     held: Sequence[Span] = ()  # for each message, from its first delivery to a group until it was handled
     rejected: Sequence[Span] = ()  # from each rejection of an acknowledged message until its group got it again
+    undelivered: Sequence[Span] = ()  # from each acknowledgement until a group first got the message
+    removal_seen_at: int | None = None  # when a queue was first seen without its oldest messages
     clients: frozenset[str] = frozenset()
     message_bytes: int = 0
     waiting_ns: int = 0  # for so long after its send a delayed or transactional message may wait in the broker

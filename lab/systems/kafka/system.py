@@ -34,6 +34,9 @@ from lab.systems.system_files.consumer_promises import inheritable
 from nemesis.topic_lever import TopicChange
 
 SMALL_SEGMENT_BYTES = 1 << 20  # the least that Kafka 4 accepts
+FREQUENT_ROLLS = {"log.roll.ms": "3000"}  # small messages fill no segment, nor do the groups' offsets
+SHORT_RETENTION = {"topic.retention.bytes": "400000", "log.retention.check.interval.ms": "1000"}
+FIRST_CLEANUP_S = 35  # a broker begins 30 s after its start
 FREQUENT_SNAPSHOTS = {"metadata.log.max.record.bytes.between.snapshots": "4096"}
 
 
@@ -135,7 +138,12 @@ class System:
         snapshots = {} if has_zookeeper(settings.resolved(DECLARED)) else FREQUENT_SNAPSHOTS
         return {
             ROLLED_FILE: AgingSign(
-                f"**/{settings.topic}-[0-9]*/*.log", small, file_bytes=SMALL_SEGMENT_BYTES, smaller_files=snapshots
+                f"**/{settings.topic}-[0-9]*/*.log",
+                small,
+                file_bytes=SMALL_SEGMENT_BYTES,
+                smaller_files=snapshots | FREQUENT_ROLLS,
+                retention=SHORT_RETENTION,
+                retention_s=FIRST_CLEANUP_S,
             ),
             CHECKPOINT: AgingSign(
                 "**/replication-offset-checkpoint", period_s=int(period_ms) / 1000 if period_ms.isdecimal() else 0.0

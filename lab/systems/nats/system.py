@@ -45,6 +45,8 @@ __all__ = ["Client", "Consumer", "System"]
 
 STEP_DOWNS = 12
 DELETIONS = 20  # attempts to delete the streams while leaders are elected
+SHORT_RETENTION = {"topic.max_msgs": "200"}
+FIRST_CLEANUP_S = 22  # until that limit has removed all messages of the first block
 BLOCK_BYTES = 8 << 20  # the largest file of a stream
 INDEX_PERIOD_S = 150.0  # two minutes, and up to 30 s at random
 
@@ -158,7 +160,9 @@ class System:
         checkpoint."""
         folder = f"**/streams/{settings.topic}/msgs"
         return {
-            ROLLED_FILE: AgingSign(f"{folder}/*.blk", file_bytes=BLOCK_BYTES),
+            ROLLED_FILE: AgingSign(
+                f"{folder}/*.blk", file_bytes=BLOCK_BYTES, retention=SHORT_RETENTION, retention_s=FIRST_CLEANUP_S
+            ),
             CHECKPOINT: AgingSign(f"{folder}/index.db", period_s=INDEX_PERIOD_S),
         }
 

@@ -31,6 +31,8 @@ def _is_sign(sign: object) -> bool:
     if not isinstance(sign, AgingSign) or not isinstance(sign.files, str) or not isinstance(sign.sooner, Mapping):
         return False
     is_inside = bool(sign.files) and not sign.files.startswith("/") and ".." not in sign.files
-    has_numbers = all(isinstance(number, int | float) for number in (sign.file_bytes, sign.period_s))
+    numbers = (sign.file_bytes, sign.period_s, sign.least_file_bytes, sign.retention_s)
+    has_numbers = all(isinstance(number, int | float) for number in numbers)
+    has_settings = all(isinstance(settings, Mapping) for settings in (sign.smaller_files, sign.retention))
     has_part = sign.part is None or (isinstance(sign.part, tuple) and [*map(type, sign.part)] == [int, int])
-    return is_inside and has_numbers and has_part and isinstance(sign.smaller_files, Mapping)
+    return is_inside and has_numbers and has_part and has_settings

@@ -152,7 +152,7 @@ def test_lab_search_has_the_options_and_does_not_accept_what_is_searched_for():
 
 def test_every_bug_has_its_change_and_its_plan():
     assert list(WEAKENINGS) == [subject.name for subject in subjects_named("weakened")]
-    for bug in set(SUBJECTS) - set(subjects_named("controls")):
+    for bug in (subject for subject in SUBJECTS if not subject.kind.is_control):
         text = Path(plan_of(bug)).read_text() if bug.has_planted_bug else shipped_text(plan_of(bug))
         assert build_plan(tomllib.loads(text), bug.name).cluster.system == bug.cluster.system
 

@@ -11,6 +11,7 @@ from lab.batch.real_search.loads import LoadMaker
 from lab.batch.real_search.run_choice import RunChooser
 from lab.batch.real_search.search_runs import Choice, Purpose, SearchRun
 from lab.plan_checks.checked_plan import NOWHERE, check_plan, check_tables
+from lab.plans.plan import Load
 from lab.systems import envelope_of
 from lab.systems.system_files.templates import first_system_file
 from lab.workload_catalogue.lookup import WORKLOADS
@@ -30,6 +31,20 @@ class System(System):
         late = {} if settings["ack"] == "late" else {"ack": "late"}
         promise = super().promise(settings, node_count)
         return dataclasses.replace(promise, redelivery_s=1, to_retry_safely={"ids": "true"}, to_acknowledge_late=late)
+"""
+WITH_RETENTION = """
+import dataclasses
+from brokerlab.system import AgingSign, Limit
+
+class System(System):
+    settings = {**System.settings, "keep": "0"}
+
+    def aging_signs(self, settings):
+        return {"rolled-file": AgingSign("*.log", file_bytes=100_000, retention={"keep": "50"}, retention_s=20)}
+
+    def promise(self, settings, node_count):
+        limits = [Limit("keep=50", messages=50)] if settings["keep"] == "50" else []
+        return dataclasses.replace(super().promise(settings, node_count), limits=limits, written=True)
 """
 WRITES = """
 from brokerlab.workload import Operation
@@ -87,6 +102,44 @@ def test_the_first_runs_share_out_all_situations(chooser):
         aimed += run.plan.nemesis.situations
     assert "consumers-hold-messages" in aimed
     assert sorted(aimed) == sorted(name for name, left_out in chooser.scope.situations.items() if not left_out)
+
+
+def test_most_runs_fill_several_files_before_their_faults_and_some_keep_the_usual_size(chooser):
+    plans = [run.plan for run in side_by_side(chooser, 14)]
+    rolling = [plan for plan in plans if plan.aging.until == "rolled-file"]
+    assert plans[1] in rolling
+    assert len(rolling) >= 9
+    for plan in rolling:
+        file_bytes = int(plan.broker["mappedFileSizeCommitLog"])
+        assert 4 * plan.load.send_batch < file_bytes / plan.load.message_bytes < plan.aging.messages / 2
+    assert any("mappedFileSizeCommitLog" not in plan.broker for plan in plans)
+
+
+@pytest.mark.parametrize("key", ["send_batch", "compress", "burst_every", "poison_share"])
+def test_the_first_runs_come_with_and_without_each_feature_of_the_load(chooser, key):
+    values = [getattr(run.plan.load, key) for run in side_by_side(chooser, 8)]
+    assert 0 < values.count(getattr(Load(), key)) < len(values)
+
+
+def test_the_users_sizes_and_features_stay():
+    load = {"workload": "queue", "send_batch": 1, "compress": False, "message_bytes": 500}
+    loads = loads_of({**RAFT, "load": load, "broker": {"mappedFileSizeCommitLog": "1000000"}})
+    for run in side_by_side(RunChooser(loads, CrashSeeds.SOME, first=1), 5):
+        assert {key: getattr(run.plan.load, key) for key in load} == load
+        assert run.plan.broker == loads.plain.base.broker
+
+
+@pytest.mark.parametrize(("given", "expiring_runs"), [({}, 1), ({"broker": {"keep": "0"}}, 0)])
+def test_retention_gets_one_early_run_with_readers_unless_the_user_has_set_it(tmp_path, given, expiring_runs):
+    system = tmp_path / "own.py"
+    system.write_text(first_system_file(None) + WITH_RETENTION)
+    loads = loads_of({"cluster": {"system": str(system)}, "load": {"workload": "queue"}, **given})
+    plans = [run.plan for run in side_by_side(RunChooser(loads, CrashSeeds.SOME, first=1), 3)]
+    expiring = [check_plan(plan).plan for plan in plans if plan.broker.get("keep") == "50"]
+    assert len(expiring) == expiring_runs
+    for plan in expiring:
+        assert plan.nemesis.situations == ("files-expire",)
+        assert (plan.load.consumers, plan.load.readers, plan.aging.messages) == (0, 2, 20 * plan.load.rate)
 
 
 def test_rejections_get_a_run_of_their_own_after_the_other_situations(chooser):

@@ -45,6 +45,7 @@ def test_our_consumer_keeps_a_rejected_message_whose_retry_has_not_reached_the_s
     ("situation", "flaw", "tables"),
     [
         ("promotion-during-lag", "reply-before-replica", SYNCHRONOUS_PAIR),
+        ("clean-restart", "repeat-after-failover", {}),
         pytest.param("followers-lose-power", "ack-before-fsync", {}, marks=pytest.mark.thorough),
         pytest.param("all-lose-power", "ack-before-fsync", {}, marks=pytest.mark.thorough),
         pytest.param("leader-cut-off", "ack-before-quorum", {}, marks=pytest.mark.thorough),

@@ -25,7 +25,8 @@ SYNCED = {"written": True, "synced": True, "leader_synced": True}
 RAFT = Claims(replicas=3, copies=2, successor="majority", election_s=10, **SYNCED)
 IN_SYNC = Claims(replicas=3, copies=2, successor="in-sync", all_in_sync=True, written=True, election_s=30)
 PAIR = Claims(replicas=2, copies=2, successor="by-hand", **SYNCED)
-OF_CLIENTS = {"retry-across-leaders", "consumers-hold-messages"}
+OF_CLIENTS = {"retry-across-leaders", "consumers-hold-messages", "backlog-at-crash"}
+OF_STORES = {"clean-restart", "files-expire", "pending-at-crash"}
 OF_WAITING = {"pending-at-failover", "rejected-at-failover"}
 
 
@@ -60,9 +61,9 @@ def recorded_plan(situations, claims):
         ),
         (IN_SYNC, set(BY_ID) - {"all-lose-power", "followers-lose-power", "voters-restart", "promotion-during-lag"}),
         (replace(IN_SYNC, successor="any"), set()),
-        (PAIR, {"all-lose-power", "promotion-during-lag", *OF_WAITING, *OF_CLIENTS}),
-        (replace(PAIR, copies=1), {"all-lose-power", *OF_CLIENTS}),
-        (Claims(written=True), {"all-killed", *OF_CLIENTS}),
+        (PAIR, {"all-lose-power", "promotion-during-lag", *OF_WAITING, *OF_CLIENTS, *OF_STORES}),
+        (replace(PAIR, copies=1), {"all-lose-power", *OF_CLIENTS, *OF_STORES}),
+        (Claims(written=True), {"all-killed", *OF_CLIENTS, *OF_STORES}),
         (Claims(), set()),
     ],
 )
@@ -71,7 +72,8 @@ def test_a_system_gets_only_the_situations_that_it_promises_to_survive(claims, e
 
 
 def test_four_runs_play_all_situations_of_a_raft_group_with_plain_messages():
-    wanted = [situation for situation in called_for(RAFT) if situation.id not in OF_WAITING]
+    with_other_loads = {*OF_WAITING, "pending-at-crash", "files-expire"}
+    wanted = [situation for situation in called_for(RAFT) if situation.id not in with_other_loads]
     for _ in range(4):
         chosen = next_situations(wanted)
         assert wanted[0] in chosen
@@ -120,6 +122,7 @@ def test_shrinking_keeps_the_waits_of_an_episode():
         ({"nemesis": {"adaptive": True, "situations": ["promotion-during-lag"]}}, "no operator"),
         ({"nemesis": {"adaptive": True, "situations": ["pending-at-failover"]}}, "delayed messages"),
         ({"nemesis": {"adaptive": True, "situations": ["rejected-at-failover"]}}, "can reject"),
+        ({"nemesis": {"adaptive": True, "situations": ["files-expire"]}}, "retention limit"),
         ({"fault": [{"kind": "kill", "at": "1s", "outlasts": ["f2"]}]}, "has that id"),
         ({"fault": [{"kind": "kill", "at": "1s", "outlasts": ["f2"]}, {"kind": "kill", "after": "f1"}]}, "each other"),
         ({"fault": [{"kind": "kill", "at": "1s", "sends": 5}]}, "needs until"),
@@ -155,6 +158,8 @@ FAILOVER_AT_15_S = Timeline(
     acknowledged=[*(Span(at_s * S, at_s * S + 1) for at_s in (2, 5, 8, 17)), Span(9 * S, 16 * S)],
     held=[Span(9 * S, 16 * S)],
     rejected=[Span(9 * S, 11 * S)],
+    undelivered=[Span(5 * S, 16 * S)] * 99 + [Span(9 * S, 16 * S)],
+    removal_seen_at=8 * S,
     clients=frozenset("x"),
     message_bytes=5_000_000,
     waiting_ns=2 * S,
@@ -169,6 +174,14 @@ EVIDENCE = {  # the faults that stay the same, the one that completes the situat
     "followers-lose-power": ([power("bc", WINDOW)], kill("a", 10, 20), kill("a", 13, 20)),
     "voters-restart": ([cut("a", 10, 25)], kill("bc", 16, 17), kill("bc", 20, 21)),
     "all-lose-power": ([], power("abc", WINDOW), power("abc", None)),
+    "pending-at-crash": ([], kill("abc", 9, 10), kill("abc", 12, 13)),
+    "files-expire": ([], kill("abc", 9, 10), kill("abc", 7, 10)),
+    "backlog-at-crash": ([], kill("a", 10, 11), kill("a", 8, 11)),
+    "clean-restart": (
+        [fault(Effect.RESTARTS_PROCESS, "bc", 4, 5)],
+        fault(Effect.RESTARTS_PROCESS, "a", 6, 7),
+        kill("a", 6, 7),
+    ),
     "all-killed": ([], kill("abc", 9, 10), kill("ab", 9, 10)),
     "caught-up-replica-leads": ([], kill("b", 1, 9), kill("b", 4, 9)),
     "partition-after-member-change": ([fault(Effect.ADDS_MEMBER, "d", 5, 30)], cut("a", 6, 9), cut("a", 1, 4)),

@@ -1,0 +1,81 @@
+"""Fits the sizes of a run's log files and messages to each other, so that its logs roll every few seconds. Pure.
+
+A production log has many files. Recovery, truncation and replication each have code for the step to the next file,
+which never runs while a short test fills the first one.
+"""
+
+import math
+from typing import Final
+
+from msgspec.structs import replace
+
+from lab.generator.aged_plans import MESSAGES_PER_FILE
+from lab.generator.search_plans import MESSAGE_BYTES, RATE, largest_bytes, rate_for
+from lab.plans.aging_table import ROLLED_FILE, Aging, AgingSign
+from lab.plans.duration import Duration
+from lab.plans.plan import Plan
+from lab.plans.topology import topology_of
+from nemesis.catalogue import kind_of
+
+WANTED_ROLL_S: Final = 2
+SLOWEST_ROLL_S: Final = 12
+"""Messages are enlarged until they fill a file in this time."""
+FILL_S: Final = 8
+"""The load before the first fault. That gives more than the last three files, which some recoveries treat apart."""
+AGING_MARGIN_S: Final = 45
+
+
+def with_rolling_files(plan: Plan, user_plan: Plan, sign: AgingSign, *, may_resize_messages: bool) -> Plan:
+    """Return a drawn plan with small files, and with faults that wait until every replica has several.
+
+    It stays as it is if `user_plan` sets the size of the files, or if its messages would not fit into small ones.
+    """
+    given = {*user_plan.broker, *user_plan.master, *user_plan.slave}
+    if not given.isdisjoint(sign.sooner) or MESSAGES_PER_FILE * plan.load.message_bytes > sign.file_bytes:
+        return plan
+    if may_resize_messages:
+        plan = replace(plan, load=replace(plan.load, message_bytes=_filling_message_bytes(plan, sign)))
+    sizes = dict.fromkeys(sign.sooner, str(_file_bytes(plan, sign))) if sign.least_file_bytes else sign.sooner
+    # After a kill, a power cut can lose a whole index file that has rolled. Usual sizes leave no time for that.
+    has_both_crashes = {"kill", "power"} <= set(map(kind_of, plan.nemesis.faults))
+    plan = replace(plan, broker={**({} if has_both_crashes else sign.smaller_files), **plan.broker, **sizes})
+    if user_plan.aging.is_wanted or not rolls_in_time(plan, sign, plan.load.message_bytes):
+        return plan
+    return with_filled_files(plan, FILL_S)
+
+
+def with_filled_files(plan: Plan, load_s: float) -> Plan:
+    """Return the plan whose faults wait at least for so many seconds' messages, and for a rolled log unless they wait
+    for a checkpoint."""
+    messages = max(plan.aging.messages, math.ceil(load_s * plan.load.rate))
+    within_s = max(2 * load_s + AGING_MARGIN_S, plan.aging.within.s if plan.aging.is_wanted else 0)
+    aging = Aging(messages=messages, until=plan.aging.until or ROLLED_FILE, within=Duration.seconds(within_s))
+    return replace(plan, aging=aging)
+
+
+def rolls_in_time(plan: Plan, sign: AgingSign, message_bytes: int) -> bool:
+    """Return whether messages of this size fill the smallest possible file of each group in `SLOWEST_ROLL_S`."""
+    return SLOWEST_ROLL_S * _group_rate(plan) * message_bytes >= (sign.least_file_bytes or sign.file_bytes)
+
+
+def _filling_message_bytes(plan: Plan, sign: AgingSign) -> int:
+    """Return the least size that fills files in time, from the plan's own on and without a lower rate; else the
+    largest such size."""
+    drawn = plan.load.message_bytes
+    limit = min(largest_bytes(plan.load), sign.file_bytes // MESSAGES_PER_FILE)
+    sizes = [drawn, *(size for size in MESSAGE_BYTES if drawn < size <= limit and rate_for(size) == RATE)]
+    return next((size for size in sizes if rolls_in_time(plan, sign, size)), sizes[-1])
+
+
+def _file_bytes(plan: Plan, sign: AgingSign) -> int:
+    """Return the size of a file that the load fills in about `WANTED_ROLL_S`, as a power of two.
+
+    At a low rate it still has room for `RATE` messages, and so for any batch.
+    """
+    wanted = max(WANTED_ROLL_S * _group_rate(plan), RATE, plan.load.send_batch) * plan.load.message_bytes
+    return min(sign.file_bytes, max(sign.least_file_bytes, 1 << math.ceil(math.log2(wanted))))
+
+
+def _group_rate(plan: Plan) -> float:
+    """Return the messages a second of one set of replicas. Partitions on the same nodes count together."""
+    return plan.load.rate / len({frozenset(group.nodes) for group in topology_of(plan).groups})

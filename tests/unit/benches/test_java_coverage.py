@@ -1,0 +1,36 @@
+"""What the benchmark reads from JaCoCo's report."""
+
+from xml.etree import ElementTree
+
+import pytest
+
+from benches.java_coverage.reports import Execution, branches_by_area, executed_lines
+from lab.errors import PlanError
+
+REPORT = ElementTree.fromstring("""<report>
+<package name="org/apache/rocketmq/store">
+  <sourcefile name="CommitLog.java">
+    <line nr="5" ci="2" mb="0"/><line nr="6" ci="2" mb="1"/><line nr="8" ci="0" mb="0"/>
+    <counter type="BRANCH" missed="1" covered="1"/>
+  </sourcefile>
+  <counter type="LINE" missed="9" covered="9"/><counter type="BRANCH" missed="1" covered="3"/>
+</package>
+<package name="org/apache/rocketmq/store/dledger">
+  <sourcefile name="DLedgerCommitLog.java"/><counter type="BRANCH" missed="50" covered="0"/>
+</package>
+</report>""")
+
+
+def test_an_area_has_only_the_branches_of_its_own_packages():
+    assert branches_by_area(REPORT)["store"] == (3, 4)
+
+
+@pytest.mark.parametrize("file", ["CommitLog.java", "store/src/main/java/org/apache/rocketmq/store/CommitLog.java"])
+def test_each_line_with_code_says_what_ran(file):
+    assert executed_lines(REPORT, file, range(9)) == {5: Execution.WHOLLY, 6: Execution.PARTLY, 8: Execution.NEVER}
+
+
+@pytest.mark.parametrize(("file", "numbers"), [("Log.java", range(9)), ("CommitLog.java", range(7, 8))])
+def test_lines_that_were_not_measured_are_refused(file, numbers):
+    with pytest.raises(PlanError):
+        executed_lines(REPORT, file, numbers)
