@@ -111,11 +111,12 @@ class Search:
     def arguments(self, version: str) -> list[str]:
         """Return the command line for `lab search`. It keeps going after a failed run, which may show another bug."""
         cluster = self.subject.cluster
+        accepted = self.subject.accepted if self.subject.harm.defects else ["known"]
         return [
             "search",
             *([str(cluster.topology)] if cluster.topology else []),
             *cluster.options(version),
-            *(f"--accept={defect}" for defect in self.subject.accepted),
+            *(f"--accept={defect}" for defect in accepted),
             f"--first={self.first_seed}",
             f"--within={self.within_s}s",
             *([f"--seeds={self.subject.kind.runs}"] if self.subject.kind.runs else []),
