@@ -30,7 +30,7 @@ def with_load_features(plan: Plan, run_number: int, free_keys: Collection[str], 
         values["compress"] = True
     if run_number % 5 in (1, 3) and LoadNeed.SMALL_MESSAGES not in needs:  # a slow link needs an even load
         values["burst_every"] = BURST_PERIOD
-    if LoadNeed.REJECTIONS in needs or run_number % 3 == 2:
+    if LoadNeed.REJECTIONS in needs or (run_number % 3 == 2 and LoadNeed.RETENTION not in needs):
         values["poison_share"] = POISON_SHARE
     return replace(plan, load=replace(plan.load, **{key: values[key] for key in values if key in free_keys}))
 

@@ -66,7 +66,8 @@ class AgingSign:
     least_file_bytes: int = 0
     """Of a log whose `sooner` has only sizes in bytes: `lab search` may lower them to this for small messages."""
     retention: Mapping[str, str] = field(default_factory=dict)
-    """Of a log: settings with which its oldest files are deleted in a short run. The promise must list their limit."""
+    """Of a log: settings with which its oldest files are deleted in a short run, while those of the last 30 s
+    stay. The promise must list their limit."""
     retention_s: float = 0.0  # with `retention` and the load of a search, a file is deleted within this time
 
 

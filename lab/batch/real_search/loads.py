@@ -48,8 +48,10 @@ _LOAD_OPTIONS_FOR_REJECTING: Final[tuple[Tables, ...]] = (
 _LAGGING_CONSUMERS: Final = {**FAST_HANDLING_OPTIONS, **FIXED_LAG_OPTIONS}
 BACKLOG_DRAIN_OPTIONS: Final = {"consume_within": "120s", "skip_handling": True}
 """The backlog grows with the length of the run, so no fixed limit is enough for consumers that stay slow."""
-READERS_ONLY: Final = {"consumers": 0, "readers": 2}
-"""A group that retention overtakes has missed messages, which is a violation and no defect of the broker."""
+_KEYS_OF_PACE: Final = frozenset(
+    {"rate", "message_bytes", "handling", "consumer_lag", "reconsume_share", "poison_share"}
+)
+"""With the user's values for these, a short retention might overtake the consumers, which is no defect."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -83,7 +85,7 @@ class Loads:
     with_consumers: SearchLoad
     with_retries: SearchLoad  # and with consumers
     with_rejections: SearchLoad  # by consumers
-    with_retention: SearchLoad  # and without consumers
+    with_retention: SearchLoad  # and with consumers
     others: tuple[SearchLoad, ...]  # one for each further workload
     left_out: Mapping[str, str]  # the remaining workloads, each with the reason
     why_no_consumers: str
@@ -136,7 +138,7 @@ class LoadMaker:
             with_consumers=self._to_search_load(consuming),
             with_retries=self._to_search_load(retrying),
             with_rejections=self._to_search_load(rejecting),
-            with_retention=self._with_retention(plain),
+            with_retention=self._with_retention(plain, consuming),
             others=tuple(others),
             left_out=left_out,  # {workload: why it cannot run}
             why_no_consumers=why_no_consumers,
@@ -256,25 +258,21 @@ class LoadMaker:
                     return draft
         return None
 
-    def _with_retention(self, plain: _Draft) -> SearchLoad:
-        """Return the user's load (`plain`) with readers, and with settings that soon delete its oldest files.
+    def _with_retention(self, plain: _Draft, consuming: _Draft) -> SearchLoad:
+        """Return the load `consuming` with settings that soon delete its oldest files. Only consumers can show that
+        the deleted messages were kept until then.
 
-        It stays as it is if the system names no such settings, or if the user has chosen consumers or files.
+        It stays as it is if the system names no such settings, or if the user's load (`plain`) does not suit them.
         """
-        unchanged = self._to_search_load(plain)
+        unchanged = self._to_search_load(consuming)
         sign = unchanged.signs.get(ROLLED_FILE)
-        if sign is None or not sign.retention or not plain.user_has_set_none_of(sign.sooner):
+        if sign is None or not unchanged.tolerates_consumer_faults or consuming.claims.consuming_removes:
             return unchanged
-        if plain.claims.consuming_removes or not plain.plan.load.declared.is_plain:
+        has_usual_pace = plain.plan.load.declared.is_plain and _KEYS_OF_PACE.isdisjoint(plain.tables.get("load", {}))
+        if not has_usual_pace or not plain.user_has_set_none_of(sign.sooner):
             return unchanged
-        try:
-            reading = self._with_defaults(plain, table="load", keys=READERS_ONLY)
-        except PlanError:
-            return unchanged
-        if reading.plan.load.consumes:
-            return unchanged
-        expiring = self._with_settings(reading, sign.retention)
-        if expiring is reading or not expiring.claims.limits:
+        expiring = self._with_settings(consuming, sign.retention)
+        if expiring is consuming or not expiring.claims.limits:
             return unchanged
         return dataclasses.replace(self._to_search_load(expiring), has_short_retention=True)
 

@@ -35,8 +35,8 @@ from nemesis.topic_lever import TopicChange
 
 SMALL_SEGMENT_BYTES = 1 << 20  # the least that Kafka 4 accepts
 FREQUENT_ROLLS = {"log.roll.ms": "3000"}  # small messages fill no segment, nor do the groups' offsets
-SHORT_RETENTION = {"topic.retention.bytes": "400000", "log.retention.check.interval.ms": "1000"}
-FIRST_CLEANUP_S = 35  # a broker begins 30 s after its start
+SHORT_RETENTION = {"topic.retention.bytes": "4000000", "log.retention.check.interval.ms": "1000"}
+FIRST_CLEANUP_S = 48  # until one partition exceeds that size by a segment
 FREQUENT_SNAPSHOTS = {"metadata.log.max.record.bytes.between.snapshots": "4096"}
 
 

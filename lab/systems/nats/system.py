@@ -45,8 +45,8 @@ __all__ = ["Client", "Consumer", "System"]
 
 STEP_DOWNS = 12
 DELETIONS = 20  # attempts to delete the streams while leaders are elected
-SHORT_RETENTION = {"topic.max_msgs": "200"}
-FIRST_CLEANUP_S = 22  # until that limit has removed all messages of the first block
+SHORT_RETENTION = {"topic.max_msgs": "750"}
+FIRST_CLEANUP_S = 44  # until that limit has removed all messages of the first block
 BLOCK_BYTES = 8 << 20  # the largest file of a stream
 INDEX_PERIOD_S = 150.0  # two minutes, and up to 30 s at random
 

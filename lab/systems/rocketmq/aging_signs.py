@@ -4,15 +4,17 @@ from typing import Final
 
 from lab.plans.aging_table import CHECKPOINT, ROLLED_FILE, AgingSign, AgingSigns
 from lab.plans.plan import DLEDGER, ROCKETMQ, Plan
+from lab.systems.rocketmq.setting_values import resolved
 
 SMALL_FILE_BYTES: Final = 2 << 20
 LEAST_FILE_BYTES: Final = 32 << 10
 SHORT_RETENTION: Final = {
     "fileReservedTime": "0",  # hours, so every full file expires at once
     "deleteWhen": ";".join(f"{hour:02}" for hour in range(24)),
-    "cleanResourceInterval": "3000",
+    "cleanResourceInterval": "30000",  # a cleanup deletes ten files at most, and the load fills more in this time
 }
-FIRST_CLEANUP_S: Final = 66  # a broker begins a minute after its start, with ten files at a time
+FIRST_CLEANUP_S: Final = 63  # a broker begins a minute after its start
+SECOND_CLEANUP_S: Final = 93  # 5.x cleans its queues beside the log, so they follow only in the next round
 SMALL_QUEUE_FILES: Final = {"mappedFileSizeConsumeQueue": "1000"}  # 50 entries
 SMALL_INDEX_FILES: Final = {"maxIndexNum": "500", "maxHashSlotNum": "100"}  # our own nodes have no such files
 CHECKPOINT_PERIOD: Final = "flushConsumeQueueThoroughInterval"
@@ -34,9 +36,9 @@ def aging_signs(plan: Plan) -> AgingSigns:
         file_bytes=SMALL_FILE_BYTES,
         smaller_files=SMALL_QUEUE_FILES | (SMALL_INDEX_FILES if is_release else {}),
         least_file_bytes=LEAST_FILE_BYTES,
-        # Without that minute, a restarted follower would find its next file deleted. DLedger has its own cleanup.
+        # DLedger and our own nodes would delete files that consumers still need.
         retention=SHORT_RETENTION if is_release and plan.cluster.mode != DLEDGER else {},
-        retention_s=FIRST_CLEANUP_S,
+        retention_s=FIRST_CLEANUP_S if resolved(plan).version[:1] == (4,) else SECOND_CLEANUP_S,
     )
     if not is_release:
         return {ROLLED_FILE: rolled}

@@ -129,17 +129,21 @@ def test_the_users_sizes_and_features_stay():
         assert run.plan.broker == loads.plain.base.broker
 
 
-@pytest.mark.parametrize(("given", "expiring_runs"), [({}, 1), ({"broker": {"keep": "0"}}, 0)])
-def test_retention_gets_one_early_run_with_readers_unless_the_user_has_set_it(tmp_path, given, expiring_runs):
+@pytest.mark.parametrize(
+    ("given", "expiring_runs"),
+    [({}, 1), ({"broker": {"keep": "0"}}, 0), ({"load": {"workload": "queue", "rate": 900}}, 0)],
+)
+def test_retention_gets_one_early_run_with_consumers_unless_the_users_keys_rule_it_out(tmp_path, given, expiring_runs):
     system = tmp_path / "own.py"
-    system.write_text(first_system_file(None) + WITH_RETENTION)
+    system.write_text(first_system_file(None) + WITH_CONSUMERS_AND_IDS + WITH_RETENTION)
     loads = loads_of({"cluster": {"system": str(system)}, "load": {"workload": "queue"}, **given})
-    plans = [run.plan for run in side_by_side(RunChooser(loads, CrashSeeds.SOME, first=1), 3)]
+    plans = [run.plan for run in side_by_side(RunChooser(loads, CrashSeeds.SOME, first=1), 4)]
     expiring = [check_plan(plan).plan for plan in plans if plan.broker.get("keep") == "50"]
     assert len(expiring) == expiring_runs
     for plan in expiring:
         assert plan.nemesis.situations == ("files-expire",)
-        assert (plan.load.consumers, plan.load.readers, plan.aging.messages) == (0, 2, 20 * plan.load.rate)
+        assert plan.load.consumes
+        assert plan.aging.messages == 20 * plan.load.rate
 
 
 def test_rejections_get_a_run_of_their_own_after_the_other_situations(chooser):
