@@ -32,12 +32,12 @@ cluster = { system = "rocketmq", version = "5.5.1", mode = "dledger", namesrvs =
 load = { rate = 25 }
 """
 LONG_PLAN: Final = """
-time_limit = "1s"
-aging = { messages = 300_000, within = "1h" }
+time_limit = "10s"
+aging = { messages = 285_000, within = "1h" }
 load = { rate = 3000, clients = 128, hosts = 1, message_bytes = 48, poll_batch = 32, operation_timeout = "10s" }
 drain = { budget = "1h", consume_within = "10min" }
 """
-"""With `aging`, the load ends at a number of messages, whatever the speed of the machine."""
+"""With `aging`, the load ends at about 300,000 messages, whatever the speed of the machine."""
 SHORT_COMMAND_TURNS: Final = 5
 
 

@@ -7,7 +7,6 @@ import io
 import os
 import shutil
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from itertools import islice
 from pathlib import Path
 
 import msgspec
@@ -21,7 +20,7 @@ from lab.recording.event import Event, encode_line
 from lab.recording.rundir import RunDir
 
 ZSTD_LEVEL = 3
-BATCH_EVENTS = 256  # for one call of the compressor
+BATCH_BYTES = 1 << 18  # for one call of the compressor
 
 
 def read_journal(path: Path, folder: Path | None = None, written: int = 0) -> Iterator[Event]:
@@ -72,16 +71,19 @@ def write_history(path: Path, events: Iterable[Event], progress: Callable[[str],
     """
     count = 0
     features = FeatureFinder()
-    remaining = iter(events)
     temporary = path.with_name(f".{path.name}.{os.getpid()}-{os.urandom(4).hex()}")
     try:
         with _new_compressed_file(temporary) as out:
-            while batch := list(islice(remaining, BATCH_EVENTS)):
-                for item in batch:
-                    features.add(item)
-                out.write(b"\n".join(map(encode_line, batch)) + b"\n")
-                count += len(batch)
-                progress(f"merged {count:,} events")
+            lines = bytearray()
+            for count, item in enumerate(events, 1):
+                features.add(item)
+                lines += encode_line(item)
+                lines += b"\n"
+                if len(lines) >= BATCH_BYTES:
+                    out.write(lines)
+                    lines.clear()
+                    progress(f"merged {count:,} events")
+            out.write(lines)
         if features.found:
             _list_features(temporary, features.found)
         temporary.replace(path)

@@ -7,7 +7,7 @@ anomaly, or else around the first fault. Leaving out whole offsets keeps a legal
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 import numpy as np
@@ -40,6 +40,9 @@ HEADLINES: Final = {"valid": "linearizable", "invalid": "not linearizable", "unk
 
 TRIES: Final = 300
 EARLIER: Final = "an earlier message"
+EARLIER_MAX: Final = 10_000
+"""A view that begins at a higher offset counts from a multiple of this. Each of its many checks would otherwise have to
+append all earlier messages."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,10 +105,11 @@ class _Queue:
         """Return the verdict with a view of about `size` operations."""
         count = max(8, size * self.length // len(self.rows))
         first, last = (0, self.length) if len(self.rows) < 1.5 * size else self._offsets_to_show(facts, count)
-        history = History.of(self._operations_at(first, last))
+        base = first - first % EARLIER_MAX
+        history = History.of(self._operations_at(first, last, base))
         if not len(history):
             return self.result()
-        options = {"init": [EARLIER] * first, "budget": BUDGET}
+        options = {"init": [EARLIER] * (first - base), "budget": BUDGET}
         checked = CheckedHistory(history, MODEL, check(history, MODEL, init=options["init"], budget=BUDGET), options)
         example = counter_example(checked)
         excerpt = ViewerData(checked, example, faults_of_run(facts), tries=TRIES).excerpt(4 * size)
@@ -113,12 +117,14 @@ class _Queue:
         scope = f"The view has all {shown:,} operations."
         if shown < len(self.rows):
             scope = f"The view has {shown:,} of {len(self.rows):,} operations: those at offsets {first} to {last}."
-        scope = f"{scope} {self.renumbering}".rstrip()
+        shift = f" (Add {base:,} to the offsets of the operations.)" if base else ""
+        scope = f"{scope} {self.renumbering}".rstrip() + shift
         result = replace(self.result(), scope=scope, data=pack_data(excerpt.data))
         if example is None:
             return result
         picture = example_picture(example, MODEL)
-        return replace(result, headline=example.finding.name, sentence=example.finding.sentence, example=picture)
+        sentence = example.finding.sentence + shift
+        return replace(result, headline=example.finding.name, sentence=sentence, example=picture)
 
     def _offsets_to_show(self, facts: Facts, count: int) -> tuple[int, int]:
         """Return the first and the last of about `count` offsets."""
@@ -137,8 +143,9 @@ class _Queue:
         first = max(0, min(low - count // 2, self.length - count))
         return first, max(high, min(first + count, self.length + 1) - 1)
 
-    def _operations_at(self, first: int, last: int) -> list[Operation]:
-        """Return the operations at some offsets, and the appends without an offset whose messages were read there."""
+    def _operations_at(self, first: int, last: int, base: int) -> list[Operation]:
+        """Return the operations at some offsets, and the appends without an offset whose messages were read there.
+        Their offsets count from `base`."""
         rows = self.rows
         offsets = self.offsets
         assert rows.a is not None
@@ -148,5 +155,11 @@ class _Queue:
         for row in np.flatnonzero(is_inside).tolist():
             op = rows.operation(row)
             assert op is not None
-            operations.append(msgspec.structs.replace(op, key=None))
+            argument, result = (_counted_from(base, pair) for pair in (op.argument, op.result))
+            operations.append(msgspec.structs.replace(op, key=None, argument=argument, result=result))
         return operations
+
+
+def _counted_from(base: int, pair: list[Any] | None) -> list[Any] | None:
+    """Return an operation's `[offset, message]` with `base` subtracted from the offset, if it has one."""
+    return pair if pair is None or pair[0] is None else [pair[0] - base, pair[1]]

@@ -7,7 +7,10 @@ import pytest
 
 from benches import long_recording
 from benches.checks import MESSAGES, judge_run, write_run
+from checkers.facts.facts import gather
+from checkers.history import load_history
 from checkers.judgement import REQUIRED
+from checkers.report.history_page import run_queues
 from lab.recording.rundir import RunDir
 
 
@@ -29,8 +32,13 @@ def test_the_run_of_a_group_that_elects_is_valid(tmp_path: Path) -> None:
 
 def test_the_lost_message_of_a_recording_in_parts_is_found(tmp_path, monkeypatch):
     monkeypatch.setattr("lab.workloads.draining.PART_MESSAGES", 300)
+    monkeypatch.setattr(run_queues, "EARLIER_MAX", 100)
+    monkeypatch.setattr(run_queues, "OPERATIONS_IN_VIEWS", 60)
     folder = RunDir.create(tmp_path, "run")
     lost = long_recording.write_journals(folder, 1000)
     long_recording.judging_cost(folder, lost)
     verdict = json.loads(folder.verdict.read_bytes())
     assert (verdict["verdict"], verdict["lost"]) == ("invalid", 1)
+    (queue,) = run_queues.queue_section(gather(load_history(folder.history), folder.path)).queues
+    assert "offset 50" in queue.sentence
+    assert "Add 900 to" in queue.sentence
