@@ -151,7 +151,7 @@ class System:
         }
 
     def version(self, node: Node) -> str:
-        return str(re.findall(r"Kafka version: (\S+)", (node.folder / "stderr").read_text(errors="replace"))[-1])
+        return _last_logged(node, r"Kafka version: (\S+)")
 
     def features(self, node: Node) -> dict[str, int]:
         return feature_levels(node, FINALIZED)
@@ -213,8 +213,13 @@ class WithZooKeeper(System):
         """For ZooKeeper, return the release of Kafka whose jars it has logged as its class path."""
         if node.role != ZOOKEEPER:
             return super().version(node)
-        log = (node.folder / "stderr").read_text(errors="replace")
-        return str(re.findall(r"/kafka_2\.\d+-(\d+(?:\.\d+)+)", log)[-1])
+        return _last_logged(node, r"/kafka_2\.\d+-(\d+(?:\.\d+)+)")
+
+
+def _last_logged(node: Node, pattern: str) -> str:
+    """Return the group of a pattern's last match in a node's log, which belongs to its latest start."""
+    log = (node.folder / "stderr").read_text(errors="replace")
+    return str(re.findall(pattern, log)[-1])
 
 
 def _controller(broker: Node) -> Node:

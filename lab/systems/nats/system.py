@@ -65,9 +65,8 @@ class System:
     _clients_never_block = True  # this does not count in a subclass, whose clients may
 
     def promise(self, settings: Settings, node_count: int) -> Promise:
-        return inheritable(
-            promise_of(checked_values(settings), node_count, max(settings.labels, key=len, default=settings.topic))
-        )
+        longest_topic = max(settings.labels, key=len, default=settings.topic)
+        return inheritable(promise_of(checked_values(settings), node_count, longest_topic))
 
     def program(self, node: Node) -> Program:
         return server_program(node)
@@ -85,7 +84,9 @@ class System:
         a stream without a leader may not confirm its deletion, and is in STREAM.NAMES but not in STREAM.LIST."""
         for _ in range(DELETIONS):
             try:
-                if not (names := (await request(node, "STREAM.NAMES", {}, timeout_s=2))["streams"]):
+                answer = await request(node, "STREAM.NAMES", {}, timeout_s=2)
+                names = answer["streams"]
+                if not names:
                     return
                 for name in names:
                     await request(node, f"STREAM.DELETE.{name}", None, timeout_s=2)
@@ -95,7 +96,8 @@ class System:
 
     async def topics(self, node: Node) -> dict[str, str]:
         async with await connect(node) as connection:
-            names = [str(stream.config.name) for stream in await connection.jetstream(timeout=3).streams_info()]
+            streams = await connection.jetstream(timeout=3).streams_info()
+        names = [str(stream.config.name) for stream in streams]
         return {name: "" for name in names if not name.startswith(("KV_", "OBJ_"))}  # those are buckets
 
     def topic_changes(self, settings: Settings) -> dict[str, str]:
@@ -142,7 +144,7 @@ class System:
     async def coordinates(self, node: Node, topic: str, group: str) -> bool:
         """A durable consumer has a Raft group of its own, whose leader delivers the messages."""
         info = await request(node, f"CONSUMER.INFO.{topic}.{group}", None, timeout_s=2)
-        return bool(info.get("cluster", {}).get("leader") == node.access.get("server_name", node.name))
+        return bool(info.get("cluster", {}).get("leader") == _server_name(node))
 
     def load_features(self, settings: Settings) -> list[str]:
         """Poison messages count towards max_ack_pending. The library has neither batches nor compression."""
@@ -179,9 +181,7 @@ class System:
         """Before version 2.11 no successor can be named, so leaders step down until this node is chosen."""
         subject = f"STREAM.LEADER.STEPDOWN.{topic}"
         try:
-            await request(
-                leader, subject, {"placement": {"preferred": node.access.get("server_name", node.name)}}, timeout_s=5
-            )
+            await request(leader, subject, {"placement": {"preferred": _server_name(node)}}, timeout_s=5)
         except RuntimeError as error:
             if str(error) != "bad request":
                 raise
@@ -207,3 +207,8 @@ class System:
         self, nodes: Sequence[Node], topic: str, group: str, name: str, labels: Sequence[str]
     ) -> Consumer:
         return await join_group(nodes, topic, group, labels)
+
+
+def _server_name(node: Node) -> str:
+    """Return the name by which the other servers know a node."""
+    return str(node.access.get("server_name", node.name))
