@@ -25,14 +25,11 @@ AREA_FOLDERS = $(filter %/$(AREA),$(TEST_FOLDERS))
 
 .PHONY: flaw-matrix mutants model test-headlines coverage docs pictures pins help tools bytecode install demo test test-slow test-rest test-wheel rest-in-turn rest-in-background test-clusters test-others test-compiled unit lint test-partition test-all soak soak-dledger killed flaws bench bench-rocketmq bench-checkers bench-search compared brokers libraries forecasts track-record reference rocketmq nats valkey kafka rabbitmq test-interop wheels clean
 
+### Daily work
+
 help: ## this list
-	@grep -hE '^[a-z -]+:.*##' $(MAKEFILE_LIST) | awk -F':.*## ' '{gsub(" ", "|", $$1); printf "  make %-16s %s\n", $$1, $$2}'
-
-tools: ## the same as install, without the minutes that compiling the nodes takes
-	@sh bin/setup tools
-
-install: ## make .venv with the package and its development tools, and the system packages when root
-	@sh bin/setup
+	@awk -F':.*## ' '/^### / {print "\n" substr($$0, 5)} \
+		/^[a-z -]+:.*## / {gsub(" ", "|", $$1); printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 demo: ## a DLedger group under load loses its leader twice, and is judged (about a minute; simulated where no cluster can run)
 	@sh bin/setup run
@@ -41,11 +38,15 @@ demo: ## a DLedger group under load loses its leader twice, and is judged (about
 	echo; echo "This machine cannot run a real cluster, so the demo is simulated:"; \
 	echo $(DEMO) --simulated; $(DEMO) --simulated
 
-lint: tools ## ruff on everything, mypy strict on the source, import contracts
-	$(BIN)/ruff check . && $(BIN)/ruff format --check . && $(LOW_PRIORITY) $(BIN)/mypy && $(BIN)/lint-imports
+tools: ## the same as install, without the minutes that compiling the nodes takes
+	@sh bin/setup tools
 
-unit: install ## the tests that need no namespaces and no Java
-	$(PYTEST) -n 4 -m "not live and not interop" --ignore=tests/compiled
+install: ## make .venv with the package and its development tools, and the system packages when root
+	@sh bin/setup
+
+kafka nats rabbitmq rocketmq valkey: ## bring that server and its client library into the cache; VERSION=… picks one, `lab fetch --help` says what it needs
+	@sh bin/setup run
+	$(BIN)/lab fetch $@ $(VERSION) $(if $(PART),--part $(PART))
 
 test: tools ## lint, all that specifies a verdict, the main cases of the rest, and a sample of real runs; AREA=audit runs all tests of one area
 ifdef AREA
@@ -54,6 +55,34 @@ ifdef AREA
 else
 	@$(MAKE) $(IN_PARALLEL) MARKED='not slow' CLUSTER_JOBS=2 test-clusters lint test-others
 endif
+
+lint: tools ## ruff on everything, mypy strict on the source, import contracts
+	$(BIN)/ruff check . && $(BIN)/ruff format --check . && $(LOW_PRIORITY) $(BIN)/mypy && $(BIN)/lint-imports
+
+unit: install ## the quick and slow tests that need no namespaces and no Java
+	$(PYTEST) -n 4 -m "not live and not interop" --ignore=tests/compiled
+
+test-partition: tools ## tests of partitions, then a run for each shape and configuration, with failovers, and their matrix; SHAPES=ring picks rows
+	BROKERLAB_THOROUGH=1 $(PYTEST_WITH_HOSTS) -n 2 -m partition $(PARTITION_TESTS); tests=$$?; \
+	$(BIN)/python -m tests.partition_matrix_run $(addprefix --shape=,$(SHAPES)) && exit $$tests
+
+coverage: tools ## the lines and branches that the tests without clusters reach, in build/coverage/index.html; TESTS=… picks others
+	$(BIN)/coverage erase
+	BROKERLAB_NODES=sources $(BIN)/coverage run -m pytest -n 2 $(or $(TESTS),$(OTHERS)); tests=$$?; \
+	$(BIN)/coverage combine -q && $(BIN)/coverage html -q -d build/coverage && $(BIN)/coverage report && exit $$tests
+
+reference: tools ## write the tables of docs/reference from the code
+	$(BIN)/python -m lab.reference
+
+docs: tools ## the manual as a site with search, in build/docs/index.html
+	$(BIN)/python -m pip install --quiet --disable-pip-version-check --constraint constraints.txt 'brokerlab[docs]'
+	$(BIN)/sphinx-build --quiet --fail-on-warning --conf-dir docs/site --doctree-dir build/doctrees . build/docs
+
+clean: ## remove what dead runs left, by their manifests, then the caches and the virtual environment
+	@if [ -x $(BIN)/lab ]; then $(BIN)/lab clean; fi
+	rm -rf .venv nodes/_compiled .mypy_cache .ruff_cache .pytest_cache .hypothesis build dist *.egg-info
+
+### Before a release
 
 test-slow: tools ## the tests marked slow: exhaustive tables, most real runs, other projects' clients, the browser and long simulations
 	@$(MAKE) $(IN_PARALLEL) MARKED=slow test-clusters test-others
@@ -73,9 +102,6 @@ rest-in-turn:
 rest-in-background:
 	@BROKERLAB_NODES=sources $(MAKE) MARKED=slow test-others
 
-test-wheel: ## install a wheel into the newest supported Python, and use it outside of the clone
-	sh bin/try-wheel
-
 # collecting writes the bytecode of the tests and of their libraries, which each process would otherwise make for itself
 bytecode: tools
 	@[ .venv/.collected -nt .venv/.installed ] || { $(PYTEST) --collect-only -qqq >/dev/null; touch .venv/.collected; }
@@ -89,29 +115,35 @@ test-others: bytecode
 test-headlines: tools ## one real run each of NATS, Kafka, RabbitMQ, Apache RocketMQ, gRPC load, a Go program, the partition matrix and a power cut; four draws of make forecasts, and one pair of make track-record
 	BROKERLAB_THOROUGH=1 $(PYTEST_WITH_HOSTS) -n 2 -m headline $(CLUSTERS)
 
-coverage: tools ## the lines and branches that the tests without clusters reach, in build/coverage/index.html; TESTS=… picks others
-	$(BIN)/coverage erase
-	BROKERLAB_NODES=sources $(BIN)/coverage run -m pytest -n 2 $(or $(TESTS),$(OTHERS)); tests=$$?; \
-	$(BIN)/coverage combine -q && $(BIN)/coverage html -q -d build/coverage && $(BIN)/coverage report && exit $$tests
-
 test-compiled: install ## compile the nodes, and test that they behave like their sources
 	$(PYTEST) tests/compiled
+
+test-wheel: ## install a wheel into the newest supported Python, and use it outside of the clone
+	sh bin/try-wheel
+
+test-interop: install ## Apache RocketMQ's own clients on our cluster, and our client on Apache's brokers (needs Java, Maven)
+	BROKERLAB_THOROUGH=1 $(PYTEST) -m interop
 
 # One part after the other: real servers would leave a test of low priority no CPU within its time limit, and
 # four of their clusters at a time overload two cores.
 test-all: install ## all tests, with more examples, seeds and runs for each behaviour: for a night, or before a release
 	@BROKERLAB_THOROUGH=1 $(MAKE) --no-print-directory --jobs=1 --keep-going CLUSTER_JOBS=2 lint test-others test-clusters test-compiled
 
-test-partition: tools ## tests of partitions, then a run for each shape and configuration, with failovers, and their matrix; SHAPES=ring picks rows
-	BROKERLAB_THOROUGH=1 $(PYTEST_WITH_HOSTS) -n 2 -m partition $(PARTITION_TESTS); tests=$$?; \
-	$(BIN)/python -m tests.partition_matrix_run $(addprefix --shape=,$(SHAPES)) && exit $$tests
+track-record: install ## run every known defect until it shows, and then its control (as root; 90 minutes on two cores; goes on where it was); ARGS="--only nats" or --list
+	$(BIN)/python -m lab.campaigns.track_record $(ARGS)
 
-test-interop: install ## Apache RocketMQ's own clients on our cluster, and our client on Apache's brokers (needs Java, Maven)
-	BROKERLAB_THOROUGH=1 $(PYTEST) -m interop
+pictures: install ## write the pictures of the manual from real runs (as root, with Chromium); ARGS="cluster report" picks some
+	$(BIN)/python -m benches.pictures $(ARGS)
 
-kafka nats rabbitmq rocketmq valkey: ## bring that server and its client library into the cache; VERSION=… picks one, `lab fetch --help` says what it needs
-	@sh bin/setup run
-	$(BIN)/lab fetch $@ $(VERSION) $(if $(PART),--part $(PART))
+pins: tools ## write constraints.txt after a change of the dependencies; UPGRADE=1 takes the newest versions
+	$(BIN)/python -m pip install --quiet --disable-pip-version-check --upgrade --target .venv/uv 'uv>=0.5,<1'
+	.venv/uv/bin/uv pip compile --quiet --universal --python-version 3.11 --extra dev --extra docs --no-annotate \
+		--custom-compile-command 'make pins' $(if $(UPGRADE),--upgrade) --output-file constraints.txt pyproject.toml
+
+wheels: ## wheels with compiled nodes in dist/, one for each of Python 3.11 to 3.14 (PYTHONS="python3.12 ..." names others)
+	@sh bin/wheels $(PYTHONS)
+
+### Testing the verdicts
 
 model: tools ## compare the lab's answers with the record of a model broker; SEEDS=10000 FIRST=300 COMMAND=excuses, or SEED=7 to show one
 	$(BIN)/python -m tests.model $(addprefix --seeds=,$(SEEDS)) $(addprefix --first=,$(FIRST)) $(addprefix --seed=,$(SEED)) $(addprefix --command=,$(COMMAND))
@@ -119,8 +151,14 @@ model: tools ## compare the lab's answers with the record of a model broker; SEE
 flaw-matrix: tools ## run each planted flaw with each step that must not hide it, in virtual time; ARGS="--flaw release-early --step 'clock*'"
 	BROKERLAB_TESTS=compiled $(BIN)/python -m tests.matrix $(ARGS)
 
+flaws: install ## every planted flaw is found by the checker it is there for, and the same seeds without it are valid; about half an hour
+	$(BIN)/python -m lab.campaigns.flawtable
+
 mutants: tools ## make one-line changes in the code that decides verdicts, and list those that no test notices; SEED=7 COUNT=100 ONLY=facts/drain (goes on where it was)
 	PYTHONDONTWRITEBYTECODE= $(BIN)/python -m benches.mutants $(addprefix --seed=,$(SEED)) $(addprefix --count=,$(COUNT)) $(addprefix --only=,$(ONLY)) $(ARGS)
+
+forecasts: install ## compare the audit's forecasts with real servers on drawn deployments (as root; an hour; goes on where it was)
+	$(BIN)/python -m lab.campaigns.forecasts $(ARGS)
 
 soak: install ## 20 runs with different seeds and mixed faults; all must be valid and leave nothing behind
 	$(BIN)/python -m lab.campaigns.soak
@@ -131,8 +169,7 @@ soak-dledger: install ## 50 seeds of mixed faults on DLedger groups of three and
 killed: install ## 50 labs die at random moments (SIGKILL) with faults on; nothing of them may be left
 	$(BIN)/python -m lab.campaigns.killed
 
-flaws: install ## every planted flaw is found by the checker it is there for, and the same seeds without it are valid; about half an hour
-	$(BIN)/python -m lab.campaigns.flawtable
+### Measurements
 
 bench: install ## our nodes, the faults and the checks against their goals, written to bench.json (ARGS="--only startup")
 	$(BIN)/python -m benches nodes $(ARGS)
@@ -146,21 +183,6 @@ bench-checkers: install ## the linearizability engine beside Porcupine, written 
 bench-search: tools ## search real servers with planted bugs, and print which were found (as root; hours; goes on where it was); ARGS="--only nats", --table or --plans
 	$(BIN)/python -m benches.planted_bugs $(ARGS)
 
-reference: tools ## write the tables of docs/reference from the code
-	$(BIN)/python -m lab.reference
-
-pictures: install ## write the pictures of the manual from real runs (as root, with Chromium); ARGS="cluster report" picks some
-	$(BIN)/python -m benches.pictures $(ARGS)
-
-docs: tools ## the manual as a site with search, in build/docs/index.html
-	$(BIN)/python -m pip install --quiet --disable-pip-version-check --constraint constraints.txt 'brokerlab[docs]'
-	$(BIN)/sphinx-build --quiet --fail-on-warning --conf-dir docs/site --doctree-dir build/doctrees . build/docs
-
-pins: tools ## write constraints.txt after a change of the dependencies; UPGRADE=1 takes the newest versions
-	$(BIN)/python -m pip install --quiet --disable-pip-version-check --upgrade --target .venv/uv 'uv>=0.5,<1'
-	.venv/uv/bin/uv pip compile --quiet --universal --python-version 3.11 --extra dev --extra docs --no-annotate \
-		--custom-compile-command 'make pins' $(if $(UPGRADE),--upgrade) --output-file constraints.txt pyproject.toml
-
 compared: install ## the same faults on our nodes and on Apache's releases, side by side: runs/compared.md (two hours; goes on where it was)
 	$(BIN)/python -m lab.campaigns.compared $(ARGS)
 
@@ -169,16 +191,3 @@ brokers: install ## assess each shipped broker, and write one page about all (as
 
 libraries: install ## client libraries in a failover, with defaults and safe options: docs/measured/libraries.md (20 minutes; goes on where it was)
 	$(BIN)/python -m lab.campaigns.libraries $(ARGS)
-
-forecasts: install ## compare the audit's forecasts with real servers on drawn deployments (as root; an hour; goes on where it was)
-	$(BIN)/python -m lab.campaigns.forecasts $(ARGS)
-
-track-record: install ## run every known defect until it shows, and then its control (as root; 90 minutes on two cores; goes on where it was); ARGS="--only nats" or --list
-	$(BIN)/python -m lab.campaigns.track_record $(ARGS)
-
-wheels: ## wheels with compiled nodes in dist/, one for each of Python 3.11 to 3.14 (PYTHONS="python3.12 ..." names others)
-	@sh bin/wheels $(PYTHONS)
-
-clean: ## remove what dead runs left, by their manifests, then the caches and the virtual environment
-	@if [ -x $(BIN)/lab ]; then $(BIN)/lab clean; fi
-	rm -rf .venv nodes/_compiled .mypy_cache .ruff_cache .pytest_cache .hypothesis build dist *.egg-info
