@@ -12,8 +12,8 @@ from benches.figures import Figure
 from lab.plan_checks.checked_plan import check_tables
 from lab.plans.mistakes import Source
 from lab.recording.rundir import RunDir
-from lab.run.local_infrastructure import FUSE, LIMITS, PRELOAD
-from lab.run.testcluster import TestCluster
+from lab.run.cluster.local_infrastructure import FUSE, LIMITS, PRELOAD
+from lab.run.cluster.testcluster import TestCluster
 from nemesis.world import DiskFailure, Share, World, WrongTime
 
 TIMES: Final = 7

@@ -21,7 +21,7 @@ from lab.errors import LabBugError
 from lab.recording.event import LAB
 from lab.recording.journal import Journal
 from lab.recording.rundir import RunDir
-from lab.run.judging_phase import judge_recording
+from lab.run.verdict.judging_phase import judge_recording
 from lab.show import Silent
 from lab.workloads.client_process import Entries
 from lab.workloads.draining import record_parts

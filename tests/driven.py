@@ -11,9 +11,9 @@ from lab.cluster_server.startup import with_spare_hosts
 from lab.plan_checks.checked_plan import check_plan
 from lab.plans.planfile import build_plan, write_plan
 from lab.recording.rundir import UP, RunDir
-from lab.run.judging_phase import judge_recording
-from lab.run.observers import name_server_addresses
-from lab.run.testcluster import TestCluster
+from lab.run.cluster.testcluster import TestCluster
+from lab.run.observing.observers import name_server_addresses
+from lab.run.verdict.judging_phase import judge_recording
 from lab.show import Silent
 from lab.simulation.infrastructure import SimulatedInfrastructure
 from nodes.client.client import Client

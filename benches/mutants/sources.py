@@ -16,8 +16,8 @@ PATTERNS = (
     "checkers/facts/**/*.py",
     "checkers/programs/*.py",
     "checkers/run_verdict.py",
-    "lab/run/drain*.py",
-    "lab/run/readiness.py",
+    "lab/run/draining/drain*.py",
+    "lab/run/cluster/readiness.py",
     "lab/workloads/draining.py",
     "nemesis/*.py",
 )

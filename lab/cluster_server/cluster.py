@@ -49,7 +49,7 @@ from lab.programs.messages import Lost, Messages
 from lab.programs.program import Program, Supervision
 from lab.programs.reporter import Reporter
 from lab.programs.unhandled_keys import await_keys_of_test, handling_advice
-from lab.run.judging_phase import own_checks, own_model
+from lab.run.verdict.judging_phase import own_checks, own_model
 from lab.show import Plain
 from lab.systems.registry import product_of
 from nodes.terminal import visible

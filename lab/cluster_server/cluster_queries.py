@@ -7,12 +7,12 @@ from typing import Final
 from checkers.cluster_state.state import isolation_texts
 from lab.cluster.processes.machines import Machines
 from lab.control.cluster_requests import ClusterStatus, HostLocation, NodeStatus
-from lab.run.live_state import cuts_between_living, log_end
-from lab.run.local_infrastructure import LocalInfrastructure
-from lab.run.node_watch import USUAL_LOG_FILES
-from lab.run.observers import name_server_addresses
-from lab.run.program_variables import program_variables
-from lab.run.testcluster import TestCluster
+from lab.run.cluster.local_infrastructure import LocalInfrastructure
+from lab.run.cluster.program_variables import program_variables
+from lab.run.cluster.testcluster import TestCluster
+from lab.run.display.live_state import cuts_between_living, log_end
+from lab.run.faults.node_watch import USUAL_LOG_FILES
+from lab.run.observing.observers import name_server_addresses
 from nemesis.fault import FaultError
 from nemesis.targets import resolve
 from nemesis.waiting import roles_for

@@ -4,8 +4,8 @@ import asyncio
 from collections.abc import Collection
 from typing import Final
 
-from lab.run.masters import Masters
-from lab.run.testcluster import TestCluster
+from lab.run.cluster.masters import Masters
+from lab.run.cluster.testcluster import TestCluster
 from nemesis.world import LeverError, NodeState
 
 LED_S: Final = 10.0

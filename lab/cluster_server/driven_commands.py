@@ -21,9 +21,9 @@ from lab.errors import PlanError
 from lab.plans.load_routes import routes_of
 from lab.plans.planfile import plan_tables
 from lab.programs.hosted_programs import HostedPrograms
-from lab.run.host_commands import OUTPUT_BYTES
-from lab.run.program_variables import invocation
-from lab.run.testcluster import TestCluster
+from lab.run.cluster.program_variables import invocation
+from lab.run.cluster.testcluster import TestCluster
+from lab.run.operations.host_commands import OUTPUT_BYTES
 from nemesis.command import TARGET_HOST, literal_arguments
 from nemesis.command_lever import Command, CommandResult, Removal
 

@@ -22,11 +22,11 @@ from lab.plans.fault_tables import FaultStep
 from lab.plans.plan import Plan
 from lab.plans.topology import has_effect
 from lab.recording.journal import Journal
-from lab.run.fault_progress import FaultRecorder
-from lab.run.fault_scheduler import FaultScheduler, make_fault
-from lab.run.load_phase import LoadPhase
-from lab.run.store_evidence import STORE_EFFECTS
-from lab.run.testcluster import TestCluster
+from lab.run.cluster.testcluster import TestCluster
+from lab.run.draining.store_evidence import STORE_EFFECTS
+from lab.run.faults.fault_progress import FaultRecorder
+from lab.run.faults.fault_scheduler import FaultScheduler, make_fault
+from lab.run.loading.load_phase import LoadPhase
 from lab.workers.messages import ExpectFault
 from nemesis.catalogue import kind_of, parse
 from nemesis.command_lever import Command, CommandResult

@@ -24,17 +24,22 @@ from lab.plans.fault_tables import Nemesis
 from lab.plans.planfile import write_plan
 from lab.recording.event import LAB, encode_line, event
 from lab.recording.rundir import META
-from lab.run.drain_phase import drain_run
-from lab.run.lab_journal import with_start
-from lab.run.load_phase import LoadPhase, worker_specs
-from lab.run.log_file import log_workers
-from lab.run.meta_event import meta_value
-from lab.run.overtime import LONGEST_S, POLL_S, needed_sends
-from lab.run.run_recording import RunRecording
-from lab.run.service_watch import ServiceWatch
-from lab.run.start_phase import record_late_groups, record_missing_kernel_settings, record_odd_settings, start_nodes
-from lab.run.system_copy import with_copied_system_file
-from lab.run.testcluster import TestCluster
+from lab.run.cluster.testcluster import TestCluster
+from lab.run.draining.drain_phase import drain_run
+from lab.run.loading.load_phase import LoadPhase, worker_specs
+from lab.run.loading.overtime import LONGEST_S, POLL_S, needed_sends
+from lab.run.loading.service_watch import ServiceWatch
+from lab.run.recording.lab_journal import with_start
+from lab.run.recording.log_file import log_workers
+from lab.run.recording.meta_event import meta_value
+from lab.run.recording.run_recording import RunRecording
+from lab.run.recording.system_copy import with_copied_system_file
+from lab.run.starting.start_phase import (
+    record_late_groups,
+    record_missing_kernel_settings,
+    record_odd_settings,
+    start_nodes,
+)
 from lab.show import Collected
 from lab.workers.pool import WorkerPool
 from lab.workloads.clients import ClientsFactory

@@ -27,7 +27,7 @@ from lab.programs.program_cluster import ProgramCluster
 from lab.programs.program_output import compiled
 from lab.programs.reporter import Reporter
 from lab.recording.rundir import RunDir
-from lab.run.judging_phase import judge_recording
+from lab.run.verdict.judging_phase import judge_recording
 from lab.show import Silent
 from nemesis.command import literal_arguments
 from nemesis.command_lever import Removal

@@ -12,8 +12,8 @@ from checkers.risk import Hit
 from checkers.text.passwords import masked_text
 from lab.programs.fault_names import AT_KILL, AT_RESTART
 from lab.programs.fault_play import Half
-from lab.run.store_evidence import STORE_FAULTS
-from lab.run.testcluster import TestCluster
+from lab.run.cluster.testcluster import TestCluster
+from lab.run.draining.store_evidence import STORE_FAULTS
 from nemesis.effects import Effect, Effects
 from nemesis.fault import Action, Record, Verified
 from nemesis.vocabulary import effects_of

@@ -18,7 +18,7 @@ from lab.plans.duration import Duration
 from lab.plans.fault_tables import FaultStep, Nemesis
 from lab.plans.mistakes import Mistake
 from lab.plans.topology import groups_of_faults, has_effect
-from lab.run.testcluster import TestCluster
+from lab.run.cluster.testcluster import TestCluster
 from nemesis.catalogue import FaultSpec
 from nemesis.consumer_lever import Duty
 from nemesis.effects import Effect, Need

@@ -4,7 +4,7 @@ from collections.abc import Collection, Sequence
 
 from lab.cluster_server.stored_topics import described_topics, is_known, read_topic
 from lab.control.topic_requests import TopicRead
-from lab.run.testcluster import TestCluster
+from lab.run.cluster.testcluster import TestCluster
 
 
 class KnownTopics:

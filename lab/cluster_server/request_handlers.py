@@ -61,9 +61,9 @@ from lab.programs.fault_play import PlayFaults, PlayState, ReportToPlay
 from lab.programs.hosted_programs import HostedPrograms
 from lab.programs.pending_messages import pending_answer
 from lab.programs.played_faults import PlayedFaults
-from lab.run.fault_scheduler import FaultScheduler
-from lab.run.masters import Masters
-from lab.run.testcluster import TestCluster
+from lab.run.cluster.masters import Masters
+from lab.run.cluster.testcluster import TestCluster
+from lab.run.faults.fault_scheduler import FaultScheduler
 from lab.systems.interface.programs import ProgramGuide
 from lab.workers.pool import WorkerPool
 from nemesis.effects import Effect

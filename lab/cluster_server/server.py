@@ -26,8 +26,8 @@ from lab.plan_checks.checked_plan import check_tables
 from lab.plans.mistakes import Source
 from lab.plans.planfile import read_plan
 from lab.recording.rundir import RunDir
-from lab.run.local_infrastructure import PRELOAD
-from lab.run.testcluster import TestCluster
+from lab.run.cluster.local_infrastructure import PRELOAD
+from lab.run.cluster.testcluster import TestCluster
 from lab.systems.registry import product_of
 from lab.workers.pool import WorkerPool
 from nemesis.catalogue import CatalogueError

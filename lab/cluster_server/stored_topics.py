@@ -13,9 +13,9 @@ from typing import Final
 from msgspec.structs import replace
 
 from lab.control.topic_requests import ReadMessage, SendMessage, SendOutcome, TopicNames, TopicRead
-from lab.run.masters import routed_leaders
-from lab.run.store_evidence import SHORTEST_TEXT, evidence_of_bodies
-from lab.run.testcluster import TestCluster
+from lab.run.cluster.masters import routed_leaders
+from lab.run.cluster.testcluster import TestCluster
+from lab.run.draining.store_evidence import SHORTEST_TEXT, evidence_of_bodies
 from lab.systems.interface.contract import (
     NotAcknowledgedError,
     StoredMessage,

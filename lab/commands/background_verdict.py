@@ -14,7 +14,7 @@ from lab.finished_runs.settings import stored_plan
 from lab.plan_checks.checked_plan import check_plan
 from lab.plans.plan import Plan
 from lab.recording.rundir import RunDir
-from lab.run.judging_phase import judge_recording, own_checks, own_model
+from lab.run.verdict.judging_phase import judge_recording, own_checks, own_model
 from lab.show import Show, progress_display
 from lab.systems.registry import product_of
 

@@ -158,7 +158,7 @@ def serve(folder: Path, owner: str | None, plan: Path | None, typed: str) -> Non
     """The background process of `lab up`."""
     from lab.cluster.privileges.abilities import missing
     from lab.cluster_server.server import serve_folder
-    from lab.run.local_infrastructure import FUSE, LIMITS, MACHINES, PRELOAD
+    from lab.run.cluster.local_infrastructure import FUSE, LIMITS, MACHINES, PRELOAD
 
     enter_namespace()
     abilities = [name for name in (FUSE, PRELOAD, LIMITS, MACHINES) if missing(name) is None]

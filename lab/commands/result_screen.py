@@ -45,7 +45,7 @@ from checkers.words import Words
 from lab.finished_runs.expectation import is_expected_verdict
 from lab.plans.judge_table import expectation_text
 from lab.recording.rundir import RunDir
-from lab.run.judging import summary_of
+from lab.run.verdict.judging import summary_of
 from lab.show import colours
 from lab.systems.downloads.users_servers import OWN_VERSION
 from nodes.terminal import own_style

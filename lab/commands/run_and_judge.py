@@ -236,7 +236,7 @@ def judge_history(path: Path, only: Sequence[str], model: str | None = None) -> 
     from checkers.check_names import NAMES, is_check_file
     from checkers.judgement import check_words
     from lab.commands.run_models import run_model
-    from lab.run.judging import judge_file
+    from lab.run.verdict.judging import judge_file
 
     user_checks = _checks_in_files([name for name in only if is_check_file(name)])
     only = [name for name in only if not is_check_file(name)]
@@ -310,7 +310,7 @@ def report_again(
     """Carry out `lab report`: judge a run again and replace its verdict and report."""
     from lab.commands.result_screen import result_text
     from lab.commands.run_models import run_model
-    from lab.run.judging import judge_run
+    from lab.run.verdict.judging import judge_run
 
     folder = RunDir(path.resolve())
     if not folder.path.is_dir():
@@ -349,7 +349,7 @@ def planted(plan: Plan) -> tuple[str, ...]:
 
 def json_text(verdict: Verdict, folder: RunDir | None, flaws: Sequence[str] = ()) -> str:
     """Render the verdict as JSON: first the summary, which is the same for all judging commands, then details."""
-    from lab.run.judging import summary_of
+    from lab.run.verdict.judging import summary_of
 
     value = {**summary_of(verdict, folder).to_json(), **verdict.details_json()}
     if flaws:

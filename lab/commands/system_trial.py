@@ -14,8 +14,8 @@ from lab.plan_checks.checked_plan import CheckedPlan
 from lab.plans.plan import Plan
 from lab.plans.topology import majority
 from lab.recording.rundir import LATEST, RunDir
-from lab.run.store_evidence import store_evidence
-from lab.run.testcluster import TestCluster
+from lab.run.cluster.testcluster import TestCluster
+from lab.run.draining.store_evidence import store_evidence
 from lab.show import Show
 from lab.systems.registry import product_of
 from lab.systems.system_files.adapter import SystemOfFile

@@ -23,7 +23,8 @@ from lab.workload_catalogue.declaration import NO_OPTIONS, SendOptions
 JITTER: Final = 0.2  # part of the interval, so that threads do not send in step
 BURST_SPEEDUP: Final = 10
 OPEN_END_NS: Final = 1800 * NS_PER_S
-"""So long the schedule goes on after the time limit if faults wait for each other. `lab.run.overtime` stops it."""
+"""So long the schedule goes on after the time limit if faults wait for each other.
+`lab.run.loading.overtime` stops it."""
 
 
 class Op(msgspec.Struct, frozen=True):

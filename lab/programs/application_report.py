@@ -36,7 +36,7 @@ from lab.programs.fault_names import AT_KILL, AT_RESTART
 from lab.programs.program import Program
 from lab.recording.event import Event, encode_line
 from lab.recording.rundir import RunDir
-from lab.run.lab_journal import started
+from lab.run.recording.lab_journal import started
 from lab.systems.interface.programs import HABIT_KINDS
 
 PROGRAMS: Final = "programs"

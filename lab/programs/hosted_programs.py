@@ -22,7 +22,7 @@ from lab.programs.kill_at_work import KillAtWorkFault
 from lab.programs.program_connections import ProgramConnections, relevant_texts, with_program
 from lab.programs.program_faults import ProgramFault
 from lab.programs.program_targets import PROCESS_SPECS
-from lab.run.testcluster import TestCluster
+from lab.run.cluster.testcluster import TestCluster
 from nemesis.world import LeverError, NodeState
 
 RESTART_S: Final = 1.0

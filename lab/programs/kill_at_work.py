@@ -16,7 +16,7 @@ from lab.infrastructure import NodeSpec
 from lab.programs.fault_names import AT_KILL, AT_RESTART
 from lab.programs.pending_messages import pending_answer
 from lab.programs.program_faults import ProgramFault
-from lab.run.testcluster import TestCluster
+from lab.run.cluster.testcluster import TestCluster
 from nemesis.fault import Done
 from nemesis.world import LeverError, NodeState, World
 

@@ -4,7 +4,7 @@ import msgspec
 
 from checkers.programs.observations import GroupState
 from lab.control.topic_requests import PendingGroups
-from lab.run.testcluster import TestCluster
+from lab.run.cluster.testcluster import TestCluster
 from lab.systems.interface.contract import TopicUnreadError
 
 

@@ -17,9 +17,9 @@ from lab.programs.hosted_programs import HostedPrograms
 from lab.programs.program_service import ProgramCounts, ProgramService
 from lab.programs.program_targets import with_connected
 from lab.recording.journal import Journal
-from lab.run.fault_progress import FaultRecorder
-from lab.run.fault_scheduler import FaultScheduler, make_fault
-from lab.run.testcluster import TestCluster
+from lab.run.cluster.testcluster import TestCluster
+from lab.run.faults.fault_progress import FaultRecorder
+from lab.run.faults.fault_scheduler import FaultScheduler, make_fault
 from lab.workloads.load_clock import LoadClock
 from nemesis.effects import Effect
 from nemesis.fault import Action, Fault, FaultRun, Record, Verified

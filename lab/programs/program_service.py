@@ -7,9 +7,9 @@ from itertools import pairwise
 
 from checkers.programs.standstill import PACE_NS, READ_DELAY_NS, RESUME_MIN_S
 from lab.plans.topology import Queue
-from lab.run.service_watch import ServiceWatch
-from lab.run.status_polling import STATUS_EVERY_S
-from lab.run.testcluster import TestCluster
+from lab.run.cluster.testcluster import TestCluster
+from lab.run.loading.service_watch import ServiceWatch
+from lab.run.observing.status_polling import STATUS_EVERY_S
 from lab.workers.messages import Progress
 from nemesis.watching import SendsSeen
 

@@ -21,7 +21,7 @@ JUDGE_S: Final = 120.0
 
 def judge_journals(folder: RunDir) -> "Verdict":
     """Return the verdict of a cluster's journals, and write the history, verdict.json and the page into its folder."""
-    from lab.run.judging import judge_run  # imported late, since tests without a verdict need no numpy
+    from lab.run.verdict.judging import judge_run  # imported late, since tests without a verdict need no numpy
 
     merge_journals(folder, {})
     verdict = judge_run(folder)

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 from lab.errors import SetupError
-from lab.run.load_phase import LoadPhase
+from lab.run.loading.load_phase import LoadPhase
 
 INTERRUPTED_DRAIN_S: Final = 8.0  # a healthy cluster is healed and read back in this time
 STOP_SIGNALS: Final = (signal.SIGINT, signal.SIGTERM)

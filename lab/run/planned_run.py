@@ -19,20 +19,25 @@ from lab.plans.planfile import write_plan
 from lab.recording.injections import injections
 from lab.recording.phases import OnPhaseEnd, Phase, PhaseMeter
 from lab.recording.rundir import RunDir
-from lab.run.drain_phase import drain_run
-from lab.run.fault_progress import FaultRecorder
-from lab.run.fault_scheduler import FaultScheduler
+from lab.run.cluster.testcluster import TestCluster
+from lab.run.draining.drain_phase import drain_run
+from lab.run.draining.store_evidence import hits_stores
+from lab.run.faults.fault_progress import FaultRecorder
+from lab.run.faults.fault_scheduler import FaultScheduler
+from lab.run.faults.recorded_faults import RecordedFaults
 from lab.run.interruption import Interruption
-from lab.run.load_phase import LoadPhase, worker_specs
-from lab.run.log_file import log_workers
-from lab.run.meta_event import meta_value
-from lab.run.recorded_faults import RecordedFaults
-from lab.run.run_recording import RunRecording
-from lab.run.service_watch import ServiceWatch
-from lab.run.start_phase import record_late_groups, record_missing_kernel_settings, record_odd_settings, start_nodes
-from lab.run.store_evidence import hits_stores
-from lab.run.system_copy import with_copied_system_file
-from lab.run.testcluster import TestCluster
+from lab.run.loading.load_phase import LoadPhase, worker_specs
+from lab.run.loading.service_watch import ServiceWatch
+from lab.run.recording.log_file import log_workers
+from lab.run.recording.meta_event import meta_value
+from lab.run.recording.run_recording import RunRecording
+from lab.run.recording.system_copy import with_copied_system_file
+from lab.run.starting.start_phase import (
+    record_late_groups,
+    record_missing_kernel_settings,
+    record_odd_settings,
+    start_nodes,
+)
 from lab.show import Live, Plain, Show
 from lab.systems import product_of
 from lab.workers.pool import WorkerPool
@@ -198,7 +203,7 @@ class Run:
         if cluster.commands is not None:
             cluster.commands.check(self._faults)  # validates the commands that the plan will run
             if self.plan.files:
-                from lab.run.user_faults import ClusterUserFaults  # imported late, since few plans have files
+                from lab.run.faults.user_faults import ClusterUserFaults  # imported late, since few plans have files
 
                 cluster.user_faults = user_faults = ClusterUserFaults(cluster, cluster.commands, self.show.line)
                 cluster.at_close.append(user_faults.heal_remaining)
@@ -297,7 +302,7 @@ class Run:
         if not self.plan.nemesis.adaptive:
             await scheduler.run(load.clock)
             return
-        from lab.run.adaptive_faults import AdaptiveFaults  # imported late, since few runs need it
+        from lab.run.faults.adaptive_faults import AdaptiveFaults  # imported late, since few runs need it
 
         adaptive_faults = AdaptiveFaults(self.cluster, scheduler, load.clock, load.acknowledged, load.gates, load.waits)
         await adaptive_faults.run()

@@ -20,11 +20,11 @@ from lab.plans.plan import Plan
 from lab.plans.planfile import write_plan
 from lab.recording.phases import OnPhaseEnd
 from lab.recording.rundir import RunDir
+from lab.run.faults.recorded_faults import RecordedFaults
 from lab.run.foreign_programs import render_foreign_programs
-from lab.run.judging_phase import judge_recording, own_checks, own_model
 from lab.run.planned_run import Run, Timings
-from lab.run.recorded_faults import RecordedFaults
-from lab.run.system_copy import with_copied_system_file
+from lab.run.recording.system_copy import with_copied_system_file
+from lab.run.verdict.judging_phase import judge_recording, own_checks, own_model
 from lab.show import Show, Silent
 from lab.systems import product_of
 

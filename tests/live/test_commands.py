@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from lab.plans.shipped_plans import shipped_text
-from lab.run.host_commands import OUTPUT_BYTES
+from lab.run.operations.host_commands import OUTPUT_BYTES
 from tests.live.judged import lab
 from tests.servers import server_or_skip
 

@@ -23,8 +23,8 @@ from lab.container_spec import HOST_GATEWAY, Container, Endpoint, Mount, MountKi
 from lab.errors import SetupError
 from lab.infrastructure import NodeSpec
 from lab.recording.rundir import RunDir
-from lab.run import store_evidence
-from lab.run.store_disks import StoreDisks
+from lab.run.cluster.store_disks import StoreDisks
+from lab.run.draining import store_evidence
 from nemesis.world import DiskFailure, LeverError, PortState
 from tests.live.conftest import READY_S
 from tests.live.leftovers import ROOT, eventually

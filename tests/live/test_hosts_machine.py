@@ -21,7 +21,7 @@ from lab.errors import SetupError
 from lab.plan_checks.checked_plan import check_plan
 from lab.plans.plan import Plan
 from lab.recording.rundir import RunDir
-from lab.run.testcluster import TestCluster
+from lab.run.cluster.testcluster import TestCluster
 from tests.live.leftovers import eventually, loop_backings
 
 ROOT = Path(__file__).parents[2]

@@ -14,8 +14,8 @@ from lab.commands.run_and_judge import tables_of
 from lab.plan_checks.checked_plan import check_tables
 from lab.plan_checks.options import RunOptions
 from lab.recording.rundir import RunDir
-from lab.run.masters import Masters
-from lab.run.testcluster import TestCluster
+from lab.run.cluster.masters import Masters
+from lab.run.cluster.testcluster import TestCluster
 from lab.systems.interface.contract import TopicUnreadError
 from nodes.client.client import Client
 from nodes.client.config import ClientConfig

@@ -21,7 +21,7 @@ from lab.cluster.networking.hosts import Hosts
 from lab.cluster.processes.supervisor import Supervisor
 from lab.cluster.storage.disks import FileSystem
 from lab.recording.rundir import RunDir
-from lab.run.store_disks import StoreDisks
+from lab.run.cluster.store_disks import StoreDisks
 from lab.systems.system_files.api import Node, Program, Settings
 from lab.systems.system_files.programs import node_spec
 from nemesis.world import Tail, WrongTime

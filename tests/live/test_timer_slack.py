@@ -8,7 +8,7 @@ import pytest
 from lab.plan_checks.checked_plan import check_plan
 from lab.plans.planfile import build_plan
 from lab.recording.rundir import RunDir
-from lab.run.testcluster import TestCluster
+from lab.run.cluster.testcluster import TestCluster
 
 pytestmark = pytest.mark.live
 

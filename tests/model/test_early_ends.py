@@ -14,7 +14,7 @@ from checkers.history.shortage import SHORTAGE
 from checkers.judgement import judge
 from checkers.verdict import Validity
 from lab.errors import SetupError
-from lab.run import size_watch
+from lab.run.loading import size_watch
 from lab.show import Collected
 from tests.model.answer import answer_about
 from tests.model.power_cut import POWER_CUT

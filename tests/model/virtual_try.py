@@ -18,7 +18,7 @@ from lab.cluster_server.server import Server
 from lab.cluster_server.trial import Application, checked_trial, try_program
 from lab.plan_checks.checked_plan import NOWHERE
 from lab.programs.program import Program
-from lab.run.testcluster import TestCluster
+from lab.run.cluster.testcluster import TestCluster
 from lab.show import Silent
 from tests.control_stand_ins import server_answer, typed_ask
 from tests.model.application import TOPIC, Programs

@@ -16,7 +16,7 @@ from lab.finished_runs.outcome import REFUSAL, Outcome
 from lab.plans.node_values import NO_FAILOVER
 from lab.plans.planfile import read_plan
 from lab.recording.rundir import RunDir
-from lab.run.refusals import refusal_in
+from lab.run.starting.refusals import refusal_in
 from lab.systems.registry import product_named
 
 

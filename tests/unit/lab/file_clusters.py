@@ -10,7 +10,7 @@ from lab.commands.run_and_judge import tables_of
 from lab.plan_checks.checked_plan import check_tables
 from lab.plan_checks.options import RunOptions
 from lab.recording.rundir import RunDir
-from lab.run.testcluster import TestCluster
+from lab.run.cluster.testcluster import TestCluster
 from nemesis.world import NodeState, PortState
 
 SYSTEM = """\

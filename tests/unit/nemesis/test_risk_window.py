@@ -7,7 +7,7 @@ import pytest
 
 from checkers.facts.risk_windows import risk_window_in
 from lab.recording.journal import Journal
-from lab.run.send_watch import JournalSends
+from lab.run.loading.send_watch import JournalSends
 from nemesis.catalogue import CatalogueError, parse
 from nemesis.fault import Verified
 from nemesis.flaws import LeverFlaw

@@ -11,7 +11,7 @@ from lab.assessment.trials.rows import build_row
 from lab.errors import SetupError
 from lab.finished_runs.outcome import REFUSAL, Outcome
 from lab.plans.node_values import first_with_same_id, number_of
-from lab.run.refusals import refusal_in, start_unless_refused
+from lab.run.starting.refusals import refusal_in, start_unless_refused
 from lab.systems.registry import product_named
 from tests.unit.lab.assessment.sample_rows import EVENT, FAULT, SURVIVED
 

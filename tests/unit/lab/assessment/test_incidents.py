@@ -18,7 +18,7 @@ from lab.events.evidence import Gap, missing_proof
 from lab.events.forecasts import forecast_of
 from lab.findings.forecast import Loss, Service
 from lab.finished_runs.outcome import Outcome
-from lab.run.disk_watch import DiskWatch
+from lab.run.faults.disk_watch import DiskWatch
 from lab.systems.config_parsing.configuration import Configuration
 from nemesis.disk_levers import DiskUse
 from nemesis.targets import resolve

@@ -33,7 +33,7 @@ from lab.cluster.processes.sampling import Sampler
 from lab.cluster.processes.supervisor import Supervisor, is_explained
 from lab.cluster.storage import disks
 from lab.infrastructure import NodeSpec
-from lab.run.lab_journal import SAMPLES_KEPT, thinned
+from lab.run.recording.lab_journal import SAMPLES_KEPT, thinned
 from nemesis.world import LeverError, Share
 
 SLEEPER = [sys.executable, "-I", "-S", "-c", "import time; time.sleep(3600)"]

@@ -16,7 +16,7 @@ from lab.plans.duration import Duration
 from lab.plans.plan import FaultStep, Plan
 from lab.plans.planfile import plan_tables
 from lab.recording.rundir import RunDir
-from lab.run.load_phase import LoadPhase
+from lab.run.loading.load_phase import LoadPhase
 from tests.driven import driven_cluster
 from tests.simulated import SMALL, simulate
 

@@ -34,14 +34,16 @@ def test_the_help_imports_no_command():
 
 def test_a_dry_run_imports_neither_the_runner_nor_the_checks():
     modules = imported_by("run", "demo", "--dry-run")
-    assert modules.isdisjoint({*HEAVY - {"asyncio", "psutil"}, "numpy", "lab.run.load_phase", "checkers.checks"})
+    assert modules.isdisjoint(
+        {*HEAVY - {"asyncio", "psutil"}, "numpy", "lab.run.loading.load_phase", "checkers.checks"}
+    )
 
 
 @pytest.mark.slow
 def test_showing_a_run_imports_nothing_of_plans_and_pages():
     modules = imported_by("show", str(ROOT / "tests/released/recordings/valid"))
     assert "checkers.judgement" in modules
-    assert modules.isdisjoint({"checkers.report.html", "lab.plan_checks.checked_plan", "lab.run.load_phase"})
+    assert modules.isdisjoint({"checkers.report.html", "lab.plan_checks.checked_plan", "lab.run.loading.load_phase"})
 
 
 @pytest.mark.slow

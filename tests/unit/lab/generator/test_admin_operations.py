@@ -24,7 +24,7 @@ from lab.plan_checks.checked_plan import check_plan
 from lab.plan_checks.checks import mistakes_of
 from lab.plans.aging_table import ROLLED_FILE
 from lab.plans.planfile import build_plan
-from lab.run.operator_actions import Operator
+from lab.run.operations.operator_actions import Operator
 from lab.systems import envelope_of, product_of
 from lab.systems.rocketmq.own_nodes import PythonSystem
 from lab.systems.system_files import programs

@@ -14,7 +14,7 @@ from lab.generator.search_plans import search_plan
 from lab.plan_checks.checked_plan import check_plan
 from lab.plans.aging_table import CHECKPOINT, ROLLED_FILE, AgingSign
 from lab.plans.planfile import build_plan, read_plan
-from lab.run.store_signs import Checkpoints, RolledFiles
+from lab.run.loading.store_signs import Checkpoints, RolledFiles
 from lab.systems import envelope_of
 from tests.simulated import SMALL, simulate
 

@@ -15,7 +15,7 @@ from lab.plans.duration import Duration
 from lab.plans.plan import Plan
 from lab.plans.planfile import build_plan, read_plan, write_plan
 from lab.plans.topology import site_latencies, topology_of
-from lab.run.meta_event import expected_faults
+from lab.run.recording.meta_event import expected_faults
 from lab.systems.registry import product_of
 from lab.systems.rocketmq.plan_checks.properties import check_settings
 from lab.systems.rocketmq.send_ok import copies_of

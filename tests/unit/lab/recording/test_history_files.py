@@ -16,7 +16,7 @@ from lab.recording.event import Event, event
 from lab.recording.journal import Journal
 from lab.recording.merge import merge, merge_again, merge_journals, read_journal, remove_journals, write_history
 from lab.recording.rundir import RunDir
-from lab.run.judging_phase import judge_recording
+from lab.run.verdict.judging_phase import judge_recording
 from lab.show import Silent
 from lab.systems.rocketmq.clients.process import entries_of
 from lab.workloads.reading import value_text

@@ -7,8 +7,8 @@ from dataclasses import replace
 from checkers.words import Words
 from lab.plans.planfile import build_plan
 from lab.plans.topology import topology_of
-from lab.run.drain import DrainPhase
-from lab.run.readiness import reasons_not_ready
+from lab.run.cluster.readiness import reasons_not_ready
+from lab.run.draining.drain import DrainPhase
 from lab.systems.interface.contract import View
 from lab.workloads.client_process import Sentinel
 from tests.unit.nodes.failover_support import run_virtually

@@ -8,9 +8,9 @@ from unittest import mock
 from lab.plans.plan import ClusterTable, Plan
 from lab.plans.topology import topology_of
 from lab.recording.rundir import RunDir
-from lab.run.guarantees import SendGuarantees
-from lab.run.operator_actions import Operator
-from lab.run.roles import Roles
+from lab.run.cluster.guarantees import SendGuarantees
+from lab.run.cluster.roles import Roles
+from lab.run.operations.operator_actions import Operator
 from lab.systems.rocketmq.calls import Assigned
 from lab.systems.rocketmq.cluster import RocketMQ
 from lab.systems.rocketmq.own_nodes import PythonSystem

@@ -12,9 +12,9 @@ from lab.plans.duration import Duration
 from lab.plans.plan import Drain
 from lab.plans.planfile import build_plan
 from lab.plans.topology import Group, Queue, Topology, topology_of
-from lab.run.drain import STEPS, DrainPhase, Outcome, render_step
-from lab.run.readiness import RoutedLeaders, reasons_not_ready
-from lab.run.waits import Waits
+from lab.run.cluster.readiness import RoutedLeaders, reasons_not_ready
+from lab.run.display.waits import Waits
+from lab.run.draining.drain import STEPS, DrainPhase, Outcome, render_step
 from lab.systems.interface.contract import View, Views
 from lab.systems.rocketmq.calls import NodeStatus, RaftView
 from lab.systems.rocketmq.cluster import WORDS
@@ -529,7 +529,7 @@ def test_unequal_amounts_are_waited_for_and_prove_nothing(
     copying_s: float, last_amount: int, remark: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The follower holds one unit more in each poll, up to its last amount."""
-    monkeypatch.setattr("lab.run.drain_readiness.COPYING_S", copying_s)
+    monkeypatch.setattr("lab.run.draining.drain_readiness.COPYING_S", copying_s)
     amounts = iter(range(1 if copying_s else last_amount, last_amount))
 
     class Copying(FakeCluster):
@@ -565,7 +565,7 @@ def test_a_topic_that_no_replica_has_is_not_read_for_long(lacking: Collection[st
 
 
 def test_a_follower_without_a_leader_is_read_once_it_has_stopped_growing(monkeypatch) -> None:
-    monkeypatch.setattr("lab.run.drain_readiness.COPYING_S", 0.2)
+    monkeypatch.setattr("lab.run.draining.drain_readiness.COPYING_S", 0.2)
     ends = iter(range(96, 100))
     cluster = FakeCluster()
     cluster.gone = (MASTER.node,)

@@ -5,8 +5,8 @@ from unittest import mock
 import msgspec
 import pytest
 
-from lab.run.drain import drain_bounds
-from lab.run.held_messages import HeldMessages
+from lab.run.draining.drain import drain_bounds
+from lab.run.draining.held_messages import HeldMessages
 from tests.unit.lab.run.drained_groups import BEGIN_S, NODES, PLAN, DrainedGroups
 
 A = "broker-a"

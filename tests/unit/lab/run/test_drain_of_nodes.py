@@ -7,8 +7,8 @@ from unittest import mock
 import pytest
 
 from checkers.facts.restarts import Hang, HangSign
-from lab.run.drain_reporting import ShownSteps
-from lab.run.drain_target import DrainTarget
+from lab.run.draining.drain_reporting import ShownSteps
+from lab.run.draining.drain_target import DrainTarget
 from lab.systems.interface.contract import View
 from nemesis.fault import Verified
 from nemesis.world import LeverError, NodeState, ProofTimeouts

@@ -7,7 +7,7 @@ import pytest
 
 from lab.errors import SetupError
 from lab.plans.topology import Group
-from lab.run import drain_phase
+from lab.run.draining import drain_phase
 
 
 @pytest.fixture

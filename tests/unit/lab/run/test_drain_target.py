@@ -10,10 +10,10 @@ from unittest import mock
 
 import pytest
 
-from lab.run.drain_target import DrainTarget
-from lab.run.fault_scheduler import FaultScheduler
-from lab.run.lab_journal import LabJournal
-from lab.run.testcluster import TestCluster
+from lab.run.cluster.testcluster import TestCluster
+from lab.run.draining.drain_target import DrainTarget
+from lab.run.faults.fault_scheduler import FaultScheduler
+from lab.run.recording.lab_journal import LabJournal
 from nemesis.world import LeverError, NodeState, PortState, ProofTimeouts
 
 

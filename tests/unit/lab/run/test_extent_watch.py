@@ -9,7 +9,7 @@ import pytest
 
 from checkers.claims import Claims, Limit
 from lab.plans.topology import Queue
-from lab.run.extent_watch import COUNTINGS, LISTED_VALUES, ExtentWatch, reading_pause_s
+from lab.run.observing.extent_watch import COUNTINGS, LISTED_VALUES, ExtentWatch, reading_pause_s
 from lab.systems.interface.contract import Abilities, Extent, Holdings, TopicUnreadError
 
 QUEUE = Queue("t", "g", 0)

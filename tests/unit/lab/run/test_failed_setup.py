@@ -3,8 +3,8 @@
 import pytest
 
 from lab.errors import SetupError
-from lab.run.start_logs import logged_lines
-from lab.run.startup import ClusterStartup
+from lab.run.starting.start_logs import logged_lines
+from lab.run.starting.startup import ClusterStartup
 from tests.simulated import SMALL, simulate
 
 

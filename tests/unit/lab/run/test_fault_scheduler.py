@@ -13,8 +13,8 @@ import pytest
 from lab.generator.faults import FaultPlan, fault_schedule
 from lab.plans.planfile import build_plan
 from lab.recording.journal import Journal
-from lab.run.fault_progress import FaultRecorder
-from lab.run.fault_scheduler import FaultScheduler
+from lab.run.faults.fault_progress import FaultRecorder
+from lab.run.faults.fault_scheduler import FaultScheduler
 from lab.workloads.load_clock import LoadClock
 from nemesis.catalogue import parse
 from nemesis.fault import FaultRun

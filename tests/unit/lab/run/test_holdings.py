@@ -10,7 +10,7 @@ from lab.plans.plan import Load, Plan
 from lab.plans.planfile import build_plan
 from lab.plans.topology import topology_of
 from lab.recording.rundir import RunDir
-from lab.run import holdings_watch
+from lab.run.observing import holdings_watch
 from lab.systems.interface.contract import Holdings
 from lab.systems.rocketmq.own_nodes import PythonSystem
 from nodes.log import EventLog

@@ -11,7 +11,7 @@ from lab.infrastructure import NodeNotReadyError
 from lab.plan_checks.checked_plan import check_plan
 from lab.plans.plan import ClusterTable, Plan
 from lab.recording.rundir import RunDir
-from lab.run.testcluster import TestCluster
+from lab.run.cluster.testcluster import TestCluster
 from nemesis.world import NodeState
 
 

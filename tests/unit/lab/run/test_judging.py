@@ -12,7 +12,7 @@ from lab.cluster.cleanup.manifest import Owner
 from lab.commands.run_and_judge import check_history, report_again
 from lab.errors import ExitCode, PlanError, SetupError
 from lab.recording.rundir import RunDir
-from lab.run.judging import judge_run
+from lab.run.verdict.judging import judge_run
 from tests.unit.checkers.files import write_lines
 from tests.unit.checkers.story import Story
 

@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from lab.run.left_files import FILES_KEPT, left_files
+from lab.run.observing.left_files import FILES_KEPT, left_files
 
 
 @pytest.fixture

@@ -7,7 +7,7 @@ import pytest
 
 from lab.recording.journal import Journal
 from lab.recording.rundir import RunDir
-from lab.run.lab_journal import LabJournal
+from lab.run.recording.lab_journal import LabJournal
 from lab.systems.rocketmq.apache.system import RocketMQSystem
 from lab.systems.rocketmq.calls import System
 from lab.systems.rocketmq.own_nodes import PythonSystem

@@ -11,7 +11,7 @@ from checkers.history.drain_parts import DRAIN_PART
 from checkers.judgement import judge
 from lab.plans import drain_table
 from lab.plans.duration import Duration
-from lab.run.client_workers import ClientWorkers
+from lab.run.draining.client_workers import ClientWorkers
 from lab.systems.rocketmq.clients import process
 from lab.systems.system_files import clients
 from lab.systems.system_files.connection import Connection

@@ -11,11 +11,11 @@ import pytest
 
 from lab.plans.plan import Plan
 from lab.plans.topology import Group
-from lab.run import members
-from lab.run.guarantees import SendGuarantees
-from lab.run.members import Members
-from lab.run.roles import Roles
-from lab.run.running_cluster import RunningCluster
+from lab.run.cluster.guarantees import SendGuarantees
+from lab.run.cluster.roles import Roles
+from lab.run.cluster.running_cluster import RunningCluster
+from lab.run.operations import members
+from lab.run.operations.members import Members
 from lab.systems.interface.contract import Views
 from lab.systems.rocketmq.calls import NodeStatus, RaftView
 from lab.systems.rocketmq.views import view_of

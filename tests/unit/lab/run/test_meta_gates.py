@@ -1,6 +1,6 @@
 """The gates in the first event of a history."""
 
-from lab.run.meta_event import meta_value
+from lab.run.recording.meta_event import meta_value
 from tests.unit.lab.file_clusters import with_cluster
 
 

@@ -10,7 +10,7 @@ import pytest
 from benches.simulated_cluster import SimulatedCluster
 from lab.plans.duration import Duration
 from lab.plans.plan import OWN_MONITOR, Monitor
-from lab.run.monitoring_process import MonitoringProcess
+from lab.run.observing.monitoring_process import MonitoringProcess
 from nodes.remoting.codes import RequestCode
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from checkers.words import Words
 from lab.plans.topology import Group
-from lab.run.readiness import reasons_not_level, reasons_not_ready, replication_lag
+from lab.run.cluster.readiness import reasons_not_level, reasons_not_ready, replication_lag
 from lab.systems.interface.contract import View
 
 NODES = ("a", "b", "c")

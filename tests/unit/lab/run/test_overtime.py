@@ -4,8 +4,8 @@ import asyncio
 
 import pytest
 
-from lab.run.load_phase import acknowledged_sends
-from lab.run.overtime import Overtime
+from lab.run.loading.load_phase import acknowledged_sends
+from lab.run.loading.overtime import Overtime
 from lab.workers.messages import Progress
 from nemesis.fault import Action, Record, Verified
 

@@ -1,7 +1,7 @@
 """The status line that a user sees while a run goes on."""
 
 from lab.plans.topology import Group
-from lab.run.progress_line import ProgressLine, leaders_of
+from lab.run.display.progress_line import ProgressLine, leaders_of
 from lab.systems.interface.contract import View
 from lab.workers.messages import Progress
 

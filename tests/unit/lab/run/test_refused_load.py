@@ -3,8 +3,8 @@
 import pytest
 
 from lab.errors import ExitCode, SendsRefusedError
-from lab.run.progress_line import ProgressLine
-from lab.run.refused_load import RefusalWatch
+from lab.run.display.progress_line import ProgressLine
+from lab.run.loading.refused_load import RefusalWatch
 from lab.workers.messages import Progress
 from lab.workloads.outcomes import Refusals
 from nodes.client.producer import Producer

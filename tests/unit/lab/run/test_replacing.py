@@ -8,14 +8,14 @@ from typing import Any, cast
 
 from lab.plans.plan import Plan
 from lab.plans.topology import Group
-from lab.run.drain_target import DrainTarget
-from lab.run.fault_scheduler import FaultScheduler
-from lab.run.guarantees import SendGuarantees
-from lab.run.lab_journal import LabJournal
-from lab.run.members import Members
-from lab.run.operator_actions import Operator
-from lab.run.roles import Roles
-from lab.run.testcluster import TestCluster
+from lab.run.cluster.guarantees import SendGuarantees
+from lab.run.cluster.roles import Roles
+from lab.run.cluster.testcluster import TestCluster
+from lab.run.draining.drain_target import DrainTarget
+from lab.run.faults.fault_scheduler import FaultScheduler
+from lab.run.operations.members import Members
+from lab.run.operations.operator_actions import Operator
+from lab.run.recording.lab_journal import LabJournal
 from lab.systems.interface.contract import Abilities, Membership
 from lab.systems.interface.words import Words
 from nemesis.world import LeverError, NodeState, PortState, ProofTimeouts

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from checkers.reasons import SentenceKind
 from lab.plan_checks.checked_plan import check_plan
 from lab.recording.injections import Injection, injections
-from lab.run.recorded_faults import RecordedFaults
+from lab.run.faults.recorded_faults import RecordedFaults
 from lab.run.runner import run_plan
 from nemesis.catalogue import parse
 from nemesis.recorded_choices import RecordedChoices, ReplayRandom

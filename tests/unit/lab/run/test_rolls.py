@@ -19,8 +19,8 @@ from lab.errors import PlanError, SetupError
 from lab.plan_checks.checked_plan import check_plan
 from lab.plan_checks.options import RunOptions
 from lab.plans.planfile import build_plan
-from lab.run.start_logs import cause_since, log_sizes
-from lab.run.store_evidence import hits_stores
+from lab.run.draining.store_evidence import hits_stores
+from lab.run.starting.start_logs import cause_since, log_sizes
 from lab.simulation.processes import SimulatedProcesses
 from lab.systems import product_of
 from lab.systems.compose.other_images import image_name

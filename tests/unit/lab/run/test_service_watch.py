@@ -14,8 +14,8 @@ from lab.plan_checks.checked_plan import NOWHERE, check_tables
 from lab.plans.plan import AS_JAVA
 from lab.plans.planfile import build_plan, read_plan, write_plan
 from lab.plans.topology import Group
+from lab.run.loading.service_watch import ServiceWatch, SteadyCounts
 from lab.run.runner import run_plan
-from lab.run.service_watch import ServiceWatch, SteadyCounts
 from nemesis.fault import Verified
 from tests.simulated import SMALL
 
@@ -81,7 +81,7 @@ def test_the_load_goes_on_until_a_group_that_producers_avoid_has_enough_acknowle
         counts = {"lab/broker-a/0": clock.ns // 10**9, "lab/broker-b/0": clock.ns // 10**7}
         return [SimpleNamespace(acknowledged=counts, received=counts, fail=0, info=0, weak=0)]
 
-    monkeypatch.setattr("lab.run.present_state.PresentState.are_replicas_caught_up", lambda _: True)
+    monkeypatch.setattr("lab.run.faults.present_state.PresentState.are_replicas_caught_up", lambda _: True)
     cluster = SimpleNamespace(
         plan=build_plan({"load": {"routing": AS_JAVA}}, "test"),
         roles=SimpleNamespace(used_groups=lambda: groups),

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from checkers.facts.changed_settings import CHANGED_SETTINGS, Safeguard
 from checkers.judgement import judge
 from lab.plans.planfile import build_plan
-from lab.run.settings_watch import SettingsWatch, dropped_safeguards
+from lab.run.observing.settings_watch import SettingsWatch, dropped_safeguards
 from nemesis.world import NodeState
 from tests.unit.checkers.partitioned import BROKERS, PartitionedStory
 

@@ -8,8 +8,8 @@ import pytest
 
 from lab.infrastructure import NodeNotReadyError
 from lab.plans.plan import Plan
-from lab.run.roles import Roles
-from lab.run.startup import ClusterStartup
+from lab.run.cluster.roles import Roles
+from lab.run.starting.startup import ClusterStartup
 from lab.systems.interface.contract import Abilities, NodeRole
 from nemesis.world import NodeState
 

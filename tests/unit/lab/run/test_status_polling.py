@@ -8,9 +8,9 @@ from typing import Any, cast
 from lab.plans.topology import Group
 from lab.recording.journal import Journal
 from lab.recording.merge import read_journal
-from lab.run.lab_journal import LabJournal
-from lab.run.status_polling import StatusPoller
-from lab.run.testcluster import TestCluster
+from lab.run.cluster.testcluster import TestCluster
+from lab.run.observing.status_polling import StatusPoller
+from lab.run.recording.lab_journal import LabJournal
 from lab.systems.interface.contract import Listing, Routes, Views
 from lab.systems.rocketmq.calls import NodeStatus, RaftView
 from lab.systems.rocketmq.views import view_of

@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from lab.run.store_evidence import PIECE, holds, spellings, store_evidence
+from lab.run.draining.store_evidence import PIECE, holds, spellings, store_evidence
 from lab.workloads.values import body_of
 from tests.unit.lab.file_clusters import with_cluster
 

@@ -13,8 +13,8 @@ from lab.errors import PlanError
 from lab.plan_checks.checked_plan import NOWHERE, check_tables
 from lab.plan_checks.options import RunOptions
 from lab.plans.planfile import write_plan
-from lab.run.meta_event import meta_value
 from lab.run.preview import checked_preview
+from lab.run.recording.meta_event import meta_value
 from lab.settings.assignments import Layer, Origin, assignments_in
 from lab.settings.declared import Declarations, Scope, Setting
 from lab.settings.read_back import differences

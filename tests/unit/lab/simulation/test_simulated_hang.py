@@ -6,8 +6,8 @@ from checkers.facts.facts import gather
 from checkers.history.builder import load_history
 from checkers.reasons import SentenceKind
 from checkers.verdict import Validity
-from lab.run.drain_target import DrainTarget
-from lab.run.fault_scheduler import FaultScheduler
+from lab.run.draining.drain_target import DrainTarget
+from lab.run.faults.fault_scheduler import FaultScheduler
 from nodes.broker.requests.send import RequestError, ResponseCode, SendProcessor
 from tests.simulated import SMALL, simulate
 

@@ -11,7 +11,7 @@ import pytest
 
 from lab.errors import LabBugError, SetupError
 from lab.plans.planfile import build_plan
-from lab.run import client_workers
+from lab.run.draining import client_workers
 from lab.workers import pool
 from lab.workers.messages import Crashed, Ready
 from lab.workers.worker import WorkerSpec

@@ -15,8 +15,8 @@ from lab.plans.plan import Load
 from lab.plans.planfile import build_plan
 from lab.plans.topology import topology_of
 from lab.recording.journal import Journal
-from lab.run.position_watch import PositionWatch
-from lab.run.send_watch import JournalSends
+from lab.run.loading.position_watch import PositionWatch
+from lab.run.loading.send_watch import JournalSends
 from lab.workloads.values import is_poison
 from nodes.client.producer import Producer
 from nodes.client.results import Outcome

@@ -18,7 +18,7 @@ from lab.plans.plan import Plan
 from lab.plans.planfile import build_plan
 from lab.plans.topology import topology_of
 from lab.recording.rundir import RunDir
-from lab.run.readiness import reasons_not_ready
+from lab.run.cluster.readiness import reasons_not_ready
 from lab.systems.interface.words import Words
 from lab.systems.rocketmq.apache import controller_mode, property_keys, system
 from lab.systems.rocketmq.apache.controller_mode import switches_in

@@ -9,7 +9,7 @@ from lab.plan_checks.checked_plan import refuse_mistakes
 from lab.plans.plan import Plan
 from lab.plans.planfile import build_plan
 from lab.plans.topology import Group
-from lab.run.meta_event import bounds
+from lab.run.recording.meta_event import bounds
 from lab.systems.rocketmq.description import group_value, progress, promise, routing
 from lab.systems.rocketmq.setting_values import values_of
 

@@ -20,7 +20,7 @@ from lab.plans.plan import ClusterTable, Plan
 from lab.plans.planfile import build_plan
 from lab.plans.toml_reader import source_of
 from lab.recording.journal import Journal
-from lab.run.lab_journal import LabJournal
+from lab.run.recording.lab_journal import LabJournal
 from lab.systems.rocketmq.apache.property_keys import constants, keys_of, translated
 from lab.systems.rocketmq.apache.release import Release
 from lab.systems.rocketmq.description import weakened

@@ -20,8 +20,8 @@ from lab.plans.topology import topology_of
 from lab.recording.journal import Journal
 from lab.recording.rundir import RunDir
 from lab.run.foreign_programs import render_foreign_programs
-from lab.run.send_watch import JournalSends
-from lab.run.system_copy import with_copied_system_file
+from lab.run.loading.send_watch import JournalSends
+from lab.run.recording.system_copy import with_copied_system_file
 from lab.systems.system_files.api import Node, Settings
 from lab.systems.system_files.calls.clients import CallClients
 from lab.systems.system_files.calls.workload import workload_in_file

@@ -10,7 +10,7 @@ import pytest
 
 from lab.commands.system_trial import WrongMethodError, try_contract
 from lab.errors import SetupError
-from lab.run.drain_target import DrainTarget
+from lab.run.draining.drain_target import DrainTarget
 from lab.systems.interface.contract import TopicUnreadError
 from lab.systems.system_files.clients import FileProcess
 from lab.workloads.load_clock import LoadClock
@@ -61,7 +61,7 @@ def test_the_roles_start_in_the_order_of_the_file(tmp_path):
 
 
 def test_a_partition_may_lie_on_some_brokers_only(tmp_path, monkeypatch):
-    monkeypatch.setattr("lab.run.startup.JOINING_S", 0)
+    monkeypatch.setattr("lab.run.starting.startup.JOINING_S", 0)
     changes = {LEADERS: 'Status("server-2", members=["server-2", f"server-{1 + 2 * number}"])'}
 
     async def story(cluster):
@@ -75,7 +75,7 @@ def test_a_partition_may_lie_on_some_brokers_only(tmp_path, monkeypatch):
 
 def test_replicas_that_join_during_the_start_are_members(tmp_path, monkeypatch):
     """All nodes agree on the first replica alone, during three rounds of questions."""
-    monkeypatch.setattr("lab.run.startup.JOINING_S", 600)
+    monkeypatch.setattr("lab.run.starting.startup.JOINING_S", 600)
     changes = {
         "partitioned": "calls = []; partitioned",
         "return [Status": "self.calls.append(1); return [Status",
@@ -130,7 +130,7 @@ def test_a_topic_is_read_from_all_of_its_partitions_or_not_at_all(tmp_path):
 
 
 def test_only_a_supervised_node_that_exits_by_itself_is_started_again(tmp_path, monkeypatch):
-    monkeypatch.setattr("lab.run.testcluster.RESTART_S", 0)
+    monkeypatch.setattr("lab.run.cluster.testcluster.RESTART_S", 0)
 
     async def story(cluster):
         processes = cluster.supervisor
@@ -144,7 +144,7 @@ def test_only_a_supervised_node_that_exits_by_itself_is_started_again(tmp_path, 
 
 
 def test_a_supervised_node_is_started_after_the_fault_that_acts_on_it(tmp_path, monkeypatch):
-    monkeypatch.setattr("lab.run.testcluster.RESTART_S", 0)
+    monkeypatch.setattr("lab.run.cluster.testcluster.RESTART_S", 0)
 
     async def story(cluster):
         processes = cluster.supervisor
@@ -164,7 +164,7 @@ def test_a_supervised_node_is_started_after_the_fault_that_acts_on_it(tmp_path, 
 
 @pytest.mark.parametrize(("node", "is_kept"), [("keeper-1", True), ("server-1", False)])
 def test_the_drain_waits_for_a_supervised_node_that_exits_after_the_healing(node, is_kept, tmp_path, monkeypatch):
-    monkeypatch.setattr("lab.run.testcluster.RESTART_S", 0.3)
+    monkeypatch.setattr("lab.run.cluster.testcluster.RESTART_S", 0.3)
 
     async def story(cluster):
         processes = cluster.supervisor

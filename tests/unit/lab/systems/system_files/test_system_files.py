@@ -28,9 +28,9 @@ from lab.plans.planfile import write_plan
 from lab.plans.shipped_plans import shipped_plans
 from lab.plans.topology import topology_of
 from lab.recording.rundir import RunDir
-from lab.run.drain import drain_bounds
-from lab.run.store_evidence import holds
-from lab.run.system_copy import with_copied_system_file
+from lab.run.draining.drain import drain_bounds
+from lab.run.draining.store_evidence import holds
+from lab.run.recording.system_copy import with_copied_system_file
 from lab.systems.interface.contract import View
 from lab.systems.registry import product_of
 from lab.systems.servers import SERVERS, server_folder

@@ -9,7 +9,7 @@ from lab.errors import PlanError
 from lab.plan_checks.checked_plan import check_plan
 from lab.plans.aging_table import ROLLED_FILE
 from lab.plans.planfile import build_plan
-from lab.run.store_signs import RolledFiles
+from lab.run.loading.store_signs import RolledFiles
 from lab.settings.assignments import assignments_in
 from lab.settings.resolved import Resolved
 from lab.systems import product_of

@@ -1,0 +1,1 @@
+"""What an operator does to the cluster under test: promotions, restarts, repairs and commands."""

@@ -1,0 +1,1 @@
+"""What the lab itself writes into the folder of a run."""
