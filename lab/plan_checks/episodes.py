@@ -5,7 +5,7 @@ from graphlib import CycleError, TopologicalSorter
 
 from lab.generator.faults import EVERY
 from lab.generator.situations.catalogue import BY_ID
-from lab.generator.situations.declaration import LoadNeed, Situation
+from lab.generator.situations.declaration import LoadNeed, Situation, rate_without_consumer_hosts
 from lab.generator.tolerated_faults import Envelope
 from lab.plans.fault_tables import SENDS, FaultStep, spec_of
 from lab.plans.mistakes import Mistake
@@ -46,6 +46,7 @@ def _why_load_unfit(situation: Situation, plan: Plan, envelope: Envelope) -> str
     traits = plan.load.traits
     is_met = {
         LoadNeed.CONSUMERS: plan.load.consumes,
+        LoadNeed.PRODUCER_HOST: rate_without_consumer_hosts(plan.load) > 0,
         LoadNeed.RETENTION: bool(envelope.claims.limits),
         LoadNeed.WAITING_MESSAGES: traits.is_delayed or traits.in_transactions,
         LoadNeed.REJECTIONS: envelope.claims.consumers_can_reject and plan.load.reconsume_share > 0,

@@ -23,8 +23,8 @@ from lab.generator.load_features import with_load_features
 from lab.generator.rolling_files import with_filled_files, with_rolling_files
 from lab.generator.search_plans import MESSAGE_BYTES, largest_bytes, search_plan
 from lab.generator.situations.catalogue import BY_ID, SITUATIONS
-from lab.generator.situations.declaration import LoadNeed, Situation
-from lab.generator.situations.plans import next_situations, situation_plan
+from lab.generator.situations.declaration import LoadNeed, Situation, rate_without_consumer_hosts
+from lab.generator.situations.plans import next_situations, situation_plan, with_producer_host
 from lab.plan_checks.deployments import why_impossible
 from lab.plans.aging_table import CHECKPOINT, ROLLED_FILE
 from lab.plans.plan import Load, Plan
@@ -389,6 +389,8 @@ def _missing_load_feature(situation: Situation, load: SearchLoad) -> str:
     needs = situation.needs - situation.optional_needs
     if LoadNeed.CONSUMERS in needs and not load.tolerates_consumer_faults:
         return "the load has no consumers that are promised every message"
+    if LoadNeed.PRODUCER_HOST in needs and not rate_without_consumer_hosts(with_producer_host(load.base.load)):
+        return "every host with producers also has consumers"
     if LoadNeed.RETRIES in needs and not load.has_retries:
         return "the load has no retries whose duplicates the system drops"
     if LoadNeed.LARGE_MESSAGES in needs and not load.base.load.sends_messages:

@@ -163,7 +163,7 @@ SITUATIONS: Final = (
         conditions=(_why_no_leader, _why_no_redelivery),
         steps=steps.backlog_at_crash,
         has_occurred=evidence.backlog_at_crash,
-        needs=frozenset({LoadNeed.CONSUMERS}),
+        needs=frozenset({LoadNeed.CONSUMERS, LoadNeed.PRODUCER_HOST}),
     ),
     Situation(
         id="pending-at-crash",

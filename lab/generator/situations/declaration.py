@@ -28,9 +28,16 @@ class LoadNeed(Enum):
     RETRIES = "producers that retry"
     WAITING_MESSAGES = "delayed messages or transactions"
     REJECTIONS = "consumers that can reject messages, and load.reconsume_share"
+    PRODUCER_HOST = "producers on a host without consumers, so more load.hosts and load.clients than load.consumers"
     RETENTION = "a retention limit"
     LARGE_MESSAGES = "large messages"
     SMALL_MESSAGES = "small messages"
+
+
+def rate_without_consumer_hosts(load: Load) -> float:
+    """Return the messages a second that are still sent while all hosts with consumers are down."""
+    remaining = sum(client % load.hosts >= load.consumers for client in range(load.clients))
+    return load.rate * remaining / load.clients
 
 
 @dataclass(frozen=True, slots=True)

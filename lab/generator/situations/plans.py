@@ -19,6 +19,7 @@ SLOW_LINK_PRODUCER_COUNT: Final = 36
 """So many producers keep up the rate behind a slow link."""
 TIMEOUT_WITH_RETRIES: Final = Duration.seconds(8)
 """A send with its retries must outlast a transfer of the leadership, and each attempt a slow link."""
+MAX_CLIENT_HOSTS: Final = 5  # each is a process
 CONSUMER_UTILIZATION: Final = 0.95
 _NEEDS_WITH_OWN_LOAD: Final = frozenset(
     {LoadNeed.LARGE_MESSAGES, LoadNeed.WAITING_MESSAGES, LoadNeed.REJECTIONS, LoadNeed.RETENTION}
@@ -129,6 +130,8 @@ def _load_for(load: Load, needs: frozenset[LoadNeed]) -> Load:
     load = _set_where_default(load, message_bytes=size)
     load = _set_where_default(load, rate=rate_for(load.message_bytes))  # by the final size, which may be the user's
     load = _with_producers_for(load, needs)
+    if LoadNeed.PRODUCER_HOST in needs:
+        load = with_producer_host(load)
     return _with_busy_consumers(load) if LoadNeed.CONSUMERS in needs and load.consumes else load
 
 
@@ -140,6 +143,11 @@ def _with_producers_for(load: Load, needs: frozenset[LoadNeed]) -> Load:
     if LoadNeed.RETRIES in needs:
         return _set_where_default(load, operation_timeout=TIMEOUT_WITH_RETRIES)
     return load
+
+
+def with_producer_host(load: Load) -> Load:
+    """Return the load with a client host that has no consumer, unless the user has set the hosts or many consumers."""
+    return _set_where_default(load, hosts=min(load.consumers + 1, MAX_CLIENT_HOSTS))
 
 
 def _with_busy_consumers(load: Load) -> Load:

@@ -11,7 +11,12 @@ from typing import Any, Final, NamedTuple
 from msgspec.structs import replace
 
 from lab.generator.recorded_schedule import rounded_duration
-from lab.generator.situations.declaration import BACKLOG_MESSAGES, COMPACTED_BYTES, InitialGroup
+from lab.generator.situations.declaration import (
+    BACKLOG_MESSAGES,
+    COMPACTED_BYTES,
+    InitialGroup,
+    rate_without_consumer_hosts,
+)
 from lab.plans.duration import Duration
 from lab.plans.fault_tables import ELECTION, SENDS, FaultStep
 from lab.plans.plan import Load
@@ -260,7 +265,8 @@ def clean_restart(group: InitialGroup) -> list[FaultStep]:
 
 def backlog_at_crash(group: InitialGroup) -> list[FaultStep]:
     """Kill all consumers, crash the leader once a backlog has grown, and start the consumers after its return."""
-    growth_s = min(MAX_LOG_FILL_TIME_S, max(PROGRESS_STORED_S, 2 * BACKLOG_MESSAGES / group.load.rate))
+    rate = rate_without_consumer_hosts(group.load) or group.load.rate
+    growth_s = min(MAX_LOG_FILL_TIME_S, max(PROGRESS_STORED_S, 1.4 * BACKLOG_MESSAGES / rate))
     kill_consumers = _step(LAST_STEP_ID, "kill:consumers", at_s=BACKLOG_BUILD_UP_S)
     kill_leader = _step("leader", _kill(group.leader), at_s=growth_s, lasting_s=DOWNTIME_S)
     return _nested(outer=kill_consumers, inner=kill_leader)

@@ -34,6 +34,12 @@ def test_the_schedule_brings_the_situations_about_again_with_other_leaders_and_a
     assert set(occurred_situations(again.folder)) == situations
 
 
+def test_producers_build_a_backlog_while_the_consumers_are_down(tmp_path):
+    run = simulate(playing("backlog-at-crash", **SYNCHRONOUS_PAIR), tmp_path)
+    assert run.verdict, run.verdict.why
+    assert "backlog-at-crash" in occurred_situations(run.folder)
+
+
 def test_our_consumer_keeps_a_rejected_message_whose_retry_has_not_reached_the_slave(tmp_path):
     load = {"rate": 15, "consume": "push", "handling": "1s", "reconsume_share": 0.5, "route_poll": "1s"}
     run = simulate(playing("rejected-at-failover", load={**SMALL["load"], **load}, **SYNCHRONOUS_PAIR), tmp_path)

@@ -123,6 +123,7 @@ def test_shrinking_keeps_the_waits_of_an_episode():
         ({"nemesis": {"adaptive": True, "situations": ["pending-at-failover"]}}, "delayed messages"),
         ({"nemesis": {"adaptive": True, "situations": ["rejected-at-failover"]}}, "can reject"),
         ({"nemesis": {"adaptive": True, "situations": ["files-expire"]}}, "retention limit"),
+        ({"nemesis": {"adaptive": True, "situations": ["backlog-at-crash"]}, "load": {}}, "without consumers"),
         ({"fault": [{"kind": "kill", "at": "1s", "outlasts": ["f2"]}]}, "has that id"),
         ({"fault": [{"kind": "kill", "at": "1s", "outlasts": ["f2"]}, {"kind": "kill", "after": "f1"}]}, "each other"),
         ({"fault": [{"kind": "kill", "at": "1s", "sends": 5}]}, "needs until"),
