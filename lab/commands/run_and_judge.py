@@ -15,14 +15,12 @@ import msgspec
 
 from checkers.history.event import HistoryError
 from checkers.text.passwords import masked_text, secrets_in
-from lab.cluster.cleanup.manifest import boot_id, owner_of
 from lab.errors import VERDICT_EXIT, ExitCode, PlanError, SetupError, storage_refusal
 from lab.finished_runs.run_folders import require_run
 from lab.plans.mistakes import OPTIONS, Source
 from lab.plans.shipped_plans import find_plan
 from lab.plans.synonyms import did_you_mean, meant_word, nearest
 from lab.plans.toml_reader import read_source
-from lab.recording.merge import merge_again
 from lab.recording.rundir import RunDir
 from lab.show import Show, progress_display
 
@@ -187,6 +185,9 @@ def history_of(path: Path) -> Path:
     A run that was killed left only the journals of its processes. They are merged now, unless the machine went down in
     the meantime: then the journals may lack events that were not synced.
     """
+    from lab.cluster.cleanup.manifest import boot_id, owner_of
+    from lab.recording.merge import merge_again
+
     if not path.is_dir():
         return path
     history = path / HISTORY

@@ -139,6 +139,8 @@ def run(plan: Path | None, out: Path, verbose: bool, as_json: bool, dry_run: boo
 
     With --vary or --seeds the result is a table of several runs, and the exit code is that of the worst.
     """
+    if dry_run:
+        _tune_for_computing()
     from lab.commands.run_and_judge import run_and_report, tables_to_run
     from lab.plan_checks.options import RunOptions
 
@@ -147,7 +149,6 @@ def run(plan: Path | None, out: Path, verbose: bool, as_json: bool, dry_run: boo
 
         end(*run_comparison(plan, RunOptions(**options), comparison, out, as_json=as_json, dry_run=dry_run))
     if dry_run:
-        _tune_for_computing()
         from lab.run.preview import checked_preview
 
         end(ExitCode.VALID, checked_preview(*tables_to_run(plan, RunOptions(**options)), as_json=as_json))

@@ -1,7 +1,6 @@
 """Says which needs of workloads RocketMQ's clients and brokers cannot meet."""
 
 from lab.plans.plan import GRPC, POP, ROCKETMQ, Load, Plan
-from lab.systems.rocketmq.clients.delays import levels_by_delay_s, requested_delay_s
 from lab.systems.rocketmq.setting_values import resolved, values_of
 from lab.workload_catalogue.declaration import ClientNeed
 
@@ -44,9 +43,13 @@ def _unmet_by_consumers(load: Load) -> dict[ClientNeed, str]:
 
 def _why_no_delay_level(plan: Plan) -> str:
     """Return a reason if the workload delays messages by a time that is none of the brokers' fixed delay levels."""
+    if not plan.load.traits.is_delayed:
+        return ""
+    from lab.systems.rocketmq.clients.delays import levels_by_delay_s, requested_delay_s  # late: it loads the client
+
     workload = plan.load.declared
     delay_s = requested_delay_s(plan, workload.longest_delay_s)
-    if plan.load.traits.is_delayed and delay_s not in levels_by_delay_s(plan):
+    if delay_s not in levels_by_delay_s(plan):
         return f"messageDelayLevel has no level of {delay_s}s"
     return ""
 

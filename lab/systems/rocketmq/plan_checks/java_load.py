@@ -3,14 +3,16 @@
 import zipfile
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from lab.errors import PlanError
 from lab.plans.mistakes import Mistake
 from lab.plans.plan import Plan
 from lab.systems.interface.versions import version_numbers
 from lab.systems.rocketmq.producer_settings import java_client_version, system_properties
-from lab.systems.toolchains.java_releases import Release
+
+if TYPE_CHECKING:
+    from lab.systems.toolchains.java_releases import Release
 
 OLDEST_CLIENT: Final = "4.4.0"
 _TOO_OLD: Final = f"the oldest Java client that the lab can run is {OLDEST_CLIENT}"
@@ -22,7 +24,7 @@ def java_load_mistakes(plan: Plan) -> Iterator[Mistake]:
         yield Mistake(f"load.client_version = {plan.load.client_version!r}: {_TOO_OLD}", ("load", "client_version"))
 
 
-def refuse_unfit_client(plan: Plan, client: Release) -> None:
+def refuse_unfit_client(plan: Plan, client: "Release") -> None:
     """Raise PlanError if the jars are too old, or would silently ignore a system property of the plan."""
     if (version := version_numbers(client.version)) and version < version_numbers(OLDEST_CLIENT):
         raise PlanError(f"{client.lib} has the Java client {client.version}; {_TOO_OLD}")

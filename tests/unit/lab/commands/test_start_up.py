@@ -34,6 +34,7 @@ def test_the_help_imports_no_command():
 
 def test_a_dry_run_imports_neither_the_runner_nor_the_checks():
     modules = imported_by("run", "demo", "--dry-run")
+    assert modules.isdisjoint({"nodes.client.client", "lab.systems.interface.contract"})
     assert modules.isdisjoint(
         {*HEAVY - {"asyncio", "psutil"}, "numpy", "lab.run.loading.load_phase", "checkers.checks"}
     )
