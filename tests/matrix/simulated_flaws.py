@@ -19,8 +19,12 @@ RATE_BY_SEED = dict(zip(SEEDS, (10, 10, 30, 30, 45, 80), strict=True))
 """The cost of a run grows with its rate, so only a flaw that the first seeds miss gets a higher one."""
 GATES = {"send_ok": 20, "deliveries": 20, "warm_send_ok": 0, "recovered_send_ok": 2, "attempts_per_fault": 0}
 """A run at the lowest rate can meet these, and thus be valid."""
-LOAD_BY_FLAW = {"read-above-commit": {"readers": 2}}
-"""Busy consumers never get to the uncommitted end of the log, so only readers meet this flaw."""
+LOAD_BY_FLAW = {
+    "read-above-commit": {"readers": 2},
+    "deliver-twice": {"readers": 2},
+    "skip-delivery": {"readers": 3, "rate": 24},
+}
+"""These flaws need frequent pulls, or pulls at the end of the log. Busy consumers make neither, so readers do."""
 
 
 @dataclass(frozen=True)
@@ -39,8 +43,8 @@ class SimulatedFlaw:
     def _tables(self, seed, step):
         """Return the row's tables with a step, and with what that step needs."""
         limit_s = self._time_limit_s(seed)
-        load = LIGHT_LOAD | self.row.tables.get("load", {}) | LOAD_BY_FLAW.get(self.row.name, {})
-        load["rate"] = RATE_BY_SEED[seed]
+        load = LIGHT_LOAD | self.row.tables.get("load", {}) | {"rate": RATE_BY_SEED[seed]}
+        load |= LOAD_BY_FLAW.get(self.row.name, {})
         judge = {"gates": GATES} | self.row.tables.get("judge", {})
         cluster = {"namesrvs": 1} | self.row.tables.get("cluster", {})
         faults = list(self.row.tables["fault"])
