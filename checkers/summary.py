@@ -19,7 +19,7 @@ Interval = tuple[float, float | None]
 
 
 class ExitCode(IntEnum):
-    """The exit codes of the commands that judge a history (docs/exit-codes.md)."""
+    """The exit codes of the commands that judge a history (docs/reference/exit-codes.md)."""
 
     VALID = 0
     INVALID = 1

@@ -45,7 +45,7 @@ step that concerns it. The advice can lengthen stalls: with an fsync for each me
 
 The runs for the verdicts shared their machine, so this page shows none of their stalls. `brokers.json`, beside this
 page, has the date, machine, load and assumptions of each assessment, and the cause of each loss."""
-REPEATED: Final = "In *With the advice*, {events} ran with an earlier definition of their faults."
+REPEATED: Final = "In *With the advice*, {events} are not comparable with the other tables: their faults differ."
 UNMEASURED: Final = "These events were not measured: {events}."
 OLDER_MARK: Final = "(brokerlab 0.3.0)"
 NOT_ANNOUNCED: Final = "We know of no passage in the manual that announces this loss."
