@@ -1,4 +1,4 @@
-"""The tables in the manual's chapters that follow from the code: modes, situations, drills, and losses by design."""
+"""The parts of the manual's chapters that follow from the code: modes, situations, drills, and losses by design."""
 
 import re
 from collections.abc import Sequence
@@ -8,7 +8,7 @@ from typing import Final
 from checkers.text.tables import render_markdown
 from lab.batch.drills.catalogue import CHINESE, ENGLISH
 from lab.batch.drills.figures import PUBLISHED, read_columns
-from lab.batch.drills.rendering import render_table
+from lab.batch.drills.rendering import render_sections
 from lab.generator.situations.catalogue import SITUATIONS
 from lab.plans.system_names import ENTRIES
 from lab.reference.pages import FOLDER
@@ -17,17 +17,33 @@ from lab.systems.interface.known_losses import KnownLoss
 from lab.systems.registry import product_named
 
 _HEAD: Final = ("what is lost", "versions", "`lab run …`", "avoided by", "source")
+_DRILLS_START: Final = "<!-- `make reference` writes the drills from plans/drills/catalogue.toml -->"
+_DRILLS_END: Final = "<!-- end of the drills -->"
 
 
 def updated_chapters() -> dict[Path, str]:
     """Return the text of each such chapter with an up-to-date table. Raises ValueError if one has no place for it."""
     tables = {FOLDER.parent / "settings.md": _modes_table(), FOLDER.parent / "search.md": _situations_table()}
-    for page, language in (("drills.md", ENGLISH), ("drills.zh-CN.md", CHINESE)):
-        tables[FOLDER.parent / page] = render_table(read_columns(PUBLISHED), language)
     for name in ENTRIES:
         if losses := [loss for loss in product_named(name).known_losses() if not loss.is_defect]:
             tables[FOLDER.parent / f"{name}.md"] = _losses_table(losses)
-    return {path: _with_table(path, table) for path, table in tables.items()}
+    return {path: _with_table(path, table) for path, table in tables.items()} | updated_drill_pages()
+
+
+def updated_drill_pages() -> dict[Path, str]:
+    """Return the text of the drills' page in each language, with an up-to-date section for each drill."""
+    columns = read_columns(PUBLISHED)
+    languages = {FOLDER.parent / "drills.md": ENGLISH, FOLDER.parent / "drills.zh-CN.md": CHINESE}
+    return {path: _with_drills(path, render_sections(columns, language)) for path, language in languages.items()}
+
+
+def _with_drills(path: Path, sections: str) -> str:
+    """Return the text of a page with `sections` between its two markers. Raises ValueError if one is missing."""
+    before, start, rest = path.read_text(encoding="utf-8").partition(_DRILLS_START)
+    _, end, after = rest.partition(_DRILLS_END)
+    if not end:
+        raise ValueError(f"{path} needs the line {_DRILLS_START}, and below it {_DRILLS_END}")
+    return f"{before}{start}\n\n{sections}\n\n{end}{after}"
 
 
 def _with_table(path: Path, table: str) -> str:

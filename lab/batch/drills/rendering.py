@@ -1,4 +1,4 @@
-"""Renders the drills with their figures: as the table of the manual, and as a list for a terminal."""
+"""Renders the drills with their figures: as sections of the manual, a suite's table, and a list for a terminal."""
 
 import textwrap
 from collections.abc import Iterator, Sequence
@@ -121,6 +121,24 @@ def render_table(columns: Sequence[Column], language: str = ENGLISH) -> str:
     return render_markdown((phrases.question, phrases.advice, *titles), rows)
 
 
+def render_sections(columns: Sequence[Column], language: str) -> str:
+    """Return a Markdown section for each drill: its question as the heading, its command, its answer, its results
+    on each system (`columns`), and the advice."""
+    paragraphs = []
+    for drill in catalogue().drills:
+        texts = drill.texts[language]
+        results = [f"* {markdown_cell(_result_line(drill, column, language))}" for column in columns]
+        command = f"```\n{drill.command()}\n```"
+        paragraphs += [f"### {texts.question}", command, texts.answer, "\n".join(results), texts.advice]
+    return "\n\n".join(paragraphs)
+
+
+def _result_line(drill: Drill, column: Column, language: str) -> str:
+    """Return the name of a column's system, followed by what the drill measured on it."""
+    measured = render_figures(column.figures.get(drill.name), language, drill.shows)
+    return f"{column_title(column, language)}: {measured}"
+
+
 def render_list(drills: Sequence[Drill], columns: Sequence[Column], language: str) -> str:
     """Render the failure drills for a terminal: each one's question, command, answer and results on each system
     (`columns`). A general paragraph follows."""
@@ -131,8 +149,7 @@ def render_list(drills: Sequence[Drill], columns: Sequence[Column], language: st
         lines.append(f"{INDENT}$ {drill.command()}")
         lines += _wrapped(f"{texts.answer} {texts.advice}", language, INDENT)
         for column in columns:
-            measured = render_figures(column.figures.get(drill.name), language, drill.shows)
-            lines += _wrapped(f"{column_title(column, language)}: {measured}", language, f"{INDENT}- ")
+            lines += _wrapped(_result_line(drill, column, language), language, f"{INDENT}- ")
         lines.append("")
     return "\n".join(lines + _wrapped(catalogue().phrases[language].introduction, language, ""))
 

@@ -9,7 +9,7 @@ from checkers.check_names import CheckCode
 from checkers.facts.downtime import Affected
 from lab.batch.drills.catalogue import CHINESE, ENGLISH, PREFIX, catalogue, drills_named
 from lab.batch.drills.figures import FILE, PUBLISHED, Column, Figures, figures_of, read_columns, store_column
-from lab.batch.drills.rendering import render_figures, render_table
+from lab.batch.drills.rendering import render_figures, render_sections, render_table
 from lab.commands.cli import main
 from lab.commands.run_and_judge import carry_out, plan_of
 from lab.errors import PlanError
@@ -137,6 +137,17 @@ def test_the_suite_adds_its_figures_to_the_table_of_its_folder(tmp_path):
     assert (list(ours.figures), list(apaches.figures)) == (["namesrv-down"], ["scaling"])
     assert (tmp_path / "drills.md").read_text() == f"{render_table([ours, apaches])}\n"
     assert "a new client could send" in (tmp_path / "drills.html").read_text()
+
+
+@pytest.mark.parametrize("language", [ENGLISH, CHINESE])
+def test_each_question_heads_a_section_with_its_own_command_and_figures(language):
+    column = Column(figures={"scaling": Figures(verdict="invalid", lost=7, acknowledged=987)})
+    sections = render_sections([column], language).split("### ")[1:]
+    for drill, section in zip(DRILLS.values(), sections, strict=True):
+        texts = drill.texts[language]
+        assert section.startswith(f"{texts.question}\n\n```\n{drill.command()}\n```\n\n{texts.answer}")
+        assert texts.advice in section
+        assert ("987" in section) == (drill.name == "scaling")
 
 
 def test_a_repeated_drill_replaces_only_its_own_figures(tmp_path):
