@@ -28,7 +28,7 @@ def test_the_examples_of_the_module_run() -> None:
     assert results.failed == 0
 
 
-@pytest.mark.parametrize("name", ["histories.md"])
+@pytest.mark.parametrize("name", ["linearizability.md"])
 def test_the_examples_of_the_documentation_run(name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """In a folder of their own, where they may write."""
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))

@@ -1,4 +1,4 @@
-"""Each row of the table of harnesses in docs/histories.md: its command judges such a file, and a wrong twin."""
+"""Each row of harnesses in docs/reference/histories.md: its command judges such a file, and a wrong twin."""
 
 import json
 import re
@@ -10,7 +10,7 @@ from click.testing import CliRunner
 
 from lab.commands.cli import main
 
-PAGE = Path(__file__).parents[4] / "docs" / "histories.md"
+PAGE = Path(__file__).parents[4] / "docs" / "reference" / "histories.md"
 ROWS = re.findall(r"^\| ([^|]+) \| [^\n]+ \| `(lab check [^`]+)` \|$", PAGE.read_text(), re.MULTILINE)
 
 
