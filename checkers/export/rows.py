@@ -1,4 +1,4 @@
-"""The rows of a run. Their fields are promised, and listed in docs/your-faults-and-checks.md."""
+"""The rows of a run. Their fields are promised, and listed in docs/reference/export.md."""
 
 from __future__ import annotations
 

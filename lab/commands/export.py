@@ -10,7 +10,7 @@ from lab.commands.console import RunPath
 from lab.errors import PlanError, SetupError
 
 
-@click.command(epilog="`lab docs your-faults-and-checks` explains the columns.")
+@click.command(epilog="`lab docs export` explains the columns.")
 @click.argument("run", type=RunPath(), default="latest")
 @click.option(
     "--format", "form", type=click.Choice(["csv", "jsonl"]), help="By default that of the file's name, or csv."

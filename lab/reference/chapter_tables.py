@@ -23,7 +23,7 @@ _DRILLS_END: Final = "<!-- end of the drills -->"
 
 def updated_chapters() -> dict[Path, str]:
     """Return the text of each such chapter with an up-to-date table. Raises ValueError if one has no place for it."""
-    tables = {FOLDER.parent / "settings.md": _modes_table(), FOLDER.parent / "search.md": _situations_table()}
+    tables = {FOLDER / "settings.md": _modes_table(), FOLDER / "search-details.md": _situations_table()}
     for name in ENTRIES:
         if losses := [loss for loss in product_named(name).known_losses() if not loss.is_defect]:
             tables[FOLDER.parent / f"{name}.md"] = _losses_table(losses)

@@ -141,7 +141,8 @@ def test_the_story_of_a_lost_message_names_its_send_and_its_fault():
 def test_every_column_and_fate_is_explained():
     assert set(FATE_TEXTS) == set(Fate) - {Fate.NO_MESSAGE}
     words = (*MessageRow._fields, *OperationRow._fields, *FaultInterval._fields, *(fate.word for fate in FATE_TEXTS))
-    assert [word for word in words if f"`{word}`" not in CHAPTER] == []
+    explained = CHAPTER + (ROOT / "docs/reference/export.md").read_text()
+    assert [word for word in words if f"`{word}`" not in explained] == []
 
 
 @pytest.mark.parametrize(("pause_s", "verdict"), [(1, "valid"), (3, "invalid")])
