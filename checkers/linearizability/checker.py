@@ -50,7 +50,7 @@ def decide(
     register's read of null is an observation. `delivery` is the delivery contract of a queue, `level` the isolation
     level of transactions. With `reads_alone` no order is demanded of a bank or a counter. Raises HistoryError when an
     operation does not have the shape that the model needs, and when the model has no delivery contracts or no isolation
-    levels. See docs/histories.md.
+    levels. See docs/reference/histories.md.
     """
     if delivery != "exactly-once":
         _require_deliveries(model, delivery)

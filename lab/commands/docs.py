@@ -13,6 +13,8 @@ PACKAGED: Final = Path(__file__).resolve().parent / "manual"
 REPOSITORY_ROOT: Final = Path(__file__).resolve().parents[2]
 FOLDERS_WITH_PAGES: Final = ("checkers", "nodes", "examples")
 """The manual links to pages beside the sources in these folders."""
+MERGED_CHAPTERS: Final = {"linearizable-logs": "linearizability", "pull-requests": "audit"}
+"""The chapter that has the text of each former one."""
 _CHAPTER_LINK: Final = re.compile(r"([\w.-]+)\.md\)")
 _CODE_BLOCK: Final = re.compile(r"^```.*?^```", re.MULTILINE | re.DOTALL)
 
@@ -40,7 +42,7 @@ def manual_parts() -> dict[str, dict[str, Path]]:
     for part in contents.split("\n### ")[1:]:
         title, _, text = part.partition("\n")
         parts[title] = {name: unlisted.pop(name) for name in _CHAPTER_LINK.findall(text.lower()) if name in unlisted}
-    return {**parts, "Other pages": unlisted}
+    return {**parts, "Details and other pages": unlisted}
 
 
 def _headings(path: Path) -> list[str]:
@@ -70,6 +72,8 @@ def chapter_file(reference: str) -> Path:
         if parts[-len(wanted) :] == wanted:  # a link names only the end of a path
             return path
     name = wanted[-1] if wanted else ""
+    if name in MERGED_CHAPTERS:
+        return files[MERGED_CHAPTERS[name]]
     if "docs" in wanted and name in files and name != "readme":  # a URL, or the path of a chapter before it moved
         return files[name]
     if len(wanted) == 1 and (about := _chapter_about(name)):

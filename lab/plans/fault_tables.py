@@ -119,7 +119,7 @@ class FaultStep(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
         tuple[str, ...] | None,
         key_doc(
             "kind command: the program and its arguments, in which ${NAME} stands for a "
-            "[variable](../operations.md#an-operators-command)",
+            "[variable](../fault-injection.md#an-operators-command)",
             ["valkey-cli", "-h", "${TARGET_HOST}", "BGSAVE"],
             without="a command needs it",
         ),
@@ -186,7 +186,7 @@ class Nemesis(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     situations: Annotated[
         tuple[str, ...],
         key_doc(
-            "with adaptive: the run brings about these [situations](../search.md#situations) in place of random "
+            "with adaptive: the run brings about these [situations](search-details.md#situations) in place of random "
             "faults, however long that takes",
             ["stale-returns-first", "leader-cut-off"],
         ),

@@ -73,7 +73,8 @@ class Load(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     reconsume_share: Annotated[
         Share,
         key_doc(
-            "the share of messages that consumers reject at first, [if they can](../search.md#rejected-messages)", 0.1
+            "the share of messages that consumers reject at first, [if they can](search-details.md#rejected-messages)",
+            0.1,
         ),
     ] = 0.0
     reconsume_times: Annotated[
@@ -82,7 +83,8 @@ class Load(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
         key_doc("consume pop, client grpc: to how many of a message's deliveries reconsume_share applies", 3),
     ] = 1
     poison_share: Annotated[
-        Share, key_doc("the share of messages that consumers [always reject](../plans.md#batches-and-bursts)", 0.02)
+        Share,
+        key_doc("the share of messages that consumers [always reject](../experiments.md#batches-and-bursts)", 0.02),
     ] = 0.0
     invisible_for: Annotated[
         Duration,
@@ -154,7 +156,12 @@ class Load(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
         key_doc("how often the client library repeats a failed send; each attempt is in the history", 2),
     ] = 0
     routing: Annotated[
-        str, key_doc("[who chooses the queue of a send](../rocketmq.md#producers)", AS_JAVA, words=ROUTINGS)
+        str,
+        key_doc(
+            "[who chooses the queue of a send](rocketmq-details.md#how-the-labs-producers-choose-a-queue)",
+            AS_JAVA,
+            words=ROUTINGS,
+        ),
     ] = PINNED
     hosts: Annotated[Small, key_doc("client hosts, with one process on each", 4)] = 2
     poll_pause: Annotated[Duration, key_doc("how long a pull consumer waits after an empty answer", "100ms")] = (

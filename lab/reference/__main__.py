@@ -1,4 +1,4 @@
-"""`make reference`: writes all pages of docs/reference, and the generated tables in other chapters."""
+"""`make reference`: writes the generated pages of docs/reference, and the tables in other chapters."""
 
 import click
 

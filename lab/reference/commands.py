@@ -15,7 +15,7 @@ from nodes.commands.shutdown import mqshutdown
 
 _INTRODUCTION: Final = """\
 `lab COMMAND --help` prints the same text as this page, and `lab --version` prints the version and the commit.
-The commands of `lab` share their [exit codes](../exit-codes.md). The package also installs
+The commands of `lab` share their [exit codes](exit-codes.md). The package also installs
 [programs with RocketMQ's names](#programs-of-our-nodes), including [`mqadmin`](#mqadmin)."""
 
 

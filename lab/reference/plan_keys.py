@@ -31,7 +31,7 @@ GATES: Final = {
     "recovered_send_ok": "at least so many acknowledged sends in each group after the last fault",
     "ok_per_fault": "without messages: at least so many successful writes during each fault; if nodes answered for no "
     "more than 2 s of it, the first 5 s of service after it count, too",
-    "attempts_per_fault": "at least so many sends [tried during each fault](../plans.md#bounds-and-gates)",
+    "attempts_per_fault": "at least so many sends [tried during each fault](../experiments.md#bounds-and-gates)",
     "faults_with_risk": "faults of brokers that put messages or changes at risk, or all if there are fewer",
     "info_ratio": "at most this share of unknown outcomes outside of faults and the recovery from them, which for a "
     "restarted broker begins when it is in the routes, or when its registration is overdue",

@@ -63,7 +63,7 @@ _INTERNAL_MEMBERS: Final = {
 """By class, the members without an underscore that only brokerlab itself uses."""
 _INTRODUCTION: Final = """\
 Import each name from the package in its heading. A class without a package is only returned by other calls.
-[Experiments](../experiments.md#in-python) and [histories](../histories.md) have examples. The pytest fixture
+[Experiments](../experiments.md#in-python) and [histories](../linearizability.md) have examples. The pytest fixture
 `brokerlab` has a method `cluster` that works like [`brokerlab.cluster`](#brokerlabcluster);
 [application tests](../your-tests.md) describes the fixture, and `pytest --help` lists its options.
 

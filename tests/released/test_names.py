@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 
 from checkers.module_aliases import AliasFinder
+from lab.commands.docs import chapter_file
 from nodes import released_paths
 from tests.released import returned
 from tests.released.lists import HERE, listed
@@ -39,6 +40,11 @@ def test_documented_names_and_the_objects_that_they_return_keep_arguments_and_me
 def test_a_member_that_a_returned_object_lacks_is_noticed():
     path = "checkers.facts:Facts.history.sends"
     assert list(returned.lost([f"{path} value planted"])) == [f"{path}.planted"]
+
+
+def test_every_chapter_opens_by_its_old_name():
+    opened = {name: chapter_file(name).stem.lower() for name in listed("chapters.txt")}
+    assert {name: page for name, page in opened.items() if page != name} == {"pull-requests": "audit"}
 
 
 def test_every_module_is_found_at_its_old_place():

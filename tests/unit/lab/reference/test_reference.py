@@ -45,8 +45,8 @@ def test_make_reference_changes_nothing(name):
     assert (FOLDER / name).read_text() == render_page(name), "run make reference"
 
 
-def test_the_reference_has_generated_tables_only():
-    assert sorted(path.name for path in FOLDER.iterdir()) == sorted(PAGES)
+def test_the_generated_pages_are_marked_and_have_tables_only():
+    assert sorted(path.name for path in FOLDER.iterdir() if MARK in path.read_text().splitlines()) == sorted(PAGES)
     for name in set(PAGES) - {"defects.md", "commands.md", "python.md"}:  # these pages have entries in prose
         lines = (FOLDER / name).read_text().splitlines()
         assert [line for line in lines if line not in ("", MARK) and line[0] not in "#|"] == []
