@@ -41,7 +41,7 @@ def _record(name: str, check: UserCheck | None, facts: Facts) -> Record:
     if not rows:
         return _undecided(name, "the run has no rows to check")
     if not isinstance(rows, MessageRows):  # the check must not change the lists and tables of the history
-        rows = [row._make(map(copy.deepcopy, row)) for row in rows]
+        rows = [copy.deepcopy(row) for row in rows]
     findings = Findings(name, TITLE)
     findings.counts["rows"] = len(rows)
     try:

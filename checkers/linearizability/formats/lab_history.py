@@ -20,6 +20,7 @@ from typing import Any, Final
 
 import msgspec
 import numpy as np
+import numpy.typing as npt
 
 from checkers.facts.log_operations import (
     empty_reads,
@@ -234,7 +235,7 @@ def _messages_read(history: History) -> _Rows:
     return _reads(history, Code.LOG_READ, entries.read[usable], entries.value[usable], entries.offset[usable])
 
 
-def _reads(history: History, code: Code, read: Int, value: Int | int, offset: Int) -> _Rows:
+def _reads(history: History, code: Code, read: npt.NDArray[Any], value: npt.NDArray[Any] | int, offset: Int) -> _Rows:
     """Return an operation for each of these rows of `history.reads`."""
     reads = history.reads
     return _Rows.of(
