@@ -17,6 +17,7 @@ from msgspec.structs import replace
 
 from checkers.check_names import CheckCode, name_of
 from checkers.drain_rules import EARLY_END
+from checkers.explanation.consumer_explanations import BY_LIMIT
 from checkers.explanation.counted_losses import LOST_MESSAGES
 from checkers.explanation.loss_consequences import FOLLOWS
 from checkers.facts.restarts import FAILED_START
@@ -24,7 +25,7 @@ from checkers.history.builder import load_history
 from checkers.node_logs.reading import STORE
 from checkers.reasons import Reason, ReasonKind, SentenceKind, check_sentence
 from checkers.safe_files import read_regular
-from checkers.summary import ENDLESS_STALLS
+from checkers.summary import ENDLESS_STALLS, Cause
 from checkers.text.escaping import clipped
 from lab.batch.real_search.log_lines import kinds_before_load, log_kinds
 from lab.batch.real_search.storage_coverage import uses_of
@@ -47,6 +48,7 @@ SHOWN_EVIDENCE: Final = 8
 WHOLE_TOPIC: Final = "whole-topic"
 NOT_STARTED: Final = "a node did not start again"
 UNFINISHED_OPERATION: Final = "the run failed after an operation that the lab could not finish"
+OVERTAKEN: Final = "the short retention of this run overtook the consumers"
 CONFIGURATION_SUFFIXES: Final = (".conf", ".config", ".properties")
 CONFIGURATION_BYTES: Final = 4000
 
@@ -202,10 +204,14 @@ def examine(outcome: Outcome) -> Outcome:
     if _may_follow_from_unfinished_operation(symptom, faults) and stored_plan(folder).nemesis.adaptive:
         known.update(verdict="unknown")
         return ExaminedRun(**known, doubts={UNFINISHED_OPERATION: clipped(outcome.reason)})
+    violations = {name_of(record.checker): record.violations for record in failed}
+    if only_expired(violations, outcome.causes) and "files-expire" in stored_plan(folder).nemesis.situations:
+        known.update(verdict="unknown")
+        return ExaminedRun(**known, doubts={OVERTAKEN: clipped(outcome.reason)})
     return ExaminedRun(
         **known,
         symptom=symptom,
-        violations={name_of(record.checker): record.violations for record in failed},
+        violations=violations,
         has_endless_stall=any(record.counts.endless_stalls for record in verdict.records),
         kinds_before_load=kinds_before_load(folder, history),
         has_posix_state=any(map(_left_posix_state, faults)),
@@ -240,6 +246,12 @@ def _may_follow_from_unfinished_operation(symptom: Symptom, faults: Sequence[Inj
     if symptom.category is Category.STALL:
         effects += [Effect.ADDS_MEMBER, Effect.REMOVES_MEMBER]
     return any(fault.is_unfinished(*effects) for fault in faults)
+
+
+def only_expired(violations: dict[str, tuple[str, ...]], causes: Sequence[Cause]) -> bool:
+    """Tell whether a run's only failure is that a retention limit removed messages before a group had handled them."""
+    only_skipped = violations == {name_of(CheckCode.DELIVERY): ("skipped",)}
+    return only_skipped and bool(causes) and all(cause.name in BY_LIMIT for cause in causes)
 
 
 def not_run(reason: str) -> ExaminedRun:
