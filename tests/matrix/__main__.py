@@ -34,6 +34,7 @@ def main(flaw_patterns, step_patterns, out):
             for step, cell in cells_of(flaws[name], steps, (out or Path(scratch)) / name):
                 steps_by_cell[cell].append(step)
                 totals[cell] += 1
+        gc.collect()  # with that threshold, ended clusters would pile up
         click.echo(f"{name}: {'; '.join(cells_text(*pair) for pair in steps_by_cell.items())}")
     click.echo(", ".join(f"{totals[cell]} {cell}" for cell in Cell))
     click.echo(f"{time.process_time():.0f} s of processor time")

@@ -40,6 +40,8 @@ class Outcome:
 
 def outcome_of(run):
     """Judge a run that has ended, and store its verdict. A report would only cost time."""
+    if run.interrupted:
+        raise KeyboardInterrupt
     merge_journals(run.folder, run.recording.sizes)
     remove_journals(run.folder)
     verdict = judge(run.folder.history, run.folder.path)

@@ -46,6 +46,8 @@ class SimulatedFlaw:
         load = LIGHT_LOAD | self.row.tables.get("load", {}) | {"rate": RATE_BY_SEED[seed]}
         load |= LOAD_BY_FLAW.get(self.row.name, {})
         judge = {"gates": GATES} | self.row.tables.get("judge", {})
+        if allowed := judge.get("bounds", {}).get("redelivered"):  # the row's bound is meant for the row's rate
+            judge["bounds"] = judge["bounds"] | {"redelivered": allowed * load["rate"] // self.row.plan(seed).load.rate}
         cluster = {"namesrvs": 1} | self.row.tables.get("cluster", {})
         faults = list(self.row.tables["fault"])
         if step == BUSY:
