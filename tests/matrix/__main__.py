@@ -2,9 +2,10 @@
 
 import gc
 import tempfile
-import time
 from collections import Counter, defaultdict
+from concurrent.futures import ProcessPoolExecutor
 from fnmatch import fnmatchcase
+from multiprocessing import get_context
 from pathlib import Path
 
 import click
@@ -29,16 +30,22 @@ def main(flaw_patterns, step_patterns, out):
     steps = matching(harmless_steps(), step_patterns)
     totals = Counter()
     for name in matching(flaws, flaw_patterns):
-        steps_by_cell = defaultdict(list)
-        with tempfile.TemporaryDirectory(prefix="brokerlab-matrix-") as scratch:
-            for step, cell in cells_of(flaws[name], steps, (out or Path(scratch)) / name):
-                steps_by_cell[cell].append(step)
-                totals[cell] += 1
-        gc.collect()  # with that threshold, ended clusters would pile up
+        # Each simulation leaves about 10 MB in its process, so a row gets a process of its own.
+        with ProcessPoolExecutor(1, get_context("fork")) as process:
+            steps_by_cell = process.submit(row_results, name, flaws[name], steps, out).result()
+        totals.update({cell: len(its_steps) for cell, its_steps in steps_by_cell.items()})
         click.echo(f"{name}: {'; '.join(cells_text(*pair) for pair in steps_by_cell.items())}")
     click.echo(", ".join(f"{totals[cell]} {cell}" for cell in Cell))
-    click.echo(f"{time.process_time():.0f} s of processor time")
     raise SystemExit(totals[Cell.HIDDEN] > 0)
+
+
+def row_results(name, flaw, steps, out):
+    """Run one row, and return its steps by their cells."""
+    steps_by_cell = defaultdict(list)
+    with tempfile.TemporaryDirectory(prefix="brokerlab-matrix-") as scratch:
+        for step, cell in cells_of(flaw, steps, (out or Path(scratch)) / name):
+            steps_by_cell[cell].append(step)
+    return steps_by_cell
 
 
 def matching(names, patterns):

@@ -25,6 +25,8 @@ LOAD_BY_FLAW = {
     "skip-delivery": {"readers": 3, "rate": 24},
 }
 """These flaws need frequent pulls, or pulls at the end of the log. Busy consumers make neither, so readers do."""
+SEEN_BY_POLLS = ("forget-vote",)
+"""These show only for a moment in a node's status. The other rows poll less often, which saves time."""
 
 
 @dataclass(frozen=True)
@@ -58,7 +60,8 @@ class SimulatedFlaw:
             if effects.has(Need.SECOND_LINK):
                 cluster["lines"] = 2
         changed = {"time_limit": f"{limit_s}s", "load": load, "cluster": cluster, "fault": faults, "judge": judge}
-        return {**self.row.tables, **changed, "simulation": {"slower_polls": 4}}
+        simulation = {"slower_polls": 1 if self.row.name in SEEN_BY_POLLS else 4}
+        return {**self.row.tables, **changed, "simulation": simulation}
 
     def _time_limit_s(self, seed):
         """Return the shortest load in which a step follows all faults of the row."""
