@@ -222,7 +222,7 @@ def test_later_by_a_constant_is_the_same_run(synchronous: bool) -> None:
             event.value["t_done"] += 5_000_000_000
     other = judge(events)
     assert other.valid is plain.valid
-    instants = {"certain": None, "possible": None, "down": None}
+    instants = {"certain": None, "possible": None, "down": None, "served_until": None}
     assert [fault["rto"] | instants for fault in other.faults] == [fault["rto"] | instants for fault in plain.faults]
     assert [fault["rpo"] for fault in other.faults] == [
         {**fault["rpo"], "acked_during": fault["rpo"]["acked_during"]} for fault in plain.faults

@@ -90,9 +90,9 @@ def test_a_loss_without_a_cause_is_not_called_old_and_has_no_asides():
     outcome = judged(interrupted_run("invalid"))
     assert outcome.sentences_of(SentenceKind.CONSEQUENCES)
     assert outcome.sentences_of(SentenceKind.UNDECIDED_CHECKS)
-    (story,) = outcome.sentences_of(SentenceKind.LOSS)
+    story, course = outcome.sentences_of(SentenceKind.LOSS)
     losing = row(outcome=outcome)
-    assert (losing.reason, losing.notes) == (story.standalone, ())
+    assert (losing.reason, losing.notes) == (f"{story.standalone} {course.text}", ())
     assert losing.reason.startswith("The lost message was sent")
 
 
