@@ -1,10 +1,12 @@
 """Runs that did not reach their planned end: the lab was about to run out of disk or memory, or it died."""
 
+from dataclasses import replace
 from typing import Final
 
 import msgspec
 
-from checkers.history.columns import OK, History
+from checkers.facts.run_facts import Facts
+from checkers.history.columns import FAIL, INFO, OK, History
 from checkers.history.shortage import SHORTAGE, Shortage
 
 LAST_MOMENT_NS: Final = 2_000_000_000
@@ -24,7 +26,22 @@ def shortage_text(history: History) -> str:
     return ""
 
 
-def last_trusted_time(history: History) -> int:
+def without_last_failures(facts: Facts) -> Facts:
+    """Return the facts with a load that ends before the failures with which a recording breaks off, if it does.
+
+    This is only for the checks of service. What a node answered in that last moment still counts for all others.
+    """
+    if not facts.span.breaks_off:
+        return facts
+    events = facts.history.events
+    trusted_until = max(facts.span.load_begin, _last_trusted_time(facts.history))
+    has_failed = (events.process >= 0) & ((events.type == FAIL) | (events.type == INFO))
+    if not (events.time[has_failed] > trusted_until).any():
+        return facts
+    return replace(facts, span=replace(facts.span, load_end=trusted_until))
+
+
+def _last_trusted_time(history: History) -> int:
     """Return until when a recording that breaks off during the load shows the behaviour of the cluster.
 
     A kill of the lab or a full disk ends the nodes too, and the clients record that as failures. So the time ends just

@@ -473,7 +473,7 @@ class _EventPairing:
 def _end_and_proof(event: Event, span: Phases) -> tuple[int, Proof]:
     """Return when an injection or a healing ended, and whether probes confirmed it (`Proof`), from its latest event."""
     if not _is_result_event(event):  # only the request is recorded, so it may have gone on until the load ended
-        return max(span.load_end, event.time) if span.breaks_off else span.load_end, Proof.MISSING
+        return span.load_end, Proof.MISSING
     value = _event_fields(event)
     return min(int(value.get("t_done", event.time)), event.time), _parse_proof(value.get("verified"))
 
@@ -504,7 +504,7 @@ def _unhealed_window(window_id: str, request: Event, latest_event: Event, run_ph
     """
     fields = _event_fields(latest_event)
     injected_at, injection_proof = _end_and_proof(latest_event, run_phases)
-    lasts_until = max(run_phases.load_end, latest_event.time if run_phases.breaks_off else request.time)
+    lasts_until = max(run_phases.load_end, request.time)
     return Window(
         id=window_id,
         kind=str(fields.get("kind", latest_event.f)),

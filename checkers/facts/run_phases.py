@@ -1,8 +1,7 @@
 """Reads the phases of a run from the lab's events."""
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
-from checkers.facts.early_ends import last_trusted_time
 from checkers.history.columns import History
 
 
@@ -35,7 +34,7 @@ def phases(history: History) -> Phases:
         if isinstance(event.value, str):
             time_by_phase[event.value] = event.time
     load_end = time_by_phase.get("load-end", time_by_phase.get("drain-begin", last_event_at))
-    span = Phases(
+    return Phases(
         load_begin=time_by_phase.get("load-begin", 0),
         load_end=load_end,
         end=last_event_at,
@@ -43,4 +42,3 @@ def phases(history: History) -> Phases:
         interrupted="interrupted" in time_by_phase,
         seen=frozenset(time_by_phase),
     )
-    return replace(span, load_end=max(span.load_begin, last_trusted_time(history))) if span.breaks_off else span

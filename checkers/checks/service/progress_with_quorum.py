@@ -45,6 +45,7 @@ from checkers.checks.service.stalls import (
 )
 from checkers.drain_rules import EARLY_END, DrainRule
 from checkers.facts.drain import Step, group_scopes, split_queue
+from checkers.facts.early_ends import without_last_failures
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_windows import Window
@@ -76,6 +77,7 @@ MAX_SHARE_WITHOUT_SENDS: Final = 0.1
 
 def check_progress(facts: Facts) -> Record:
     """Check that each group served whenever a quorum was reachable, and that it recovered after the faults."""
+    facts = without_last_failures(facts)
     findings = Findings(NAME, TITLE)
     if _check_settings(facts.history.meta, findings):
         _mark_undecided(_recording_doubts(facts), findings)

@@ -31,6 +31,7 @@ from checkers.checks.service.outage_scopes import ALL_SENDS, producers_choose_qu
 from checkers.checks.service.recovery import Recovery, span_seconds, with_unseen_margins
 from checkers.checks.service.scaled_groups import limit_to_service_periods, service_periods
 from checkers.facts.downtime import Affected, Downtime
+from checkers.facts.early_ends import without_last_failures
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_groups import has_independent_groups
@@ -81,6 +82,7 @@ def _producer_recoveries(rows: Iterable[Recovery]) -> list[Recovery]:
 
 def check_recovery_time(facts: Facts) -> Record:
     """Measure for how long each fault stopped sends and deliveries, and compare that with the plan's bounds."""
+    facts = without_last_failures(facts)
     findings = Findings(NAME, TITLE)
     if not facts.windows:
         findings.judged_nothing = "the run had no fault"  # availability is still measured

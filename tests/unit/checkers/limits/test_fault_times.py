@@ -36,13 +36,15 @@ def findings(record):
 )
 def test_a_fault_explains_exits_only_in_its_time(window, supervised, last, finding):
     exits = "; ".join(f"at {second} s; lab node-exit node={A} code=0" for second in (9.9, 10, last, last + 0.1))
-    record = check_process_health(facts_of(exits, [FIRST, window], supervised=supervised))
+    record = check_process_health(facts_of(f"{exits}; at 40 s; phase load-end", [FIRST, window], supervised=supervised))
     assert findings(record) == ["unexpected-exit violation"] * 2 + finding * 2
 
 
 @pytest.mark.parametrize("window", [fault("kill", B), fault("kill", A, injected=Proof.FALSE), COMMAND])
 def test_a_crash_needs_a_proven_fault_of_its_own_node(window):
-    record = check_process_health(facts_of(f"at 11 s; lab node-exit node={A} code=1", [window]))
+    record = check_process_health(
+        facts_of(f"at 11 s; lab node-exit node={A} code=1; at 40 s; phase load-end", [window])
+    )
     assert findings(record) == ["unexpected-exit violation"]
 
 
