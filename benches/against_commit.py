@@ -60,7 +60,7 @@ class Checkout:
         self.folder.mkdir(exist_ok=True)
         output = self.folder / "output.txt"
         with output.open("wb") as file:
-            command = [sys.executable, "-m", "lab", *arguments]
+            command = [sys.executable, "-P", "-m", "lab", *arguments]
             process = subprocess.Popen(command, cwd=self.folder, env=os.environ | variables, stdout=file, stderr=file)
             _, status, usage = os.wait4(process.pid, 0)
         process.returncode = os.waitstatus_to_exitcode(status)
@@ -76,10 +76,11 @@ def checkouts(session: Session) -> tuple[Checkout, Checkout]:
     if not sources.exists():
         session.say(f"building {commit}")
         sources.mkdir()
+        pip_install = [sys.executable, "-P", "-m", "pip", "install"]
         for command in (
             ["git", "clone", "--shared", "--no-checkout", str(ROOT), "."],
             ["git", "checkout", "--detach", commit],
-            [sys.executable, "-m", "pip", "install", "--no-deps", "--target", "build/installed", "--editable", "."],
+            [*pip_install, "--no-deps", "--target", "build/installed", "--editable", "."],
         ):
             done = subprocess.run(command, cwd=sources, capture_output=True, text=True, check=False)
             if done.returncode:

@@ -28,7 +28,7 @@ from lab.plan_checks.checked_plan import check_tables, plan_to_show
 from lab.plan_checks.machine import refuse_lacking
 from lab.plan_checks.options import RunOptions
 from lab.plans.plan import Plan
-from lab.plans.system_names import OWN_NODES
+from lab.plans.system_names import release_text
 from lab.run.foreign_programs import render_foreign_programs
 from lab.show import progress_display
 
@@ -49,8 +49,7 @@ class _CheckedCell:
 
     def result(self, runs: Sequence[Run] = ()) -> CellResult:
         cluster = self.first_plan.cluster
-        release = f"{Path(cluster.system).name} {cluster.version or ''}".strip()
-        system = "brokerlab's own nodes" if cluster.system == OWN_NODES else release
+        system = release_text(cluster.system, cluster.version or "")
         system += " (simulated)" if self.first_plan.simulated else ""
         return CellResult(self.combination.shown_values, system, tuple(sorted(runs, key=lambda run: run.seed)))
 

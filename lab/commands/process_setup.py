@@ -49,7 +49,8 @@ def _choose_locale() -> None:
     if name := next(filter(_is_utf8_locale, UTF8_LOCALES), None):
         os.environ["LC_ALL"] = name
         if not python_uses_utf8:
-            os.execv(sys.executable, [sys.executable, *sys.orig_argv[1:]])
+            command = [sys.executable, *sys.orig_argv[1:]]
+            os.execv(command[0], command)
 
 
 def _is_utf8_locale(name: str) -> bool:

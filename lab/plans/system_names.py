@@ -59,6 +59,16 @@ def system_named(word: str) -> str:
     return name if name in ENTRIES else OTHER_NAMES.get(name, word)
 
 
+def takes_version(word: str) -> bool:
+    """Return whether a plan may name a version of this system. Our own nodes have that of the lab."""
+    return system_named(word) != OWN_NODES
+
+
+def release_text(system: str, version: str) -> str:
+    """Return what a plan tests, for a heading: "kafka 4.1.0", the name of a system file, or our own nodes."""
+    return f"{PurePath(system).name} {version}".strip() if takes_version(system) else ENTRIES[OWN_NODES].remark
+
+
 def substitution_text(word: str, version: str) -> str:
     """Return a remark if a word for a system names another server than the one that runs with this version."""
     if word.strip().lower() != "redis" or version.startswith("redis-") or "/" in version:

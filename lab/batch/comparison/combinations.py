@@ -9,7 +9,7 @@ from typing import Any, Final
 from checkers.text.passwords import masked_line, masked_tables
 from lab.errors import PlanError
 from lab.plan_checks.options import RunOptions, parse_properties
-from lab.plans.system_names import OWN_NODES, system_named
+from lab.plans.system_names import takes_version
 
 MOST_RUNS: Final = 1000
 _OPTION_OF_KEY: Final = {
@@ -65,7 +65,7 @@ def combinations(texts: Sequence[str], options: RunOptions, seed_count: int) -> 
 def _combination(values: dict[str, str], options: RunOptions) -> Combination:
     """Lay the values over the options. Among several systems, a version is not meant for our nodes, which have none."""
     chosen: dict[str, Any] = {_OPTION_OF_KEY[key]: value for key, value in values.items() if key in _OPTION_OF_KEY}
-    if "system" in chosen and system_named(chosen["system"]) == OWN_NODES:
+    if "system" in chosen and not takes_version(chosen["system"]):
         chosen["version"] = None
         values = {key: "" if _OPTION_OF_KEY.get(key) == "version" else value for key, value in values.items()}
     settings = [f"{key}={value}" for key, value in values.items() if key not in _OPTION_OF_KEY]
