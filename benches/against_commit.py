@@ -138,8 +138,10 @@ def long_run(session: Session) -> Iterator[Figure]:
     cpu_s = []
     for checkout in checkouts(session):
         peak_mb.append(checkout.lab("run", str(plan)).ru_maxrss / 1024)
-        if json.loads(checkout.latest_run.verdict.read_bytes())["verdict"] != "valid":
-            raise SetupError(f"the run of {checkout.sources} is not valid, so it may have left work undone")
+        verdict = json.loads(checkout.latest_run.verdict.read_bytes())
+        if verdict["verdict"] != "valid":
+            why = " ".join(verdict["why"])
+            session.notes.append(f"The run of {checkout.sources} is not valid, so it may have left work undone: {why}")
         phases = read_phases(checkout.latest_run.phases)
         cpu_s.append(phases[Phase.DRAIN].cpu_s + phases[Phase.JUDGING].cpu_s)
         session.say(
