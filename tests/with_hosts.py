@@ -12,7 +12,7 @@ import sys
 import pytest
 
 from lab.cluster.privileges import userns
-from lab.commands.console import SYSTEM_TOOLS
+from lab.commands.process_setup import SYSTEM_TOOLS
 
 IN_NAMESPACE = """
 import os, sys
