@@ -154,7 +154,8 @@ def _begins(plan: Plan) -> list[int]:
 
 def _needed_limit(plan: Plan) -> Duration:
     """Return the shortest time limit that leaves the cluster time to serve again after the last fault."""
-    end_ns = max(begin + _lasting_ns(step) for step, begin in zip(plan.fault, _begins(plan), strict=True))
+    ends_ns = [begin + _lasting_ns(step) for step, begin in zip(plan.fault, _begins(plan), strict=True)]
+    end_ns = max(ends_ns, default=0)  # a plan that ages its stores may fail without any fault
     is_quick = product_of(plan).elects_quickly or plan.is_open_ended  # the latter's load waits by itself
     whole_s = -(-(end_ns + (QUIET if is_quick else ELECTION).ns) // NS_PER_S)
     return max(min(MIN_TIME_LIMIT, plan.time_limit), Duration.seconds(whole_s))
