@@ -2,10 +2,10 @@
 
 import pytest
 from lab.background.application_history import application_meta, with_other_client
+from lab.run.meta_event import meta_value
 from lab.systems.programs import ProgramGuide
 
 from checkers.history.meta import parse_meta
-from lab.run.meta_event import meta_value
 from tests.unit.lab.file_clusters import with_cluster
 
 
