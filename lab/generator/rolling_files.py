@@ -15,7 +15,8 @@ from lab.plans.aging_table import ROLLED_FILE, Aging, AgingSign
 from lab.plans.duration import Duration
 from lab.plans.plan import Plan
 from lab.plans.topology import topology_of
-from nemesis.catalogue import kind_of
+from nemesis.effects import Effect
+from nemesis.vocabulary import effects_of
 
 WANTED_ROLL_S: Final = 2
 SLOWEST_ROLL_S: Final = 12
@@ -37,11 +38,17 @@ def with_rolling_files(plan: Plan, user_plan: Plan, sign: AgingSign, *, may_resi
         plan = replace(plan, load=replace(plan.load, message_bytes=_filling_message_bytes(plan, sign)))
     sizes = dict.fromkeys(sign.sooner, str(_file_bytes(plan, sign))) if sign.least_file_bytes else sign.sooner
     # After a kill, a power cut can lose a whole index file that has rolled. Usual sizes leave no time for that.
-    has_both_crashes = {"kill", "power"} <= set(map(kind_of, plan.nemesis.faults))
-    plan = replace(plan, broker={**({} if has_both_crashes else sign.smaller_files), **plan.broker, **sizes})
+    smaller_files = {} if _has_kills_and_power_cuts(plan) else sign.smaller_files
+    plan = replace(plan, broker={**smaller_files, **plan.broker, **sizes})
     if user_plan.aging.is_wanted or not rolls_in_time(plan, sign, plan.load.message_bytes):
         return plan
     return with_filled_files(plan, FILL_S)
+
+
+def _has_kills_and_power_cuts(plan: Plan) -> bool:
+    """Tell whether a plan draws both crashes that keep unsynced data and crashes that lose it."""
+    effects = [effects_of(fault).does for fault in plan.nemesis.faults]
+    return frozenset({Effect.ENDS_PROCESS}) in effects and any(Effect.LOSES_UNSYNCED in does for does in effects)
 
 
 def with_filled_files(plan: Plan, load_s: float) -> Plan:
