@@ -36,9 +36,10 @@ Download a server and its client library: lab fetch nats 2.12.1. Without SYSTEM,
 \b
 {ORIGINS}
 
-Without VERSION it is the one that the shipped plans use. The cache is $XDG_CACHE_HOME/brokerlab; deleting a folder
-there removes a server. The client library is installed into the lab's own Python environment. Java, Maven and Go come
-from conda-forge if the machine lacks them. `lab assess` and `lab run` fetch what they need by themselves.
+Without VERSION it is the system's default release, and for RocketMQ that of the default Java client. The cache is
+$XDG_CACHE_HOME/brokerlab; deleting a folder there removes a server. The client library is installed into the lab's own
+Python environment. Java, Maven and Go come from conda-forge if the machine lacks them. `lab assess` and `lab run` fetch
+what they need by themselves.
 """
 
 

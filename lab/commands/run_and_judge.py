@@ -50,7 +50,7 @@ def tables_of(path: Path | None, options: RunOptions, *, is_trusted: bool = True
         if options.system:
             raise PlanError(f"{path} is a compose file, and so the system; leave out --system")
         return tables_to_run(None, replace(options, system=str(path)))
-    source = Source(OPTIONS) if path is None else for_system(read_source(find_plan(path)), options.system)
+    source = for_system(Source(OPTIONS) if path is None else read_source(find_plan(path)), options.system)
     if is_trusted and options.version is None:
         options = replace(options, version=_path_of_build(source.tables))
     return _with_options(source.tables, source, options)
@@ -82,10 +82,12 @@ def _with_options(tables: Mapping[str, Any], source: Source, options: RunOptions
 def tables_to_run(path: Path | None, options: RunOptions) -> tuple[dict[str, Any], Source]:
     """The same for `lab run` and `lab try`, which use the default plan without a path. Raises PlanError."""
     from lab.plan_checks.options import default_tables
+    from lab.plans.other_system import with_default_release
 
     if path is not None:
         return tables_of(path, options)
-    return _with_options(default_tables(options), Source(OPTIONS), options)
+    tables = with_default_release(default_tables(options), options.system)
+    return _with_options(tables, Source(OPTIONS), options)
 
 
 def plan_of(path: Path | None, options: RunOptions) -> Plan:

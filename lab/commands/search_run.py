@@ -26,6 +26,7 @@ from lab.plan_checks.checked_plan import plan_of_tables
 from lab.plan_checks.options import RunOptions, apply_options, default_tables
 from lab.plans.duration import Duration
 from lab.plans.mistakes import OPTIONS, Source
+from lab.plans.other_system import with_default_release
 from lab.plans.plan import MAX_TIME_LIMIT, PLAN_NAME, ClusterTable, Plan
 from lab.plans.planfile import stands_for_default_plan, write_plan
 from lab.recording.rundir import SEARCH
@@ -110,7 +111,7 @@ def tables_to_search(path: Path | None, overrides: RunOptions) -> tuple[dict[str
     name = Path(overrides.system or ClusterTable().system).stem
     tables = {"name": name if PLAN_NAME.fullmatch(name) else "system"}
     tables |= {key: value for key, value in default_tables(overrides).items() if key in ("name", "cluster")}
-    return apply_options(tables, overrides), Source(OPTIONS)
+    return apply_options(with_default_release(tables, overrides.system), overrides), Source(OPTIONS)
 
 
 def run_search(path: Path, overrides: RunOptions, options: SearchOptions, out: Path) -> SearchResult:

@@ -23,9 +23,8 @@ def for_system(source: Source, system: str | None) -> Source:
     other system's settings. A plan for our own nodes runs on the newest tested release of Apache RocketMQ."""
     own = str(value_at(source.tables, SYSTEM) or OWN_NODES)
     system = system_named(system or "")
-    if (own, system) == (OWN_NODES, ROCKETMQ) and isinstance(cluster := source.tables.get("cluster", {}), Mapping):
-        version = cluster.get("version") or ENTRIES[ROCKETMQ].newest_tested
-        return replace(source, tables={**source.tables, "cluster": {**cluster, "version": version}})
+    if (own, system) == (OWN_NODES, ROCKETMQ):
+        return replace(source, tables=with_default_release(source.tables, system))
     if system in ("", own) or {own, system} <= ALIKE or not source.lines:
         return source
     is_shipped = Path(source.name).is_relative_to(SHIPPED)
@@ -42,6 +41,15 @@ def for_system(source: Source, system: str | None) -> Source:
         if key in _table(tables, table):
             tables[table] = {other: value for other, value in tables[table].items() if other != key}
     return replace(source, tables=tables)
+
+
+def with_default_release(tables: Mapping[str, Any], system: str | None) -> dict[str, Any]:
+    """Return the tables of a plan for ``system``, with the newest tested release if that is Apache RocketMQ and they
+    name none. The other systems run without a version in the plan."""
+    cluster = tables.get("cluster", {})
+    if system_named(system or "") != ROCKETMQ or not isinstance(cluster, Mapping) or cluster.get("version"):
+        return dict(tables)
+    return {**tables, "cluster": {**cluster, "version": ENTRIES[ROCKETMQ].newest_tested}}
 
 
 def _ways_out(name: str, system: str) -> str:

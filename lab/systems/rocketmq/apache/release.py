@@ -14,7 +14,8 @@ from typing import Final
 from xml.sax.saxutils import escape
 
 from lab.errors import PlanError, SetupError
-from lab.plans.plan import Plan, names_folder
+from lab.plans.plan import ROCKETMQ, Plan, names_folder
+from lab.plans.system_names import ENTRIES
 from lab.systems.downloads.downloading import ToolFailed, cache_root, fill_cache
 from lab.systems.toolchains.java_releases import UNVERIFIED as UNVERIFIED
 from lab.systems.toolchains.java_releases import Release as Release
@@ -78,7 +79,8 @@ def release(name: str, part: str) -> Release:
 def release_of(plan: Plan, part: str = "server") -> Release:
     """Return a part of the release that a plan names; it must be on this machine. Raises PlanError or SetupError."""
     if not plan.cluster.version:
-        raise PlanError("system rocketmq needs a version: --version 5.3.3, or the folder of an unpacked release")
+        newest = ENTRIES[ROCKETMQ].newest_tested
+        raise PlanError(f"system rocketmq needs a version: --version {newest}, or the folder of an unpacked release")
     try:
         return release(plan.cluster.version, part)
     except ReleaseMissing as missing:

@@ -5,7 +5,8 @@ from pathlib import Path
 import pytest
 
 from lab.cluster_server.cluster_arguments import tables_of_arguments
-from lab.commands.run_and_judge import default_plan, plan_of, tables_of
+from lab.commands.run_and_judge import default_plan, plan_of, tables_of, tables_to_run
+from lab.commands.search_run import tables_to_search
 from lab.discovery.reading import read_configuration
 from lab.errors import PlanError
 from lab.plan_checks.options import RunOptions, apply_options
@@ -95,3 +96,10 @@ def test_apaches_brokers_are_promoted_by_a_restart_unless_the_plan_chooses():
 def test_a_plan_for_our_nodes_needs_no_version_on_apaches():
     assert three_rooms(system="rocketmq").cluster.version == "5.5.1"
     assert three_rooms(system="rocketmq", version="4.9.7").cluster.version == "4.9.7"
+
+
+@pytest.mark.parametrize("tables_for", [tables_of, tables_to_run, tables_to_search])
+@pytest.mark.parametrize(("given", "expected"), [(None, "5.5.1"), ("4.9.7", "4.9.7")])
+def test_apaches_default_release_is_the_same_without_a_plan(tables_for, given, expected):
+    tables, _ = tables_for(None, RunOptions(system="rocketmq", version=given))
+    assert tables["cluster"]["version"] == expected
