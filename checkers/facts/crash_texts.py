@@ -34,7 +34,7 @@ def excuse_text(outcome: CrashOutcome) -> str:
     if outcome.excuse is Excuse.REPAIR and outcome.repair is not None:
         reason = f"the vendor documents a repair for it: {outcome.repair.procedure} ({outcome.repair.source})"
     elif outcome.excuse is Excuse.NO_SYNC:
-        reason = "the power was cut, and the settings promise no sync"
+        reason = "the power was cut, and the settings leave some files unsynced"
     elif outcome.excuse is Excuse.NOT_DURABLE:
         reason = "the settings do not promise to keep it"
     elif outcome.excuse is Excuse.LATER_FAULT:
