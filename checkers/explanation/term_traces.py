@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from itertools import pairwise
+from dataclasses import replace
 from typing import Final
 
 import numpy as np
@@ -13,27 +13,38 @@ from checkers.facts.replica_dumps import Dump
 from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import TERMS_DIFFER, LossTrace
 
-TERM_FINDINGS: Final = ("term-table-mismatch", "prefix-violation", "unreconciled-tail", "committed-divergence")
+TABLES_DIFFER: Final = "term-table-mismatch"
+TERM_FINDINGS: Final = (TABLES_DIFFER, "prefix-violation", "unreconciled-tail", "committed-divergence")
 """The findings that such replicas cause, since two records count as equal only if they belong to the same term."""
 
 
 def term_traces(facts: Facts, read_logs: Callable[[str], Sequence[LogEntry]]) -> Iterator[LossTrace]:
     """Yield the evidence for each group whose replicas have the same records, but different tables of terms (epochs).
 
-    `read_logs` returns the log of the node with a given name.
+    Some replicas may lack the last records; the evidence names them. `read_logs` returns the log of the node with a
+    given name.
     """
     for group, dumps in facts.replicas.final.items():
         distinct_tables = {dump.epochs for dump in dumps}
-        if len(distinct_tables) > 1 and _are_records_equal(facts, group):
-            yield _term_trace(facts, group, read_logs)
+        pairs = _pairs_with_longest_log(facts, group) if len(distinct_tables) > 1 else []
+        if pairs and all(_is_prefix(dump, longest) for dump, longest in pairs):
+            lagging = frozenset(dump.node for dump, longest in pairs if len(dump.offset) < len(longest.offset))
+            yield replace(_term_trace(facts, group, read_logs), lagging=lagging)
 
 
-def _are_records_equal(facts: Facts, group: str) -> bool:
-    """Tell whether a group's replicas have the same records, and had so before the lab restarted a hung cluster."""
-    pairs = list(pairwise(facts.replicas.final[group]))
-    if facts.before_restart:
-        pairs += pairwise(facts.before_restart.replicas.final.get(group, ()))
-    return all(_have_same_records(left, right) for left, right in pairs)
+def findings_caused_by(trace: LossTrace) -> tuple[str, ...]:
+    """Return the types of finding that follow from different tables of terms. Missing records do not."""
+    return (TABLES_DIFFER,) if trace.lagging else TERM_FINDINGS
+
+
+def _pairs_with_longest_log(facts: Facts, group: str) -> list[tuple[Dump, Dump]]:
+    """Pair each replica's log with the group's longest one: at the end, and before the lab restarted a hung cluster."""
+    pairs = []
+    for state in filter(None, (facts, facts.before_restart)):
+        if dumps := state.replicas.final.get(group):
+            longest = max(dumps, key=lambda dump: len(dump.offset))
+            pairs += [(dump, longest) for dump in dumps]
+    return pairs
 
 
 def _term_trace(facts: Facts, group: str, read_logs: Callable[[str], Sequence[LogEntry]]) -> LossTrace:
@@ -55,10 +66,11 @@ def _term_trace(facts: Facts, group: str, read_logs: Callable[[str], Sequence[Lo
     )
 
 
-def _have_same_records(left: Dump, right: Dump) -> bool:
-    """Tell whether two replicas' logs were read without a problem, and have the same records at the same offsets."""
-    are_whole = left.problem is None and right.problem is None
-    return are_whole and np.array_equal(left.offset, right.offset) and np.array_equal(left.digest, right.digest)
+def _is_prefix(dump: Dump, longer: Dump) -> bool:
+    """Tell whether a replica's log was read without a problem, and another log begins with the same records."""
+    count = len(dump.offset)
+    has_same_offsets = np.array_equal(dump.offset, longer.offset[:count])
+    return dump.problem is None and has_same_offsets and np.array_equal(dump.digest, longer.digest[:count])
 
 
 def _term_starts(dump: Dump) -> dict[int, int]:

@@ -15,7 +15,7 @@ from checkers.explanation.damage_traces import damaged_name, damaged_sends
 from checkers.explanation.explained_outages import ExplainedOutages
 from checkers.explanation.loss_consequences import LostMessages
 from checkers.explanation.regression_traces import REGRESSION_FINDINGS
-from checkers.explanation.term_traces import TERM_FINDINGS
+from checkers.explanation.term_traces import findings_caused_by
 from checkers.facts.facts import Facts
 from checkers.history.columns import Int, Mask
 from checkers.node_logs import traces
@@ -169,11 +169,13 @@ class _AffectedServers:
         """
         self._crashed_nodes = {trace.crash.node for trace in recognized if trace.crash is not None}
         self._diverged_groups = _groups_diverged_only_by_defects(facts, recognized)
-        self._groups_with_unequal_terms = {trace.group for trace in recognized if trace.outcome == traces.TERMS_DIFFER}
+        self._term_findings_by_group = {
+            trace.group: findings_caused_by(trace) for trace in recognized if trace.outcome == traces.TERMS_DIFFER
+        }
 
     def explain(self, check: str, violation: Anomaly) -> bool:
         """Tell whether a known defect explains a violation by its scope, which names a node or a replica group."""
-        if violation.type in TERM_FINDINGS and violation.scope in self._groups_with_unequal_terms:
+        if violation.type in self._term_findings_by_group.get(violation.scope, ()):
             return True
         if check == CheckCode.PROCESSES_HEALTHY:
             return violation.scope in self._crashed_nodes

@@ -160,6 +160,7 @@ class LossTrace:
     group: str = ""  # only with `STALLED`, `UNREACHABLE` and `TERMS_DIFFER`
     term_starts: Mapping[str, Mapping[int, int]] = field(default_factory=dict)  # `TERMS_DIFFER`: by node and term
     regression: Regression | None = None  # only with `REGRESSED`
+    lagging: frozenset[str] = frozenset()  # only with `TERMS_DIFFER`: the replicas that lack the last records
 
     def logged(self, node: str, pattern: re.Pattern[str]) -> Iterator[tuple[int, re.Match[str], LogEntry]]:
         """Yield the time, the match and the entry of each line of a node that has a time and contains the pattern."""

@@ -31,6 +31,8 @@ def dump(node, start, digests=(7, 8, 9), problem=None):
         (dump("c", 1), "prefix-violation", "g", False),
         (dump("c", 2, digests=(7, 0, 9)), "prefix-violation", "g", False),
         (dump("c", 2, digests=(7, 8)), "unreconciled-tail", "g", False),
+        (dump("c", 2, digests=(7, 8)), "term-table-mismatch", "g", True),
+        (dump("c", 2, digests=(7, 0)), "term-table-mismatch", "g", False),
         (dump("c", 2, problem="cut off"), "prefix-violation", "g", False),
     ],
 )

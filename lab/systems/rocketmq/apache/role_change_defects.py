@@ -20,6 +20,11 @@ _CONNECTION_CHANGED: Final = re.compile(
 )
 _ROLE_CHANGED: Final = re.compile(r"Change ha to (?P<role>master|slave) success")
 _IN_SYNC_SET_CHANGED: Final = re.compile(r"SyncStateSet changed from .* to \[(?P<ids>[\d, ]+)\]")
+_LOGS_COMPARED: Final = re.compile(r"truncateOffset is \d|Failed to find a consistent point")
+_FIRST_EPOCHS_DIFFER: Final = re.compile(
+    r"Failed to find a consistent point between masterEpoch:\[EpochEntry\{epoch=(?P<epoch>\d+), "
+    r"startOffset=(?P<of_master>\d+).* and slaveEpoch:\[EpochEntry\{epoch=(?P=epoch), startOffset=(?P<of_slave>\d+)"
+)
 
 
 class _Line(NamedTuple):
@@ -64,16 +69,24 @@ def _in_sync_count_of_only_master(trace: LossTrace, until: int) -> int | None:
 def moved_epoch(trace: LossTrace) -> Sequence[LogEntry] | None:
     """Recognize the defect in which a master begins one epoch twice, so that replicas disagree on its start offset.
 
-    Return the master's log lines if they explain every such disagreement; otherwise None. A "term" is an epoch here.
+    Return log lines if they explain every such disagreement and every slave that stays behind; otherwise None. A "term"
+    is an epoch here.
     """
+    if trace.not_ready_at is not None:  # the group did not recover
+        refused = [lines for node in trace.logs if (lines := _lines_of_refused_slave(trace, node, trace.not_ready_at))]
+        return refused[0] if refused and len(refused) == len(trace.logs) - 1 else None
     if trace.outcome != TERMS_DIFFER:
         return None
-    epoch_tables = trace.term_starts.values()  # of each replica: the start offset by epoch
+    refused = [_lines_of_refused_slave(trace, node, trace.last_ack) for node in sorted(trace.lagging)]
+    if not all(refused):
+        return None
+    # Of each other replica: the start offset by epoch.
+    epoch_tables = [table for node, table in trace.term_starts.items() if node not in trace.lagging]
     distinct_epoch_sets = {frozenset(offset_by_epoch) for offset_by_epoch in epoch_tables}
     if len(distinct_epoch_sets) != 1:  # all replicas must know the same epochs
         return None
     (epochs,) = distinct_epoch_sets
-    lines: list[LogEntry] = []
+    lines = refused[0] if refused else []
     for epoch in sorted(epochs):
         start_offsets = {offset_by_epoch[epoch] for offset_by_epoch in epoch_tables}
         if len(start_offsets) > 1:
@@ -82,6 +95,17 @@ def moved_epoch(trace: LossTrace) -> Sequence[LogEntry] | None:
                 return None
             lines += explaining_lines
     return lines or None
+
+
+def _lines_of_refused_slave(trace: LossTrace, node: str, until: int) -> list[LogEntry]:
+    """Return the log lines which show that a slave could not rejoin at the time `until`, because its master had moved
+    their first epoch; otherwise an empty list."""
+    comparison = _last_line(trace, node, _LOGS_COMPARED, until)
+    if comparison is None or not (refusal := _FIRST_EPOCHS_DIFFER.search(comparison.entry.text)):
+        return []
+    start_offsets = {int(refusal["of_master"]), int(refusal["of_slave"])}
+    starts = _repeated_epoch_start_lines(trace, int(refusal["epoch"]), start_offsets)
+    return [*starts, comparison.entry] if starts and len(start_offsets) > 1 else []
 
 
 def _repeated_epoch_start_lines(trace: LossTrace, epoch: int, start_offsets: set[int]) -> list[LogEntry]:
@@ -143,7 +167,7 @@ ROLE_CHANGE_DEFECTS: Final = (
     ),
     KnownLoss(
         "With controllers, a master that restarts without a new election moves the beginning of its epoch. Its slaves "
-        "discard the messages of that epoch and copy them again.",
+        "discard the messages of that epoch and copy them again. If it is the first epoch, they cannot rejoin.",
         "rocketmq/controller-moved-epoch",
         seen_in=("5.5.1",),
         affects=Versions(first="5.0"),
@@ -152,8 +176,8 @@ ROLE_CHANGE_DEFECTS: Final = (
         source=f"{UNREPORTED}; #7689 has the same trigger",
         mechanism="`AutoSwitchHAService.changeToMaster` replaces the entry of the current epoch with one that begins "
         "at the end of the log.",
-        mitigation="The plan loses nothing, but the source code suggests two worse cases that the lab has not run: in "
-        "the first epoch a slave cannot rejoin, and a slave that is elected while it copies again loses messages.",
+        mitigation="The source code suggests that a slave which is elected while it copies again loses messages; "
+        "the lab has not run that.",
         loses_messages=False,
         evidence=moved_epoch,
         damages=True,

@@ -66,3 +66,35 @@ def test_a_master_that_begins_its_epoch_again(lines, third_table, is_named):
     tables = {"a": {1: 0, 2: 500}, "b": {1: 0, 2: 100}, "c": third_table}
     trace = LossTrace(outcome=TERMS_DIFFER, cause="", first_sent=0, last_ack=0, logs=lines, term_starts=tables)
     assert named(trace) == ["controller-moved-epoch"] * is_named
+
+
+FIRST_EPOCH_MOVED = [master(1, 1, 0), master(30, 1, 500)]
+REFUSED = (
+    "31 ERROR Failed to find a consistent point between masterEpoch:[EpochEntry{epoch=1, startOffset=500, "
+    "endOffset=600}] and slaveEpoch:[EpochEntry{epoch=1, startOffset=0, endOffset=400}]"
+)
+
+
+@pytest.mark.parametrize(
+    ("of_master", "of_third", "is_named"),
+    [
+        (FIRST_EPOCH_MOVED, [REFUSED], True),
+        (FIRST_EPOCH_MOVED, [], False),
+        (FIRST_EPOCH_MOVED, [REFUSED, "40 INFO truncateOffset is 400"], False),
+        (FIRST_EPOCH_MOVED, [REFUSED.replace("startOffset=0", "startOffset=500")], False),
+        (FIRST_EPOCH_MOVED[1:], [REFUSED], False),
+    ],
+)
+def test_slaves_that_cannot_rejoin_after_the_first_epoch_has_moved(of_master, of_third, is_named):
+    hung = outage(a=of_master, b=[REFUSED], c=of_third)
+    tables = {"a": {1: 500, 2: 900}, "b": {1: 0}, "c": {1: 0}}
+    differing = LossTrace(
+        outcome=TERMS_DIFFER,
+        cause="",
+        first_sent=0,
+        last_ack=80 * S,
+        logs=hung.logs,
+        term_starts=tables,
+        lagging={"b", "c"},
+    )
+    assert named(hung) == named(differing) == ["controller-moved-epoch"] * is_named
