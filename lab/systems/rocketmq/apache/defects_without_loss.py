@@ -51,14 +51,13 @@ DEFECTS_WITHOUT_LOSS: Final = (
     ),
     KnownLoss(
         "With controllers, a deposed master needs 90 s to truncate its log, and may damage its index.",
-        "rocketmq/controller-as-shipped --set allAckInSyncStateSet=true --set minInSyncReplicas=2",
+        "rocketmq/controller-slow-truncation",
         seen_in=("5.3.3",),
         affects=Versions(first="5.3.2", last="5.3.3"),
         remedies=(Remedy(version="5.3.4"),),
         mode="controller",
         source="probably caused by #8989, whose loop #9811 reports and #9812 fixes",
         reports=("#9811",),
-        id="controller-slow-truncation",
         mechanism="The dispatcher of the consume queues does not stop, and a second one then starts beside it.",
         loses_messages=False,
         symptom=Symptom(
