@@ -8,7 +8,7 @@ from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import TERMS_DIFFER, LossTrace
 from checkers.node_logs.unusual import RESOLUTION_NS
 from lab.systems.interface.known_losses import UNREPORTED, KnownLoss, Versions
-from lab.systems.interface.reproductions import Frequency
+from lab.systems.interface.reproductions import Control, ControlKind, Frequency
 
 _BECAME_MASTER: Final = re.compile(
     r"Change ha to master success, newMasterEpoch:(?P<epoch>\d+), startOffset:(?P<start>\d+)"
@@ -21,6 +21,7 @@ _CONNECTION_CHANGED: Final = re.compile(
 _ROLE_CHANGED: Final = re.compile(r"Change ha to (?P<role>master|slave) success")
 _IN_SYNC_SET_CHANGED: Final = re.compile(r"SyncStateSet changed from .* to \[(?P<ids>[\d, ]+)\]")
 _LOGS_COMPARED: Final = re.compile(r"truncateOffset is \d|Failed to find a consistent point")
+_TRUNCATED: Final = re.compile(r"truncateOffset is (?P<offset>\d+)")
 _FIRST_EPOCHS_DIFFER: Final = re.compile(
     r"Failed to find a consistent point between masterEpoch:\[EpochEntry\{epoch=(?P<epoch>\d+), "
     r"startOffset=(?P<of_master>\d+).* and slaveEpoch:\[EpochEntry\{epoch=(?P=epoch), startOffset=(?P<of_slave>\d+)"
@@ -95,6 +96,35 @@ def moved_epoch(trace: LossTrace) -> Sequence[LogEntry] | None:
                 return None
             lines += explaining_lines
     return lines or None
+
+
+def kept_epoch(trace: LossTrace) -> Sequence[LogEntry] | None:
+    """Recognize the defect in which a former master keeps an epoch in its table, although it has truncated all of it.
+
+    Return its log lines if such epochs are the only difference between the replicas; otherwise None.
+    """
+    if trace.outcome != TERMS_DIFFER or trace.lagging:
+        return None
+    common_entries = set.intersection(*(set(table.items()) for table in trace.term_starts.values()))
+    lines: list[LogEntry] = []
+    for node, table in trace.term_starts.items():
+        for epoch, start in sorted(table.items() - common_entries):
+            if not (explaining_lines := _discarded_epoch_lines(trace, node, epoch, start)):
+                return None
+            lines += explaining_lines
+    return lines or None
+
+
+def _discarded_epoch_lines(trace: LossTrace, node: str, epoch: int, start: int) -> list[LogEntry]:
+    """Return the lines in which a node began an epoch at the offset `start`, and later truncated its log to that offset
+    or below; empty if it did not."""
+    began = _epoch_start_lines(trace, node, epoch).get(start)
+    if began is None or began.time is None:
+        return []
+    for time, match, entry in trace.logged(node, _TRUNCATED):
+        if time > began.time and int(match["offset"]) <= start:
+            return [began, entry]
+    return []
 
 
 def _lines_of_refused_slave(trace: LossTrace, node: str, until: int) -> list[LogEntry]:
@@ -183,5 +213,22 @@ ROLE_CHANGE_DEFECTS: Final = (
         damages=True,
         found_by_search=True,
         frequency=Frequency(3, 3),
+    ),
+    KnownLoss(
+        "With controllers, a former master keeps an epoch that an unclean election has discarded. Its table of epochs "
+        "then differs from its master's.",
+        "rocketmq/controller-kept-epoch",
+        seen_in=("5.5.1",),
+        affects=Versions(first="5.4.0"),
+        mode="controller",
+        least_replicas=2,
+        source=f"{UNREPORTED}; #9942 is related",
+        mechanism="`AutoSwitchHAClient.doTruncate` cuts the table only if the log is longer than the point of "
+        "truncation, but reads that length after truncating.",
+        mitigation="The lab has seen it only with `enableElectUncleanMaster=true`.",
+        loses_messages=False,
+        evidence=kept_epoch,
+        damages=True,
+        control=Control(ControlKind.RELEASE, "--version 5.3.3"),
     ),
 )

@@ -98,3 +98,31 @@ def test_slaves_that_cannot_rejoin_after_the_first_epoch_has_moved(of_master, of
         lagging={"b", "c"},
     )
     assert named(hung) == named(differing) == ["controller-moved-epoch"] * is_named
+
+
+DISCARDED = [master(10), "20 INFO truncateOffset is 100"]
+
+
+@pytest.mark.parametrize(
+    ("lines", "table", "lagging", "is_named"),
+    [
+        (DISCARDED, {1: 0, 2: 100, 3: 300}, "", True),
+        (DISCARDED, {1: 0, 2: 100, 3: 300}, "b", False),
+        (DISCARDED, {1: 0, 2: 100, 3: 200}, "", False),
+        (DISCARDED, {1: 0, 2: 100}, "", False),
+        ([master(10), "20 INFO truncateOffset is 101"], {1: 0, 2: 100, 3: 300}, "", False),
+        (["5 INFO truncateOffset is 100", master(10)], {1: 0, 2: 100, 3: 300}, "", False),
+    ],
+)
+def test_a_former_master_that_keeps_a_discarded_epoch(lines, table, lagging, is_named):
+    tables = {"a": {1: 0, 3: 300}, "b": table}
+    trace = LossTrace(
+        outcome=TERMS_DIFFER,
+        cause="",
+        first_sent=0,
+        last_ack=0,
+        logs=logs(b=lines),
+        term_starts=tables,
+        lagging=set(lagging),
+    )
+    assert named(trace) == ["controller-kept-epoch"] * is_named
