@@ -86,7 +86,8 @@ def merged_excuses(facts: Facts, excused: Iterable[tuple[Anomaly, Excuse]]) -> I
 def _summarize_notes(facts: Facts, record: Record, kind: ExcuseKind, examples: list[Anomaly]) -> Excuse:
     """Summarize the findings of one type that a check tolerated, such as "3 × retry-duplicate", as an `Excuse`.
 
-    The record counts all of them, but keeps only some `examples`. These give the evidence and the span of time.
+    The record counts all of them, but keeps only some `examples`. These give the evidence, and the span of time if
+    none is left out.
     """
     finding_type = examples[0].type
     count = record.counts.get(f"{finding_type} (note)", len(examples))  # notes are counted under this key
@@ -100,5 +101,5 @@ def _summarize_notes(facts: Facts, record: Record, kind: ExcuseKind, examples: l
         harm=f"{count:,} × {finding_type} in {record.name}",
         evidence=tuple(events[:LISTED]),  # the report lists only the first few
         values=values[:LISTED],
-        span_s=span_s(first_ns, last_ns),
+        span_s=span_s(first_ns, last_ns) if count <= len(examples) else None,
     )

@@ -301,7 +301,10 @@ def _failed_sends(verdict: Verdict) -> Table:
         of_writes = tuple((row[0], *row[2:]) for row in table_rows)
         return Table("Writes while no node served", ("fault", "refused", "no answer"), of_writes, (1, 2))
     answer = verdict.words.an_acknowledgement
-    note = f"From each fault until the next one. A weaker answer than {answer} promises nothing."
+    note = (
+        "From each fault until the next one; the sends after a promotion also count for the fault before it. "
+        f"A weaker answer than {answer} promises nothing."
+    )
     head = ("fault", "weaker answer", "refused", "no answer")
     return Table(f"Sends without {answer}", head, tuple(table_rows), (1, 2, 3), note=note)
 

@@ -368,7 +368,8 @@ def _footer(verdict: Verdict, summary: Summary, screen: Screen, expected: str, *
     if summary.linearizable is not None:
         line = visible_line(summary.linearizable.render())
         yield from textwrap.wrap(line, screen.columns, subsequent_indent=" " * NAME_COLUMNS)
-    rows["system"] = verdict.system if OWN_VERSION.search(verdict.system) else own_nodes_text(verdict) or None
+    if OWN_VERSION.search(verdict.system) or not claims_text(verdict):  # otherwise the row "assumed" names it
+        rows["system"] = own_nodes_text(verdict) or verdict.system or None
     if (vendor := verdict.vendor_differences) is not None:
         rows["differs"] = vendor.render() if complete else _brief_differences(vendor, screen)
         rows["try it"] = vendor.command

@@ -6,7 +6,7 @@ import pytest
 
 from checkers.excuses import ExcuseKind
 from checkers.report.terminal import render_text
-from checkers.verdict import Validity
+from checkers.verdict import Validity, keeping
 from tests.unit.checkers.command_phrases import command, extent, judged, kill
 
 OUTAGE = "run Raft; status all; load until 15 s; load until 17.5 s: failed; load until 30 s; drain"
@@ -125,6 +125,14 @@ def test_the_last_second_excuses_only_a_wait_for_a_redelivery_after_all_faults(s
 )
 def test_a_verdict_lists_what_it_has_let_pass(story, kinds):
     assert {excuse.kind for excuse in judged(story, only=["acknowledged-survive"]).excuses} == kinds
+
+
+@pytest.mark.parametrize(("kept", "has_span"), [(1, False), (2, True)])
+def test_an_excuse_has_no_span_of_time_from_only_some_of_its_findings(kept, has_span):
+    story = "c0 sends a: FLUSH_SLAVE_TIMEOUT at 0; c0 sends b: FLUSH_SLAVE_TIMEOUT at 1; drain top=2"
+    with keeping(kept):
+        (excuse,) = judged(story, only=["acknowledged-survive"]).excuses
+    assert (excuse.span_s is not None) == has_span
 
 
 @pytest.mark.parametrize("holds", [True, False])

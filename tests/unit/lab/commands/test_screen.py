@@ -66,9 +66,10 @@ def test_all_but_the_faults_fits_one_screen(faults: int, sentences: int, text: s
 
 
 @pytest.mark.parametrize("system", ["python", "rocketmq 5.3.3", ""])
-def test_a_result_of_our_own_nodes_says_so(system: str) -> None:
+def test_a_result_says_whose_servers_ran(system: str) -> None:
     shown = render_screen(replace(verdict(Validity.VALID), system=system), summary(Validity.VALID, "Fine."), Screen())
     assert ("own nodes, not Apache" in shown) == (system == "python")
+    assert ("rocketmq 5.3.3" in shown) == (system == "rocketmq 5.3.3")
 
 
 def test_a_full_screen_still_says_why_a_run_is_unknown():
