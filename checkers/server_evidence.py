@@ -19,7 +19,7 @@ from checkers.explanation.loss_traces import loss_traces, trace_of_crash, trace_
 from checkers.explanation.message_causes import causes_of_lost, totals
 from checkers.explanation.regression_traces import regression_traces
 from checkers.explanation.service_traces import redelivery_traces, stall_traces
-from checkers.explanation.term_traces import term_traces
+from checkers.explanation.term_traces import shared_term_traces, term_traces
 from checkers.explanation.unexplained_checks import unexplained_checks, unlisted_findings
 from checkers.facts.facts import Facts
 from checkers.node_logs.kinds import LINE_CHARS
@@ -61,6 +61,7 @@ def with_server_evidence(
         traces += stall_traces(facts, verdict, read_logs)
         traces += redelivery_traces(facts, verdict, read_logs)
         traces += term_traces(facts, read_logs)
+        traces += shared_term_traces(facts, verdict, read_logs)
         traces += regression_traces(facts, verdict, read_logs)
         matches = [(trace, recognize(trace) if recognize else ()) for trace in (*traces, *damage_traces(facts))]
         if recognize:

@@ -34,6 +34,7 @@ FOLLOWS: Final = {
 }
 """The findings of each check that a loss can cause: the offsets of lost messages are assigned to other messages, and
 consumers may have read the lost messages before."""
+_SKIPS: Final = ("poll-skip", "int-poll-skip")
 
 
 def is_open(record: Record, reason: Reason) -> bool:
@@ -70,6 +71,19 @@ def separate_consequences(facts: Facts, records: Sequence[Record]) -> tuple[list
     return other_reasons, f"For the same messages {joined(folded_checks, len(folded_checks))} {fail}, too."
 
 
+def places_of_sends(facts: Facts, rows: Sequence[int]) -> set[tuple[str, int]]:
+    """Return the name of the queue and the offset of each of these sends."""
+    return {(facts.queue_name(int(facts.send_queue[row])), int(facts.history.sends.offset[row])) for row in rows}
+
+
+def skips_only(anomaly: Anomaly, places: set[tuple[str, int]]) -> bool:
+    """Tell whether a finding is about a reader that skipped some of these places, and no others."""
+    if anomaly.type not in _SKIPS or not places:
+        return False
+    between = range(min(anomaly.offsets) + 1, max(anomaly.offsets))  # its offsets are those around the gap
+    return len(between) > 0 and all((anomaly.scope, place) in places for place in between)
+
+
 class LostMessages:
     """Tells whether a finding is about messages that are lost."""
 
@@ -79,7 +93,7 @@ class LostMessages:
         rows = np.concatenate([lost.never_read_sends, lost.read_then_lost_sends, lost.weak])
         self._values = {facts.history.values[value] for value in sends.value[rows].tolist()}
         self._ops = {int(index) for column in (sends.invoked, sends.returned) for index in column[rows]}
-        self._places = {(facts.queue_name(int(facts.send_queue[row])), int(sends.offset[row])) for row in rows.tolist()}
+        self._places = places_of_sends(facts, rows.tolist())
         self._queues = {facts.queue_name(queue) for queue in np.unique(facts.send_queue[rows]).tolist()}
 
     def loss(self, record: Record, reason: Reason) -> bool:
@@ -94,9 +108,8 @@ class LostMessages:
 
     def covers(self, anomaly: Anomaly) -> bool:
         """Tell whether a finding names a lost message, or else a queue that has lost some."""
-        if anomaly.type.endswith("poll-skip"):  # its offsets are those before and after the gap
-            between = range(min(anomaly.offsets) + 1, max(anomaly.offsets))
-            return len(between) > 0 and all((anomaly.scope, place) in self._places for place in between)
+        if anomaly.type in _SKIPS:
+            return skips_only(anomaly, self._places)
         if anomaly.values:
             return not self._values.isdisjoint(anomaly.values)
         return not self._ops.isdisjoint(anomaly.ops) if anomaly.ops else anomaly.scope in self._queues

@@ -1,4 +1,4 @@
-"""Collects the evidence of replicas that have the same records, but disagree about where their terms begin."""
+"""Collects the evidence of replicas that disagree about where their terms begin, or about who has led them."""
 
 from __future__ import annotations
 
@@ -10,9 +10,12 @@ import numpy as np
 
 from checkers.facts.facts import Facts
 from checkers.facts.replica_dumps import Dump
+from checkers.facts.term_leaders import acknowledgements, claims
 from checkers.node_logs.reading import LogEntry
-from checkers.node_logs.traces import TERMS_DIFFER, LossTrace
+from checkers.node_logs.traces import SHARED_TERMS, TERMS_DIFFER, LossTrace
+from checkers.verdict import Severity, Verdict
 
+TWO_LEADERS: Final = "two-leaders-one-term"
 TABLES_DIFFER: Final = "term-table-mismatch"
 TERM_FINDINGS: Final = (TABLES_DIFFER, "prefix-violation", "unreconciled-tail", "committed-divergence")
 """The findings that such replicas cause, since two records count as equal only if they belong to the same term."""
@@ -32,9 +35,36 @@ def term_traces(facts: Facts, read_logs: Callable[[str], Sequence[LogEntry]]) ->
             yield replace(_term_trace(facts, group, read_logs), lagging=lagging)
 
 
+def shared_term_traces(
+    facts: Facts, verdict: Verdict, read_logs: Callable[[str], Sequence[LogEntry]]
+) -> Iterator[LossTrace]:
+    """Yield the evidence for each group in which the verdict has found a term with several leaders."""
+    anomalies = (anomaly for record in verdict.records for anomaly in record.anomalies)
+    groups = {one.scope for one in anomalies if one.type == TWO_LEADERS and one.severity is Severity.VIOLATION}
+    leaderships = claims(facts, acknowledgements(facts)) if groups else ()
+    for group in sorted(groups):
+        leaders: dict[int, set[str]] = {}
+        for leadership in leaderships:
+            if leadership.group == group:
+                leaders.setdefault(leadership.term, set()).add(leadership.node)
+        shared = {term: nodes for term, nodes in leaders.items() if len(nodes) > 1}
+        yield LossTrace(
+            outcome=SHARED_TERMS,
+            cause=TWO_LEADERS,
+            first_sent=facts.span.end,
+            last_ack=facts.span.end,
+            claims=facts.history.meta.claims,
+            logs={node: read_logs(node) for nodes in shared.values() for node in sorted(nodes)},
+            group=group,
+            leaders=shared,
+        )
+
+
 def findings_caused_by(trace: LossTrace) -> tuple[str, ...]:
-    """Return the types of finding that follow from different tables of terms. Missing records do not."""
-    return (TABLES_DIFFER,) if trace.lagging else TERM_FINDINGS
+    """Return the types of finding that follow from a trace of this module, and none for other traces."""
+    if trace.outcome == TERMS_DIFFER:  # that explains no missing records
+        return (TABLES_DIFFER,) if trace.lagging else TERM_FINDINGS
+    return (TWO_LEADERS,) if trace.outcome == SHARED_TERMS else ()
 
 
 def _pairs_with_longest_log(facts: Facts, group: str) -> list[tuple[Dump, Dump]]:

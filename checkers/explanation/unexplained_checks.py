@@ -13,7 +13,7 @@ from checkers.checks.consumers.redeliveries import EXCEEDED
 from checkers.explanation.consumer_explanations import EXPLAINED_FINDINGS
 from checkers.explanation.damage_traces import damaged_name, damaged_sends
 from checkers.explanation.explained_outages import ExplainedOutages
-from checkers.explanation.loss_consequences import LostMessages
+from checkers.explanation.loss_consequences import LostMessages, places_of_sends, skips_only
 from checkers.explanation.regression_traces import REGRESSION_FINDINGS
 from checkers.explanation.term_traces import findings_caused_by
 from checkers.facts.facts import Facts
@@ -169,13 +169,11 @@ class _AffectedServers:
         """
         self._crashed_nodes = {trace.crash.node for trace in recognized if trace.crash is not None}
         self._diverged_groups = _groups_diverged_only_by_defects(facts, recognized)
-        self._term_findings_by_group = {
-            trace.group: findings_caused_by(trace) for trace in recognized if trace.outcome == traces.TERMS_DIFFER
-        }
+        self._term_findings = {(trace.group, name) for trace in recognized for name in findings_caused_by(trace)}
 
     def explain(self, check: str, violation: Anomaly) -> bool:
         """Tell whether a known defect explains a violation by its scope, which names a node or a replica group."""
-        if violation.type in self._term_findings_by_group.get(violation.scope, ()):
+        if (violation.scope, violation.type) in self._term_findings:
             return True
         if check == CheckCode.PROCESSES_HEALTHY:
             return violation.scope in self._crashed_nodes
@@ -207,6 +205,8 @@ class _DefectConsequences:
         """
         self._offset_shift_times = shifts  # where and when defects moved messages to new offsets
         self._lost = LostMessages(facts)
+        unindexed_rows = [row for trace in recognized if trace.outcome == traces.NOT_INDEXED for row in trace.rows]
+        self._unindexed_places = places_of_sends(facts, unindexed_rows)
         self._damaged_values = {damaged_name(facts, row) for row in _damaged_rows(recognized)}
         self._affected_servers = _AffectedServers(facts, recognized)
         self._explained_findings = _finding_types(recognized)
@@ -238,6 +238,7 @@ class _DefectConsequences:
             self._explains_all_of(check, violation.type)
             or self._outages.explain_missing_route(violation)
             or self._lost.covers(violation)
+            or skips_only(violation, self._unindexed_places)
             or (bool(violation.values) and self._damaged_values.issuperset(violation.values))
             or self._offset_shift_times.explain(check, violation)
             or self._affected_servers.explain(check, violation)

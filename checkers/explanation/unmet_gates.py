@@ -100,7 +100,9 @@ def _advice(facts: Facts, gate: str, scope: str, required: float) -> tuple[str, 
     if gate == "attempts_per_fault":
         return _fault_advice(facts, waits, next(window for window in facts.windows if window.id == scope), required)
     if gate == "recovered_send_ok":
-        return _usual_outcome(facts, scope, (last_change(facts) or 0, span.load_end), required), _LONGER_RUN
+        stayed_down = facts.restart is not None and not facts.restart.cured
+        remedy = "The nodes' logs may say why." if stayed_down else _LONGER_RUN
+        return _usual_outcome(facts, scope, (last_change(facts) or 0, span.load_end), required), remedy
     is_warm_up = gate == "warm_send_ok"
     end = min(warm_up_end(facts), span.load_end) if is_warm_up else span.load_end
     if outcome := _usual_outcome(facts, scope, (0, end), required):

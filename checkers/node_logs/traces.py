@@ -34,12 +34,14 @@ DIVERGED: Final = "diverged"
 """One replica lacks messages that all others have. Such a trace is otherwise like one of damaged messages."""
 TERMS_DIFFER: Final = "terms differ"
 """The replicas have the same records, but different tables of terms. Such a trace has the time of their dumps."""
+SHARED_TERMS: Final = "shared terms"
+"""Several nodes of a group have led the same term. Such a trace has the time of the run's end."""
 REGRESSED: Final = "regressed"
 """A node went back on a commit, a term or a vote. The cause of such a trace is the name of that finding, and its times
 enclose the observations that show it."""
 COMMIT_FINDINGS: Final = ("commit-decrease", "commit-beyond-end")
 VOTE_FINDINGS: Final = ("double-vote", "forgotten-vote", "term-regression")
-DAMAGE_OUTCOMES: Final = (DAMAGED, DIVERGED, TERMS_DIFFER, REGRESSED)
+DAMAGE_OUTCOMES: Final = (DAMAGED, DIVERGED, TERMS_DIFFER, SHARED_TERMS, REGRESSED)
 TORN_WRITE: Final = "torn-write"
 """The cause of damage to a message that was not acknowledged yet when the power was cut."""
 FLIPPED_BIT: Final = "corrupted"
@@ -157,10 +159,11 @@ class LossTrace:
     not_ready_at: int | None = None  # only with `UNREACHABLE`: when the lab gave up waiting for the group to be ready
     last_served: int = 0  # likewise: when the last send began that the group has stored
     refusals: Mapping[tuple[str, str], int] = field(default_factory=dict)  # since then: first times by node and error
-    group: str = ""  # only with `STALLED`, `UNREACHABLE` and `TERMS_DIFFER`
+    group: str = ""  # only with `STALLED`, `UNREACHABLE`, `TERMS_DIFFER` and `SHARED_TERMS`
     term_starts: Mapping[str, Mapping[int, int]] = field(default_factory=dict)  # `TERMS_DIFFER`: by node and term
     regression: Regression | None = None  # only with `REGRESSED`
     lagging: frozenset[str] = frozenset()  # only with `TERMS_DIFFER`: the replicas that lack the last records
+    leaders: Mapping[int, set[str]] = field(default_factory=dict)  # only with `SHARED_TERMS`: by term
 
     def logged(self, node: str, pattern: re.Pattern[str]) -> Iterator[tuple[int, re.Match[str], LogEntry]]:
         """Yield the time, the match and the entry of each line of a node that has a time and contains the pattern."""

@@ -7,12 +7,15 @@ import numpy as np
 import pytest
 
 from checkers.check_names import CheckCode
-from checkers.explanation.term_traces import term_traces
+from checkers.explanation.term_traces import shared_term_traces, term_traces
 from checkers.explanation.unexplained_checks import unexplained_checks
 from checkers.facts.facts import gather
 from checkers.facts.replica_dumps import Epoch, Replicas
+from checkers.history.builder import build_history
+from checkers.judgement import judge
 from checkers.node_logs.traces import Recognized
 from checkers.verdict import Anomaly, Record, Severity, Validity
+from tests.unit.checkers.check_scripts import Script
 from tests.unit.checkers.partitioned import failover
 
 
@@ -53,3 +56,14 @@ def test_records_that_differed_before_a_restart_of_all_nodes_leave_no_trace():
     dumps = (dump("a", 1), dump("b", 2))
     after = replace(facts, replicas=Replicas(dumps, {"g": dumps}, ()), before_restart=before)
     assert list(term_traces(after, lambda node: ())) == []
+
+
+@pytest.mark.parametrize("defects", [[], [Recognized("known", ())]])
+def test_a_term_with_two_leaders_is_explained_only_by_a_defect_that_matches_it(defects):
+    script = Script(None, "")
+    script.do("run Raft; status all; c0 sends a: SEND_OK at 0; broker-a-1 leads term 1; c0 sends b: SEND_OK at 1")
+    history = build_history(script.events())
+    facts, verdict = gather(history), judge(history, only=["one-leader-per-term"])
+    (trace,) = shared_term_traces(facts, verdict, lambda node: ())
+    assert trace.leaders == {1: {"broker-a-0", "broker-a-1"}}
+    assert unexplained_checks(facts, verdict, [(trace, defects)]) == (() if defects else ("one-leader-per-term",))

@@ -13,7 +13,7 @@ from checkers.explanation.unexplained_checks import unexplained_checks
 from checkers.facts.facts import gather
 from checkers.facts.replica_dumps import Replicas
 from checkers.judgement import judge
-from checkers.node_logs.traces import LOST, LossTrace, Recognized, TracedFault
+from checkers.node_logs.traces import LOST, NOT_INDEXED, LossTrace, Recognized, TracedFault
 from checkers.server_evidence import with_server_evidence
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity, Validity
 from tests.unit.checkers.partitioned import failover
@@ -101,3 +101,15 @@ def test_the_findings_that_a_record_only_counts_need_a_defect_too(is_last_lost, 
     assert verdict.known_losses == ("known",)
     assert verdict.unexplained_checks == (() if is_explained else ("read-as-written",))
     assert len(verdict.records[0].anomalies) == KEPT_PER_TYPE
+
+
+@pytest.mark.parametrize(("skipped", "unexplained"), [(1, ()), (2, ("read-as-written",))])
+def test_a_gap_in_an_index_explains_a_reader_that_skips_only_that_gap(skipped, unexplained):
+    facts = gather(failover().end().history())
+    offset = int(facts.history.sends.offset[0])
+    queue = facts.queue_name(int(facts.send_queue[0]))
+    skip = Anomaly("poll-skip", Severity.VIOLATION, "", scope=queue, offsets=(offset - 1, offset + skipped))
+    record = Record(CheckCode.READ_AS_WRITTEN, "", Validity.INVALID, anomalies=(skip,))
+    trace = LossTrace(outcome=NOT_INDEXED, cause="", first_sent=0, last_ack=0, rows=[0])
+    verdict = SimpleNamespace(causes=(), records=(record,))
+    assert unexplained_checks(facts, verdict, [(trace, [Recognized("gap", ())])]) == unexplained

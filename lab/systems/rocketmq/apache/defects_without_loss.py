@@ -6,6 +6,7 @@ from checkers.check_names import CheckCode
 from checkers.remedy import Remedy
 from lab.systems.interface.known_losses import UNBOUNDED, UNREPORTED, Category, KnownLoss, Versions
 from lab.systems.interface.reproductions import Control, ControlKind, Frequency, Symptom
+from lab.systems.rocketmq.apache.role_change_defects import refused_epoch
 
 _TWO_MASTERS_IN_ONE_EPOCH: Final = Symptom(CheckCode.ONE_LEADER_PER_TERM, figure="two-leaders-one-term")
 _FORMER_LEADER_IN_ROUTE: Final = Symptom(CheckCode.ROUTES_LEAD_TO_LEADERS, figure="route-regression")
@@ -21,7 +22,10 @@ DEFECTS_WITHOUT_LOSS: Final = (
         source=f"{UNREPORTED}; #9942 is related",
         mechanism="`EpochFileCache.appendEntry` refuses an epoch that begins at the offset of its predecessor.",
         loses_messages=False,
+        evidence=refused_epoch,
+        damages=True,
         symptom=_TWO_MASTERS_IN_ONE_EPOCH,
+        found_by_search=True,
         frequency=Frequency(3, 3),
     ),
     KnownLoss(

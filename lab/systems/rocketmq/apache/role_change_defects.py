@@ -4,11 +4,12 @@ import re
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
+from checkers.check_names import CheckCode
 from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import TERMS_DIFFER, LossTrace
 from checkers.node_logs.unusual import RESOLUTION_NS
-from lab.systems.interface.known_losses import UNREPORTED, KnownLoss, Versions
-from lab.systems.interface.reproductions import Control, ControlKind, Frequency
+from lab.systems.interface.known_losses import UNREPORTED, Category, KnownLoss, Versions
+from lab.systems.interface.reproductions import Control, ControlKind, Frequency, Symptom
 
 _BECAME_MASTER: Final = re.compile(
     r"Change ha to master success, newMasterEpoch:(?P<epoch>\d+), startOffset:(?P<start>\d+)"
@@ -21,6 +22,10 @@ _CONNECTION_CHANGED: Final = re.compile(
 _ROLE_CHANGED: Final = re.compile(r"Change ha to (?P<role>master|slave) success")
 _IN_SYNC_SET_CHANGED: Final = re.compile(r"SyncStateSet changed from .* to \[(?P<ids>[\d, ]+)\]")
 _LOGS_COMPARED: Final = re.compile(r"truncateOffset is \d|Failed to find a consistent point")
+_EPOCH_REFUSED: Final = re.compile(
+    r"EpochEntry\{epoch=(?P<epoch>\d+), startOffset=(?P<start>\d+), endOffset=\d+\} is not bigger than lastEntry "
+    r"EpochEntry\{epoch=(?P<last>\d+), startOffset=(?P=start),"
+)
 _TRUNCATED: Final = re.compile(r"truncateOffset is (?P<offset>\d+)")
 _FIRST_EPOCHS_DIFFER: Final = re.compile(
     r"Failed to find a consistent point between masterEpoch:\[EpochEntry\{epoch=(?P<epoch>\d+), "
@@ -105,14 +110,45 @@ def kept_epoch(trace: LossTrace) -> Sequence[LogEntry] | None:
     """
     if trace.outcome != TERMS_DIFFER or trace.lagging:
         return None
-    common_entries = set.intersection(*(set(table.items()) for table in trace.term_starts.values()))
-    lines: list[LogEntry] = []
-    for node, table in trace.term_starts.items():
+    tables = trace.term_starts
+    common_entries = set.intersection(*(set(table.items()) for table in tables.values()))
+    lines_by_place: dict[tuple[str, int], list[LogEntry]] = {}  # by node and start offset
+    other_entries = set()
+    for node, table in tables.items():
         for epoch, start in sorted(table.items() - common_entries):
-            if not (explaining_lines := _discarded_epoch_lines(trace, node, epoch, start)):
-                return None
-            lines += explaining_lines
+            if lines := _discarded_epoch_lines(trace, node, epoch, start):
+                lines_by_place[node, start] = lines
+            else:
+                other_entries.add((epoch, start))
+    for epoch, start in other_entries:  # a table refuses a second epoch at the offset of the one that it has kept
+        if any(table.get(epoch) != start and (node, start) not in lines_by_place for node, table in tables.items()):
+            return None
+    return next(iter(lines_by_place.values()), None)
+
+
+def refused_epoch(trace: LossTrace) -> Sequence[LogEntry] | None:
+    """Recognize masters that write in their predecessor's epoch, since their own would have begun at the same offset.
+
+    Return their log lines if that leaves at most one master for each epoch; otherwise None.
+    """
+    lines: list[LogEntry] = []
+    for epoch, masters in trace.leaders.items():
+        refusals = [line for node in sorted(masters) if (line := _refusal_of_own_epoch(trace, node, epoch))]
+        if len(masters) - len(refusals) > 1:
+            return None
+        lines += refusals
     return lines or None
+
+
+def _refusal_of_own_epoch(trace: LossTrace, node: str, last_epoch: int) -> LogEntry | None:
+    """Return the line in which a new master's table stayed at `last_epoch`; None if it was that epoch's own master."""
+    if _epoch_start_lines(trace, node, last_epoch):
+        return None
+    for _, match, entry in trace.logged(node, _EPOCH_REFUSED):
+        own_epoch = int(match["epoch"])
+        if int(match["last"]) == last_epoch < own_epoch and _epoch_start_lines(trace, node, own_epoch):
+            return entry
+    return None
 
 
 def _discarded_epoch_lines(trace: LossTrace, node: str, epoch: int, start: int) -> list[LogEntry]:
@@ -215,8 +251,8 @@ ROLE_CHANGE_DEFECTS: Final = (
         frequency=Frequency(3, 3),
     ),
     KnownLoss(
-        "With controllers, a former master keeps an epoch that an unclean election has discarded. Its table of epochs "
-        "then differs from its master's.",
+        "With controllers, a former master keeps an epoch that its successor does not have. If it leads again, its "
+        "slaves may discard acknowledged messages and copy them again.",
         "rocketmq/controller-kept-epoch",
         seen_in=("5.5.1",),
         affects=Versions(first="5.4.0"),
@@ -225,10 +261,28 @@ ROLE_CHANGE_DEFECTS: Final = (
         source=f"{UNREPORTED}; #9942 is related",
         mechanism="`AutoSwitchHAClient.doTruncate` cuts the table only if the log is longer than the point of "
         "truncation, but reads that length after truncating.",
-        mitigation="The lab has seen it only with `enableElectUncleanMaster=true`.",
+        mitigation="The plan uses an unclean election, but several kills in a row can cause it, too.",
         loses_messages=False,
         evidence=kept_epoch,
         damages=True,
         control=Control(ControlKind.RELEASE, "--version 5.3.3"),
+        found_by_search=True,
+    ),
+    KnownLoss(
+        "With controllers, a broker with a new disk may become the master before it has copied the topics. Its slaves "
+        "then delete theirs, and nobody can send or read, even after a restart.",
+        "rocketmq/controller-master-without-topics",
+        seen_in=("5.5.1",),
+        affects=Versions(first="5.0"),
+        mode="controller",
+        least_replicas=2,
+        source=UNREPORTED,
+        mechanism="A slave joins the in-sync set once it has the log, but copies the topics only about every 12 s.",
+        mitigation="Hand over to a new broker only once its `config/topics.json` has the topics.",
+        loses_messages=False,
+        same_as="topic-not-on-slave",
+        symptom=Symptom(CheckCode.RECOVERY_TIME, logged=r"delete topic config failed, topic: lab not exists"),
+        control=Control(ControlKind.NONE, reason="No release has a fix, and no plan waits for the topics."),
+        category=Category.PITFALL,
     ),
 )

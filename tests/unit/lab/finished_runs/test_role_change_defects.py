@@ -2,7 +2,7 @@
 
 import pytest
 
-from checkers.node_logs.traces import TERMS_DIFFER, UNREACHABLE, LossTrace
+from checkers.node_logs.traces import SHARED_TERMS, TERMS_DIFFER, UNREACHABLE, LossTrace
 from tests.unit.lab.finished_runs.loss_traces import S, logs, named
 
 
@@ -126,3 +126,36 @@ def test_a_former_master_that_keeps_a_discarded_epoch(lines, table, lagging, is_
         lagging=set(lagging),
     )
     assert named(trace) == ["controller-kept-epoch"] * is_named
+
+
+@pytest.mark.parametrize(("of_third", "is_named"), [({1: 0, 6: 100}, True), ({1: 0}, False)])
+def test_a_kept_epoch_takes_the_place_of_the_next_one(of_third, is_named):
+    tables = {"a": {1: 0, 6: 100}, "b": {1: 0, 2: 100}, "c": of_third}
+    trace = LossTrace(
+        outcome=TERMS_DIFFER, cause="", first_sent=0, last_ack=0, logs=logs(b=DISCARDED), term_starts=tables
+    )
+    assert named(trace) == ["controller-kept-epoch"] * is_named
+
+
+NOT_APPENDED = (
+    "20 ERROR The appending entry's lastEpoch or endOffset EpochEntry{epoch=3, startOffset=100, endOffset=999} is not "
+    "bigger than lastEntry EpochEntry{epoch=2, startOffset=100, endOffset=999}, append failed"
+)
+
+
+@pytest.mark.parametrize(
+    ("lines", "leaders", "is_named"),
+    [
+        ([NOT_APPENDED, master(20, 3)], {2: "ab"}, True),
+        ([NOT_APPENDED, master(20, 3)], {2: "abc"}, False),
+        ([NOT_APPENDED, master(20, 3)], {2: "ab", 5: "ab"}, False),
+        ([master(11), NOT_APPENDED, master(20, 3)], {2: "ab"}, False),  # the controller appointed both for epoch 2
+        ([NOT_APPENDED.replace("100", "50", 1), master(20, 3)], {2: "ab"}, False),
+        ([NOT_APPENDED], {2: "ab"}, False),  # as a slave
+    ],
+)
+def test_a_master_that_writes_in_the_empty_epoch_of_its_predecessor(lines, leaders, is_named):
+    trace = LossTrace(
+        outcome=SHARED_TERMS, cause="", first_sent=0, last_ack=0, logs=logs(a=[master(10)], b=lines), leaders=leaders
+    )
+    assert named(trace) == ["controller-empty-topic"] * is_named
