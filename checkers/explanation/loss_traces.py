@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
@@ -21,7 +22,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
 from checkers.facts.lost_names import lost_names, unsynced_files
 from checkers.facts.subscriptions import are_between_filters
-from checkers.history.columns import FAIL, OK, Int
+from checkers.history.columns import FAIL, HANDLE, OK, Int
 from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import (
     AFTER_CRASH,
@@ -281,10 +282,22 @@ def _copies(facts: Facts, loss: _Messages) -> Mapping[str, list[StoredCopy]]:
     time = facts.history.events.time
     times_and_places = zip(time[sends.invoked[loss.rows]].tolist(), sends.batch[loss.rows].tolist(), strict=True)
     sent = dict(zip(sends.value[loss.rows].tolist(), times_and_places, strict=True))
+    rejections = _rejections(facts, sends.value[loss.rows])
     copies = {}
     for dump in facts.replicas.final.get(loss.group, ()):
         held = np.flatnonzero(np.isin(dump.value, sends.value[loss.rows]))
         records = zip(dump.offset[held].tolist(), dump.indexed[held].tolist(), dump.value[held].tolist(), strict=True)
         if len(held):
-            copies[dump.node] = [StoredCopy(offset, indexed != 0, *sent[value]) for offset, indexed, value in records]
+            copies[dump.node] = [
+                StoredCopy(offset, indexed != 0, *sent[value], rejections[value]) for offset, indexed, value in records
+            ]
     return copies
+
+
+def _rejections(facts: Facts, values: Int) -> Counter[int]:
+    """Count for each of these messages the different positions at which a handler has rejected it."""
+    reads, entries = facts.history.reads, facts.history.entries
+    is_rejection = (reads.kind == HANDLE) & (reads.type == FAIL)
+    rows = np.flatnonzero(is_rejection[entries.read] & np.isin(entries.value, values))
+    places = {(int(entries.value[row]), reads.queue[entries.read[row]], entries.offset[row]) for row in rows}
+    return Counter(value for value, _queue, _offset in places)

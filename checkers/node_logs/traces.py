@@ -55,6 +55,7 @@ class StoredCopy:
     is_indexed: bool
     sent: int
     place_in_batch: int = 0
+    rejections: int = 0  # at how many different positions consumers have rejected the message
 
 
 @dataclass(frozen=True, slots=True)

@@ -104,10 +104,20 @@ def _topics_with_stuck_messages(trace: LossTrace) -> frozenset[str]:
 
 def _distinct_record_counts(trace: LossTrace, node: str) -> set[int]:
     """Return how often the affected messages occur in a node's final log: {2} if each occurs twice, {1, 2} if some
-    occur only once. The set is empty if a message is missing."""
-    records_by_message = Counter((copy.sent, copy.place_in_batch) for copy in trace.copies.get(node, ()))
-    has_all_messages = len(records_by_message) == trace.messages  # the number of affected messages
-    return set(records_by_message.values()) if has_all_messages else set()
+    occur only once. The set is empty if a message is missing.
+
+    Retries that were delivered and rejected again do not count. Each has two records: waiting, and released.
+    """
+    copies = trace.copies.get(node, ())
+    records_by_message = Counter((copy.sent, copy.place_in_batch, copy.rejections) for copy in copies)
+    if len(records_by_message) != trace.messages:  # the number of affected messages
+        return set()
+    counts = set()
+    for (_sent, _place, rejections), records in records_by_message.items():
+        released_retries = (records - 1) // 2
+        rejected_retries = min(max(rejections - 1, 0), released_retries)
+        counts.add(records - 2 * rejected_retries)
+    return counts
 
 
 def _promotions_during_lag(trace: LossTrace) -> Iterator[tuple[str, int]]:

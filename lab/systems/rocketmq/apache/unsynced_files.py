@@ -13,7 +13,7 @@ from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import NOT_INDEXED, LossTrace, TracedFault
 from checkers.node_logs.unusual import RESOLUTION_NS
 from checkers.remedy import Remedy
-from lab.systems.interface.known_losses import UNBOUNDED, UNREPORTED, KnownLoss, Promise, Versions
+from lab.systems.interface.known_losses import UNBOUNDED, UNREPORTED, Avoidance, KnownLoss, Promise, Versions
 from lab.systems.interface.reproductions import Control, ControlKind, Frequency, Symptom
 
 _EPOCH_FILE: Final = "epochFileCheckpoint"
@@ -27,6 +27,8 @@ _QUEUE_RECOVERED: Final = re.compile(
 _QUEUE_END: Final = re.compile(rf"recover current consume queue over {_QUEUE_FILE} (?P<end>\d+)")
 _LOG_RECOVERED: Final = re.compile(r"recover physics file end, \S*/commitlog/(?P<file>\d{20}) pos=(?P<position>\d+)")
 _RECOVERY_BEGINS: Final = re.compile(r"recover from this mapped file \S*/commitlog/(?P<file>\d{20})")
+_RECOVERY_LIMIT: Final = re.compile(r"recoverAbnormally maxRecoverNum: (?P<files>\d+)")
+_LOG_FILE_LOADED: Final = re.compile(r"load \S*/commitlog/(?P<file>\d{20}) OK")
 _MISPLACED_ENTRY: Final = re.compile(r"logic queue order maybe wrong, .* Diff: [1-9]")  # entries before it are missing
 _BACKUP_REFUSED: Final = re.compile(r"load \S*/config/\w+\.json(?:\.bak)? Failed")
 _RECOVERED_QUEUE_FILES: Final = 3
@@ -83,6 +85,24 @@ def damaged_config(trace: LossTrace) -> Sequence[LogEntry] | None:
 def early_checkpoint(trace: LossTrace) -> Sequence[LogEntry] | None:
     """Return the lines of a recovery after a power cut that found a gap in a queue, and that began at a later file of
     the commit log than that of a message which the queues lack; otherwise None."""
+    return _late_recovery(trace, is_at_limit=False)
+
+
+def recovery_limit(trace: LossTrace) -> Sequence[LogEntry] | None:
+    """Like `early_checkpoint`, for a recovery that began so late because it may read only a number of files."""
+    return _late_recovery(trace, is_at_limit=True)
+
+
+def _began_at_limit(trace: LossTrace, node: str, recovery: _Recovery, first_file: int) -> bool:
+    """Return whether a recovery that began at this log file went back as many files as its settings allow."""
+    limits = [int(match["files"]) for match, _ in _lines_of_start(trace, node, _RECOVERY_LIMIT, recovery)]
+    loaded = {int(match["file"]) for match, _ in _lines_of_start(trace, node, _LOG_FILE_LOADED, recovery)}
+    return sum(file >= first_file for file in loaded) in limits
+
+
+def _late_recovery(trace: LossTrace, *, is_at_limit: bool) -> Sequence[LogEntry] | None:
+    """Return the lines of a recovery after a power cut that skipped the log file of an unindexed message, or None.
+    `is_at_limit` chooses between recoveries that `commitLogRecoverMaxNum` has limited, and the others."""
     for node, copies in trace.copies.items():
         unindexed = [copy for copy in copies if not copy.is_indexed]
         for recovery in _recoveries(trace, node):
@@ -92,7 +112,9 @@ def early_checkpoint(trace: LossTrace) -> Sequence[LogEntry] | None:
                 continue
             match, beginning = beginnings[-1]
             _, first_gap = gaps[0]
-            if any(copy.log_offset < int(match["file"]) for copy in unindexed):
+            first_file = int(match["file"])
+            has_skipped = any(copy.log_offset < first_file for copy in unindexed)
+            if has_skipped and _began_at_limit(trace, node, recovery, first_file) == is_at_limit:
                 return beginning, first_gap
     return None
 
@@ -260,6 +282,23 @@ UNSYNCED_FILE_DEFECTS: Final = (
         evidence=early_checkpoint,
         control=Control(ControlKind.RELEASE, "--version 5.5.1 --set timerWheelEnable=false"),
         frequency=Frequency(2, 2),
+    ),
+    KnownLoss(
+        "With small commit log files, a power cut leaves messages out of the consume queues, even with `SYNC_FLUSH`. "
+        "With the default size, a broker would have to store about 8 GiB before Linux writes a queue by itself.",
+        "rocketmq/recovery-limit",
+        seen_in=("5.5.1",),
+        affects=Versions(first="5.4.0"),
+        procedure="keep the default of `mappedFileSizeCommitLog`, or raise `commitLogRecoverMaxNum`",
+        source=UNREPORTED,
+        mechanism="A recovery reads at most the last ten log files, even if its checkpoint is older.",
+        breaks=Promise.SYNCED,
+        evidence=recovery_limit,
+        is_only_named=True,
+        shifts_positions=True,
+        control=Control(ControlKind.REMEDY, "--set commitLogRecoverMaxNum=1000"),
+        avoided_by=Avoidance("broker", "commitLogRecoverMaxNum", "1000", fault="power"),
+        found_by_search=True,
     ),
     _DAMAGED_CONFIG,
     replace(

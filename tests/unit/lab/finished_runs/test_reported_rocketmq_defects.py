@@ -150,11 +150,11 @@ def unreleased(topic="SCHEDULE_TOPIC_XXXX", copied_s=40, slave_end=500, cause="h
     return replace(loss(logs=logs(b=lines)), cause=cause, stored_in=frozenset([topic]), bounds=bounds)
 
 
-def rejected(*records, cause="refused", **keys):
+def rejected(*records, cause="refused", rejections=1, **keys):
     """`records` says for each message how often the promoted slave has it."""
     copies = []
     for sent, count in enumerate(records):
-        copies += count * [StoredCopy(0, is_indexed=True, sent=sent)]
+        copies += count * [StoredCopy(0, is_indexed=True, sent=sent, rejections=rejections)]
     return replace(unreleased(cause=cause, **keys), outcome=NEVER_HANDLED, messages=len(records), copies={"b": copies})
 
 
@@ -173,6 +173,8 @@ def rejected(*records, cause="refused", **keys):
         (rejected(1, 1, slave_end=900), []),
         (rejected(1, 1, cause="skipped"), []),
         (rejected(1, 3), []),
+        (rejected(1, 3, rejections=2), ["retries-not-copied"]),
+        (rejected(1, 5, rejections=2), []),
         (rejected(2, 2), ["delays-after-lag"]),
         (rejected(2, 2, copied_s=1), []),
         (replace(rejected(2, 2), last_ack=60 * S), []),
@@ -182,8 +184,9 @@ def test_a_slave_whose_progress_is_ahead_of_its_log(trace, defects):
     assert named(trace, mode="master-slave") == defects
 
 
-def recovered(effects=POWER, log_offset=100, gap="3400", gap_s=31):
+def recovered(effects=POWER, log_offset=100, gap="3400", gap_s=31, first_lines=()):
     lines = [
+        *first_lines,
         "31 INFO recover from this mapped file store/commitlog/00000000000000004096",
         f"{gap_s} WARN [BUG]logic queue order maybe wrong, expectLogicOffset: 3400 Topic: lab QID: 0 Diff: {gap}",
         "32 INFO recover physics file end, store/commitlog/00000000000000004096 pos=900",
@@ -204,6 +207,13 @@ def recovered(effects=POWER, log_offset=100, gap="3400", gap_s=31):
 )
 def test_a_recovery_that_begins_after_unsynced_queue_entries(trace, is_named):
     assert named(trace, "rocketmq 4.9.7", "master-slave") == ["early-checkpoint"] * is_named
+
+
+@pytest.mark.parametrize(("limit", "defect"), [(2, "recovery-limit"), (3, "early-checkpoint")])
+def test_a_recovery_that_goes_back_only_as_far_as_its_limit(limit, defect):
+    loaded = [f"31 INFO load store/commitlog/{offset:020} OK" for offset in (0, 4096, 8192)]
+    trace = recovered(first_lines=[*loaded, f"31 INFO recoverAbnormally maxRecoverNum: {limit}"])
+    assert named(trace, "rocketmq 5.4.0", "master-slave") == [defect]
 
 
 @pytest.mark.parametrize(
