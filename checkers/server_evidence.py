@@ -11,6 +11,7 @@ from typing import Final
 
 from checkers.explanation.crash_reports import crash_findings, crash_report
 from checkers.explanation.damage_traces import damage_traces, damaged_sends
+from checkers.explanation.fork_traces import fork_traces
 from checkers.explanation.loss_course import course_text
 from checkers.explanation.loss_explanations import KNOWN_DEFECT, UNKNOWN
 from checkers.explanation.loss_faults import explained_losses
@@ -60,6 +61,7 @@ def with_server_evidence(
         traces = [*loss_traces(facts, verdict, read_logs), *of_crashes]
         traces += stall_traces(facts, verdict, read_logs)
         traces += redelivery_traces(facts, verdict, read_logs)
+        traces += fork_traces(facts, read_logs)
         traces += term_traces(facts, read_logs)
         traces += shared_term_traces(facts, verdict, read_logs)
         traces += regression_traces(facts, verdict, read_logs)

@@ -60,13 +60,6 @@ def shared_term_traces(
         )
 
 
-def findings_caused_by(trace: LossTrace) -> tuple[str, ...]:
-    """Return the types of finding that follow from a trace of this module, and none for other traces."""
-    if trace.outcome == TERMS_DIFFER:  # that explains no missing records
-        return (TABLES_DIFFER,) if trace.lagging else TERM_FINDINGS
-    return (TWO_LEADERS,) if trace.outcome == SHARED_TERMS else ()
-
-
 def _pairs_with_longest_log(facts: Facts, group: str) -> list[tuple[Dump, Dump]]:
     """Pair each replica's log with the group's longest one: at the end, and before the lab restarted a hung cluster."""
     pairs = []

@@ -13,9 +13,10 @@ from checkers.checks.consumers.redeliveries import EXCEEDED
 from checkers.explanation.consumer_explanations import EXPLAINED_FINDINGS
 from checkers.explanation.damage_traces import damaged_name, damaged_sends
 from checkers.explanation.explained_outages import ExplainedOutages
+from checkers.explanation.fork_traces import FORK_FINDINGS
 from checkers.explanation.loss_consequences import LostMessages, places_of_sends, skips_only
 from checkers.explanation.regression_traces import REGRESSION_FINDINGS
-from checkers.explanation.term_traces import findings_caused_by
+from checkers.explanation.term_traces import TABLES_DIFFER, TERM_FINDINGS, TWO_LEADERS
 from checkers.facts.facts import Facts
 from checkers.history.columns import Int, Mask
 from checkers.node_logs import traces
@@ -159,6 +160,15 @@ def _finding_types(recognized: Sequence[LossTrace]) -> set[str]:
     return {finding for trace in recognized for finding in _FINDINGS_OF_OUTCOME.get(trace.outcome, ())}
 
 
+def _findings_of_group(trace: LossTrace) -> tuple[str, ...]:
+    """Return the types of finding that a trace explains in its whole group."""
+    if trace.outcome == traces.TERMS_DIFFER:  # that explains no missing records
+        return (TABLES_DIFFER,) if trace.lagging else TERM_FINDINGS
+    if trace.outcome == traces.SHARED_TERMS:
+        return (TWO_LEADERS,)
+    return FORK_FINDINGS if trace.outcome == traces.FORKED else ()
+
+
 class _AffectedServers:
     """The nodes and replica groups that known defects have affected."""
 
@@ -169,11 +179,11 @@ class _AffectedServers:
         """
         self._crashed_nodes = {trace.crash.node for trace in recognized if trace.crash is not None}
         self._diverged_groups = _groups_diverged_only_by_defects(facts, recognized)
-        self._term_findings = {(trace.group, name) for trace in recognized for name in findings_caused_by(trace)}
+        self._group_findings = {(trace.group, name) for trace in recognized for name in _findings_of_group(trace)}
 
     def explain(self, check: str, violation: Anomaly) -> bool:
         """Tell whether a known defect explains a violation by its scope, which names a node or a replica group."""
-        if (violation.scope, violation.type) in self._term_findings:
+        if (violation.scope, violation.type) in self._group_findings:
             return True
         if check == CheckCode.PROCESSES_HEALTHY:
             return violation.scope in self._crashed_nodes

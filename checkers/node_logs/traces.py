@@ -32,6 +32,8 @@ DAMAGED: Final = "damaged"
 counts no `messages`: those that were acknowledged are in a trace of lost ones as well."""
 DIVERGED: Final = "diverged"
 """One replica lacks messages that all others have. Such a trace is otherwise like one of damaged messages."""
+FORKED: Final = "forked"
+"""The two replicas of a group have different messages at one offset. The `copies` are the first such records."""
 TERMS_DIFFER: Final = "terms differ"
 """The replicas have the same records, but different tables of terms. Such a trace has the time of their dumps."""
 SHARED_TERMS: Final = "shared terms"
@@ -41,7 +43,7 @@ REGRESSED: Final = "regressed"
 enclose the observations that show it."""
 COMMIT_FINDINGS: Final = ("commit-decrease", "commit-beyond-end")
 VOTE_FINDINGS: Final = ("double-vote", "forgotten-vote", "term-regression")
-DAMAGE_OUTCOMES: Final = (DAMAGED, DIVERGED, TERMS_DIFFER, SHARED_TERMS, REGRESSED)
+DAMAGE_OUTCOMES: Final = (DAMAGED, DIVERGED, FORKED, TERMS_DIFFER, SHARED_TERMS, REGRESSED)
 TORN_WRITE: Final = "torn-write"
 """The cause of damage to a message that was not acknowledged yet when the power was cut."""
 FLIPPED_BIT: Final = "corrupted"
@@ -160,7 +162,7 @@ class LossTrace:
     not_ready_at: int | None = None  # only with `UNREACHABLE`: when the lab gave up waiting for the group to be ready
     last_served: int = 0  # likewise: when the last send began that the group has stored
     refusals: Mapping[tuple[str, str], int] = field(default_factory=dict)  # since then: first times by node and error
-    group: str = ""  # only with `STALLED`, `UNREACHABLE`, `TERMS_DIFFER` and `SHARED_TERMS`
+    group: str = ""  # only with `STALLED`, `UNREACHABLE`, `FORKED`, `TERMS_DIFFER` and `SHARED_TERMS`
     term_starts: Mapping[str, Mapping[int, int]] = field(default_factory=dict)  # `TERMS_DIFFER`: by node and term
     regression: Regression | None = None  # only with `REGRESSED`
     lagging: frozenset[str] = frozenset()  # only with `TERMS_DIFFER`: the replicas that lack the last records

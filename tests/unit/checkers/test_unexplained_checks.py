@@ -8,6 +8,7 @@ import pytest
 
 from checkers.check_names import CheckCode
 from checkers.checks.service.progress_with_quorum import PROVEN_STALLS
+from checkers.explanation.fork_traces import fork_traces
 from checkers.explanation.regression_traces import regression_traces
 from checkers.explanation.unexplained_checks import unexplained_checks
 from checkers.facts.facts import gather
@@ -113,3 +114,23 @@ def test_a_gap_in_an_index_explains_a_reader_that_skips_only_that_gap(skipped, u
     trace = LossTrace(outcome=NOT_INDEXED, cause="", first_sent=0, last_ack=0, rows=[0])
     verdict = SimpleNamespace(causes=(), records=(record,))
     assert unexplained_checks(facts, verdict, [(trace, [Recognized("gap", ())])]) == unexplained
+
+
+@pytest.mark.parametrize(
+    ("rows", "finding", "is_explained"),
+    [([0, 2], "matching-violation", True), ([0, 2], "hole", False), ([0], "unreconciled-tail", False)],
+)
+def test_a_defect_that_forks_two_logs_explains_only_their_difference(rows, finding, is_explained):
+    facts = gather(failover().end().history())
+    (group,) = facts.history.meta.groups
+    logs = {"a": facts.history.sends.value[[0, 1]], "b": facts.history.sends.value[rows]}
+    dumps = tuple(
+        SimpleNamespace(node=node, value=values, digest=values, offset=np.arange(len(values)), indexed=[1, 1])
+        for node, values in logs.items()
+    )
+    facts = replace(facts, replicas=Replicas(dumps, {group: dumps}, ()))
+    violation = Anomaly(finding, Severity.VIOLATION, "", scope=group)
+    record = Record(CheckCode.REPLICAS_AGREE, "", Validity.INVALID, anomalies=(violation,))
+    matches = [(trace, [Recognized("fork", ())]) for trace in fork_traces(facts, lambda _: ())]
+    unexplained = unexplained_checks(facts, SimpleNamespace(causes=(), records=(record,)), matches)
+    assert unexplained == (() if is_explained else ("replicas-agree",))

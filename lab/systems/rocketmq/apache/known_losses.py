@@ -118,6 +118,24 @@ KNOWN_LOSSES: Final = (
         frequency=Frequency(1, 1),
     ),
     KnownLoss(
+        "After a power cut, a master may have a shorter log than its slave, even with `SYNC_FLUSH`. The slave then "
+        "never gets the next messages, even with `SYNC_MASTER`.",
+        "rocketmq/master-behind-slave",
+        seen_in=("5.5.1",),
+        affects=UNBOUNDED,
+        mode="master-slave",
+        least_replicas=2,
+        source=f"{UNREPORTED}; #3015 is related",
+        mechanism="A master sends its log before it has synced it, and a slave never truncates its own.",
+        mitigation="After a power cut of the master, give the slave a copy of the master's store.",
+        breaks=Promise.COPIED,
+        evidence=slave_defects.master_behind_slave,
+        damages=True,
+        is_only_named=True,
+        same_as="returning-slave-ahead",
+        found_by_search=True,
+    ),
+    KnownLoss(
         "A slave that starts with an empty store never gets the older messages, and the next failover loses them, even "
         "with `SYNC_MASTER`.",
         "rocketmq/emptied-slave-lacks-files",

@@ -1,7 +1,7 @@
 """Recognizes the known defects of a master and its slave. A function returns the lines that show one, or None.
 
-A master logs the position of every slave that connects, so each function compares it with the logs' reported bounds.
-Neither defect is named for messages whose loss has another proven cause.
+A master logs the position of every slave that connects, which can be compared with the logs' reported bounds.
+No defect is named for messages whose loss has another proven cause.
 """
 
 import re
@@ -10,14 +10,16 @@ from typing import Final
 
 from checkers.explanation.loss_explanations import UNKNOWN
 from checkers.explanation.returned_replicas import BEGINNING_NOT_COPIED, FOLLOWER_AHEAD
+from checkers.facts.fault_effects import Effect
 from checkers.node_logs.reading import LogEntry
-from checkers.node_logs.traces import LOST, LogBounds, LossTrace
+from checkers.node_logs.traces import FORKED, LOST, LogBounds, LossTrace
 from checkers.node_logs.unusual import RESOLUTION_NS
 
 _FIRST_REPORT: Final = re.compile(r"slave\[\S+\] request offset (?P<end>\d+)")
 _TO_EMPTY_SLAVE: Final = re.compile(
     r"master transfer data from (?P<begin>[1-9]\d*) to slave\[\S+\], and slave request 0\b"
 )
+_RECOVERED: Final = re.compile(r"load over, and the max phy offset = (?P<end>\d+)")
 _WAITING_NS: Final = 10_000_000_000
 """For how long a send may have waited when a slave's report confirms it."""
 
@@ -43,6 +45,21 @@ def slave_ahead(trace: LossTrace) -> Sequence[LogEntry] | None:
                 compared += [_last_bounds_until(trace, master, until) for until in (trace.first_sent, since)]
             if any(bounds is not None and bounds.end < int(match["end"]) for bounds in compared):
                 return (entry,)
+    return None
+
+
+def master_behind_slave(trace: LossTrace) -> Sequence[LogEntry] | None:
+    """Return the log line that shows that a power cut shortened one log to the very offset from which the two differ;
+    else None. The other log must have a message from before the cut there, and this one a later message."""
+    if trace.outcome != FORKED:
+        return None
+    master, (later,) = max(trace.copies.items(), key=lambda item: item[1][0].sent)
+    for cut in trace.faults:
+        is_between = trace.first_sent <= cut.end and cut.begin <= later.sent
+        if Effect.LOSES_UNSYNCED in cut.effects and master in cut.targets and is_between:
+            for time, match, entry in trace.logged(master, _RECOVERED):
+                if time >= cut.begin and int(match["end"]) == later.log_offset:
+                    return (entry,)
     return None
 
 

@@ -6,6 +6,7 @@ import pytest
 
 from checkers.facts.fault_effects import Effect
 from checkers.node_logs.traces import (
+    FORKED,
     NEVER_HANDLED,
     REDELIVERED,
     STALLED,
@@ -229,3 +230,23 @@ def test_a_recovery_that_goes_back_only_as_far_as_its_limit(limit, defect):
 def test_a_json_file_whose_backup_is_damaged_too(line, effects, is_named):
     trace = after_crash("failed-start", line, faults=(fault(effects, "a", 6, 8),))
     assert named(trace, "rocketmq 4.9.7", "master-slave") == ["damaged-config"] * is_named
+
+
+@pytest.mark.parametrize(
+    ("cut", "log_end", "is_named"),
+    [
+        (fault(POWER, "a", 25, 30), 500, True),
+        (fault(POWER, "a", 25, 30), 400, False),
+        (fault(KILL, "a", 25, 30), 500, False),
+        (fault(POWER, "b", 25, 30), 500, False),
+        (fault(POWER, "a", 5, 10), 500, False),  # before both messages
+    ],
+)
+def test_logs_that_differ_from_where_a_power_cut_has_ended_the_masters(cut, log_end, is_named):
+    copies = {
+        "a": [StoredCopy(500, is_indexed=True, sent=35 * S)],
+        "b": [StoredCopy(500, is_indexed=True, sent=24 * S)],
+    }
+    lines = logs(a=[f"31 INFO load over, and the max phy offset = {log_end}"])
+    trace = replace(loss(copies=copies, faults=(cut,), logs=lines), outcome=FORKED, first_sent=24 * S)
+    assert named(trace, mode="master-slave") == ["master-behind-slave"] * is_named
