@@ -23,6 +23,8 @@ pytestmark = [pytest.mark.interop, pytest.mark.thorough]
 
 FAILURE_S = 7.5
 PAUSE_S = 0.05
+TIMEOUT_S = 3
+TICK_S = 0.001  # of Java's clock
 LIMITED = {"retryAnotherBrokerWhenNotStoreOK": True, "sendMsgMaxTimeoutPerRequest": 1000}
 ADVISED = LIMITED | {"sendLatencyFaultEnable": True, "com.rocketmq.remoting.client.connect.timeout": 500}
 OF_BROKERS = [
@@ -36,7 +38,7 @@ class Fared(NamedTuple):
     retries: bool
 
 
-async def fared(servers, process, failure, groups):
+async def fared(servers, process, failure, groups, *, limits_attempts):
     """Send one message after the other, before and during a failure."""
     queue = Queue(f"{failure}-{groups}", "broker-a", 0)
     await servers.add_topic(queue.topic, groups)
@@ -54,8 +56,11 @@ async def fared(servers, process, failure, groups):
     end_s = began_s + FAILURE_S
     acknowledged_s, attempts = [], []
     while time.monotonic() < end_s:
+        sent_s = time.monotonic()
         answer = await send()
-        attempts.append(len(answer.get("tries", [answer])))
+        # If an attempt ends in the very millisecond of the timeout, Java makes its retries with no time left.
+        has_used_up_time = not limits_attempts and time.monotonic() - sent_s >= TIMEOUT_S - TICK_S
+        attempts.append(1 if has_used_up_time else len(answer.get("tries", [answer])))
         if answer.get("status") == "SEND_OK":
             acknowledged_s.append(time.monotonic())
         await asyncio.sleep(PAUSE_S)
@@ -67,7 +72,7 @@ async def fared(servers, process, failure, groups):
 async def fared_in(cases, folder, load, settings):
     """Return how the producer of a load fares in each case."""
     folder.mkdir()
-    load = load | {"routing": "as-java", "retries": 2, "operation_timeout": "3s"}
+    load = load | {"routing": "as-java", "retries": 2, "operation_timeout": f"{TIMEOUT_S}s"}
     context = worker_context(folder, load, client=settings)
     async with FailingServers() as servers, contextlib.AsyncExitStack() as of_clients:  # the clients end first
         servers.callback(context.journal.close)
@@ -81,7 +86,11 @@ async def fared_in(cases, folder, load, settings):
             processes = [JavaClientProcess(context, 0, clients) for _ in cases]
         else:
             processes = [AsJavaProcess(context, 0) for _ in cases]
-        runs = [fared(servers, process, *case) for process, case in zip(processes, cases, strict=True)]
+        limits_attempts = "sendMsgMaxTimeoutPerRequest" in settings
+        runs = [
+            fared(servers, process, *case, limits_attempts=limits_attempts)
+            for process, case in zip(processes, cases, strict=True)
+        ]
         results = await asyncio.gather(*runs)
         await asyncio.gather(*context.closing)
     return dict(zip(cases, results, strict=True))
