@@ -281,7 +281,7 @@ def _copies(facts: Facts, loss: _Messages) -> Mapping[str, list[StoredCopy]]:
     sends = facts.history.sends
     time = facts.history.events.time
     times_and_places = zip(time[sends.invoked[loss.rows]].tolist(), sends.batch[loss.rows].tolist(), strict=True)
-    sent = dict(zip(sends.value[loss.rows].tolist(), times_and_places, strict=True))
+    sent: dict[int, tuple[int, int]] = dict(zip(sends.value[loss.rows].tolist(), times_and_places, strict=True))
     rejections = _rejections(facts, sends.value[loss.rows])
     copies = {}
     for dump in facts.replicas.final.get(loss.group, ()):
@@ -289,7 +289,8 @@ def _copies(facts: Facts, loss: _Messages) -> Mapping[str, list[StoredCopy]]:
         records = zip(dump.offset[held].tolist(), dump.indexed[held].tolist(), dump.value[held].tolist(), strict=True)
         if len(held):
             copies[dump.node] = [
-                StoredCopy(offset, indexed != 0, *sent[value], rejections[value]) for offset, indexed, value in records
+                StoredCopy(offset, indexed != 0, *sent[value], rejections=rejections[value])
+                for offset, indexed, value in records
             ]
     return copies
 
