@@ -55,14 +55,20 @@ async def fared(servers, process, failure, groups, *, limits_attempts):
     began_s = time.monotonic()
     end_s = began_s + FAILURE_S
     acknowledged_s, attempts = [], []
-    while time.monotonic() < end_s:
+    repeated_s = 0
+    while time.monotonic() - repeated_s < end_s:
         sent_s = time.monotonic()
         answer = await send()
-        # If an attempt ends in the very millisecond of the timeout, Java makes its retries with no time left.
-        has_used_up_time = not limits_attempts and time.monotonic() - sent_s >= TIMEOUT_S - TICK_S
-        attempts.append(1 if has_used_up_time else len(answer.get("tries", [answer])))
+        tries = len(answer.get("tries", [answer]))
+        took_s = time.monotonic() - sent_s
+        # If an attempt ends in the very millisecond of the timeout, Java makes its retries with no time left. They
+        # lead back to the same broker. as-java does not imitate this chance, so the test repeats such a send.
+        if tries > 1 and not limits_attempts and took_s >= TIMEOUT_S - TICK_S:
+            repeated_s += took_s
+            continue
+        attempts.append(tries)
         if answer.get("status") == "SEND_OK":
-            acknowledged_s.append(time.monotonic())
+            acknowledged_s.append(time.monotonic() - repeated_s)
         await asyncio.sleep(PAUSE_S)
     process.drop_client()
     downtime_s = max(later - earlier for earlier, later in pairwise([began_s, *acknowledged_s, end_s]))
