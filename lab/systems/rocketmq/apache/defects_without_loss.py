@@ -73,7 +73,7 @@ DEFECTS_WITHOUT_LOSS: Final = (
             reason="The source code of 5.3.4 has the fix; the lab has not run that release.",
         ),
         tries=4,
-        frequency=Frequency(1, 2),
+        frequency=Frequency(1, 1),
         category=Category.REDISCOVERED,
     ),
     KnownLoss(

@@ -133,6 +133,7 @@ KNOWN_LOSSES: Final = (
         damages=True,
         is_only_named=True,
         same_as="returning-slave-ahead",
+        frequency=Frequency(1, 1),
         found_by_search=True,
     ),
     KnownLoss(

@@ -266,6 +266,7 @@ ROLE_CHANGE_DEFECTS: Final = (
         evidence=kept_epoch,
         damages=True,
         control=Control(ControlKind.RELEASE, "--version 5.3.3"),
+        frequency=Frequency(3, 3),
         found_by_search=True,
     ),
     KnownLoss(
@@ -284,5 +285,6 @@ ROLE_CHANGE_DEFECTS: Final = (
         symptom=Symptom(CheckCode.RECOVERY_TIME, logged=r"delete topic config failed, topic: lab not exists"),
         control=Control(ControlKind.NONE, reason="No release has a fix, and no plan waits for the topics."),
         category=Category.PITFALL,
+        frequency=Frequency(1, 1),
     ),
 )

@@ -298,6 +298,7 @@ UNSYNCED_FILE_DEFECTS: Final = (
         shifts_positions=True,
         control=Control(ControlKind.REMEDY, "--set commitLogRecoverMaxNum=1000"),
         avoided_by=Avoidance("broker", "commitLogRecoverMaxNum", "1000", fault="power"),
+        frequency=Frequency(3, 3),
         found_by_search=True,
     ),
     _DAMAGED_CONFIG,
