@@ -127,7 +127,8 @@ KNOWN_LOSSES: Final = (
         least_replicas=2,
         source=f"{UNREPORTED}; #3015 is related",
         mechanism="A master sends its log before it has synced it, and a slave never truncates its own.",
-        mitigation="After a power cut of the master, give the slave a copy of the master's store.",
+        mitigation="A copy of the master's store should repair the slave; the lab has not run that. Keep the slave's "
+        "old store: with `ASYNC_FLUSH`, it may have the only copies of acknowledged messages.",
         breaks=Promise.COPIED,
         evidence=slave_defects.master_behind_slave,
         damages=True,
