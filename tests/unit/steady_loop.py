@@ -8,6 +8,9 @@ than the machine's clock.
 Both count in short pieces. A wait for another process or thread is long, and those stall with the machine. And a
 single turn may compute for long: the garbage of thousands of tests takes 0.2 s to collect, as long as some time-outs.
 
+The disk stalls, too, when other processes write much. A candidate whose vote takes 0.3 s to sync rightly begins another
+election. So only the beginning of a wait for the nodes' disk counts.
+
 A port that the kernel gave is free when its server has ended, and another test, in another process, may be given it. A
 slave that looks for its dead master would find a stranger there, of a group with the same name.
 """
@@ -22,12 +25,25 @@ WAIT_S = 0.02
 """The longest wait that counts whole, however long the machine took over it."""
 TURN_S = 0.005
 """The most that counts of what is computed between two looks at the time."""
+DISK_S = 0.02
+"""The most that counts of a wait for one operation of the disk."""
+HUNG_S = 30.0
+"""The real time after which such an operation stops the clock no longer, so that a test's deadline can pass."""
 
 
 class Waiting(selectors.DefaultSelector):
     """Counts for how long the loop has waited."""
 
-    waited_s = 0.0
+    def __init__(self):
+        super().__init__()
+        self.waited_s = 0.0
+        self.disk_operations = {}
+        """The futures of unfinished operations, each with `waited_s` and the real time at its beginning."""
+
+    def _time_until_disk_stalls(self):
+        now = time.monotonic()
+        begins = [waited_s for waited_s, began in self.disk_operations.values() if now - began < HUNG_S]
+        return max(0.0, min(begins, default=math.inf) + DISK_S - self.waited_s)
 
     def select(self, timeout=None):
         left = math.inf if timeout is None else max(0.0, timeout)
@@ -37,7 +53,7 @@ class Waiting(selectors.DefaultSelector):
             used = time.thread_time()
             found = super().select(piece)
             passed = time.monotonic() - began - (time.thread_time() - used)  # the loop counts what the thread computes
-            self.waited_s += min(max(0.0, passed), piece)
+            self.waited_s += min(max(0.0, passed), piece, self._time_until_disk_stalls())
             left -= piece
             if found or left <= 0:
                 return found
@@ -63,6 +79,17 @@ class SteadyLoop(asyncio.SelectorEventLoop):
         self._computed += min(max(0.0, used - self._used), TURN_S)
         self._used = used
         return self._begun + self._waiting.waited_s + self._computed
+
+    def hide_stall_of(self, disk_operation):
+        """Let at most `DISK_S` of waiting count until this future is done, and return it."""
+        self._waiting.disk_operations[disk_operation] = (self._waiting.waited_s, time.monotonic())
+        disk_operation.add_done_callback(self._waiting.disk_operations.pop)
+        return disk_operation
+
+    def run_in_executor(self, executor, func, *args):
+        future = super().run_in_executor(executor, func, *args)
+        is_disk_thread = getattr(executor, "_thread_name_prefix", "") in ("log-sync", "table-sync")
+        return self.hide_stall_of(future) if is_disk_thread else future
 
     async def create_server(self, protocol_factory, host=None, port=None, **options):
         if port == 0 and isinstance(host, str) and host.startswith("127."):
