@@ -96,6 +96,7 @@ _REMEDY_BY_KIND: Final = {
     ExcuseKind.CLOCK: "Run again without that step.",
     ExcuseKind.PREFETCH: "Run again with a shorter load.handling.",
     ExcuseKind.OLDER_COMMIT: "Run again with one consumer.",
+    ExcuseKind.CRASH_DAMAGE: "Run again with the crash alone.",
     ExcuseKind.COMMAND: "Run again without that command.",
 }
 

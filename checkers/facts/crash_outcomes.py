@@ -43,12 +43,16 @@ class Excuse(StrEnum):
     """Why something that went wrong after a crash is no finding."""
 
     PLAN = "plan"
-    """An earlier fault has damaged, filled or emptied a disk, or removed a node. For a failed start it must be this
-    node's, and an emptied disk counts only until the node has served again. A topic or a group may also vanish if the
-    plan has added a member or removed a group of brokers."""
+    """An earlier fault has damaged, filled or emptied the node's disk, or removed the node. For a failed start, an
+    emptied disk counts only until the node has served again. A topic or a group may also vanish after such faults of
+    other replicas, unless a sound majority elects the leader, or if the plan has added a member or removed a group of
+    brokers."""
     LATER_FAULT = "later-fault"
     """Such a fault began only when the node already lacked the topic or the group. It may have kept the node from
     getting it back, so the run is unknown."""
+    TOLERATED_FAULT = "tolerated-fault"
+    """A topic or a group has vanished also from a node with a sound disk, after such faults of a minority or of
+    another group's nodes. Either the crash has removed it or the damage has spread, so the run is unknown."""
     REPAIR = "repair"
     """A node does not start, and the vendor documents a repair, as Valkey does for its append-only file after a power
     cut."""
@@ -205,7 +209,9 @@ def _lost_metadata_outcome(facts: Facts, crashes: Sequence[Crash], vanished: Van
         time=vanished.time,
         name=vanished.name,
         is_recreated=vanished.is_recreated,
-        excuse=_excuse_for_lost_metadata(facts, vanished.missing, crashes_so_far, missing_since, vanished.time),
+        excuse=_excuse_for_lost_metadata(
+            facts, vanished.missing, crashes_so_far, missing_since, vanished.time, node=vanished.node
+        ),
     )
 
 
@@ -323,25 +329,54 @@ def _last_successful_poll(facts: Facts, consumer_group: str, ended_before: int) 
 
 
 def _excuse_for_lost_metadata(
-    facts: Facts, lost_kind: Missing, crashes: Sequence[Crash], missing_since: int, noticed_at: int
+    facts: Facts,
+    lost_kind: Missing,
+    crashes: Sequence[Crash],
+    missing_since: int,
+    noticed_at: int,
+    *,
+    node: str | None = None,
 ) -> Excuse | None:
     """Return why the cluster was allowed to lose a topic or consumer group after these crashes; None if the loss is a
     defect.
 
-    Nodes take topics and groups from each other, so a fault of any node counts.
+    `node` is the one that lacks it, or None if the whole cluster does.
     """
     claims = facts.history.meta.claims
     faults = _faults_begun_by(facts, noticed_at)
     damaging = [fault for fault in faults if fault.has(*DAMAGES_STORE, *MOVES_TOPICS)]
-    if any(fault.inject_begin <= missing_since for fault in damaging):
-        return Excuse.PLAN  # the test plan itself removed it
+    earlier = [fault for fault in damaging if fault.inject_begin <= missing_since]
+    if _may_remove_metadata(facts, earlier, node):
+        return Excuse.PLAN
     if _is_topic_volatile(claims) or (lost_kind is Missing.GROUP and claims.groups_expire):
         return Excuse.NOT_DURABLE
     if not _syncs_metadata(claims) and _has_lost_power(facts, crashes):
         return Excuse.NO_SYNC
     if _may_command_have_deleted(lost_kind, faults):
         return Excuse.COMMAND
+    if earlier:
+        return Excuse.TOLERATED_FAULT
     return Excuse.LATER_FAULT if damaging else None
+
+
+def _may_remove_metadata(facts: Facts, faults: Sequence[Window], node: str | None) -> bool:
+    """Tell whether these faults of disks or of the membership may rightly take a topic or a group from a node, or with
+    None from the whole cluster. A node with a sound disk may copy the loss from a leader that has suffered it."""
+    meta = facts.history.meta
+    damaged_nodes = {target for fault in faults for target in fault.targets}
+    if node in damaged_nodes or any(fault.has(*MOVES_TOPICS) for fault in faults):
+        return True
+    groups = [name for name, group in meta.groups.items() if node is None or node in (*group.nodes, *group.learners)]
+    return not all(_tolerates_damage(facts, name, damaged_nodes) for name in groups)
+
+
+def _tolerates_damage(facts: Facts, group_name: str, damaged_nodes: set[str]) -> bool:
+    """Tell whether none of a group's voters is damaged, or a sound majority of them decides who leads."""
+    meta = facts.history.meta
+    group = meta.groups[group_name]
+    sound_voters = set(group.electors) - damaged_nodes
+    needed = group.votes if meta.elects(group_name) == "majority" else len(group.electors)
+    return len(sound_voters) >= needed
 
 
 def _syncs_metadata(claims: Claims) -> bool:

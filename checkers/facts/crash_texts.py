@@ -39,6 +39,8 @@ def excuse_text(outcome: CrashOutcome) -> str:
         reason = "the settings do not promise to keep it"
     elif outcome.excuse is Excuse.LATER_FAULT:
         reason = "a later fault of the plan may have kept the node from getting it back"
+    elif outcome.excuse is Excuse.TOLERATED_FAULT:
+        reason = "the loss may have spread from a node that the plan had damaged"
     elif outcome.finding == FAILED_START:
         reason = "the plan had damaged, filled or emptied its disk"
     else:

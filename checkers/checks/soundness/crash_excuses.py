@@ -15,6 +15,7 @@ from checkers.facts.facts import Facts
 _PHRASE_BY_GROUND: Final = {
     Ground.PLAN: "an earlier fault of the plan",
     Ground.LATER_FAULT: "a later fault of the plan",
+    Ground.TOLERATED_FAULT: "damage that the cluster should tolerate",
     Ground.REPAIR: "the vendor's documented repair",
     Ground.NO_SYNC: "a power cut without a promised sync",
     Ground.NOT_DURABLE: "a topic that is not durable",
@@ -35,7 +36,7 @@ def crash_excuse(facts: Facts, outcome: CrashOutcome, ground: Ground) -> Excuse:
         harm=f"the finding {outcome.finding} of {crash.node}",
         evidence=(crash.index, outcome.index),
         span_s=span_s(crash.time, outcome.time),
-        rivals=(crash.fault,) if ground is Ground.LATER_FAULT else (),
+        rivals=(crash.fault,) if ground in (Ground.LATER_FAULT, Ground.TOLERATED_FAULT) else (),
     )
     return _blamed_on_command(facts, outcome, excuse) if ground is Ground.COMMAND else excuse
 

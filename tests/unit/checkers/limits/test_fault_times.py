@@ -195,6 +195,27 @@ def test_what_excuses_a_topic_or_a_group_that_has_vanished(missing, kind, claims
 
 
 @pytest.mark.parametrize(
+    ("damaged", "successor", "excuse", "verdict"),
+    [
+        ([], "majority", None, "invalid"),
+        ([A], "majority", "plan", "valid"),
+        ([B], "majority", "tolerated-fault", "unknown"),
+        ([B, C], "majority", "plan", "valid"),
+        ([B], "any", "plan", "valid"),
+        (["broker-b-0"], "any", "tolerated-fault", "unknown"),
+    ],
+)
+def test_other_disks_excuse_a_vanished_topic_only_if_its_group_cannot_do_without_them(
+    damaged, successor, excuse, verdict
+):
+    phrases = f"at 20 s; lab crash node={A} fault=kill@10; lab vanished node={A} missing=vanished-topic name=t"
+    faults = [*(fault("disk", node, at=(1, 2, 3, 4)) for node in damaged), fault("kill", A)]
+    facts = facts_of(phrases, faults, claims={"successor": successor})
+    assert [outcome.excuse for outcome in crash_outcomes(facts)] == [excuse]
+    assert check_process_health(facts).valid.word == verdict
+
+
+@pytest.mark.parametrize(
     ("age_s", "used", "failing", "is_possible"),
     [(31, 0.44, B, False), (30, 0.44, B, True), (31, 0.45, B, True), (31, 0.44, C, True)],
 )
