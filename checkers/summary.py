@@ -241,7 +241,7 @@ class Summary:
     `beginning-not-copied` or `follower-ahead`. If no cause is proven it is `unknown`, or `known-defect` if the servers'
     logs show one."""
     consumer_standstill_s: Interval | None = None
-    """The longest stall of consumers that began with no fault. It has no bound."""
+    """The longest stall of consumers that is no fault's downtime, such as a queue that busy consumers pass over."""
     ways: tuple[Way, ...] = ()
     """For each rolling restart to another version: `direction`, `previous`, `version`, `verdict` and `unsupported`."""
     interrupted: bool = False

@@ -31,17 +31,20 @@ def service_remarks(facts: Facts, records: Sequence[Record]) -> Iterator[Sentenc
     ):
         standstill = None  # the explanation of the unhandled messages says more
     if standstill and standstill["seconds"][0] > LONG_S:
-        begin = standstill["from"]
-        end = standstill["to"]
-        is_first = all(begin * 1e9 < window.inject_begin for window in facts.windows)
-        cause = "before any fault" if is_first else "with no fault"
-        until = "to the end of the load" if standstill["seconds"][1] is None else f"to {end:.1f} s"
-        yield Sentence(
-            SentenceKind.STANDSTILL,
-            f"Consumers stalled from {begin:.1f} s {until} while messages waited"
-            + (f"; that began {cause}." if facts.windows else "."),
-        )
+        yield Sentence(SentenceKind.STANDSTILL, _standstill_text(facts, standstill))
     yield from details.get(CheckCode.PROGRESS_WITH_QUORUM, {}).get("not owed", ())[:1]
+
+
+def _standstill_text(facts: Facts, standstill: Mapping[str, Any]) -> str:
+    """Return the sentence about a stall of consumers that is no fault's downtime."""
+    begin = standstill["from"]
+    until = "to the end of the load" if standstill["seconds"][1] is None else f"to {standstill['to']:.1f} s"
+    if standstill.get("passed_over"):
+        return f"Consumers handled nothing of one queue from {begin:.1f} s {until}, but got newer messages of others."
+    is_first = all(begin * 1e9 < window.inject_begin for window in facts.windows)
+    cause = "before any fault" if is_first else "with no fault"
+    ending = f"; that began {cause}." if facts.windows else "."
+    return f"Consumers stalled from {begin:.1f} s {until} while messages waited{ending}"
 
 
 def _failed_new_clients(facts: Facts) -> Iterator[Sentence]:

@@ -1,8 +1,8 @@
-"""Holds every wait for a consumer against `consumer_rto_s`, also one that is no fault's downtime. A part of C14."""
+"""Finds the long waits for a consumer that are no fault's downtime, and holds them against the bound. A part of C14."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from checkers.checks.service.consumer_standstill import STALL_THRESHOLD_NS, Standstills
 from checkers.excuses import LISTED, Excuse, ExcuseKind, span_s
@@ -29,6 +29,22 @@ def report_long_waits(facts: Facts, waits: Sequence[ScopeOperations], allowed_s:
             else:
                 text = f"{harm}, allowed are {allowed_s:g} s (neither a fault nor a backlog is shown to be the cause)"
                 findings.found(Anomaly("rto-exceeded", Severity.UNDECIDED, text, scope=scope.name))
+
+
+def passed_over_waits(facts: Facts, waits: Sequence[ScopeOperations], standstills: Standstills) -> Iterator[Outage]:
+    """Yield the times in which nothing of a queue was handled, while busy consumers kept getting much newer messages of
+    other queues. The broker or the client may be the cause, so they are no fault's downtime."""
+    allowed_ns = round(facts.history.meta.progress.window_s * 1e9)
+    for scope in waits:
+        if scope.due is None:
+            continue
+        of_scope = standstills.for_scope(scope)
+        for wait in outages(scope, facts.windows, (facts.span.load_begin, facts.span.load_end)):
+            if wait.certain_end - wait.certain_begin <= allowed_ns or not of_scope.are_all_busy(scope, wait):
+                continue
+            oldest_due_ns = int(scope.due[scope.end > wait.certain_begin].min())
+            if of_scope.members.have_passed_over(oldest_due_ns, *wait.certain_span, allowed_ns):
+                yield wait
 
 
 def _backlog_excuse(

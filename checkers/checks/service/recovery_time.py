@@ -25,7 +25,7 @@ from checkers.checks.service.consumer_standstill import (
 from checkers.checks.service.deregistration_time import Deregistration, deregistrations, longest_listing
 from checkers.checks.service.fault_recoveries import recoveries, service_recovery, single_queue_rows
 from checkers.checks.service.idle_topics import without_pauses_of_idle_topics
-from checkers.checks.service.long_waits import report_long_waits
+from checkers.checks.service.long_waits import passed_over_waits, report_long_waits
 from checkers.checks.service.other_groups import drop_outages_of_other_groups
 from checkers.checks.service.outage_scopes import ALL_SENDS, producers_choose_queues, scopes
 from checkers.checks.service.recovery import Recovery, span_seconds, with_unseen_margins
@@ -106,18 +106,25 @@ def _measure_outages(
     """
     stall_classifier = Standstills(facts)  # decides which fault, if any, caused a stall
     all_scopes = scopes(facts, consumer_waits)
-    _record_stall_without_fault(stall_classifier, consumer_waits, findings)
+    _record_stall_without_fault(facts, stall_classifier, consumer_waits, findings)
     recovery_times = _measure_all_scopes(facts, all_scopes, stall_classifier)
     findings.excuses += stall_classifier.excuses  # collected during the two calls above
     return all_scopes, recovery_times
 
 
-def _record_stall_without_fault(classifier: Standstills, waits: Sequence[ScopeOperations], findings: Findings) -> None:
+def _record_stall_without_fault(
+    facts: Facts, classifier: Standstills, waits: Sequence[ScopeOperations], findings: Findings
+) -> None:
     """Record the longest stall of consumers that no fault explains, if there is one."""
-    longest_stall = classifier.without_fault(waits)
-    if longest_stall is not None:
-        load_pauses = waits[0].idle  # not counted in the stall's length; the same in all `waits`
-        findings.details["standstill"] = _stall_json(longest_stall, load_pauses)
+    while_polling = classifier.without_fault(waits)
+    stalls = filter(None, [while_polling, *passed_over_waits(facts, waits, classifier)])
+    longest_stall = max(stalls, key=lambda stall: stall.certain_end - stall.certain_begin, default=None)
+    if longest_stall is None:
+        return
+    load_pauses = waits[0].idle  # not counted in the stall's length; the same in all `waits`
+    findings.details["standstill"] = _stall_json(longest_stall, load_pauses)
+    if longest_stall is not while_polling:
+        findings.details["standstill"]["passed_over"] = True
 
 
 def _report_recoveries(
