@@ -25,8 +25,7 @@ BEGINNING_NOT_COPIED: Final = "beginning-not-copied"
 
 
 def explain_by_follower_ahead(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
-    """Explain a loss by a follower that came back with a longer log than its leader's; return None if that does not
-    fit.
+    """Explain a loss by a follower with a longer log than its leader's; return None if that does not fit.
 
     The follower ran with that log while the messages were sent, never shortened it, and took over after a fault of the
     leader. It copies again once the leader's log is as long as its own, so later messages may have survived.
@@ -63,7 +62,7 @@ def explain_by_follower_ahead(facts: Facts, loss: Loss, group: GroupMeta) -> Los
     ends = f"{_log_end(first):,} against {_log_end(shorter):,} at {at(shorter.time)}"
     struck = f"{loss.holder} {struck_text(fault)} at {at(fault.inject_begin)}"
     story = (
-        f"{sent_text(loss)}, after {node} had come back with a longer log than its {words.leader} ({ends}).",
+        f"{sent_text(loss)}, while {node} had a longer log than its {words.leader} ({ends}).",
         f"{node} kept its own records in place of the {words.leader}'s, and took over after {struck}.",
     )
     return LossExplanation(FOLLOWER_AHEAD, story, faults=(fault,))

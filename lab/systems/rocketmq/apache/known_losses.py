@@ -119,7 +119,7 @@ KNOWN_LOSSES: Final = (
     ),
     KnownLoss(
         "After a power cut, a master may have a shorter log than its slave, even with `SYNC_FLUSH`. The slave then "
-        "never gets the next messages, even with `SYNC_MASTER`.",
+        "never gets the next messages, and a later failover loses them, even with `SYNC_MASTER`.",
         "rocketmq/master-behind-slave",
         seen_in=("5.5.1",),
         affects=UNBOUNDED,

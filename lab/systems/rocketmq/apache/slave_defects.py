@@ -25,6 +25,20 @@ _WAITING_NS: Final = 10_000_000_000
 
 
 def slave_ahead(trace: LossTrace) -> Sequence[LogEntry] | None:
+    """Return the log line that shows that a slave returned with a longer log than its master's, and confirmed the lost
+    messages; else None."""
+    report = _report_of_longer_log(trace)
+    return None if report is None or _follows_power_cut(trace, report) else (report,)
+
+
+def _follows_power_cut(trace: LossTrace, report: LogEntry) -> bool:
+    """Tell whether the master that logged a slave's report had lost power by then, and no roles had changed."""
+    earlier = [fault for fault in trace.faults if report.time is not None and fault.begin <= report.time]
+    has_lost_power = any(Effect.LOSES_UNSYNCED in fault.effects and report.node in fault.targets for fault in earlier)
+    return has_lost_power and not any(Effect.PROMOTES in fault.effects for fault in earlier)
+
+
+def _report_of_longer_log(trace: LossTrace) -> LogEntry | None:
     """Return the log line that shows that a slave with a longer log than its master's confirmed the lost messages; else
     None.
 
@@ -44,15 +58,22 @@ def slave_ahead(trace: LossTrace) -> Sequence[LogEntry] | None:
             if trace.cause == FOLLOWER_AHEAD:
                 compared += [_last_bounds_until(trace, master, until) for until in (trace.first_sent, since)]
             if any(bounds is not None and bounds.end < int(match["end"]) for bounds in compared):
-                return (entry,)
+                return entry
     return None
 
 
 def master_behind_slave(trace: LossTrace) -> Sequence[LogEntry] | None:
+    """Return the log line that shows that a power cut left a master behind its slave; else None. Their logs then
+    differ, or a failover has lost what the slave never got."""
+    if trace.outcome == FORKED:
+        return _recovery_up_to_fork(trace)
+    report = _report_of_longer_log(trace)
+    return (report,) if report is not None and _follows_power_cut(trace, report) else None
+
+
+def _recovery_up_to_fork(trace: LossTrace) -> Sequence[LogEntry] | None:
     """Return the log line that shows that a power cut shortened one log to the very offset from which the two differ;
     else None. The other log must have a message from before the cut there, and this one a later message."""
-    if trace.outcome != FORKED:
-        return None
     master, (later,) = max(trace.copies.items(), key=lambda item: item[1][0].sent)
     for cut in trace.faults:
         is_between = trace.first_sent <= cut.end and cut.begin <= later.sent

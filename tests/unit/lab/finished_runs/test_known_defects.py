@@ -319,6 +319,11 @@ EMPTIED = loss(logs=logs(a=[SENT_LAST_FILE]), bounds={"a": bounds((19, 0, 100)),
     ("trace", "defects"),
     [
         (AHEAD, ["returning-slave-ahead"]),
+        (replace(AHEAD, faults=(fault(POWER, "a", 10, 15), fault({"promotes"}, "b", 40, 41))), ["master-behind-slave"]),
+        (replace(AHEAD, faults=(fault(POWER, "a", 1, 5), fault({"promotes"}, "a", 10, 11))), ["returning-slave-ahead"]),
+        (replace(AHEAD, faults=(fault(POWER, "b", 10, 15),)), ["returning-slave-ahead"]),
+        (replace(AHEAD, faults=(fault(POWER, "a", 30, 35),)), ["returning-slave-ahead"]),
+        (replace(AHEAD, faults=(fault(POWER, "a", 10, 15),), bounds={"a": bounds((21, 0, 9000))}), []),
         (replace(AHEAD, logs=logs(a=[REPORTED.replace("9000", "2000")])), []),  # as after every reconnection
         (replace(AHEAD, logs=logs(a=[REPORTED.replace("19", "25")])), []),  # after the acknowledgements
         (replace(AHEAD, logs=logs(a=[REPORTED.replace("19", "5"), REPORTED.replace("9000", "0")])), []),
