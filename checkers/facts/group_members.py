@@ -41,13 +41,6 @@ class Members:
             newest.append(int(sent_at[(begin < received_at) & (received_at < end)].max(initial=0)))
         return newest or [0]
 
-    def have_passed_over(self, due_at: int, begin: int, end: int, allowed_ns: int) -> bool:
-        """Tell whether no backlog explains that a message, which was due at `due_at`, waited during a span: each
-        consumer either asked in vain, or alternated between other queues for messages over `allowed_ns` newer."""
-        have_alternated = self.alternated_between_queues(begin, end, due_at + allowed_ns)
-        by_member = zip(self.asking_ns(begin, end), have_alternated, strict=True)
-        return all(asking_ns > allowed_ns or has_alternated for asking_ns, has_alternated in by_member)
-
     def alternated_between_queues(self, begin: int, end: int, sent_after: int) -> list[bool]:
         """Tell for each consumer whether it returned to a queue after another one within a span. Only the messages
         count that were `sent_after` a time."""

@@ -43,7 +43,7 @@ def passed_over_waits(facts: Facts, waits: Sequence[ScopeOperations], standstill
             if wait.certain_end - wait.certain_begin <= allowed_ns or not of_scope.are_all_busy(scope, wait):
                 continue
             oldest_due_ns = int(scope.due[scope.end > wait.certain_begin].min())
-            if of_scope.members.have_passed_over(oldest_due_ns, *wait.certain_span, allowed_ns):
+            if all(of_scope.members.alternated_between_queues(*wait.certain_span, oldest_due_ns + allowed_ns)):
                 yield wait
 
 
