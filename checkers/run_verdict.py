@@ -16,6 +16,7 @@ from checkers.checks.soundness.history_sound import is_broken
 from checkers.explanation.explain_verdict import Explanation, about_system, differences_of, explain, names_of_undecided
 from checkers.explanation.log_linearizability import linearizability_of
 from checkers.explanation.promise import promise_text, weakest_promise_text
+from checkers.explanation.run_remarks import remarks_of
 from checkers.explanation.service_explanations import service_remarks
 from checkers.explanation.vendor_servers import vendor_differences
 from checkers.facts.backlogs import backlogs
@@ -103,7 +104,7 @@ def verdict_of(facts: Facts, records: Sequence[Record], required: tuple[str, ...
         why = distinct_sentences([programs.shared_topic])
     plain = Explanation(why, undecided_checks=names_of_undecided(reasons))
     explanation = plain if is_unreliable else _explained(facts, records, valid, missing, folder, plain)
-    return Verdict(
+    verdict = Verdict(
         valid=valid,
         why=plain.why,
         records=tuple(replace(record, remark=_remark(record, history.meta.bounds)) for record in records),
@@ -131,6 +132,7 @@ def verdict_of(facts: Facts, records: Sequence[Record], required: tuple[str, ...
         vendor_differences=vendor_differences(facts, folder),
         linearizable=_linearizability(facts, records),
     )
+    return replace(verdict, remarks=remarks_of(facts, verdict))
 
 
 def _linearizability(facts: Facts, records: Sequence[Record]) -> Linearizability | None:

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 from checkers.call_results import CallResult
 from checkers.linearizability_result import Linearizability
 from checkers.reasons import Sentence, SentenceKind, json_of
+from checkers.remarks import Remark
 
 if TYPE_CHECKING:
     from checkers.remedy import Remedy
@@ -277,6 +278,9 @@ class Summary:
     after an incomplete final read or with a `reason`), the line as `text`, and the numbers of `empty_reads` and of
     messages `not_read_back`. Each of the `anomalies` has `of`, `kind`, `count`, `queues`, `stale_s`, a `text` and an
     `example` as in `operations`. `is_allowed` says that the settings allow an anomaly, or all of them."""
+    remarks: tuple[Remark, ...] = ()
+    """What limits the result. Each has a `kind`, such as `system`, `vendor-differs`, `no-fault`, `caveat` or `machine`,
+    a `text`, and the `figures` that depend on it: `downtime`, `latency` or `rate`."""
 
     def __post_init__(self) -> None:
         """Keep `sentences` in step with `why`, which a caller may give or replace alone."""
@@ -339,6 +343,7 @@ class Summary:
             "interrupted": self.interrupted,
             "undecided_checks": list(self.undecided_checks),
             "sentences": json_of(self.sentences),
+            "remarks": [remark.to_json() for remark in self.remarks],
         }
 
 

@@ -47,10 +47,14 @@ class VendorDifferences(msgspec.Struct, frozen=True, kw_only=True):
         """Return the differences as plain JSON values."""
         return msgspec.json.decode(msgspec.json.encode(self), type=dict[str, Any])
 
-    def render(self, most_named: int | None = None) -> str:
-        """Return the differences as a sentence that names all defects, or at most so many."""
+    def clauses(self, most_named: int | None = None) -> list[str]:
+        """Return each difference as a clause of which `release` is the subject, with all defects or at most so many."""
         clauses = list(self.weaker_promises)
         if self.defects:
             names = joined(self.defects, most_named or len(self.defects))
             clauses.append(f"may show {names} (lab docs defects)")
-        return f"{self.release} {', and '.join(clauses)}."
+        return clauses
+
+    def render(self, most_named: int | None = None) -> str:
+        """Return the `clauses` as one sentence."""
+        return f"{self.release} {', and '.join(self.clauses(most_named))}."

@@ -25,6 +25,7 @@ from checkers.excuses import Excuse
 from checkers.fault_row import FaultRow, parse_fault_rows
 from checkers.linearizability_result import Linearizability
 from checkers.reasons import Reason, ReasonKind, Sentence, json_of, texts_of
+from checkers.remarks import Remark
 from checkers.summary import (
     VERDICT_EXIT,
     Cause,
@@ -398,17 +399,19 @@ class Verdict:
     needed_releases: tuple[str, ...] = ()  # a sentence for each setting in `advice` that only some releases have
     vendor_differences: VendorDifferences | None = None  # of nodes that imitate a vendor's servers
     linearizable: Linearizability | None = None  # None unless the lab's load has sent messages to logs
+    remarks: tuple[Remark, ...] = ()  # what limits the result
 
     def __bool__(self) -> bool:
         """Tell whether the run is valid, so that `assert run("demo")` fails for an invalid or unknown run."""
         return bool(self.valid)
 
     def __str__(self) -> str:
-        """Return the result, its explanation, the advice and the run's folder, as lines of text."""
+        """Return the result, its explanation, the advice, the remarks and the run's folder, as lines of text."""
         result, *reasons = self.told or self.why or (self.headline,)
         lines = [f"{self.valid.word}: {result}", *reasons, *self.edits]
         lines += (f"Try: {command}" for command in self.advice)
         lines += self.needed_releases
+        lines += [remark.text for remark in self.remarks if remark.text not in lines]
         if self.folder:
             lines.append(f"run: {self.folder}")
         return "\n".join(map(visible_line, lines))
@@ -472,6 +475,7 @@ class Verdict:
             interrupted=self.interrupted,
             undecided_checks=self.undecided_checks,
             sentences=self.sentences,
+            remarks=self.remarks,
             seed=self.seed,
             never_handled=self._total("never handled"),
             lost_undelivered=None if self._total("lost keys") else self._total("lost and never delivered"),

@@ -40,6 +40,13 @@ from checkers.explanation.restart_explanations import (
     vanished_texts,
 )
 from checkers.explanation.restart_hazards import restart_hazard_sentences
+from checkers.explanation.result_limits import (
+    idle_power_cut_text,
+    machine_pause_text,
+    no_fault_text,
+    nobody_read_text,
+    planted_flaws_text,
+)
 from checkers.explanation.risk_explanations import riskless_fault_sentences
 from checkers.explanation.route_sentences import routes_sentence, unclaimed_count
 from checkers.explanation.transaction_explanations import (
@@ -57,10 +64,9 @@ from checkers.facts.fates import Fate
 from checkers.facts.fault_effects import Effect
 from checkers.facts.held_messages import stuck_messages
 from checkers.facts.load_shortfall import shortfall_of
-from checkers.facts.machine_pauses import clip_spans, machine_pauses, total_seconds
 from checkers.facts.processor_waits import processor_wait_text
 from checkers.facts.restarts import FAILED_START
-from checkers.history.columns import DRAIN, History
+from checkers.history.columns import History
 from checkers.history.meta import Meta
 from checkers.history.shortage import SHORTAGE
 from checkers.programs.result import ACKNOWLEDGED_KEYS, FAILED_SENDS, LOST_KEYS
@@ -77,7 +83,6 @@ LOSSES_EXPLAINED: Final = 3
 
 MONITORING: Final = CheckCode.MONITORING_NOTICES
 """The only check that judges the monitoring and not the cluster."""
-FRESH_NS: Final = 1_000_000_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -154,7 +159,7 @@ def explain(
         routes_sentence(facts),
         *differences_of(facts.history),
         *(() if valid is Validity.INVALID else riskless_fault_sentences(facts)),
-        Sentence(SentenceKind.NO_FAULT, _no_fault_text(facts, valid)),
+        Sentence(SentenceKind.NO_FAULT, no_fault_text(facts, valid)),
         *way_texts(facts, ways),
         *loss_sentences,
         shortage_text(facts.history),
@@ -179,17 +184,17 @@ def explain(
         *late_messages_texts(facts, records),
         *(Sentence(SentenceKind.IDLE, text) for text in idle_texts(facts, valid)),
         *(Sentence(SentenceKind.CAVEAT, text) for text in caveats),
-        _idle_power_cut_text(facts, valid),
-        _planted_flaws_text(facts),
+        idle_power_cut_text(facts, valid),
+        planted_flaws_text(facts),
         overload,
-        _machine_pause_text(facts),
+        machine_pause_text(facts),
         Sentence(SentenceKind.CPU_WAIT, _processor_wait_text(records)),
         Sentence(SentenceKind.CONSEQUENCES, folded_sentence),
         *_sentences_of_checks(facts, records, valid, missing, other_reasons),
         *(Sentence(SentenceKind.WINDOW, text) for text in window_texts(facts)),
         Sentence(SentenceKind.REDELIVERIES, redeliveries_text(facts, records)),
         Sentence(SentenceKind.WEAKER_ANSWERS, _weaker_answers_text(facts)),
-        _nobody_read_text(facts, valid),
+        nobody_read_text(facts, valid),
     ]
     changes = [explanation.change for _, explanation in explained]
     changes += [Remedy(dict(unhandled.change))] if unhandled.count else []
@@ -221,15 +226,15 @@ def _explain_calls(
         shortage_text(facts.history),
         *(() if valid is Validity.INVALID else riskless_call_sentences(facts, model, records)),
         *differences_of(facts.history),
-        Sentence(SentenceKind.NO_FAULT, _no_fault_text(facts, valid)),
+        Sentence(SentenceKind.NO_FAULT, no_fault_text(facts, valid)),
         *repair_sentences(facts),
         *lost_leader_sentences(facts),
         Sentence(SentenceKind.NOT_RECOVERED, operator_restart_text(facts)),
         *roll_texts(facts, failures_found(facts, records)),
         *(excuse.text for excuse in excuses_of(records) if not excuse.holds),
-        _planted_flaws_text(facts),
+        planted_flaws_text(facts),
         Sentence(SentenceKind.OVERLOAD, shortfall.sentences if shortfall else ""),
-        _machine_pause_text(facts),
+        machine_pause_text(facts),
         Sentence(SentenceKind.CPU_WAIT, _processor_wait_text(records)),
         *_sentences_of_checks(facts, records, valid, missing, reasons),
     ]
@@ -281,45 +286,6 @@ def about_system(meta: Meta) -> dict[str, Any]:
     about = {"simulated": meta.simulated, "system": meta.system, "words": meta.words}
     departures = () if meta.traits.from_programs else meta.client_departures  # a user's programs have their own clients
     return about | {"claimed_by": claimed_by, "is_rocketmq": not claimed_by, "client_departures": departures}
-
-
-def _no_fault_text(facts: Facts, valid: Validity) -> str:
-    """Return the limit of a valid verdict over a run of the lab in which nothing was broken."""
-    if valid is not Validity.VALID or facts.windows or not facts.history.meta.started.command:
-        return ""
-    return "No fault was injected, so this run does not show what the cluster survives."
-
-
-def _nobody_read_text(facts: Facts, valid: Validity) -> str:
-    """Return the limit of a valid verdict over a load of the lab that had only senders."""
-    meta = facts.history.meta
-    had_readers = meta.invisible_ns or (facts.history.reads.kind != DRAIN).any()
-    may_have_readers = not (meta.traits.senders_read or meta.traits.from_programs)
-    if valid is not Validity.VALID or not may_have_readers or not meta.time_limit_ns or had_readers:
-        return ""
-    return "Nobody read under load, so only what was there in the end is judged."
-
-
-def _idle_power_cut_text(facts: Facts, valid: Validity) -> str:
-    """Return the limit of a valid verdict over a system that does not sync, if each power cut came during a
-    downtime."""
-    history = facts.history
-    cuts = [window for window in facts.windows if window.has(Effect.LOSES_UNSYNCED)]
-    is_synced = all(group.is_synced for group in history.meta.groups.values())
-    if valid is not Validity.VALID or is_synced or not cuts:
-        return ""
-    acknowledged = history.events.time[history.sends.returned[facts.is_acknowledged_by_send]]
-    if any(((cut.inject_begin - FRESH_NS < acknowledged) & (acknowledged < cut.inject_end)).any() for cut in cuts):
-        return ""
-    return "Nothing was acknowledged in the second before the power cut, so unsynced messages were not tested."
-
-
-def _machine_pause_text(facts: Facts) -> str:
-    load = (facts.span.load_begin, facts.span.load_end)
-    stood_s = total_seconds(clip_spans(machine_pauses(facts), *load))
-    if not stood_s:
-        return ""
-    return f"This machine was paused for {stood_s:.1f} s, the lab included. Latencies and recovery times include that."
 
 
 def _processor_wait_text(records: Sequence[Record]) -> str:
@@ -475,12 +441,6 @@ def _unknown_text(facts: Facts, records: Sequence[Record], promised: int) -> str
 def _has_too_many_failed_sends(records: Sequence[Record]) -> bool:
     anomalies = (anomaly for record in records for anomaly in record.anomalies)
     return any(anomaly.type == FAILED_SENDS and anomaly.severity is Severity.VIOLATION for anomaly in anomalies)
-
-
-def _planted_flaws_text(facts: Facts) -> str:
-    """Return a warning if flaws were planted: such a run says nothing about a cluster without them."""
-    flaws = facts.history.meta.flaws
-    return f"Flaws are planted ({', '.join(flaws)}): this says nothing about a cluster without them." if flaws else ""
 
 
 def _weaker_answers_text(facts: Facts) -> str:

@@ -11,6 +11,7 @@ from checkers.check_names import CheckCode, is_check_file, name_of
 from checkers.excuses import Excuse
 from checkers.facts.downtime import downtime_of
 from checkers.fault_row import FaultRow, Proof
+from checkers.remarks import OWN_NODES
 from checkers.report.tables import fate_columns, tables
 from checkers.risk import NO_RISK_CELL
 from checkers.summary import IDLE_CELL, RecoveryState, idle_suffix, outage_text, time_away
@@ -30,7 +31,6 @@ FAULT_CHECKS: Final = (CheckCode.RECOVERY_TIME, CheckCode.LOSS_PER_FAULT, CheckC
 
 _CALL_COUNTS: Final = ("call ok", "call info", "call fail")
 _MARK: Final = {Validity.VALID: "✓", Validity.UNKNOWN: "?", Validity.INVALID: "✗"}
-OWN_NODES: Final = "brokerlab's own nodes, not Apache RocketMQ"
 JUDGED_NOTHING: Final = "not exercised"
 
 

@@ -10,6 +10,7 @@ import msgspec
 
 from checkers.check_names import CheckCode, name_of
 from checkers.history import older_verdicts
+from checkers.reasons import SentenceKind, texts_of
 from checkers.safe_files import read_regular
 from checkers.summary import RECOVERY_VERSION, Interval, RecoveryState, Summary, worst_recovery
 from checkers.text.escaping import markdown_cell
@@ -21,6 +22,7 @@ LATENCY: Final = CheckCode.LATENCY
 REFUSAL: Final = "refusal"
 NOT_RUN: Final = "not run"
 """Replaces the verdict if the cluster could not be started."""
+_LOSS_KINDS: Final = (SentenceKind.LOSS, SentenceKind.TOPIC_GONE, SentenceKind.SHARED_CAUSE)
 
 
 class Fault(msgspec.Struct, frozen=True):
@@ -89,6 +91,30 @@ class Outcome(Summary):
     def reason(self) -> str:
         """The most important reason of the verdict; the verdict itself if it has no reason."""
         return next(iter(self.why), self.verdict)
+
+    @property
+    def cause(self) -> str:
+        """Why the run is not valid, for a summary of many runs; empty if it is valid.
+
+        It has the result, and then the story of a loss or the first reason, the known defects, and the checks that
+        fail for another reason or could not decide.
+        """
+        if self.passed:
+            return ""
+        remarks = {remark.text for remark in self.remarks}
+        reasons = [sentence for sentence in self.sentences[1:] if sentence.text not in remarks]
+        story = [sentence for sentence in reasons if sentence.kind in _LOSS_KINDS]
+        texts = [self.reason, *texts_of(story or reasons[:1])]
+        if self.known_losses:
+            texts.append(f"Known defects: {', '.join(self.known_losses)}")
+        failed = [name_of(record.checker) for record in self.records if record.valid is False]
+        if story:  # the other checks that fail do so because of the loss
+            failed = [name for name in failed if any(sentence.check == name for sentence in reasons)]
+        if failed:
+            texts.append(f"Failed checks: {', '.join(failed)}")
+        elif self.verdict == "unknown" and self.undecided_checks:
+            texts.append(f"Undecided checks: {', '.join(self.undecided_checks)}")
+        return " ".join(" ".join(text.split()).removesuffix(".") + "." for text in texts)
 
     @property
     def rpo_s(self) -> Interval | None:

@@ -90,8 +90,8 @@ def render_page(
 def _system_text(history: History) -> str:
     """Return the system and the settings of one of the lab's runs, whose file can be read a second time."""
     from checkers.history.builder import load_history  # only the lab's own histories need these slow imports
+    from checkers.remarks import OWN_NODES
     from checkers.report.log_result import settings_text
-    from checkers.report.terminal import OWN_NODES
 
     meta = load_history(history.path).meta
     return "; ".join(filter(None, (OWN_NODES if meta.system == "python" else meta.system, settings_text(meta))))

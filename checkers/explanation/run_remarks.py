@@ -1,0 +1,78 @@
+"""Collects the remarks of a run. A new kind of remark is one more function in `_SOURCES`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from typing import Final
+
+from checkers.explanation.result_limits import (
+    idle_power_cut_text,
+    machine_pause_text,
+    no_fault_text,
+    nobody_read_text,
+    planted_flaws_text,
+)
+from checkers.facts.facts import Facts
+from checkers.reasons import SentenceKind
+from checkers.remarks import OWN_NODES, Figure, Remark, RemarkKind
+from checkers.text.crashes import crash_text
+from checkers.text.formatting import joined
+from checkers.verdict import Verdict
+
+
+def remarks_of(facts: Facts, verdict: Verdict) -> tuple[Remark, ...]:
+    """Return what limits a verdict, each text once. A source may yield a remark without text, which is left out."""
+    by_text: dict[str, Remark] = {}
+    for source in _SOURCES:
+        try:
+            remarks = list(source(facts, verdict))
+        except Exception as error:  # the verdict and the other remarks still hold
+            remarks = [Remark(RemarkKind.CAVEAT, f"Some limits of this result are not known: {crash_text(error)}")]
+        for remark in remarks:
+            by_text.setdefault(remark.text, remark)
+    return tuple(remark for remark in by_text.values() if remark.text)
+
+
+def _tested_system(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
+    if verdict.system:
+        name = OWN_NODES if verdict.system == "python" else verdict.system
+        yield Remark(RemarkKind.SYSTEM, f"Tested on {name}.")
+    if verdict.simulated:
+        yield Remark(RemarkKind.SIMULATED, "Simulated in virtual time, which measures no latency.", (Figure.LATENCY,))
+    yield Remark(RemarkKind.PLANTED_FLAWS, planted_flaws_text(facts))
+
+
+def _vendor_differences(_facts: Facts, verdict: Verdict) -> Iterator[Remark]:
+    if (vendor := verdict.vendor_differences) is not None:
+        yield from (Remark(RemarkKind.VENDOR_DIFFERS, f"{vendor.release} {clause}.") for clause in vendor.clauses())
+
+
+def _untested_parts(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
+    yield Remark(RemarkKind.NO_FAULT, no_fault_text(facts, verdict.valid))
+    if verdict.valid and (riskless := list(dict.fromkeys(row.title for row in verdict.fault_rows if row.no_risk))):
+        text = f"Nothing was at risk in {joined(riskless)}."
+        yield Remark(RemarkKind.UNTESTED, text, general_text="Some faults put nothing at risk.")
+    if verdict.has_messages:
+        yield Remark(RemarkKind.UNTESTED, idle_power_cut_text(facts, verdict.valid))
+        yield Remark(RemarkKind.UNTESTED, nobody_read_text(facts, verdict.valid))
+
+
+def _caveats(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
+    of_workload = (sentence.text for sentence in verdict.sentences if sentence.kind is SentenceKind.CAVEAT)
+    yield from (Remark(RemarkKind.CAVEAT, text) for text in (*facts.history.meta.claims.caveats, *of_workload))
+
+
+def _machine_trouble(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
+    slowing = (SentenceKind.OVERLOAD, SentenceKind.CPU_WAIT)
+    texts = [machine_pause_text(facts), *(sentence.text for sentence in verdict.sentences if sentence.kind in slowing)]
+    general_text = "The machine was paused or overloaded, which distorts times and rates."
+    yield from (Remark(RemarkKind.MACHINE, text, tuple(Figure), general_text) for text in texts)
+
+
+_SOURCES: Final[tuple[Callable[[Facts, Verdict], Iterator[Remark]], ...]] = (
+    _tested_system,
+    _vendor_differences,
+    _untested_parts,
+    _caveats,
+    _machine_trouble,
+)

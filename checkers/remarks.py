@@ -1,0 +1,97 @@
+"""What limits a result, such as the system that was tested or a setting without effect.
+
+A result has one list of remarks (`checkers.explanation.run_remarks`). Whatever sums up runs prints them through
+`shared_remarks`, and so knows no kind of them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Any, Final
+
+from checkers.text.formatting import joined
+
+LABELS_NAMED: Final = 4
+OWN_NODES: Final = "brokerlab's own nodes, not Apache RocketMQ"
+
+
+class RemarkKind(StrEnum):
+    """What a remark is about."""
+
+    SYSTEM = "system"  # what was tested, and its release
+    SIMULATED = "simulated"
+    VENDOR_DIFFERS = "vendor-differs"  # the vendor's servers are weaker than the nodes that imitate them
+    PLANTED_FLAWS = "planted-flaws"
+    NO_FAULT = "no-fault"
+    UNTESTED = "untested"  # the load or the faults left something out
+    CAVEAT = "caveat"  # declared before the run, such as a setting that was ignored
+    MACHINE = "machine"
+
+
+class Figure(StrEnum):
+    """The measurements that a remark can limit."""
+
+    DOWNTIME = "downtime"
+    LATENCY = "latency"
+    RATE = "rate"
+
+
+@dataclass(frozen=True, slots=True)
+class Remark:
+    """One limit of a result, as a sentence, with the `figures` that depend on it.
+
+    If `text` has numbers or names that differ from run to run, `general_text` is its wording without them, so that a
+    summary of many runs says it once.
+    """
+
+    kind: RemarkKind
+    text: str
+    figures: tuple[Figure, ...] = ()
+    general_text: str = ""
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the remark as plain JSON values."""
+        figures = [figure.value for figure in self.figures]
+        return {"kind": self.kind.value, "text": self.text, "figures": figures, "general_text": self.general_text}
+
+
+@dataclass(frozen=True, slots=True)
+class SharedRemark:
+    """A remark in a summary, with the `labels` of the plans, cells or seeds that have it."""
+
+    remark: Remark
+    labels: tuple[str, ...]
+    concerns_all: bool
+
+    def render(self, most_named: int | None = LABELS_NAMED) -> str:
+        """Return the sentence, after its labels unless it concerns all. With `most_named=None` it names every label."""
+        if self.concerns_all:
+            return self.remark.text
+        return f"{joined(self.labels, most_named or len(self.labels))}: {self.remark.text}"
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the remark and its labels as plain JSON values."""
+        return self.remark.to_json() | {"concerns": list(self.labels)}
+
+
+def shared_remarks(runs: Iterable[tuple[str, Iterable[Remark]]]) -> tuple[SharedRemark, ...]:
+    """Return the remarks of several runs, each once and in the order of their kinds.
+
+    Each run comes with its label in the summary. The runs of one cell or plan have the same label.
+    """
+    all_labels: set[str] = set()
+    occurrences: dict[tuple[RemarkKind, str], list[tuple[str, Remark]]] = {}
+    for label, remarks in runs:
+        all_labels.add(label)
+        for remark in remarks:
+            occurrences.setdefault((remark.kind, remark.general_text or remark.text), []).append((label, remark))
+    shared = []
+    for (kind, general_text), pairs in occurrences.items():
+        labels = tuple(dict.fromkeys(label for label, _ in pairs))
+        texts = {remark.text for _, remark in pairs}
+        figures = tuple(dict.fromkeys(figure for _, remark in pairs for figure in remark.figures))
+        merged = Remark(kind, texts.pop() if len(texts) == 1 else general_text, figures)
+        shared.append(SharedRemark(merged, labels, concerns_all=len(labels) == len(all_labels)))
+    return tuple(sorted(shared, key=lambda one: list(RemarkKind).index(one.remark.kind)))
