@@ -144,9 +144,37 @@ class SearchRuns:
     def carry_out(self, next_run: NextRun, *, is_repetition: bool, is_over: Callable[[], bool] = lambda: False) -> None:
         """Carry out runs until none is due. A run is asked for only when it can start.
 
-        Once the search `is_over`, the runs that go on are interrupted, and count for nothing.
+        Once the search `is_over`, the runs that go on are interrupted, and so they are by KeyboardInterrupt. An
+        interrupted run counts only if it has proven a violation.
         """
         running: dict[Future[Outcome], _Running] = {}
+        try:
+            self._keep_running(running, next_run, is_over, is_repetition=is_repetition)
+        except KeyboardInterrupt:
+            if isinstance(self._executor, EndsRuns):
+                self._await_ends(self._executor, running)
+            for future, ended in running.items():
+                if future.done() and future.exception() is None and (outcome := _examined(future)).symptom:
+                    self._store(ended, outcome.accepting(self._accepted), is_repetition=is_repetition)
+            raise
+
+    @staticmethod
+    def _await_ends(executor: EndsRuns, futures: Collection["Future[Outcome]"]) -> None:
+        """End these runs, also one that is only about to start, and wait until they are judged."""
+        while not all(future.done() for future in futures):
+            with contextlib.suppress(KeyboardInterrupt):  # `timeout` signals the process and then its group
+                executor.end_running()
+                wait(futures, TICK_S)
+
+    def _keep_running(
+        self,
+        running: "dict[Future[Outcome], _Running]",
+        next_run: NextRun,
+        is_over: Callable[[], bool],
+        *,
+        is_repetition: bool,
+    ) -> None:
+        """Start the runs that are due and store those that end; `running` always has the others."""
         admission = Admission()
         progress_due_s = 0.0
         while True:
@@ -167,7 +195,7 @@ class SearchRuns:
             for future in wait(running, TICK_S, FIRST_COMPLETED).done:
                 ended = running.pop(future)
                 outcome = _examined(future).accepting(self._accepted)
-                if not is_over() or (outcome.ran and not outcome.interrupted):
+                if not is_over() or outcome.ran:
                     self._store(ended, outcome, is_repetition=is_repetition)
                     progress_due_s = 0.0
 

@@ -419,6 +419,26 @@ def test_the_first_finding_interrupts_the_other_runs(played, search):
     assert result["tried"]["verdicts"] == {"invalid": 1}
 
 
+@pytest.mark.parametrize(("ending", "code", "runs"), [(LOSS, ExitCode.INVALID, 1), ("unknown", ExitCode.UNKNOWN, 0)])
+def test_an_interrupted_search_reports_the_loss_of_the_run_that_it_ends(played, search, ending, code, runs):
+    going_on = Future()
+    submit = played.submit
+    played.slots = 2
+    played.rule = lambda plan: ending
+
+    def submit_until_interrupted(plan, name):
+        if plan.seed == 2:
+            raise KeyboardInterrupt
+        outcome = dataclasses.replace(submit(plan, name).result(), interrupted=True)
+        played.end_running = lambda: going_on.set_result(outcome)
+        return going_on
+
+    played.submit = submit_until_interrupted
+    called = search("--json")
+    result = json.loads(called.stdout)
+    assert (called.exit_code, result["tried"]["runs"], len(result["findings"])) == (code, runs, runs)
+
+
 @pytest.mark.slow
 def test_a_situation_counts_only_in_a_run_with_a_verdict(played, search):
     occurred = {1: ("all-killed",), 2: ("all-killed", "leader-cut-off")}
