@@ -6,8 +6,8 @@ A result has one list of remarks (`checkers.explanation.run_remarks`). Whatever 
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from dataclasses import dataclass
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Any, Final
 
@@ -65,6 +65,11 @@ class SharedRemark:
     labels: tuple[str, ...]
     concerns_all: bool
 
+    def grouped(self, groups: Mapping[str, set[str]]) -> SharedRemark:
+        """Return the remark with the name of a group, such as a column, in place of its labels if it has them all."""
+        whole = {label: name for name, labels in groups.items() if labels.issubset(self.labels) for label in labels}
+        return replace(self, labels=tuple(dict.fromkeys(whole.get(label, label) for label in self.labels)))
+
     def render(self, most_named: int | None = LABELS_NAMED) -> str:
         """Return the sentence, after its labels unless it concerns all. With `most_named=None` it names every label."""
         if self.concerns_all:
@@ -73,7 +78,7 @@ class SharedRemark:
 
     def to_json(self) -> dict[str, Any]:
         """Return the remark and its labels as plain JSON values."""
-        return self.remark.to_json() | {"concerns": list(self.labels)}
+        return {"remark": self.remark.to_json(), "labels": list(self.labels), "concerns_all": self.concerns_all}
 
 
 def shared_remarks(runs: Iterable[tuple[str, Iterable[Remark]]]) -> tuple[SharedRemark, ...]:

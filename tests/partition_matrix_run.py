@@ -104,11 +104,14 @@ def render_matrix(matrix: Matrix, page: Path) -> str:
     summary = f"{len(table.cells) - len(unexpected)} of {len(table.cells)} cells are as expected"
     return "\n".join(
         [
+            *table.footnotes.causes,
+            "",
             *_grid(table, "linearizable: sends, reads", logs),
             "",
             *_grid(table, LABELS.rows, texts),
             "",
             *([f"{SUCCESSOR} another broker became master or leader during the cut"] if failovers else []),
+            *(remark.render() for remark in table.footnotes.remarks),
             f"{summary} (simulated)" if table.simulated else summary,
             *(f"  {cell.state.value}: {cell.command}" for cell in unexpected),
             f"page: {page}",

@@ -19,6 +19,7 @@ from checkers.explanation.command_explanations import excused_text
 from checkers.explanation.consumer_explanations import EXPLAINED_FINDINGS, explain_unhandled, redeliveries_text
 from checkers.explanation.counted_losses import counted_loss, proven_lost_count
 from checkers.explanation.crash_state_text import crash_state_text
+from checkers.explanation.declared_remarks import planted_flaws_text
 from checkers.explanation.idle_text import idle_texts
 from checkers.explanation.limit_explanations import eviction_text, removal_text
 from checkers.explanation.loss_consequences import is_open, separate_consequences
@@ -45,7 +46,6 @@ from checkers.explanation.result_limits import (
     machine_pause_text,
     no_fault_text,
     nobody_read_text,
-    planted_flaws_text,
 )
 from checkers.explanation.risk_explanations import riskless_fault_sentences
 from checkers.explanation.route_sentences import routes_sentence, unclaimed_count
@@ -185,7 +185,7 @@ def explain(
         *(Sentence(SentenceKind.IDLE, text) for text in idle_texts(facts, valid)),
         *(Sentence(SentenceKind.CAVEAT, text) for text in caveats),
         idle_power_cut_text(facts, valid),
-        planted_flaws_text(facts),
+        planted_flaws_text(facts.history.meta),
         overload,
         machine_pause_text(facts),
         Sentence(SentenceKind.CPU_WAIT, _processor_wait_text(records)),
@@ -232,7 +232,7 @@ def _explain_calls(
         Sentence(SentenceKind.NOT_RECOVERED, operator_restart_text(facts)),
         *roll_texts(facts, failures_found(facts, records)),
         *(excuse.text for excuse in excuses_of(records) if not excuse.holds),
-        planted_flaws_text(facts),
+        planted_flaws_text(facts.history.meta),
         Sentence(SentenceKind.OVERLOAD, shortfall.sentences if shortfall else ""),
         machine_pause_text(facts),
         Sentence(SentenceKind.CPU_WAIT, _processor_wait_text(records)),

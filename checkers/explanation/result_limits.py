@@ -45,12 +45,6 @@ def idle_power_cut_text(facts: Facts, valid: Validity) -> str:
     return "Nothing was acknowledged in the second before the power cut, so unsynced messages were not tested."
 
 
-def planted_flaws_text(facts: Facts) -> str:
-    """Return a warning if flaws were planted: such a run says nothing about a cluster without them."""
-    flaws = facts.history.meta.flaws
-    return f"Flaws are planted ({', '.join(flaws)}): this says nothing about a cluster without them." if flaws else ""
-
-
 def machine_pause_text(facts: Facts) -> str:
     """Return for how long the machine stood still during the load."""
     load = (facts.span.load_begin, facts.span.load_end)

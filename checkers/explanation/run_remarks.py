@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Final
 
+from checkers.explanation.declared_remarks import declared_remarks
 from checkers.explanation.result_limits import (
     idle_power_cut_text,
     machine_pause_text,
     no_fault_text,
     nobody_read_text,
-    planted_flaws_text,
 )
 from checkers.facts.facts import Facts
 from checkers.reasons import SentenceKind
-from checkers.remarks import OWN_NODES, Figure, Remark, RemarkKind
+from checkers.remarks import Figure, Remark, RemarkKind
 from checkers.text.crashes import crash_text
 from checkers.text.formatting import joined
 from checkers.verdict import Verdict
@@ -30,16 +30,14 @@ def remarks_of(facts: Facts, verdict: Verdict) -> tuple[Remark, ...]:
             remarks = [Remark(RemarkKind.CAVEAT, f"Some limits of this result are not known: {crash_text(error)}")]
         for remark in remarks:
             by_text.setdefault(remark.text, remark)
-    return tuple(remark for remark in by_text.values() if remark.text)
+    by_text.pop("", None)
+    return tuple(sorted(by_text.values(), key=lambda remark: list(RemarkKind).index(remark.kind)))
 
 
-def _tested_system(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
-    if verdict.system:
-        name = OWN_NODES if verdict.system == "python" else verdict.system
-        yield Remark(RemarkKind.SYSTEM, f"Tested on {name}.")
-    if verdict.simulated:
-        yield Remark(RemarkKind.SIMULATED, "Simulated in virtual time, which measures no latency.", (Figure.LATENCY,))
-    yield Remark(RemarkKind.PLANTED_FLAWS, planted_flaws_text(facts))
+def _declared(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
+    yield from declared_remarks(facts.history.meta)
+    of_workload = (sentence.text for sentence in verdict.sentences if sentence.kind is SentenceKind.CAVEAT)
+    yield from (Remark(RemarkKind.CAVEAT, text) for text in of_workload)
 
 
 def _vendor_differences(_facts: Facts, verdict: Verdict) -> Iterator[Remark]:
@@ -57,11 +55,6 @@ def _untested_parts(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
         yield Remark(RemarkKind.UNTESTED, nobody_read_text(facts, verdict.valid))
 
 
-def _caveats(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
-    of_workload = (sentence.text for sentence in verdict.sentences if sentence.kind is SentenceKind.CAVEAT)
-    yield from (Remark(RemarkKind.CAVEAT, text) for text in (*facts.history.meta.claims.caveats, *of_workload))
-
-
 def _machine_trouble(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
     slowing = (SentenceKind.OVERLOAD, SentenceKind.CPU_WAIT)
     texts = [machine_pause_text(facts), *(sentence.text for sentence in verdict.sentences if sentence.kind in slowing)]
@@ -70,9 +63,8 @@ def _machine_trouble(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
 
 
 _SOURCES: Final[tuple[Callable[[Facts, Verdict], Iterator[Remark]], ...]] = (
-    _tested_system,
+    _declared,
     _vendor_differences,
     _untested_parts,
-    _caveats,
     _machine_trouble,
 )

@@ -13,6 +13,7 @@ from lab.batch.junit import JUNIT, Case, Problem, render_junit
 from lab.batch.repeated_runs import render_rate, run_series
 from lab.errors import ExitCode, PlanError, SetupError
 from lab.finished_runs.expectation import are_expected, is_expected
+from lab.finished_runs.footnotes import Footnotes, footnotes_of
 from lab.finished_runs.outcome import Outcome
 from lab.plans.judge_table import expectation_text, expected_verdict
 from lab.plans.plan import Plan
@@ -117,7 +118,9 @@ def run_ci(
         if page := env.get("GITHUB_STEP_SUMMARY"):
             with Path(page).open("a", encoding="utf-8") as appended:
                 appended.write(summary(results))
-    return _exit_code(results), f"{_render_results(results)}\n\n{to / JUNIT}, {to / SUMMARY}, {to / 'reports'}"
+    footnotes = "\n".join(f"note: {line}" for line in _footnotes(results).lines())
+    parts = (_render_results(results), footnotes, f"{to / JUNIT}, {to / SUMMARY}, {to / 'reports'}")
+    return _exit_code(results), "\n\n".join(filter(None, parts))
 
 
 def _write(results: Sequence[Result], to: Path) -> None:
@@ -135,6 +138,9 @@ def junit(results: Sequence[Result], folder: Path = Path()) -> bytes:
 
 def _case_of(result: Result, folder: Path) -> Case:
     problem = Problem.FAILURE if _has_wrong_verdict(result) else Problem.ERROR
+    footnotes = _footnotes([result])
+    if not result.passed:  # its details have the causes
+        footnotes = Footnotes(remarks=footnotes.remarks)
     return Case(
         class_name="brokerlab.simulated" if result.plan.simulated else "brokerlab",
         name=result.plan.name,
@@ -143,6 +149,7 @@ def _case_of(result: Result, folder: Path) -> Case:
         details=_render_details(result),
         file=result.file,
         seconds=result.seconds,
+        output="\n".join(footnotes.lines()),
         attachment=folder / result.report if result.report else None,
     )
 
@@ -160,17 +167,23 @@ def annotation(result: Result) -> str:
 
 
 def summary(results: Sequence[Result]) -> str:
-    """Render all results as Markdown for the summary of a CI job: a table, and cause, advice and report of each
-    plan that failed."""
+    """Render all results as Markdown for the summary of a CI job: a table with its footnotes, and cause, advice and
+    report of each plan that failed."""
     lines = [
         f"### brokerlab: {sum(result.passed for result in results)} of {len(results)} plans as expected",
         "",
         render_markdown(("", "plan", "runs", "expected", ""), map(_cells, results)),
     ]
+    if footnotes := _footnotes(results).markdown():
+        lines += ["", footnotes]
     for result in results:
         if not result.passed and result.shown.ran:
             lines += ["", f"#### {markdown_cell(result.plan.name)}", "", *result.shown.markdown_items(result.report)]
     return "\n".join(lines) + "\n\n"
+
+
+def _footnotes(results: Sequence[Result]) -> Footnotes:
+    return footnotes_of((result.plan.name, outcome) for result in results for outcome in result.outcomes)
 
 
 def _cells(result: Result) -> list[str]:

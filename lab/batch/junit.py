@@ -25,7 +25,7 @@ class Problem(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Case:
-    """One test case. Its message and details are written only if it has a problem."""
+    """One test case. Its message and details are written only if it has a problem, its output always."""
 
     class_name: str
     name: str
@@ -35,6 +35,7 @@ class Case:
     file: str = ""
     seconds: float | None = None
     attachment: Path | None = None
+    output: str = ""
 
 
 def render_junit(cases: Sequence[Case]) -> bytes:
@@ -64,8 +65,10 @@ def _testcase_element(case: Case) -> ElementTree.Element:
     if case.problem is not None:
         problem = ElementTree.SubElement(element, case.problem.value, message=_xml_text(case.message))
         problem.text = _xml_text(case.details)
-    if case.attachment is not None:  # Jenkins and GitLab show a file that is named in this form
-        ElementTree.SubElement(element, "system-out").text = _xml_text(f"[[ATTACHMENT|{case.attachment}]]")
+    # Jenkins and GitLab show a file that is named in this form, so users' text must not have it.
+    attachment = "" if case.attachment is None else f"[[ATTACHMENT|{case.attachment}]]"
+    if output := "\n".join(filter(None, (attachment, case.output.replace("[[ATTACHMENT", "[[ ATTACHMENT")))):
+        ElementTree.SubElement(element, "system-out").text = _xml_text(output)
     return element
 
 

@@ -11,6 +11,7 @@ from checkers.reasons import SentenceKind, texts_of
 from checkers.text.escaping import visible_line
 from lab.batch.process import run_once
 from lab.errors import VERDICT_EXIT, ExitCode
+from lab.finished_runs.footnotes import footnotes_of
 from lab.finished_runs.outcome import NOT_RUN, Outcome
 from lab.plans.plan import SEED_COUNT, Plan
 from lab.recording.rundir import RunDir
@@ -65,6 +66,7 @@ def replay(
     """Carry out `lab replay --times`. Returns the exit code, and the rate with the first failed run as text."""
     outcomes = run_series(plan, times, out, show, replayed)
     code = batch_code(outcome.verdict for outcome in outcomes)
+    footnotes = footnotes_of((f"run {number}", outcome) for number, outcome in enumerate(outcomes, 1))
     if as_json:
         runs = [
             {
@@ -78,10 +80,11 @@ def replay(
         ]
         rate = Counter(outcome.verdict for outcome in outcomes)
         simulated = {"simulated": True} if plan.simulated else {}
-        return code, json.dumps({"times": times, "rate": dict(rate), "runs": runs, **simulated})
+        return code, json.dumps({"times": times, "rate": dict(rate), "runs": runs, **simulated, **footnotes.to_json()})
     lines = [render_rate(outcomes)]
     if differences := [text for text in map(_other_faults_text, outcomes) if text]:
         lines.append(visible_line(f"{len(differences)} of {times} had other faults; the first: {differences[0]}"))
+    lines += footnotes.lines()
     failed = next((outcome for outcome in outcomes if outcome.verdict == "invalid"), None)
     if failed is not None:
         lines += [f"the first that failed: {failed.reason}", f"its report: {failed.folder}/report.html"]

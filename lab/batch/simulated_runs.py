@@ -13,6 +13,7 @@ import msgspec
 
 from checkers.check_names import CheckCode
 from checkers.judgement import judge
+from checkers.remarks import Remark
 from checkers.verdict import Validity, Verdict
 from lab.batch.attempts import plan_digest
 from lab.batch.forked_children import ChildEndedError, ForkedChildren
@@ -59,6 +60,7 @@ class SimulatedResult(msgspec.Struct, frozen=True, kw_only=True):
     """The codes of the checks that found a violation; if messages were lost, only that of the check for lost
     messages, since the others then report consequences of the same loss."""
     reason: str = ""
+    remarks: tuple[Remark, ...] = ()
 
 
 def judge_simulated(plan: Plan) -> Verdict:
@@ -133,6 +135,7 @@ def _trial(plan: Plan, scratch: str) -> SimulatedResult:
         verdict=verdict.valid.word,
         checks=(LOSS,) if LOSS in failed else tuple(failed),
         reason="" if verdict else " ".join(verdict.summary.why[:2]),
+        remarks=verdict.remarks,
     )
 
 

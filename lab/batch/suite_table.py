@@ -3,7 +3,7 @@
 import os
 import shlex
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
@@ -14,6 +14,7 @@ from checkers.safe_files import replace_file
 from checkers.text.escaping import clipped, markdown_cell, visible_line
 from checkers.text.tables import render_columns, render_markdown
 from lab.batch.suite_cells import INVALID, VALID, Cell, CellRun, State, state, worst_run
+from lab.finished_runs.footnotes import Footnotes, footnotes_of
 from lab.finished_runs.formatting import cell as render_figure
 from lab.finished_runs.formatting import count, recovery
 from lab.finished_runs.html_pages import render_page
@@ -65,6 +66,7 @@ class Table:
     rows: tuple[tuple[str, str, dict[str, TableCell]], ...]
     configurations: tuple[str, ...]
     simulated: bool = False
+    footnotes: Footnotes = field(default_factory=Footnotes)
 
     @property
     def cells(self) -> tuple[TableCell, ...]:
@@ -98,7 +100,21 @@ def build_table(
         )
         rows.setdefault(cell.scenario, (cell.text, {}))[1][cell.configuration] = table_cell
     configurations = tuple(dict.fromkeys(cell.configuration for cell in cells))
-    return Table(tuple((name, text, row_cells) for name, (text, row_cells) in rows.items()), configurations, simulated)
+    table_rows = tuple((name, text, row_cells) for name, (text, row_cells) in rows.items())
+    return Table(table_rows, configurations, simulated, _footnotes(cells, runs_of))
+
+
+def _footnotes(cells: Sequence[Cell], runs_of: Callable[[Cell], Sequence[CellRun]]) -> Footnotes:
+    """Return the footnotes of a table. A remark on all cells of a column names only that column."""
+    has_columns = len({cell.configuration for cell in cells}) > 1
+    runs: list[tuple[str, Outcome]] = []
+    columns: dict[str, set[str]] = {}
+    for cell in cells:
+        label = f"{cell.scenario} {cell.configuration}" if has_columns else cell.scenario
+        runs += [(label, run.outcome) for run in runs_of(cell)]
+        columns.setdefault(cell.configuration, set()).add(label)
+    footnotes = footnotes_of(runs)
+    return Footnotes(footnotes.causes, tuple(remark.grouped(columns) for remark in footnotes.remarks))
 
 
 def render_text(table: Table) -> str:
@@ -111,7 +127,7 @@ def render_text(table: Table) -> str:
 
 
 def render_document(table: Table, labels: Labels = SUITE_LABELS) -> str:
-    """Render the table as Markdown, with invalid cells in bold."""
+    """Render the table as Markdown, with invalid cells in bold, and its footnotes."""
     rows = [
         (
             markdown_cell(name),
@@ -121,7 +137,8 @@ def render_document(table: Table, labels: Labels = SUITE_LABELS) -> str:
         for name, text, cells in table.rows
     ]
     heading = f"{labels.rows} (simulated)" if table.simulated else labels.rows
-    return render_markdown(("", heading, *table.configurations), rows)
+    parts = (render_markdown(("", heading, *table.configurations), rows), table.footnotes.markdown())
+    return "\n\n".join(filter(None, parts))
 
 
 def _render_cell(cell: TableCell | None) -> str:

@@ -7,6 +7,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any, Final, NoReturn
 
+from checkers.remarks import Remark
 from lab.cluster_server.cluster import Cluster
 from lab.cluster_server.cluster_arguments import mode_of, tables_of_arguments
 from lab.cluster_server.differences import warn_of
@@ -67,6 +68,7 @@ class ClusterPool:
         self._idle: list[tuple[Mapping[str, Any], tuple[str, ...], Cluster]] = []
         self._lent: list[Cluster] = []
         self._losses: list[Lost] = []
+        self._remarks: list[Remark] = []
         self.stories: list[str] = []
         self.pages: list[Path] = []  # the HTML reports of the clusters in `stories`
         """The reports of clusters whose test has failed, until the pytest plugin takes them."""
@@ -133,6 +135,11 @@ class ClusterPool:
         self._losses.clear()
         return losses
 
+    def take_remarks(self) -> list[Remark]:
+        """Return the remarks of the clusters that are open, or were given back since the last call."""
+        remarks, self._remarks = self._remarks, []
+        return [*remarks, *(remark for cluster in self._lent for remark in cluster.reporter.remarks)]
+
     @contextlib.contextmanager
     def _lend(
         self,
@@ -163,6 +170,7 @@ class ClusterPool:
             raise
         finally:
             self._lent.remove(cluster)
+            self._remarks += cluster.reporter.remarks
             self._losses += cluster.losses
             cluster.losses.clear()
             if cluster.failed:

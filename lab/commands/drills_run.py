@@ -9,6 +9,7 @@ from typing import Any, Final
 import click
 
 from checkers.safe_files import replace_file
+from checkers.text.escaping import markdown_cell
 from lab.assessment.trials.costs import plan_demand
 from lab.batch.drills.catalogue import ENGLISH, Drill, drills_named
 from lab.batch.drills.figures import FILE, Column, figures_of, store_column
@@ -161,6 +162,8 @@ def _write_results(run_table: Table, new_figures: Column, out: Path) -> tuple[st
     try:
         figures_of_all_systems = store_column(out / FILE, new_figures)
         markdown = render_table(figures_of_all_systems)
+        if footnotes := run_table.footnotes.markdown():
+            markdown += f"\n\nOn the column {markdown_cell(column_title(new_figures))}:\n\n{footnotes}"
         page = write_page(run_table, out, PAGE_LABELS)
         replace_file(page.with_suffix(".md"), f"{markdown}\n".encode())
     except OSError as error:

@@ -11,6 +11,7 @@ from typing import Any, Final
 import msgspec
 
 from checkers.check_names import name_of
+from checkers.remarks import SharedRemark, shared_remarks
 from checkers.safe_files import replace_file
 from checkers.text.escaping import clipped, visible_line
 from lab.batch.attempts import plan_digest
@@ -34,7 +35,6 @@ from lab.show import progress_display
 from lab.systems.rocketmq.variations import variant
 from nodes.compiled import digest
 
-"""Subfolder of the runs; it has a folder for each searched plan."""
 DRAWS: Final = 30
 """How often the values of a variant are drawn before the search gives up on a plan that they contradict."""
 REAL_RECOVERY: Final = Duration.seconds(10)
@@ -87,6 +87,7 @@ class SearchResult:
     findings: list[FailedSeed] = field(default_factory=list)
     smallest: FailedSeed | None = None
     real: RealTry | None = None
+    typed_remarks: tuple[SharedRemark, ...] = ()
 
     @property
     def exit_code(self) -> ExitCode:
@@ -154,6 +155,7 @@ def run_search(path: Path, overrides: RunOptions, options: SearchOptions, out: P
             seeds = range(options.first, options.first + options.seeds)
             trials = search.search(seeds, plan_of, found, go_on=options.keep_going, within=options.within)
             result.verdicts.update(trial.verdict for trial in trials)
+            result.typed_remarks = shared_remarks((f"seed {trial.seed}", trial.remarks) for trial in trials)
             result.seeds_an_hour = search.seeds_an_hour
             if (failure := next((trial for trial in trials if trial.verdict == "invalid"), None)) is not None:
                 plan = plan_of(failure.seed)
@@ -198,6 +200,7 @@ def render_text(result: SearchResult) -> str:
     count = result.verdicts.total()
     rate = f", {result.seeds_an_hour:,} an hour" if result.seeds_an_hour else ""
     lines = [f"{render_counts(result.verdicts)} of {count:,} simulated seed{'s' * (count != 1)}{rate}"]
+    lines += [visible_line(remark.render()) for remark in result.typed_remarks]
     findings = sorted(result.findings, key=lambda finding: finding.verdict not in FAILURES)
     for finding in findings[:LISTED]:
         lines += ["", _render_finding(finding), f"  {finding.repeat}"]

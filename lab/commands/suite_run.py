@@ -98,6 +98,7 @@ def render_result(table: Table, page: Path) -> str:
         [
             render_text(table),
             "",
+            *table.footnotes.lines(),
             summary,
             *(f"  {cell.state.value}: {cell.command}" for cell in unexpected),
             f"page: {page}",

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from checkers.check_names import name_of
 from checkers.summary import worst_recovery
 from lab.errors import PlanError
+from lab.finished_runs.footnotes import Footnotes, footnotes_of
 from lab.finished_runs.formatting import cell
 from lab.finished_runs.latency_comparison import LatencyComparison, compare_latency
 from lab.finished_runs.listing import StoredRun, read_run
@@ -61,6 +62,11 @@ class RunComparison:
     notes: tuple[str, ...]
     latency: LatencyComparison | None = None
 
+    @property
+    def footnotes(self) -> Footnotes:
+        """The causes and remarks of the runs, which are labelled A and B."""
+        return footnotes_of((letter, run.outcome) for letter, run in zip("AB", self.runs, strict=True))
+
     def to_json(self) -> dict[str, Any]:
         """Return plain JSON values; a pair becomes a list of two values."""
         return {
@@ -69,6 +75,7 @@ class RunComparison:
             "figures": {figure.key: list(figure.values) for figure in self.figures},
             "notes": list(self.notes),
             "latency": None if self.latency is None else self.latency.to_json(),
+            **self.footnotes.to_json(),
         }
 
 

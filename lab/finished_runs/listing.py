@@ -76,6 +76,7 @@ class StoredRun(msgspec.Struct, frozen=True, kw_only=True):
             "undecided": outcome.undecided,
             "rto_s": outcome.rto_s,
             "why": outcome.why[:1],
+            "remarks": [remark.to_json() for remark in outcome.remarks],
             "seed": outcome.seed,
             "folder": str(folder),
             "report": str(RunDir(folder).report) if self.reported else None,

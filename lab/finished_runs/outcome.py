@@ -99,7 +99,7 @@ class Outcome(Summary):
         It has the result, and then the story of a loss or the first reason, the known defects, and the checks that
         fail for another reason or could not decide.
         """
-        if self.passed:
+        if self.verdict == "valid":
             return ""
         remarks = {remark.text for remark in self.remarks}
         reasons = [sentence for sentence in self.sentences[1:] if sentence.text not in remarks]

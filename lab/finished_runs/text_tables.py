@@ -104,6 +104,8 @@ def comparison_text(comparison: RunComparison, width: int | None = None) -> str:
             ["", *render_columns([("time to acknowledge", "like A", "like B", "B is"), *spreads])] if spreads else [""]
         )
         lines += textwrap.wrap(latency.text, width or 120)
+    if footnotes := comparison.footnotes.lines():
+        lines += ["", *(row for line in footnotes for row in textwrap.wrap(line, width or 120, break_on_hyphens=False))]
     return "\n".join(lines)
 
 

@@ -41,7 +41,7 @@ _CHECKER: Final = object()
 class CheckedPlan:
     """A plan without mistakes. Its seed is drawn, its versions are noted, and its topology is known."""
 
-    __slots__ = ("about_services", "plan", "remarks", "seed", "settings", "topology")
+    __slots__ = ("about_services", "caveats", "plan", "remarks", "seed", "settings", "topology")
 
     def __init__(
         self,
@@ -50,6 +50,7 @@ class CheckedPlan:
         remarks: Sequence[str],
         about_services: Sequence[str] = (),
         origins: Origins | None = None,
+        caveats: Sequence[str] = (),
     ) -> None:
         if checker is not _CHECKER or plan.seed is None:
             raise LabBugError("a CheckedPlan is made by check_plan and check_tables, which check it")
@@ -58,7 +59,9 @@ class CheckedPlan:
         self.seed: Final[int] = plan.seed
         self.settings: Final[Resolved] = product_of(plan).resolved_settings(plan, origins)
         """The values with which servers, topic and clients begin, each with its origin."""
-        self.remarks: Final = (*remarks, *shadowed_sentences(self.settings))
+        self.caveats: Final = (*caveats, *shadowed_sentences(self.settings))
+        """What the plan asks for and the run does not do. They go into the history, since they limit its result."""
+        self.remarks: Final = (*remarks, *self.caveats)
         """What may be asked for and is seldom meant, for whoever watches the run."""
         self.about_services: Final = tuple(about_services)
         """Of a compose file: its images with their rights, what was recognized, and what was left out."""
@@ -135,13 +138,14 @@ def _checked(
         if outside := [*outside_envelope(plan)]:
             raise refusal(outside, source, tables)
         plan = with_adaptive_defaults(plan)
-    remarks = [f"setting {key} is genuine and has no effect here" for key in (*without_effect, *review.without_effect)]
-    remarks += roll_remarks(plan)
+    ignored = list(dict.fromkeys((*without_effect, *review.without_effect)))
+    caveats = [f"These settings exist, but have no effect here: {', '.join(ignored)}."] if ignored else []
+    caveats += product.remarks(plan)
+    remarks = roll_remarks(plan)
     remarks += about_distance
     remarks += substitution_remarks(source.system_word, plan.cluster.system, plan.cluster.version)
-    remarks += product.remarks(plan)
     return CheckedPlan(
-        _CHECKER, plan, [*bare_times, *_doubts(plan), *idle_bounds(plan), *remarks], about_services, origins
+        _CHECKER, plan, [*bare_times, *_doubts(plan), *idle_bounds(plan), *remarks], about_services, origins, caveats
     )
 
 

@@ -10,10 +10,13 @@ from typing import Any, Final
 
 import msgspec
 
+from checkers.explanation.declared_remarks import declared_remarks
+from checkers.history.meta import parse_meta
 from checkers.programs.faults import FaultTimes
 from checkers.programs.observations import GroupState, Habits, KillAtWork, MissingKeys, Observation, Pending, Start
 from checkers.programs.recording import Recording, fault_observation
 from checkers.programs.result import ProgramFinding
+from checkers.remarks import Remark
 from checkers.safe_files import replace_file
 from checkers.text.passwords import masked_command
 from lab.control.program_requests import GetHabits, RecordingStart
@@ -75,6 +78,10 @@ class ApplicationRecording:
         if changed := ", ".join(f"{key}={shlex.quote(value)}" for key, value in settings.items()):
             self.caveats = [*self.caveats, f"The servers differ from their vendor's defaults: {changed}."]
         self._cluster_meta: Mapping[str, Any] = {**start.meta, "claims": {**claims, "caveats": self.caveats}}
+
+    def declared_remarks(self) -> tuple[Remark, ...]:
+        """Return what limits any result on this cluster."""
+        return tuple(declared_remarks(parse_meta(dict(self._cluster_meta))))
 
     def note_sent(self, topic: str, texts: Sequence[str]) -> None:
         """Record that a message of the test's own producer was acknowledged. ``texts`` are its keys, id and body."""

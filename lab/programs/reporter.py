@@ -5,6 +5,7 @@ from pathlib import Path
 from typing import Final
 
 from checkers.reasons import SentenceKind
+from checkers.remarks import Remark
 from checkers.summary import Summary
 from checkers.verdict import Verdict
 from lab.programs.application_report import ApplicationRecording
@@ -41,6 +42,12 @@ class Reporter:
         self._is_judged = False  # for good, so that no later report may replace it
         self._judgement: list[str] = []  # cause, advice and the place of the report; empty until that is written
         self._reported_notes = 0
+        self._judged_remarks: tuple[Remark, ...] = ()
+
+    @property
+    def remarks(self) -> tuple[Remark, ...]:
+        """What limits the test's result: the remarks of its verdict, or without one those of the cluster."""
+        return self._judged_remarks or self._recording.declared_remarks()
 
     def judge_programs(self) -> Verdict:
         """Return the verdict of a recording without load, and write its report for the last time."""
@@ -57,7 +64,9 @@ class Reporter:
         self._is_judged = True
         self.report = self._folder.report
         advice = (f"try: {command}" for command in summary.advice)
-        lines = [f"verdict: {summary.verdict}", *summary.why, *summary.edits, *advice, f"report: {self.report}"]
+        self._judged_remarks = summary.remarks
+        sentences = dict.fromkeys((*summary.why, *(remark.text for remark in summary.remarks)))
+        lines = [f"verdict: {summary.verdict}", *sentences, *summary.edits, *advice, f"report: {self.report}"]
         self.verdict_text = visible("\n".join(lines))
 
     def explain_loss(self, topic: str, lost: Sequence[str], checked: int) -> str:
@@ -83,7 +92,7 @@ class Reporter:
         recording = self._recording
         timeline = render_timeline(recording.faults, recording.start_ns, times=recording.acknowledged_ns())
         lines = [self.loss_text] if self.loss_text else list(timeline)
-        lines += (caveat for caveat in recording.caveats if caveat not in self.verdict_text)
+        lines += (remark.text for remark in self.remarks if remark.text not in self.verdict_text)
         if brief and not keeps_folder:
             return "\n".join(lines)
         if not self._judgement or len(recording.notes) > self._reported_notes:
@@ -130,6 +139,9 @@ class Reporter:
         """Keep the lines of a summary that the explanation shows: the causes of a loss, the advice, and the report's
         path."""
         self.report = self._folder.report
-        causes = [sentence.text for sentence in summary.sentences if has_loss and sentence.kind not in _NO_CAUSES]
+        self._judged_remarks = summary.remarks
+        remarks = {remark.text for remark in summary.remarks}
+        reasons = [sentence.text for sentence in summary.sentences if has_loss and sentence.kind not in _NO_CAUSES]
+        causes = [text for text in reasons if text not in remarks]
         advice = [f"try: {command}" for command in summary.advice]
         self._judgement = [*causes, *summary.edits, f"report: {self.report}", *advice]

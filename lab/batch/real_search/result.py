@@ -13,6 +13,7 @@ from checkers.check_names import name_of
 from checkers.explanation.counted_losses import LOST_MESSAGES
 from checkers.node_logs.kinds import is_warning, kind_of_line
 from checkers.reasons import SentenceKind
+from checkers.remarks import SharedRemark, shared_remarks
 from checkers.summary import LoggedKind
 from checkers.text.formatting import many
 from lab.batch.real_search.coverage import (
@@ -143,6 +144,7 @@ class RealSearchResult(msgspec.Struct, frozen=True, kw_only=True):
     tried: Tried
     page: str
     accepted: tuple[FailureGroup, ...] = ()  # one for each accepted defect that came; they are not shrunk
+    typed_remarks: tuple[SharedRemark, ...] = ()
 
     @property
     def has_enough_verdicts(self) -> bool:
@@ -175,6 +177,7 @@ def result_of(
         finding = _finding(group, runs, folder, _assumptions(group, envelope) or subject.assumptions)
         (accepted if group.symptom.is_accepted else findings).append(finding)
     findings.sort(key=lambda finding: (finding.only_by_posix, finding.category.rank))
+    judged = [run for run in runs if run.outcome.ran and not run.is_repetition]
     return RealSearchResult(
         subject=subject,
         elapsed_s=round(elapsed_s, 1),
@@ -184,6 +187,7 @@ def result_of(
         accepted=tuple(accepted),
         tried=_tried(runs, scope or Scope()),
         page=str(folder / PAGE),
+        typed_remarks=shared_remarks((f"seed {run.seed}", run.outcome.remarks) for run in judged),
     )
 
 

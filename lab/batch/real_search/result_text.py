@@ -74,6 +74,7 @@ def render_caveats(result: RealSearchResult) -> Iterator[str]:
     elif not result.findings:
         harm = "lose messages" if sends_messages else "violate the model"
         yield f"These runs are a sample: other seeds, faults or settings may still {harm}."
+    yield from (remark.render() for remark in result.typed_remarks)
 
 
 CRASH_DAMAGES: Final = {

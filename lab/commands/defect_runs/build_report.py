@@ -9,6 +9,7 @@ from lab.batch.junit import Case, Problem, render_junit
 from lab.commands.defect_runs.endings import other_failures
 from lab.commands.defect_runs.results import DefectResult, Presence
 from lab.errors import ExitCode
+from lab.finished_runs.footnotes import Footnotes, footnotes_of
 from lab.systems.interface.known_loss_texts import effect_sentence, versions_text
 from lab.systems.interface.known_losses import KnownLoss
 
@@ -38,6 +39,7 @@ class BuildReport:
         for result in self.results:
             yield f"{result.defect.id:{width}}  {self._result_text(result)}"
             yield from (f"  {visible_line(detail)}" for detail in self._all_details(result))
+        yield from _footnotes(self.results).lines()
         if self.ruled_out:
             yield f"Not tried, since the release is outside their range: {listed([one.id for one in self.ruled_out])}."
 
@@ -46,11 +48,9 @@ class BuildReport:
         cases = []
         for result in self.results:
             details = "\n".join(self._all_details(result))
-            cases.append(
-                Case(
-                    _JUNIT_CLASS_NAME, result.defect.id, self._junit_status(result), self._result_text(result), details
-                )
-            )
+            output = "\n".join(_footnotes([result]).lines())
+            status, message = self._junit_status(result), self._result_text(result)
+            cases.append(Case(_JUNIT_CLASS_NAME, result.defect.id, status, message, details, output=output))
         for defect in self.ruled_out:
             message = f"not tried, since the release is outside its range: {versions_text(defect)}"
             cases.append(Case(_JUNIT_CLASS_NAME, defect.id, Problem.SKIPPED, message))
@@ -102,6 +102,12 @@ class BuildReport:
         if result.presence is Presence.NOT_SHOWN:
             return f"not shown in {many(result.decided_tries, 'try', 'tries')}"
         return f"undecided: {result.decided_tries} of {many(result.defect.tries, 'try', 'tries')} counted"
+
+
+def _footnotes(results: Sequence[DefectResult]) -> Footnotes:
+    """Return only the remarks of the runs, since the rows say what has failed."""
+    runs = ((result.defect.id, run.outcome) for result in results for run in result.tries)
+    return Footnotes(remarks=footnotes_of(runs).remarks)
 
 
 def _detail_lines(result: DefectResult) -> Iterator[str]:

@@ -78,6 +78,7 @@ class TestCluster:
         self.plan = checked.plan
         self.seed = checked.seed
         self.settings = checked.settings
+        self.caveats = checked.caveats
         self.topology = checked.topology
         self.folder = folder
         self.infrastructure: Infrastructure = infrastructure or self._local_infrastructure(may)

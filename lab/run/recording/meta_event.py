@@ -20,7 +20,7 @@ from lab.plans.topology import NAMESRV, Topology, site_latencies
 from lab.recording.event import FORMAT
 from lab.run.cluster.testcluster import TestCluster
 from lab.settings.restart_hazards import possible_hazards
-from lab.settings.sentences import shadowed_sentences, shown_settings
+from lab.settings.sentences import shown_settings
 
 TCP_BACK_OFF_WARNING: Final = (
     "Downtimes include the back-off of Linux's own TCP, which may be as long as the cut before it."
@@ -69,7 +69,7 @@ def _plan_caveats(cluster: TestCluster, claims: Claims) -> Iterator[str]:
     has_default_tcp_timers = cluster.plan.cluster.tcp != FAST_HEAL
     if has_default_tcp_timers:
         yield TCP_BACK_OFF_WARNING
-    yield from shadowed_sentences(cluster.settings)
+    yield from cluster.caveats
     load = cluster.plan.load
     # The claim leaves out POP and orderly consumers, which reject only in written plans.
     do_consumers_reject = claims.consumers_can_reject or (

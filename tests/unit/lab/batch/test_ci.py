@@ -45,7 +45,7 @@ def test_only_what_is_expected_and_known_is_green(words, expect, passed, tag):
     one = result(*words, expect=expect)
     suite = ElementTree.fromstring(junit([one]))[0]
     assert one.passed is passed
-    assert [child.tag for child in suite[0]] == ([] if passed else [tag])
+    assert [child.tag for child in suite[0] if child.tag != "system-out"] == ([] if passed else [tag])
     assert (suite.get("failures"), suite.get("errors")) == (str(int(tag == "failure")), str(int(tag == "error")))
 
 
@@ -140,6 +140,8 @@ def test_a_replay_goes_on_after_a_run_that_the_machine_refused(monkeypatch, tmp_
     assert replay(Plan(), 2, tmp_path, Silent(), as_json=False) == (ExitCode.SETUP_FAILED, "not run 2 of 2")
     value = json.loads(replay(Plan(), 1, tmp_path, Silent(), as_json=True)[1])
     assert value == {
+        "not_valid": [],
+        "typed_remarks": [],
         "times": 1,
         "rate": {"not run": 1},
         "runs": [{"verdict": "not run", "seed": None, "folder": None, "refusal": "no room", "other_faults": None}],
