@@ -56,17 +56,16 @@ class _Side(asyncio.Protocol):
 class _ClientSide(_Side):
     """The connection of a client. Its first bytes decide where it is relayed to."""
 
-    def __init__(self, socket_for: Callable[[bool], Awaitable[str]], connections: set[_ClientSide]) -> None:
+    def __init__(self, listener: Listener) -> None:
         super().__init__()
-        self._socket_for = socket_for
-        self._connections = connections
+        self._listener = listener
         self._connecting: asyncio.Task[None] | None = None
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         super().connection_made(transport)
         self._silence = asyncio.get_running_loop().call_later(_FIRST_BYTE_S, transport.close)
-        self._connections.add(self)
-        if len(self._connections) > CONNECTIONS_MAX:
+        self._listener.connections.add(self)
+        if self._listener.is_closed or len(self._listener.connections) > CONNECTIONS_MAX:
             transport.close()
 
     def data_received(self, data: bytes) -> None:
@@ -80,11 +79,11 @@ class _ClientSide(_Side):
     def connection_lost(self, exc: Exception | None) -> None:
         super().connection_lost(exc)
         self._silence.cancel()
-        self._connections.discard(self)
+        self._listener.connections.discard(self)
 
     async def _connect(self, first_bytes: bytes) -> None:
         try:
-            link = _connected(await self._socket_for(first_bytes[0] == _TLS_HANDSHAKE))
+            link = _connected(await self._listener.socket_for(first_bytes[0] == _TLS_HANDSHAKE))
             _, self.other = await asyncio.get_running_loop().create_unix_connection(lambda: _Side(self), sock=link)
         except OSError:
             self.transport.close()
@@ -112,25 +111,25 @@ class Listener:
     """Accepts connections. ``socket_for`` returns the path of the Unix socket for TLS (True) or for plain text."""
 
     def __init__(self, socket_for: Callable[[bool], Awaitable[str]]) -> None:
-        self._socket_for = socket_for
-        self._connections: set[_ClientSide] = set()
+        self.socket_for = socket_for
+        self.connections: set[_ClientSide] = set()
+        self.is_closed = False
         self._server: asyncio.Server | None = None
 
     async def start(self, host: str, port: int) -> int:
         """Listen, and return the port. Raises ListenError."""
         try:
-            self._server = await asyncio.get_running_loop().create_server(
-                lambda: _ClientSide(self._socket_for, self._connections), host, port
-            )
+            self._server = await asyncio.get_running_loop().create_server(lambda: _ClientSide(self), host, port)
         except OSError as error:
             raise ListenError(f"cannot listen on {host}:{port} (grpcServerPort): {error.strerror}") from None
         return listening_port(self._server)
 
     def close(self) -> None:
         """Stop listening, and close all connections."""
+        self.is_closed = True
         if self._server is not None:
             self._server.close()
-        for connection in list(self._connections):
+        for connection in list(self.connections):
             connection.transport.close()
 
 

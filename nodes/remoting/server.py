@@ -100,6 +100,7 @@ class RemotingServer:
     async def start(self, host: str, port: int) -> int:
         """Listen; returns the real port, which differs from `port` if that is 0. Raises ListenError."""
         loop = self._endpoint.open()
+        self._endpoint.closing = False
         try:
             self._server = await loop.create_server(
                 lambda: _Accepted(self._endpoint, self._connections_max, self._on_connect),
@@ -135,9 +136,11 @@ class _Accepted(Connection):
         self._on_connect = on_connect
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """Accept the connection, or abort it if too many are open."""
+        """Accept the connection, or abort it if too many are open or the server has stopped meanwhile."""
         super().connection_made(transport)
-        if len(self._endpoint.connections) > self._connections_max:
+        if self._endpoint.closing:
+            self.abort()
+        elif len(self._endpoint.connections) > self._connections_max:
             self.close_reason = f"more than {self._connections_max} connections"
             self._endpoint.warn("connection dropped", peer=self.peer, reason=self.close_reason)
             self.abort()

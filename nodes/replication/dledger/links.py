@@ -73,6 +73,7 @@ class Links:
         self._speakers: dict[str, _Accepted] = {}
         self._warned: set[str] = set()
         self._look: asyncio.TimerHandle | None = None
+        self._is_stopped = False
 
     async def start(self, host: str, port: int) -> int:
         """Listen; 0 takes a free port. Returns the port. Raises ListenError."""
@@ -86,6 +87,7 @@ class Links:
 
     async def stop(self) -> None:
         """Close everything. What was sent before still leaves."""
+        self._is_stopped = True
         if self._look is not None:
             self._look.cancel()
             self._look = None
@@ -138,7 +140,10 @@ class Links:
             self._log.warning("group-connection", **fields)
 
     def accepted(self, connection: _Accepted) -> None:
-        """A connection was accepted."""
+        """A connection was accepted. The event loop may report that after `stop`."""
+        if self._is_stopped:
+            connection.abort()
+            return
         if len(self._accepted) >= ACCEPTED_MAX:
             self.warn_once("full", peer=connection.peer, reason=f"more than {ACCEPTED_MAX} connections")
             connection.abort()

@@ -96,6 +96,7 @@ class Primary:
         self._next_link = 0
         self._server: asyncio.AbstractServer | None = None
         self._timer: asyncio.TimerHandle | None = None
+        self._is_stopped = False
 
     async def start(self, host: str, port: int) -> int:
         """Listen (haListenPort; 0 chooses one). Returns the port. Raises OSError if it is taken."""
@@ -108,6 +109,7 @@ class Primary:
 
     async def stop(self) -> None:
         """Close the port and every connection."""
+        self._is_stopped = True
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
@@ -160,6 +162,8 @@ class Primary:
         self._next_link += 1
         self._links[self._next_link] = link
         self._do(self._machine.connected(self._next_link, link.peer, self._now()))
+        if self._is_stopped:  # the event loop had accepted it just before
+            link.transport.abort()
         return self._next_link
 
     def received(self, number: int, frames: Sequence[Frame]) -> None:
