@@ -48,12 +48,14 @@ kafka nats rabbitmq rocketmq valkey: ## bring that server and its client library
 	@sh bin/setup run
 	$(BIN)/lab fetch $@ $(VERSION) $(if $(PART),--part $(PART))
 
-test: tools ## lint, all that specifies a verdict, the main cases of the rest, and a sample of real runs; AREA=audit runs all tests of one area
+test: ## all that specifies a verdict, the main cases of the rest, and a sample of real runs; AREA=audit runs all tests of one area
 ifdef AREA
 	$(if $(AREA_FOLDERS),,$(error there is no area $(AREA); choose from $(sort $(notdir $(TEST_FOLDERS)))))
+	@sh bin/setup tools
 	$(if $(filter $(CLUSTERS),$(AREA_FOLDERS)),$(PYTEST_WITH_HOSTS),$(PYTEST)) -n 2 $(AREA_FOLDERS)
 else
-	@$(MAKE) $(IN_PARALLEL) MARKED='not slow' CLUSTER_JOBS=2 test-clusters lint test-others
+	@sh bin/setup test
+	@PYTHONDONTWRITEBYTECODE= MAKEFLAGS= $(BIN)/python -m tests.quick_run
 endif
 
 lint: tools ## ruff on everything, mypy strict on the source, import contracts

@@ -1,7 +1,7 @@
 """What holds for every test: hypothesis draws the same examples in every run, and no machine is too slow for it.
 
-`make test` runs several tests at a time, since those with clusters mostly wait. The tests of a file are a group, which
-one process runs from first to last, so that they can share a cluster.
+`make test-slow` runs several tests at a time, since those with clusters mostly wait. The tests of a file are a group,
+which one process runs from first to last, so that they can share a cluster.
 """
 
 import gc
@@ -137,8 +137,9 @@ def pytest_sessionstart() -> None:
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
-    """Mark tests with clusters as slow, so that a new one does not lengthen `make test`."""
-    if item.nodeid.startswith(CLUSTERS) and not item.get_closest_marker("sample"):
+    """Mark tests with clusters as slow, so that a new one does not lengthen `make test`. It has no browser either."""
+    is_long = item.nodeid.startswith(CLUSTERS) and not item.get_closest_marker("sample")
+    if is_long or item.nodeid.startswith("tests/browser/"):
         item.add_marker("slow")
 
 
