@@ -26,6 +26,7 @@ class RemarkKind(StrEnum):
     PLANTED_FLAWS = "planted-flaws"
     NO_FAULT = "no-fault"
     UNTESTED = "untested"  # the load or the faults left something out
+    NOT_RECOUNTED = "not-recounted"
     CAVEAT = "caveat"  # declared before the run, such as a setting that was ignored
     MACHINE = "machine"
 

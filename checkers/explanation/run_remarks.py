@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Final
 
+from checkers.check_names import CheckCode
 from checkers.explanation.declared_remarks import declared_remarks
 from checkers.explanation.result_limits import (
     idle_power_cut_text,
@@ -55,6 +56,14 @@ def _untested_parts(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
         yield Remark(RemarkKind.UNTESTED, nobody_read_text(facts, verdict.valid))
 
 
+def _missing_recount(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
+    survival = verdict.record(CheckCode.ACKNOWLEDGED_SURVIVE)
+    if survival is not None and survival.details.get("recounted") is False and not facts.history.breaches:
+        yield Remark(
+            RemarkKind.NOT_RECOUNTED, "The run is too large for the second, independent count of its messages."
+        )
+
+
 def _machine_trouble(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
     slowing = (SentenceKind.OVERLOAD, SentenceKind.CPU_WAIT)
     texts = [machine_pause_text(facts), *(sentence.text for sentence in verdict.sentences if sentence.kind in slowing)]
@@ -66,5 +75,6 @@ _SOURCES: Final[tuple[Callable[[Facts, Verdict], Iterator[Remark]], ...]] = (
     _declared,
     _vendor_differences,
     _untested_parts,
+    _missing_recount,
     _machine_trouble,
 )

@@ -14,8 +14,9 @@ from checkers.recount import Difference, Recount
 from checkers.text.formatting import many
 from checkers.verdict import Findings
 
-MAX_RECOUNTED: Final = 500_000
-"""The recount is left out if a run has more sent and read messages together, since it is plain Python."""
+MAX_RECOUNTED: Final = 2_000_000
+"""The recount is left out if a run has more sent and read messages together, since it is plain Python. Ten
+minutes at the default rate have 600,000."""
 
 
 def compare_with_recount(facts: Facts, findings: Findings) -> None:

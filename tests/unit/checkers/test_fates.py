@@ -148,3 +148,4 @@ def test_a_large_run_says_that_it_was_not_recounted(tmp_path, monkeypatch):
     verdict = verdict_with(facts_of(f"{SENT}; {ALL_READ}", tmp_path), monkeypatch)
     assert verdict.valid is Validity.VALID
     assert not verdict.record("C1").details["recounted"]
+    assert "not-recounted" in [remark.kind for remark in verdict.remarks]
