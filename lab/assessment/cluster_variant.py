@@ -200,6 +200,8 @@ class Variant:
             message_bytes = load.get("message_bytes", self.plan.load.message_bytes)
             load = backlog_load(self.claims, self.plan.load.consumers, rate, message_bytes) | load
             consume_within_s += BACKLOG_S
+        loaded, _ = plan_from_tables({**self._tables, "load": {**self._tables.get("load", {}), **load}})
+        consume_within_s = max(consume_within_s, product_of(loaded).with_needs(loaded).drain.consume_within.s)
         drain = {"consume_within": f"{consume_within_s:.0f}s", **self._tables.get("drain", {})}
         if event.may_hang_leader and rate <= BRIEF_DRAIN_RATE:
             drain = {"budget": BRIEF_DRAIN, **drain}

@@ -82,6 +82,9 @@ class Row:
             tables[key] = {**base_tables.get(key, {}), **self.tables.get(key, {})}
         tables |= {"name": f"flaw-{self.name}", "text": "", "seed": seed, "simulated": self.simulated}
         tables["judge"] = self.tables.get("judge", {})
+        load = build_plan(tables, FILE).load
+        if load.pops or (load.pushes and load.traits.is_ordered):  # their timers decide how long these need
+            tables["drain"] = {key: value for key, value in QUICK.items() if key != "consume_within"}
         if not flawed:
             return build_plan({**tables, "name": "unflawed"}, FILE)
         return build_plan({**tables, self.plan_key: [self.name]}, FILE)

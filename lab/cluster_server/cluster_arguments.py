@@ -10,8 +10,8 @@ from lab.plans.client_behaviour import (
     consumers_need_handling,
 )
 from lab.plans.mistakes import Source
-from lab.plans.plan import Load, Plan
-from lab.plans.planfile import plan_tables
+from lab.plans.plan import Plan
+from lab.plans.planfile import tables_to_check
 from lab.plans.shipped_plans import find_plan
 from lab.plans.system_names import OWN_NODES, stands_for_a_plan
 from lab.plans.toml_reader import read_source
@@ -41,10 +41,8 @@ def _product(tables: Mapping[str, Any]) -> Product:
 
 def tables_with_workload(plan: Plan, workload: str) -> dict[str, Any]:
     """Return the tables of a plan with another workload, whose defaults replace those of the former one."""
-    tables = plan_tables(plan)
+    tables = tables_to_check(plan)
     tables["load"]["workload"] = workload
-    if plan.load.sends_messages and plan.load.clients == Load().clients:
-        del tables["load"]["clients"]
     if consumers_need_handling(plan) and plan.load.handling is None:
         del tables["load"]["handling"], tables["load"]["consumers"]
     return tables

@@ -111,6 +111,7 @@ def run_real_search(
     demand = _demand(first) if jobs is None and scheduler is None else None
     asks_for = "" if file_moments is CrashSeeds.SOME else f" {file_moments}"
     asks_for += "".join(f" {defect}" for defect in limits.accepted)
+    asks_for += f" {sorted(base.written.paths)}"  # the search chooses the other keys
     asked = hashlib.sha256(f"{plan_digest(base)} {as_written}{asks_for}".encode()).hexdigest()[:8]
     parent = out / SEARCH / f"{base.name}-{asked}"
     versions = {**checked.versions, "programs": product_of(checked).programs_digest(checked)}

@@ -120,7 +120,8 @@ def run_search(path: Path, overrides: RunOptions, options: SearchOptions, out: P
     tables, source = tables_of(path, overrides)
     tables.pop("seed", None)
     base = plan_of_tables(tables, source)
-    asked = hashlib.sha256(f"{plan_digest(base)} {options.as_written}".encode()).hexdigest()[:8]
+    written = sorted(base.written.paths)  # the search draws the other keys
+    asked = hashlib.sha256(f"{plan_digest(base)} {options.as_written} {written}".encode()).hexdigest()[:8]
     folder = out / SEARCH / f"{base.name}-{asked}"
     show = progress_display()
     result = SearchResult()

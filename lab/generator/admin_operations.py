@@ -9,8 +9,6 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from msgspec.structs import replace
-
 from checkers.claims import Claims
 from checkers.text.formatting import listed
 from lab.plans.plan import AS_IT_WAS, COPIED, EMPTY, RECONFIGURE, SAME, SWITCH, ClusterTable, Plan
@@ -94,6 +92,8 @@ def _why_no_promotion(plan: Plan, claims: Claims) -> str:
         return f"cluster.promote_by = {SWITCH} needs a leader that answers"
     if plan.cluster.promote_by == RECONFIGURE:
         return f"cluster.promote_by = {RECONFIGURE} promises nothing"
+    if plan.sets("cluster.promote_as") and claims.to_copy_after_promotion != claims.to_copy:
+        return f'a promoted follower would acknowledge alone, so set cluster.promote_as = "{SAME}"'
     return _why_refused(claims, PROMOTE, "kill")
 
 
@@ -110,7 +110,7 @@ def _why_no_empty_return(plan: Plan, claims: Claims) -> str:
         return reason
     if not claims.replaces_former_store:
         return "the lab cannot empty the store of a former leader"
-    return _why_other_return(plan, WITH_STORE, EMPTY)
+    return _why_other_return(plan, EMPTY) if plan.sets("cluster.returns") else ""
 
 
 def _why_no_return_with_copy(plan: Plan, claims: Claims) -> str:
@@ -123,10 +123,9 @@ def _why_no_return_with_copy(plan: Plan, claims: Claims) -> str:
     return _why_other_return(plan, COPIED)
 
 
-def _why_other_return(plan: Plan, *fitting: str) -> str:
-    """Return a reason if the plan's `cluster.returns` is none of the `fitting` ways for a former leader to return; else
-    ""."""
-    return "" if plan.cluster.returns in fitting else f"the plan has cluster.returns = {plan.cluster.returns}"
+def _why_other_return(plan: Plan, wanted: str) -> str:
+    """Return a reason if the plan's `cluster.returns` is not the `wanted` way for a former leader to return."""
+    return "" if plan.cluster.returns == wanted else f"the plan has cluster.returns = {plan.cluster.returns}"
 
 
 def _why_no_member_change(plan: Plan, claims: Claims) -> str:
@@ -241,19 +240,13 @@ def operations_among(kinds: Iterable[str], returns: str) -> list[Operation]:
     return [operation for operation in OPERATIONS if operation.kinds & present and operation.returns in ("", returns)]
 
 
-def promoting_cluster(cluster: ClusterTable, returns: str = "") -> ClusterTable:
-    """Return the table [cluster] with the keys for a promotion filled in, where the plan has left their defaults.
+def with_promotion_keys(plan: Plan, returns: str = "") -> Plan:
+    """Return the plan with the keys of [cluster] for a promotion, where they are absent.
 
     The follower restarts with the settings of a leader, so that its acknowledgements promise the same. `returns` says
     how the former leader comes back.
     """
-    usual = ClusterTable()
-    return replace(
-        cluster,
-        promote_as=SAME if cluster.promote_as == usual.promote_as else cluster.promote_as,
-        promote_by="restart" if cluster.promote_by == usual.promote_by else cluster.promote_by,
-        returns=returns or cluster.returns,
-    )
+    return plan.with_absent("cluster", promote_as=SAME, promote_by="restart", returns=returns or WITH_STORE)
 
 
 def needs_pauses(plan: Plan) -> bool:

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from lab.plans.aging_table import CHECKPOINT, ROLLED_FILE, Aging, AgingSign, AgingSigns
 from lab.plans.duration import Duration
-from lab.plans.plan import Load, Plan
+from lab.plans.plan import Plan
 from lab.plans.topology import topology_of
 from lab.recording.randomness import random_stream
 
@@ -44,7 +44,7 @@ def _is_reachable(base: Plan, milestone: str, sign: AgingSign) -> bool:
     if milestone == CHECKPOINT:
         return (bool(sign.sooner) and can_be_sooner) or 0 < sign.period_s <= LONGEST_PERIOD_S
     load = base.load
-    if load.message_bytes == Load().message_bytes:  # `fitting_sizes` chooses one
+    if not base.sets("load.message_bytes"):  # `fitting_sizes` chooses one
         return can_be_sooner and sign.file_bytes > 0
     return can_be_sooner and _fills_files(base, sign, load.message_bytes, load.rate)
 
@@ -67,6 +67,6 @@ def _fills_files(base: Plan, sign: AgingSign, message_bytes: int, rate: int) -> 
 def aged(plan: Plan, milestone: str, sign: AgingSign) -> Plan:
     """Return the plan that awaits this milestone, with the settings that bring it sooner. The plan's own keys stay."""
     messages = plan.aging.messages or (FILL_S * plan.load.rate if milestone == CHECKPOINT else 0)
-    within = WITHIN if not plan.aging.is_wanted else plan.aging.within
+    within = plan.aging.within if plan.aging.is_wanted or plan.sets("aging.within") else WITHIN
     aging = Aging(messages=messages, until=milestone, within=within)
     return replace(plan, aging=aging, broker={**sign.smaller_files, **sign.sooner, **plan.broker})

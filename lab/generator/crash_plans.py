@@ -8,10 +8,10 @@ from msgspec.structs import replace
 from lab.generator.admin_operations import ROUND
 from lab.generator.aged_plans import MESSAGES_PER_FILE
 from lab.generator.crash_episodes import topic_changes
-from lab.generator.search_plans import MESSAGE_BYTES, NO_SIGNS, rate_for, search_plan
+from lab.generator.search_plans import MESSAGE_BYTES, NO_SIGNS, largest_at_rate, rate_in, search_plan
 from lab.generator.tolerated_faults import Envelope, Reach
 from lab.plans.aging_table import ROLLED_FILE, AgingSign, AgingSigns
-from lab.plans.plan import Load, Plan
+from lab.plans.plan import Plan
 from lab.plans.topology import topology_of
 from nemesis.file_moments import FILE, NEW, FileCall, FileMoment
 
@@ -57,8 +57,8 @@ def crash_plan(
     if ROLLED_FILE in signs:
         named = _make_files_roll(named, signs[ROLLED_FILE])
     plan = search_plan(named, envelope, seed, signs if base.aging.is_wanted else NO_SIGNS)
-    nemesis = replace(plan.nemesis, crashed_at=tuple(sorted(crashed_at)), restarted_leads="transfer" in envelope.reach)
-    return replace(plan, nemesis=nemesis)
+    plan = plan.with_absent("nemesis", restarted_leads="transfer" in envelope.reach)
+    return replace(plan, nemesis=replace(plan.nemesis, crashed_at=tuple(sorted(crashed_at))))
 
 
 def _make_files_roll(base: Plan, sign: AgingSign) -> Plan:
@@ -69,9 +69,10 @@ def _make_files_roll(base: Plan, sign: AgingSign) -> Plan:
     """
     load = base.load
     groups = len(topology_of(base).groups)
-    fitting = [size for size in MESSAGE_BYTES if MESSAGES_PER_FILE * size <= sign.file_bytes]
-    if fitting and load.message_bytes == Load().message_bytes:
-        filling = (size for size in fitting if ROLL_S * rate_for(size) * size >= groups * sign.file_bytes)
+    largest = min(largest_at_rate(base), sign.file_bytes // MESSAGES_PER_FILE)
+    fitting = [size for size in MESSAGE_BYTES if size <= largest]
+    if fitting and not base.sets("load.message_bytes"):
+        filling = (size for size in fitting if ROLL_S * rate_in(base, size) * size >= groups * sign.file_bytes)
         load = replace(load, message_bytes=next(filling, max(fitting)))
     sooner = sign.sooner if MESSAGES_PER_FILE * load.message_bytes <= sign.file_bytes else {}
     return replace(base, load=load, broker={**sign.smaller_files, **sooner, **base.broker})

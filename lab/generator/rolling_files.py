@@ -56,7 +56,8 @@ def with_filled_files(plan: Plan, load_s: float) -> Plan:
     for a checkpoint."""
     messages = max(plan.aging.messages, math.ceil(load_s * plan.load.rate))
     within_s = max(2 * load_s + AGING_MARGIN_S, plan.aging.within.s if plan.aging.is_wanted else 0)
-    aging = Aging(messages=messages, until=plan.aging.until or ROLLED_FILE, within=Duration.seconds(within_s))
+    within = plan.aging.within if "aging.within" in plan.written.paths else Duration.seconds(within_s)
+    aging = Aging(messages=messages, until=plan.aging.until or ROLLED_FILE, within=within)
     return replace(plan, aging=aging)
 
 
@@ -69,7 +70,7 @@ def _filling_message_bytes(plan: Plan, sign: AgingSign) -> int:
     """Return the least size that fills files in time, from the plan's own on and without a lower rate; else the
     largest such size."""
     drawn = plan.load.message_bytes
-    limit = min(largest_bytes(plan.load), sign.file_bytes // MESSAGES_PER_FILE)
+    limit = min(largest_bytes(plan), sign.file_bytes // MESSAGES_PER_FILE)
     sizes = [drawn, *(size for size in MESSAGE_BYTES if drawn < size <= limit and rate_for(size) == RATE)]
     return next((size for size in sizes if rolls_in_time(plan, sign, size)), sizes[-1])
 

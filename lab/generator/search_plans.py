@@ -9,27 +9,24 @@ they have runs of their own.
 import math
 import random
 from collections.abc import Sequence
-from typing import Any, Final, TypeVar
+from typing import Final
 
-import msgspec
 from msgspec.structs import replace
 
 from lab.errors import PlanError
-from lab.generator.admin_operations import Operation, drawn_operations, is_operation, promoting_cluster
+from lab.generator.admin_operations import Operation, drawn_operations, is_operation, with_promotion_keys
 from lab.generator.aged_plans import aged, drawn_milestone, fitting_sizes, milestone_for_copy
 from lab.generator.faults import EVERY, spec_of
 from lab.generator.full_disks import with_real_full_disks
 from lab.generator.tolerated_faults import SLOW_DISK, Envelope
 from lab.plans.aging_table import AgingSigns
 from lab.plans.duration import Duration
-from lab.plans.plan import NOISE, Drain, Load, Nemesis, Plan
+from lab.plans.plan import NOISE, Nemesis, Plan
 from lab.plans.topology import topology_of
 from lab.recording.randomness import random_stream
 from nemesis.catalogue import effects_of, kind_of
 from nemesis.effects import Effect
 from nemesis.vocabulary import drawn_kinds, kinds_with
-
-Table = TypeVar("Table", bound=msgspec.Struct)
 
 FAMILY_COUNTS: Final = (1, 2, 2, 3)
 DAMAGING: Final = kinds_with(Effect.CORRUPTS_STORE, Effect.FAILS_DISK, Effect.LOSES_STORE)
@@ -55,6 +52,8 @@ REJOINING_TIMEOUT: Final = Duration.seconds(8)
 CALL_RATE: Final = 60
 CALLERS_PER_NODE: Final = 4
 BYTES_PER_S: Final = 1_500_000
+MAX_BYTES_PER_S: Final = 5_000_000
+"""At a rate that the plan sets, a search draws no messages that would exceed this."""
 ELECTIONS_PER_RUN: Final = 3
 LOAD_S: Final = (45, 120)
 NO_SIGNS: Final[AgingSigns] = {}
@@ -63,8 +62,8 @@ NO_SIGNS: Final[AgingSigns] = {}
 def search_plan(base: Plan, envelope: Envelope, seed: int, signs: AgingSigns = NO_SIGNS) -> Plan:
     """Return the adaptive plan of this seed. Raises PlanError if the envelope has no fault.
 
-    The faults that ``base`` names, listed or to be drawn, narrow the choice. Its other keys stay, unless they have
-    their default values. ``signs`` are those by which the system shows the age of its stores.
+    The faults that ``base`` names, listed or to be drawn, narrow the choice. Its other written keys stay.
+    ``signs`` are those by which the system shows the age of its stores.
     """
     rng = random_stream(seed, "search")
     named = narrowed(base).nemesis.faults
@@ -73,47 +72,56 @@ def search_plan(base: Plan, envelope: Envelope, seed: int, signs: AgingSigns = N
     faults = _drawn_faults(envelope, seed, named, operations)
     promotion = next((operation for operation in operations if operation.has_own_runs), None)
     restarts = any(effects_of(fault).has(Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS) for fault in faults)
-    nemesis = Nemesis(faults=faults, lasting=base.nemesis.lasting or pace, adaptive=True, skip_missed=True)
-    if base.nemesis.restarted_leads or (restarts and not named and "transfer" in envelope.reach):
-        nemesis = replace(nemesis, restarted_leads=True)
+    plan = replace(
+        base,
+        seed=seed,
+        fault=(),
+        nemesis=replace(_adaptive(base, faults), lasting=base.nemesis.lasting or pace),
+        judge=replace(base.judge, expect=""),
+    )
+    restarted_leads = restarts and not named and "transfer" in envelope.reach
+    plan = plan.with_absent("nemesis", skip_missed=True, restarted_leads=restarted_leads)
     corrupts = any(effects_of(fault).has(Effect.CORRUPTS_STORE) for fault in faults)
     sizes: Sequence[int] = MESSAGE_BYTES[-2:] if corrupts else MESSAGE_BYTES  # files must fill and grow old
+    sizes = [min(size, largest_at_rate(base)) for size in sizes]
     if promotion is None:
         milestone = drawn_milestone(base, signs, seed, restarts=restarts)
     else:
         milestone = milestone_for_copy(base, signs) if promotion.needs_old_store else base.aging.until
     if milestone in signs and not corrupts:
-        sizes = fitting_sizes(base, milestone, signs[milestone], sizes, rate_for)
+        sizes = fitting_sizes(base, milestone, signs[milestone], sizes, lambda size: rate_in(base, size))
     elif not corrupts:
-        sizes = [min(size, largest_bytes(base.load)) for size in sizes]
-    load = with_unset(base.load, Load(), message_bytes=min(sizes) if promotion else rng.choice(sizes))
-    load = with_unset(
-        load,
-        Load(),
-        rate=rate_for(load.message_bytes),
-        clients=CLIENTS_FOR_TAIL if promotion else CLIENTS,
-        operation_timeout=send_timeout(envelope, restarts_leader=restarts and promotion is None),
-        bodies=Load().bodies if load.client == "java" else NOISE,
-        **({"route_poll": Duration.seconds(1)} if topology_of(base).namesrvs else {}),
-    )
+        sizes = [min(size, largest_bytes(base)) for size in sizes]
+    if base.load.sends_messages:
+        plan = plan.with_absent("load", message_bytes=min(sizes) if promotion else rng.choice(sizes))
+        plan = plan.with_absent(
+            "load",
+            rate=rate_for(plan.load.message_bytes),
+            clients=CLIENTS_FOR_TAIL if promotion else CLIENTS,
+            operation_timeout=send_timeout(envelope, restarts_leader=restarts and promotion is None),
+            bodies=base.load.bodies if base.load.client == "java" else NOISE,
+            route_poll=Duration.seconds(1) if topology_of(base).namesrvs else base.load.route_poll,
+        )
+    else:  # the short default timeout keeps such clients active during short faults
+        plan = plan.with_absent("load", rate=CALL_RATE, clients=CALLERS_PER_NODE * base.cluster.replicas)
+    if promotion:
+        plan = with_promotion_keys(plan, promotion.returns)
     load_s = min(max(LOAD_S[0], ELECTIONS_PER_RUN * envelope.election_s), LOAD_S[1])
-    plan = replace(
-        with_unset(base, Plan(), time_limit=Duration.seconds(round(load_s))),
-        seed=seed,
-        cluster=promoting_cluster(base.cluster, promotion.returns) if promotion else base.cluster,
-        fault=(),
-        nemesis=nemesis,
-        load=load if base.load.sends_messages else _load_without_messages(base),
-        drain=with_unset(base.drain, Drain(), ready_for=Duration.seconds(1)),
-        judge=replace(base.judge, expect=""),
-    )
+    plan = plan.with_absent(time_limit=Duration.seconds(round(load_s)))
+    plan = plan.with_absent("drain", ready_for=Duration.seconds(1))
     return aged(plan, milestone, signs[milestone]) if milestone in signs else plan
 
 
-def _load_without_messages(base: Plan) -> Load:
-    """Return the load of a workload that a model judges. Short timeouts keep its clients active during short faults."""
-    clients = CALLERS_PER_NODE * base.cluster.replicas
-    return with_unset(base.load, Load(), rate=CALL_RATE, clients=clients, operation_timeout=Duration.seconds(1))
+def _adaptive(base: Plan, faults: tuple[str, ...]) -> Nemesis:
+    """Return the table [nemesis] that draws these faults during a run, with the keys of ``base`` that apply to that."""
+    own = base.nemesis
+    return Nemesis(
+        faults=faults,
+        adaptive=True,
+        lasting=own.lasting,
+        restarted_leads=own.restarted_leads,
+        skip_missed=own.skip_missed,
+    )
 
 
 def _drawn_faults(
@@ -139,9 +147,21 @@ def send_timeout(envelope: Envelope, *, restarts_leader: bool) -> Duration:
     return REJOINING_TIMEOUT if restarts_leader and waits_for_follower else SEND_TIMEOUT
 
 
-def largest_bytes(load: Load) -> int:
-    """Return the size of the largest messages that a search draws for this load, unless a run must fill files."""
-    return READ_BY_POSITION_BYTES if load.traits.senders_read else max(MESSAGE_BYTES)
+def largest_bytes(plan: Plan) -> int:
+    """Return the size of the largest messages that a search draws for this plan, unless a run must fill files."""
+    largest = largest_at_rate(plan)
+    return min(largest, READ_BY_POSITION_BYTES) if plan.load.traits.senders_read else largest
+
+
+def largest_at_rate(plan: Plan) -> int:
+    """Return the largest of `MESSAGE_BYTES` that the plan's rate allows."""
+    fitting = (size for size in MESSAGE_BYTES if size * rate_in(plan, size) <= MAX_BYTES_PER_S)
+    return max(fitting, default=min(MESSAGE_BYTES))
+
+
+def rate_in(plan: Plan, message_bytes: int) -> int:
+    """Return the rate that a search of this plan has with messages of this size."""
+    return plan.load.rate if plan.sets("load.rate") else rate_for(message_bytes)
 
 
 def rate_for(message_bytes: int) -> int:
@@ -155,10 +175,9 @@ def narrowed(base: Plan) -> Plan:
     words = (word.partition(EVERY)[0] for word in (*base.nemesis.faults, *listed))
     if not (named := tuple(dict.fromkeys(words))):
         return base
-    nemesis = Nemesis(faults=named, lasting=base.nemesis.lasting, adaptive=True)
     if any(effects_of(word).has(Effect.PROMOTES) for word in named):
-        base = replace(base, cluster=promoting_cluster(base.cluster))
-    return replace(base, fault=(), nemesis=replace(nemesis, restarted_leads=base.nemesis.restarted_leads))
+        base = with_promotion_keys(base)
+    return replace(base, fault=(), nemesis=_adaptive(base, named))
 
 
 def drawn_families(envelope: Envelope, seed: int, named: Sequence[str] = ()) -> tuple[str, ...]:
@@ -200,8 +219,3 @@ def _may_join(kind: str, chosen: Sequence[str]) -> bool:
 def log_uniform(rng: random.Random, low: float, high: float) -> float:
     """Return a number whose logarithm is evenly distributed, so that short times are as likely as long ones."""
     return math.exp(rng.uniform(math.log(low), math.log(high)))
-
-
-def with_unset(table: Table, defaults: Table, **values: Any) -> Table:
-    """Return the table with these values for the keys that still have their defaults."""
-    return replace(table, **{key: values[key] for key in values if getattr(table, key) == getattr(defaults, key)})

@@ -118,8 +118,9 @@ def with_adaptive_defaults(plan: Plan) -> Plan:
     gates = {"attempts_per_fault": 0}
     if not plan.load.sends_messages:
         gates["ok_per_fault"] = 0
+    plan = plan.with_absent("nemesis", skip_missed=True)
     return replace(
         plan,
-        nemesis=replace(plan.nemesis, faults=faults, skip_missed=True),
+        nemesis=replace(plan.nemesis, faults=faults),
         judge=replace(plan.judge, gates={**gates, **plan.judge.gates}),
     )

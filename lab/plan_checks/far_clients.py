@@ -5,12 +5,12 @@ import math
 from msgspec.structs import replace
 
 from lab.plans.duration import Duration
-from lab.plans.plan import Load, Plan
+from lab.plans.plan import Plan
 from lab.plans.topology import ROUND_TRIPS_OF_FIRST_SEND, far_clients_round_trip_s
 
 
 def with_time_for_distance(plan: Plan) -> tuple[Plan, list[str]]:
-    """Return the plan and remarks. If a first send does not fit into the default timeout, it is raised; any other
+    """Return the plan and remarks. If a first send does not fit into the default timeout, it is raised; a written
     timeout stays."""
     round_trip_s = far_clients_round_trip_s(plan)
     first_send_s = ROUND_TRIPS_OF_FIRST_SEND * round_trip_s
@@ -18,7 +18,7 @@ def with_time_for_distance(plan: Plan) -> tuple[Plan, list[str]]:
     if first_send_s < timeout.s:
         return plan, []
     distance = f"a round trip of the clients takes up to {round_trip_s:g} s"
-    if timeout != Load().operation_timeout:
+    if plan.sets("load.operation_timeout"):
         return plan, [f"{distance}, so load.operation_timeout = {timeout} may be too short to connect and send"]
     timeout = Duration.seconds(math.ceil(timeout.s + first_send_s))
     plan = replace(plan, load=replace(plan.load, operation_timeout=timeout))

@@ -1,13 +1,11 @@
 """The table [drain] of a plan."""
 
-from typing import Annotated, Final
+from typing import Annotated
 
 from msgspec import Struct
 
 from lab.plans.duration import Duration
 from lab.plans.key_doc import key_doc
-
-DEFAULT_BUDGET: Final = Duration.seconds(120)
 
 
 class Drain(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -20,13 +18,17 @@ class Drain(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     recover_within: Annotated[Duration, key_doc("how soon after healing that must begin", "120s")] = Duration.seconds(
         60
     )
-    consume_within: Annotated[Duration, key_doc("how soon consumers must have caught up", "60s")] = Duration.seconds(30)
-    budget: Annotated[
+    consume_within: Annotated[
         Duration,
         key_doc(
-            "the time for the final read; the default counts from its last progress, others from its start", "300s"
+            "how soon consumers must have caught up",
+            "60s",
+            without="30s; on RocketMQ 60s with POP or gRPC, and 90s or more with Java's or orderly push consumers",
         ),
-    ] = DEFAULT_BUDGET
+    ] = Duration.seconds(30)
+    budget: Annotated[Duration, key_doc("how long the final read may go on without a newly read message", "300s")] = (
+        Duration.seconds(120)
+    )
     restart_all: Annotated[bool, key_doc("kill and start every node at the end, and read everything again", True)] = (
         False
     )
@@ -42,9 +44,3 @@ class Drain(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
         bool,
         key_doc("after the healing, consumers empty a work queue without waiting for load.handling", True),
     ] = False
-
-    @property
-    def follows_progress(self) -> bool:
-        """Whether the final read goes on for as long as it makes progress. Stored plans spell out the default, so its
-        value decides, and not its absence."""
-        return self.budget.ns == DEFAULT_BUDGET.ns

@@ -128,7 +128,8 @@ class Load(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     operation_timeout: Annotated[
         Duration,
         key_doc(
-            "how long a client waits for an answer; more than 0. From a latency of 250ms, 1s grows by 4 round trips",
+            "how long a client waits for an answer; more than 0. "
+            "If absent, it grows by 4 round trips from a latency of 250ms",
             "3s",
         ),
     ] = Duration.seconds(1)

@@ -7,6 +7,7 @@ the whole run.
 
 import os
 import re
+from operator import attrgetter
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -48,6 +49,7 @@ from lab.plans.sites_table import Sites as Sites
 from lab.plans.system_names import COMPOSE_SUFFIXES as COMPOSE_SUFFIXES
 from lab.plans.system_names import OWN_NODES, is_compose_file, is_system_file, names_text
 from lab.plans.system_names import SHIPPED_SYSTEMS as SHIPPED_SYSTEMS
+from lab.plans.written_keys import WrittenKeys
 
 PLAN_NAME = re.compile(r"[^\W_][\w.-]{0,99}")  # it becomes the name of a folder
 SEED_COUNT = 2**63
@@ -423,6 +425,18 @@ class Plan(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     versions: Annotated[
         dict[str, str], key_doc("added by a run: the versions that carried it out", {"python": "3.11.2"})
     ] = {}
+    written: WrittenKeys = WrittenKeys()
+
+    def sets(self, path: str) -> bool:
+        """Return whether a key such as ``load.rate`` is written, or has got another value than its default since."""
+        value_in = attrgetter(path)
+        return bool(value_in(self) != value_in(Plan())) or path in self.written.paths
+
+    def with_absent(self, table: str = "", /, **values: object) -> "Plan":
+        """Return the plan with these values for those keys of a table that it does not set. Without ``table``, they
+        are keys above all tables."""
+        absent = {key: value for key, value in values.items() if not self.sets(f"{table}.{key}" if table else key)}
+        return replace(self, **({table: replace(getattr(self, table), **absent)} if table else absent))
 
     def poll_pause_s(self, usual_s: float) -> float:
         """Return the pause between two requests with which the lab observes a node."""

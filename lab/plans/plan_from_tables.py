@@ -28,6 +28,7 @@ from lab.plans.plan import (
 from lab.plans.plan_keys import plan_keys, property_table, takes, value_types
 from lab.plans.spellings import as_meant
 from lab.plans.synonyms import OTHER_WORDS, did_you_mean, meant_word, nearest
+from lab.plans.written_keys import WRITTEN, written_keys
 from lab.workload_catalogue.calls import DEFAULT_CLIENTS
 from lab.workload_catalogue.lookup import workload_named
 from nemesis.suggest import synonym
@@ -43,9 +44,10 @@ SHOWN_MAX: Final = 60
 def plan_from_tables(tables: Mapping[str, Any]) -> tuple[Plan, list[Mistake]]:
     """Return the plan that the tables describe, and all mistakes in them."""
     mistakes: list[Mistake] = []
-    plan = _read_struct(Plan, _by_mode(_by_system(as_meant(tables))), (), mistakes)
+    tables = as_meant(tables)
+    plan = _read_struct(Plan, _by_mode(_by_system(tables)), (), mistakes)
     assert isinstance(plan, Plan)
-    return plan, mistakes
+    return msgspec.structs.replace(plan, written=written_keys(tables)), mistakes
 
 
 def place_text(place: Place) -> str:
@@ -113,7 +115,7 @@ def _by_mode(tables: Mapping[str, Any]) -> Mapping[str, Any]:
 @functools.cache
 def _fields_by_key(kind: type[msgspec.Struct]) -> Mapping[str, msgspec.structs.FieldInfo]:
     """Return the fields of a table by their keys in a plan. It is cached, since msgspec evaluates all annotations."""
-    return {field.encode_name: field for field in msgspec.structs.fields(kind)}
+    return {field.encode_name: field for field in msgspec.structs.fields(kind) if field.name != WRITTEN}
 
 
 def _read_struct(kind: type[msgspec.Struct], table: Any, place: Place, mistakes: list[Mistake]) -> msgspec.Struct:

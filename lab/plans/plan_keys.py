@@ -11,6 +11,7 @@ from msgspec import NODEFAULT, inspect
 
 from lab.plans.duration import Duration
 from lab.plans.plan import Plan
+from lab.plans.written_keys import WRITTEN
 from nodes.config.broker import BrokerConfig
 from nodes.config.keys_without_effect import BROKER_KEYS_WITHOUT_EFFECT, NAMESRV_KEYS_WITHOUT_EFFECT
 from nodes.config.namesrv import NamesrvConfig
@@ -64,7 +65,7 @@ def struct_in(kind: Any) -> inspect.StructType | None:
 
 def _keys(table: str, struct: Any) -> Iterator[Key]:
     for field in struct.fields:
-        if struct_in(field.type) is not None:
+        if struct_in(field.type) is not None or field.name == WRITTEN:
             continue
         schema = field.type.extra_json_schema
         extra = dict(field.type.extra)

@@ -19,7 +19,7 @@ COLUMN: Final = 30
 SET_KEYS: Final[Mapping[str, Mapping[str, Any]]] = {
     "": {"text": "The leader of a group of three is killed under load and comes back.", "time_limit": "30s"},
     "cluster": {"mode": "dledger", "replicas": 3, "namesrvs": 3},
-    "load": {"rate": 200, "clients": 20, "operation_timeout": "1500ms"},
+    "load": {"operation_timeout": "1500ms"},
     "fault": {"kind": "kill", "target": "leader", "at": "8s", "for": "5s"},
     "judge": {"expect": "valid"},
 }
@@ -27,7 +27,7 @@ SET_KEYS: Final[Mapping[str, Mapping[str, Any]]] = {
 COMMENTED_KEYS: Final[Mapping[str, Mapping[str, Any]]] = {
     "": {"seed": 7},
     "cluster": {"groups": 2},
-    "load": {"message_bytes": 1024, "consume": "push", "route_poll": "1s"},
+    "load": {"rate": 200, "clients": 20, "message_bytes": 1024, "consume": "push", "route_poll": "1s"},
     "judge": {"bounds": {"rto_s": 10}},
 }
 """Keys that a new plan has as comments. All of them can be used together."""

@@ -13,9 +13,19 @@ from lab.plans.synonyms import nearest as nearest
 from lab.plans.toml_reader import read_source
 from lab.plans.user_files import with_located_files
 from lab.plans.workload_needs import WORKLOAD
+from lab.plans.written_keys import WRITTEN
 
 _RARE_KEYS: Final = ("services", "masked_settings", "topics", "prepare_for")  # of [cluster]; written only if set
 _ROCKETMQ_KEYS: Final = ("namesrvs", "topic_on_slaves", "promote_as", "promote_by", "returns")
+_FITTED_KEYS: Final = (
+    ("load", "clients"),
+    ("load", "operation_timeout"),
+    ("drain", "consume_within"),
+    ("drain", "recover_within"),
+)
+"""If they are absent, a run fits them to its cluster and its clients."""
+_REQUIRED_BY_CLIENTS: Final = (("load", "workload"), ("load", "queues"), ("cluster", "proxies"))
+"""Some clients cannot work with their defaults. They get other values if these keys are absent."""
 
 
 def stands_for_default_plan(path: Path) -> bool:
@@ -70,12 +80,28 @@ def _with_workload_in(plan: Plan, folder: Path) -> Plan:
 def plan_tables(plan: Plan) -> dict[str, Any]:
     """Return the plan as plain tables, with durations as text. `build_plan` makes the same plan of them."""
     tables: dict[str, Any] = msgspec.to_builtins(plan, enc_hook=str)
+    del tables[WRITTEN]
     return tables
 
 
-def write_plan(plan: Plan) -> str:
-    """Return the plan as TOML text. For a system with a system file, RocketMQ's unset keys are left out."""
+def tables_to_check(plan: Plan) -> dict[str, Any]:
+    """Return `plan_tables` without the absent keys that a run chooses, so that their reader can still choose them."""
     tables = plan_tables(plan)
+    absent = [place for place in (*_FITTED_KEYS, *_REQUIRED_BY_CLIENTS) if not plan.sets(".".join(place))]
+    values = {(table, key): tables[table].pop(key) for table, key in absent}
+    read_again = plan_tables(plan_from_tables(tables)[0])
+    for (table, key), value in values.items():
+        if read_again[table][key] != value:  # the system has another default
+            tables[table][key] = value
+    return tables
+
+
+def write_plan(plan: Plan, *, is_complete: bool = False) -> str:
+    """Return the plan as TOML text that means the same. A plan that was checked or ``is_complete`` gets all values in
+    force. For a system with a system file, RocketMQ's unset keys are left out."""
+    tables = plan_tables(plan) if plan.versions or is_complete else tables_to_check(plan)
+    if plan.cluster.nodes == (1,) and not plan.sets("drain.recover_within"):
+        tables["drain"]["recover_within"] = None  # the run shortens it if the only node has lost its topic
     optional = ("after", "during", "until")
     tables["fault"] = [step | {key: step[key] or None for key in optional} for step in tables["fault"]]
     if plan.cluster.has_system_file:
@@ -88,12 +114,16 @@ def write_plan(plan: Plan) -> str:
 
 
 def write_short_plan(plan: Plan) -> str:
-    """Return the plan as TOML text for people: without the keys that have their defaults, except the cluster's size."""
+    """Return the plan as TOML text for people: without the keys that have their defaults, except the cluster's size
+    and those written keys that a run would choose otherwise."""
     tables = plan_tables(plan)
     kept = {key: tables["cluster"][key] for key in ("system", "mode", "replicas") if tables["cluster"][key]}
     defaults = plan_tables(plan_from_tables({"cluster": kept})[0])
     short = _without_defaults(tables, defaults)
     short["cluster"] = kept | short["cluster"]
+    for table, key in _FITTED_KEYS:
+        if plan.sets(f"{table}.{key}"):
+            short.setdefault(table, {})[key] = tables[table][key]
     short["fault"] = [{key: value for key, value in step.items() if value} for step in tables["fault"]] or None
     text = tables_text(short).replace("[judge]\n\n[judge.", "[judge.")
     return text if plan_from_tables(_without_none(short))[0] == plan else write_plan(plan)

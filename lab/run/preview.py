@@ -12,6 +12,7 @@ from lab.errors import NotSurveyedError, SetupError
 from lab.generator.faults import FaultPlan, fault_schedule
 from lab.plan_checks.checked_plan import check_tables, plan_to_show
 from lab.plan_checks.drawn_groups import drawn_group_warnings
+from lab.plan_checks.far_clients import with_time_for_distance
 from lab.plan_checks.faults import impossible_faults
 from lab.plan_checks.seed_and_versions import seed_of
 from lab.plans.mistakes import Source
@@ -32,6 +33,7 @@ def checked_preview(tables: Mapping[str, Any], source: Source, *, as_json: bool 
     result = _check_without_starting(tables, source)
     plan = result.compose_plan or plan_to_show(tables, source)  # the former only for a docker-compose file
     remarks = [*render_foreign_programs(plan), *result.remarks]
+    plan, _ = with_time_for_distance(plan)
     return preview(plan, as_json=as_json, missing=result.missing, remarks=remarks)
 
 
@@ -76,7 +78,7 @@ def preview(plan: Plan, *, as_json: bool = False, missing: str = "", remarks: Se
     if plan.seed is None:
         lines += ["", f"The seed was drawn just now; --seed {seed} keeps it."]
     lines += _render_remarks(remarks, missing)
-    unmasked_text = write_plan(seeded_plan)
+    unmasked_text = write_plan(seeded_plan, is_complete=True)
     text = masked_plan(unmasked_text)
     if text != unmasked_text:
         lines += ["", "Passwords are masked here; put them in before you run a copy of this text."]

@@ -344,9 +344,9 @@ class Worker:
         self._send(await self._clients.read_keys(command))
 
     def _begin_read(self, deadline_ns: int) -> None:
-        """Begin a round of the final read. By default, each progress gives it again the time that it has now."""
+        """Begin a round of the final read. Each progress gives it again the time that it has now."""
         time_left_ns = max(0, deadline_ns - self._context.journal.monotonic())
-        self._context.read_progress = ReadProgress(time_left_ns if self._spec.plan.drain.follows_progress else 0)
+        self._context.read_progress = ReadProgress(time_left_ns)
 
     async def _suspend_consumers(self, command: SuspendConsumers) -> None:
         try:

@@ -21,13 +21,13 @@ from lab.generator.admin_operations import PROMOTE, ROUND, drawn_operations, ope
 from lab.generator.consumer_faults import CONSUMER_FAULTS, with_consumer_faults
 from lab.generator.load_features import with_load_features
 from lab.generator.rolling_files import with_filled_files, with_rolling_files
-from lab.generator.search_plans import MESSAGE_BYTES, largest_bytes, search_plan
+from lab.generator.search_plans import MESSAGE_BYTES, largest_at_rate, largest_bytes, search_plan
 from lab.generator.situations.catalogue import BY_ID, SITUATIONS
 from lab.generator.situations.declaration import LoadNeed, Situation, rate_without_consumer_hosts
 from lab.generator.situations.plans import next_situations, situation_plan, with_producer_host
 from lab.plan_checks.deployments import why_impossible
 from lab.plans.aging_table import CHECKPOINT, ROLLED_FILE
-from lab.plans.plan import Load, Plan
+from lab.plans.plan import Plan
 from nemesis.catalogue import kind_of
 
 MAX_URGENT_TRIES: Final = 2
@@ -334,8 +334,8 @@ def _possible_consumer_faults(plan: Plan, dropped: Collection[str]) -> list[str]
 
 
 def _is_size_drawn(user_plan: Plan) -> bool:
-    """Return whether the search chooses the message size, which it does if the user has left it at the default."""
-    return user_plan.load.sends_messages and user_plan.load.message_bytes == Load().message_bytes
+    """Return whether the search chooses the message size, which it does unless the user has set it."""
+    return user_plan.load.sends_messages and not user_plan.sets("load.message_bytes")
 
 
 def _with_load_details(choice: Choice, load: SearchLoad, plan: Plan) -> Choice:
@@ -368,9 +368,9 @@ def _with_seed_stop_and_repair(plan: Plan, load: SearchLoad, seed: int) -> Plan:
     A run that promotes a follower does not stop early: the cause of a loss shows only once the old leader is back.
     """
     if PROMOTE not in plan.nemesis.faults:
-        plan = replace(plan, drain=replace(plan.drain, stop_at_violation=True))
+        plan = plan.with_absent("drain", stop_at_violation=True)
     if load.envelope.claims.repairs:
-        plan = replace(plan, cluster=replace(plan.cluster, repair=True))
+        plan = plan.with_absent("cluster", repair=True)
     return replace(plan, seed=seed)
 
 
@@ -389,13 +389,15 @@ def _missing_load_feature(situation: Situation, load: SearchLoad) -> str:
     needs = situation.needs - situation.optional_needs
     if LoadNeed.CONSUMERS in needs and not load.tolerates_consumer_faults:
         return "the load has no consumers that are promised every message"
-    if LoadNeed.PRODUCER_HOST in needs and not rate_without_consumer_hosts(with_producer_host(load.base.load)):
+    if LoadNeed.PRODUCER_HOST in needs and not rate_without_consumer_hosts(with_producer_host(load.base).load):
         return "every host with producers also has consumers"
     if LoadNeed.RETRIES in needs and not load.has_retries:
         return "the load has no retries whose duplicates the system drops"
     if LoadNeed.LARGE_MESSAGES in needs and not load.base.load.sends_messages:
         return "the workload sends no messages"
-    if LoadNeed.LARGE_MESSAGES in needs and largest_bytes(load.base.load) < max(MESSAGE_BYTES):
+    if LoadNeed.LARGE_MESSAGES in needs and largest_at_rate(load.base) < max(MESSAGE_BYTES):
+        return f"load.rate = {load.base.load.rate} is too high for large messages"
+    if LoadNeed.LARGE_MESSAGES in needs and largest_bytes(load.base) < max(MESSAGE_BYTES):
         return "the workload gets no large messages"
     if LoadNeed.REJECTIONS in needs and not load.has_rejections:
         return "the load has no consumers that can reject a message and get it again"

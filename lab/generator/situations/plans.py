@@ -5,14 +5,14 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from lab.generator.admin_operations import PROMOTE, WITH_STORE, promoting_cluster
-from lab.generator.search_plans import MESSAGE_BYTES, largest_bytes, rate_for, search_plan, send_timeout, with_unset
+from lab.generator.admin_operations import PROMOTE, with_promotion_keys
+from lab.generator.search_plans import MESSAGE_BYTES, largest_bytes, rate_for, search_plan, send_timeout
 from lab.generator.situations.catalogue import SITUATIONS
 from lab.generator.situations.declaration import LoadNeed, Situation
 from lab.generator.situations.steps import sends_until_compaction
 from lab.generator.tolerated_faults import Envelope
 from lab.plans.duration import Duration
-from lab.plans.plan import MIN_TIME_LIMIT, ClusterTable, Load, Nemesis, Plan
+from lab.plans.plan import MIN_TIME_LIMIT, Nemesis, Plan
 
 MAX_SITUATIONS_PER_RUN: Final = 4
 SLOW_LINK_PRODUCER_COUNT: Final = 36
@@ -61,47 +61,34 @@ def _spread_over_runs(situations: Sequence[Situation]) -> list[list[Situation]]:
 def situation_plan(base: Plan, envelope: Envelope, seed: int, chosen: Sequence[Situation]) -> Plan:
     """Return the user's plan (`base`), adapted to run the `chosen` fault scenarios (situations).
 
-    Its faults and time limit are replaced, and its load is tuned where the user has left defaults. It must already have
+    Its faults are replaced, and the absent keys of its load and its time limit are chosen. It must already have
     the workload, consumers and retries that the scenarios need. `envelope` has the faults that the system tolerates.
     """
     fault_kinds = fault_words(chosen, envelope)
-    plan = replace(
-        search_plan(_with_fitting_load(base, envelope, chosen), envelope, seed),
-        cluster=_cluster_for_promotion(base.cluster, envelope) if PROMOTE in fault_kinds else base.cluster,
-        time_limit=MIN_TIME_LIMIT,  # scenarios run to their end regardless of it
-        nemesis=Nemesis(
-            faults=fault_kinds, situations=tuple(one.id for one in chosen), adaptive=True, skip_missed=True
-        ),
-    )
+    base = base.with_absent(time_limit=MIN_TIME_LIMIT)  # scenarios run to their end regardless of it
+    plan = search_plan(_with_fitting_load(base, envelope, chosen), envelope, seed)
+    situations = tuple(one.id for one in chosen)
+    nemesis = Nemesis(faults=fault_kinds, situations=situations, adaptive=True, skip_missed=plan.nemesis.skip_missed)
+    plan = replace(plan, cluster=base.cluster, nemesis=nemesis)
+    if PROMOTE in fault_kinds:
+        procedure = envelope.claims.return_procedure  # by which a former leader rejoins
+        plan = with_promotion_keys(plan, procedure.returns if procedure else "")
     # A power cut exposes more mistakes once the log has been compacted.
     return _with_filled_stores(plan) if "power" in fault_kinds else plan
-
-
-def _cluster_for_promotion(cluster: ClusterTable, envelope: Envelope) -> ClusterTable:
-    """Return the plan's [cluster] table, set up for the manual promotion of a follower.
-
-    `returns` says how the old leader rejoins; the default is with its old store. The system's own rejoin procedure, if
-    it has one, replaces that default.
-    """
-    rejoin_procedure = envelope.claims.return_procedure
-    is_default = cluster.returns == WITH_STORE
-    # The second argument is the new value of `returns`; "" keeps the present one.
-    return promoting_cluster(cluster, rejoin_procedure.returns if rejoin_procedure and is_default else "")
 
 
 def _with_fitting_load(plan: Plan, envelope: Envelope, situations: Sequence[Situation]) -> Plan:
     """Return the plan with the load and the send timeout that these fault scenarios (`situations`) need.
 
-    Only options that still have their default values change. `envelope` has the faults that the system tolerates.
+    Only absent keys change. `envelope` has the faults that the system tolerates.
     """
     if not plan.load.sends_messages:
         return plan
     needs = frozenset(need for situation in situations for need in situation.needs)
-    load = _load_for(plan.load, needs)
     # Without a promotion, sends may have to wait until the leader has restarted.
     restarts_leader = any(PROMOTE not in situation.kinds(envelope) for situation in situations)
     timeout = send_timeout(envelope, restarts_leader=restarts_leader)
-    return replace(plan, load=_set_where_default(load, operation_timeout=timeout))
+    return _with_load_for(plan, needs).with_absent("load", operation_timeout=timeout)
 
 
 def _with_filled_stores(plan: Plan) -> Plan:
@@ -121,41 +108,36 @@ def fault_words(situations: Sequence[Situation], envelope: Envelope) -> tuple[st
     return tuple(dict.fromkeys(kinds))
 
 
-def _load_for(load: Load, needs: frozenset[LoadNeed]) -> Load:
-    """Return the load with the message size, rate, producers and consumers that a scenario `needs`.
+def _with_load_for(plan: Plan, needs: frozenset[LoadNeed]) -> Plan:
+    """Return the plan with the message size, rate, producers and consumers that a scenario `needs`.
 
-    Only options that still have their default values change.
+    Only absent keys change.
     """
-    size = largest_bytes(load) if LoadNeed.LARGE_MESSAGES in needs else min(MESSAGE_BYTES)
-    load = _set_where_default(load, message_bytes=size)
-    load = _set_where_default(load, rate=rate_for(load.message_bytes))  # by the final size, which may be the user's
-    load = _with_producers_for(load, needs)
+    size = largest_bytes(plan) if LoadNeed.LARGE_MESSAGES in needs else min(MESSAGE_BYTES)
+    plan = plan.with_absent("load", message_bytes=size)
+    plan = plan.with_absent("load", rate=rate_for(plan.load.message_bytes))  # the size may be the user's
+    plan = _with_producers_for(plan, needs)
     if LoadNeed.PRODUCER_HOST in needs:
-        load = with_producer_host(load)
-    return _with_busy_consumers(load) if LoadNeed.CONSUMERS in needs and load.consumes else load
+        plan = with_producer_host(plan)
+    return _with_busy_consumers(plan) if LoadNeed.CONSUMERS in needs and plan.load.consumes else plan
 
 
-def _with_producers_for(load: Load, needs: frozenset[LoadNeed]) -> Load:
-    """Return the load with the number of producers and the send timeout that `needs` call for."""
+def _with_producers_for(plan: Plan, needs: frozenset[LoadNeed]) -> Plan:
+    """Return the plan with the number of producers and the send timeout that `needs` call for."""
     # Scenarios ask for small messages when they slow a link down. It then takes more producers to keep up the rate.
     if LoadNeed.SMALL_MESSAGES in needs:
-        return _set_where_default(load, clients=SLOW_LINK_PRODUCER_COUNT, operation_timeout=TIMEOUT_WITH_RETRIES)
+        return plan.with_absent("load", clients=SLOW_LINK_PRODUCER_COUNT, operation_timeout=TIMEOUT_WITH_RETRIES)
     if LoadNeed.RETRIES in needs:
-        return _set_where_default(load, operation_timeout=TIMEOUT_WITH_RETRIES)
-    return load
+        return plan.with_absent("load", operation_timeout=TIMEOUT_WITH_RETRIES)
+    return plan
 
 
-def with_producer_host(load: Load) -> Load:
-    """Return the load with a client host that has no consumer, unless the user has set the hosts or many consumers."""
-    return _set_where_default(load, hosts=min(load.consumers + 1, MAX_CLIENT_HOSTS))
+def with_producer_host(plan: Plan) -> Plan:
+    """Return the plan with a client host that has no consumer, unless the user has set the hosts or many consumers."""
+    return plan.with_absent("load", hosts=min(plan.load.consumers + 1, MAX_CLIENT_HOSTS))
 
 
-def _with_busy_consumers(load: Load) -> Load:
-    """Return the load with a handling time per message that keeps each consumer busy nearly all the time."""
-    handling_s = round(CONSUMER_UTILIZATION * load.consumers / load.rate, 3)
-    return _set_where_default(load, handling=Duration.seconds(handling_s))
-
-
-def _set_where_default(load: Load, **values: object) -> Load:
-    """Return the load with these values, but only for the keys that still have their defaults."""
-    return with_unset(load, defaults=Load(), **values)
+def _with_busy_consumers(plan: Plan) -> Plan:
+    """Return the plan with a handling time per message that keeps each consumer busy nearly all the time."""
+    handling_s = round(CONSUMER_UTILIZATION * plan.load.consumers / plan.load.rate, 3)
+    return plan.with_absent("load", handling=Duration.seconds(handling_s))

@@ -98,7 +98,7 @@ class ClientWorkers:
     async def _collect_reads(self, kind: type[Kind], deadline_ns: int, unit: str) -> list[Kind]:
         """Return every worker's answer to a final read. Until then, show how many of ``unit`` are read."""
         now_ns = self._pool.clock.monotonic_ns
-        renewal_ns = deadline_ns - now_ns() if self._plan.drain.follows_progress else 0
+        renewal_ns = deadline_ns - now_ns()
 
         def show(count: int) -> None:
             self._waits.note(f"read back {count:,} {unit} so far", max(deadline_ns, now_ns() + renewal_ns))

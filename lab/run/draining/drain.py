@@ -117,14 +117,12 @@ class DrainPhase:
         record_vanished: Callable[[float], Awaitable[None]] | None = None,
         read_keys: Callable[[int, int], Awaitable[tuple[bool, str]]] | None = None,
         is_brief: bool = False,
-        follows_progress: bool = False,
     ) -> None:
         """Prepare the last phase of a run, which heals all faults and reads all messages back.
 
         `read_keys(round, deadline_ns)` replaces that read for a key-value workload, and returns (ok, description).
         """
         self._is_brief = is_brief  # the run is already known to be invalid, so some waits are skipped
-        self._follows_progress = follows_progress  # the clients move the deadline of a read that gets further
         self._topology = topology
         self._bounds = bounds  # time limits
         self._cluster = cluster
@@ -317,7 +315,7 @@ class DrainPhase:
         return ready
 
     async def _read_time_limit(self, *, is_any_ready: bool) -> Duration:
-        """Return how long the final read may take: the plan's budget, or a few seconds if the topic is gone."""
+        """Return how long the final read may stall: the plan's budget, or a few seconds if the topic is gone."""
         is_topic_gone = not is_any_ready and self._lacks_topic(await self._cluster.views())
         return min(self._bounds.budget, LAST_TRY_TIMEOUT) if is_topic_gone else self._bounds.budget
 
@@ -417,7 +415,7 @@ class DrainPhase:
         first_round = 2 * self._read_back_count - 1  # rounds are numbered 1 and 2, and after a restart 3 and 4
         time_limit_ns = deadline_ns - self._clock.monotonic_ns()
         unread_first, next_deadline_ns = await self._read_with_retry(outcome, first_round, deadline_ns)
-        if self._follows_progress and not unread_first:
+        if not unread_first:  # the clients have moved their deadline with each progress
             next_deadline_ns = self._clock.monotonic_ns() + time_limit_ns
         markers = tuple(outcome.sentinels.values())
         unread_second = await self._read_to_markers(first_round + 1, markers, next_deadline_ns)

@@ -129,7 +129,6 @@ def _drain_phase(load: LoadPhase, bounds: Bounds, retention_settings: Sequence[s
         record_vanished=None if is_brief else load.holdings.record_vanished,
         read_keys=_key_reader(cluster, workers, load.recording.run_id),  # None unless it is a key-value workload
         is_brief=is_brief,
-        follows_progress=cluster.plan.drain.follows_progress,
         poll_s=cluster.plan.poll_pause_s(READY_POLL_S),
     )
 

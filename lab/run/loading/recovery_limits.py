@@ -4,7 +4,6 @@ from collections import Counter
 from collections.abc import Callable, Iterable
 from typing import Final, NamedTuple
 
-from lab.plans.drain_table import Drain
 from lab.plans.topology import Group, Queue
 from lab.run.cluster.testcluster import TestCluster
 from lab.workers.messages import Progress
@@ -124,18 +123,17 @@ class RecoveryLimits:
         No replica can restore the topic, so the lab gives up early. A plan with its own time limit turns this off.
         """
         node, *other_nodes = self._cluster.topology.nodes
-        if other_nodes or not self._cluster.restarts.has_crashed(node) or self._has_custom_limit():
+        if (
+            other_nodes
+            or not self._cluster.restarts.has_crashed(node)
+            or self._cluster.plan.sets("drain.recover_within")
+        ):
             return
         incarnation = self._cluster.supervisor.incarnation(node)  # each restart begins the time anew
         if not self._reports_missing_topic(node):
             self._missing_topic = None
         elif self._missing_topic is None or self._missing_topic.incarnation != incarnation:
             self._missing_topic = _MissingTopic(incarnation, since_ns=self._now_ns())
-
-    def _has_custom_limit(self) -> bool:
-        """Return whether the plan sets another time limit for recoveries than the default."""
-        default_limit = Drain().recover_within
-        return self._cluster.plan.drain.recover_within != default_limit
 
     def _reports_missing_topic(self, node: str) -> bool:
         """Return whether a node runs, and has answered its last status request by saying that it lacks the topic."""

@@ -74,10 +74,11 @@ class RocketMQProduct(Product):
         return property_table(key) or "broker"
 
     def with_needs(self, plan: Plan) -> Plan:
+        from lab.systems.rocketmq.plan_checks.catch_up_time import with_catch_up_time
         from lab.systems.rocketmq.plan_checks.grpc_load import with_grpc_needs
         from lab.systems.rocketmq.plan_checks.message_kinds import with_message_kind_needs
 
-        return with_grpc_needs(with_message_kind_needs(plan))
+        return with_catch_up_time(with_grpc_needs(with_message_kind_needs(plan)))
 
     def mistakes(self, plan: Plan) -> Iterator[Mistake]:
         from lab.systems.rocketmq.plan_checks.checks import CHECKS
@@ -144,12 +145,10 @@ class RocketMQProduct(Product):
         plan = replace(plan, broker={"autoCreateTopicEnable": "true"} | dict(plan.broker))
         cluster = plan.cluster
         has_slaves = cluster.mode == MASTER_SLAVE and max(cluster.nodes, default=0) > 1
-        if has_slaves and not (cluster.spares or has_effect(plan, Need.SPARE_NODE)):
+        if has_slaves and not (plan.sets("cluster.spares") or has_effect(plan, Need.SPARE_NODE)):
             prepare_for = (*cluster.prepare_for, *["destroy:master"] * SPARES)
             return replace(plan, cluster=replace(cluster, prepare_for=prepare_for))
-        if cluster.mode != DLEDGER or cluster.spares:
-            return plan
-        return replace(plan, cluster=replace(plan.cluster, spares=SPARES))
+        return plan.with_absent("cluster", spares=SPARES) if cluster.mode == DLEDGER else plan
 
     def foreign_programs(self, plan: Plan) -> list[str]:
         from lab.systems.interface.changes import later_plans

@@ -172,7 +172,8 @@ def variant(tables: Mapping[str, Any], plan: Plan, seed: int, attempt: int = 0) 
     if not plan.fault and not plan.nemesis.faults:
         if elects and not plan.sites.hosts:
             draw("cluster", {"replicas": DLEDGER_REPLICAS})
-        has_operation = seed % OPERATIONS_EVERY == OPERATIONS_EVERY - 1 and plan.nemesis == Nemesis()
+        may_adapt = plan.nemesis == Nemesis() and not plan.sets("nemesis.adaptive")
+        has_operation = may_adapt and seed % OPERATIONS_EVERY == OPERATIONS_EVERY - 1
         draw("cluster", _promotions(plan, has_operation=has_operation))
         if has_operation:
             _draw_operation(drawn, plan, seed)

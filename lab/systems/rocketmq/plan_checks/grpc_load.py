@@ -6,11 +6,9 @@ from typing import Final
 from msgspec.structs import replace
 
 from lab.errors import SetupError
-from lab.plans.duration import Duration
 from lab.plans.mistakes import Mistake
 from lab.plans.plan import (
     GRPC,
-    INVISIBLE_S,
     POP,
     ClusterTable,
     Load,
@@ -20,8 +18,6 @@ from lab.workload_catalogue.declaration import ClientNeed
 from nodes.proxy import INSTALL_ADVICE
 
 CLIENT: Final = ("load", "client")
-CONSUME_WITHIN: Final = Duration.seconds(6 * INVISIBLE_S)
-"""Long enough for a message to come again, and then for the silence that proves a missing one."""
 TOPIC_TYPES: Final = {
     ClientNeed.TRANSACTIONS: "TRANSACTION",
     ClientNeed.DELAYS: "DELAY",
@@ -69,7 +65,9 @@ def _mistakes_with_pop(plan: Plan) -> Iterator[Mistake]:
         yield Mistake(f"{client} needs brokerlab's own nodes and client", place, (CLIENT, ("cluster",)))
     elif plan.cluster.version.startswith("4."):
         yield Mistake(f"client {GRPC} needs brokerlab's own nodes or RocketMQ 5", CLIENT, (("cluster",),))
-    if len(plan.cluster.nodes) > 1 or load.queues not in (1, Load().queues):
+    if is_grpc and plan.sets("cluster.proxies") and not plan.cluster.proxies:
+        yield Mistake(f"cluster.proxies = 0: {client} needs a proxy", ("cluster", "proxies"), (CLIENT,))
+    if len(plan.cluster.nodes) > 1 or (plan.sets("load.queues") and load.queues != 1):
         mistake = f"{client} does not learn which queue a message went to, so there is one group with one queue"
         yield Mistake(mistake, place, (("cluster", "groups"), ("cluster", "sizes"), ("load", "queues")))
 
@@ -85,14 +83,11 @@ def with_grpc_needs(plan: Plan) -> Plan:
     if load.client == GRPC:
         topic_type = next((TOPIC_TYPES[need] for need in load.declared.needs if need in TOPIC_TYPES), "NORMAL")
         cluster = replace(
-            cluster,
-            proxies=cluster.proxies or 1,
+            plan.with_absent("cluster", proxies=1).cluster,
             topic_types={**cluster.topic_types, load.topic: topic_type},
             ordered_groups=tuple(dict.fromkeys(ordered_groups)),
         )
-    drain = replace(plan.drain, consume_within=max(plan.drain.consume_within, CONSUME_WITHIN))
-    load = replace(load, queues=1) if load.queues == Load().queues else load
-    return replace(plan, load=load, cluster=cluster, drain=drain)
+    return replace(plan, cluster=cluster).with_absent("load", queues=1)
 
 
 def grpc_client_version() -> str:

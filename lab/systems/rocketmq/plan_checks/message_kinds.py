@@ -6,7 +6,6 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from lab.plans.duration import Duration
 from lab.plans.mistakes import Mistake
 from lab.plans.plan import Load, Plan
 from lab.plans.workload_needs import WORKLOAD
@@ -25,8 +24,6 @@ FEATURE_BY_PLANTED_BUG: Final = {
 }
 RELEASE_ALLOWANCE_S: Final = 30
 """How long a healthy master may take to release what is due. It includes the default of transactionTimeOut."""
-LOCK_EXPIRY: Final = Duration.seconds(90)
-"""A broker keeps the lock of a dead orderly consumer for 60 s, and its successor asks for it every 20 s."""
 
 
 def message_kind_mistakes(plan: Plan) -> Iterator[Mistake]:
@@ -81,13 +78,8 @@ def _workloads_that_need(need: ClientNeed) -> str:
 def with_message_kind_needs(plan: Plan) -> Plan:
     """Return the plan adjusted to its kind of messages.
 
-    Orderly push consumers get more time in the final phase (`drain`). With transactions, brokers ask producers for
-    missing outcomes (check-backs) more often, unless the plan sets that itself.
+    With transactions, brokers ask producers for missing outcomes (check-backs) more often, unless the plan sets that.
     """
-    if plan.load.traits.is_ordered and plan.load.pushes:
-        # Such a consumer locks its queues. If it dies, its successor must wait until the lock expires.
-        longer_drain = replace(plan.drain, consume_within=max(plan.drain.consume_within, LOCK_EXPIRY))
-        return replace(plan, drain=longer_drain)
     if plan.load.traits.in_transactions:
         return replace(plan, broker={**CHECK_BACK_SETTINGS, **plan.broker})
     return plan

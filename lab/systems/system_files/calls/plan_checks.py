@@ -2,10 +2,8 @@
 
 from collections.abc import Iterator
 
-from msgspec.structs import replace
-
 from lab.plans.mistakes import Mistake
-from lab.plans.plan import Load, Plan
+from lab.plans.plan import Plan
 from lab.plans.synonyms import nearest
 from lab.plans.workload_needs import WORKLOAD
 from lab.systems.system_files.system_file import SystemFile
@@ -16,15 +14,13 @@ from lab.workload_catalogue.lookup import WORKLOADS
 def with_default_workload(plan: Plan, file: SystemFile) -> Plan:
     """Return the plan with a default workload for a system that cannot send messages, such as a key-value store.
 
-    This applies if the system's driver (``file``) defines exactly one workload, and the plan asks for plain messages.
+    This applies if the system's driver (``file``) defines exactly one workload, and the plan names none.
     """
     can_send_messages = file.has("client")
-    if can_send_messages or not plan.load.declared.is_plain or len(file.workloads) != 1:
+    if can_send_messages or plan.sets("load.workload") or len(file.workloads) != 1:
         return plan
     (name,) = file.workloads
-    # Such histories are slow to check, so the usual default (`Load().clients`) gives way to fewer clients.
-    clients = DEFAULT_CLIENTS if plan.load.clients == Load().clients else plan.load.clients
-    return replace(plan, load=replace(plan.load, workload=name, clients=clients))
+    return plan.with_absent("load", workload=name, clients=DEFAULT_CLIENTS)  # more clients are slow to check
 
 
 def workload_mistakes(plan: Plan, file: SystemFile) -> Iterator[Mistake]:

@@ -9,8 +9,6 @@ import pytest
 from checkers.history import load_history, read_events
 from checkers.history.drain_parts import DRAIN_PART
 from checkers.judgement import judge
-from lab.plans import drain_table
-from lab.plans.duration import Duration
 from lab.run.draining.client_workers import ClientWorkers
 from lab.systems.rocketmq.clients import process
 from lab.systems.system_files import clients
@@ -26,8 +24,7 @@ CALM = replace(POWER_CUT, faults=(), shape=replace(POWER_CUT.shape, readers=0, c
 
 
 def slow_down_reads(monkeypatch, fails=lambda _call, _position: False):
-    """Let the model's final read take a second for five messages. Its budget of 3 s then counts as the default."""
-    monkeypatch.setattr(drain_table, "DEFAULT_BUDGET", Duration.seconds(3))
+    """Let the model's final read take a second for five messages. Its budget is 3 s."""
     read = Connection.read
     calls = iter(range(1, 1000))
 
@@ -40,11 +37,9 @@ def slow_down_reads(monkeypatch, fails=lambda _call, _position: False):
     monkeypatch.setattr(Connection, "read", slow_read)
 
 
-@pytest.mark.parametrize(("default_s", "verdict"), [(3, "valid"), (120, "unknown")])
-def test_only_the_default_budget_counts_from_the_last_progress(monkeypatch, default_s, verdict):
+def test_a_written_budget_counts_from_the_last_progress(monkeypatch):
     slow_down_reads(monkeypatch)
-    monkeypatch.setattr(drain_table, "DEFAULT_BUDGET", Duration.seconds(default_s))
-    assert judged_run(replace(CALM, sends=150)).verdict == verdict
+    assert judged_run(replace(CALM, sends=150)).verdict == "valid"
 
 
 @pytest.mark.parametrize(
@@ -62,7 +57,6 @@ def test_a_long_read_resumes_after_a_failure_and_ends_if_it_gets_no_further(monk
 
 
 def test_a_worker_whose_second_attempt_stalls_at_the_same_message_is_not_taken_for_stuck(monkeypatch):
-    monkeypatch.setattr(drain_table, "DEFAULT_BUDGET", Duration.seconds(3))
     monkeypatch.setattr(ClientWorkers, "_operation_max_s", lambda _: 1.5)
     read = Connection.read
     calls = iter(range(1000))
@@ -107,7 +101,6 @@ def slow_run(tmp_path_factory):
         return await pull(*arguments)
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(drain_table, "DEFAULT_BUDGET", Duration.seconds(2))
         patch.setattr(draining, "PART_MESSAGES", 70)
         patch.setattr(process, "DRAIN_BATCH", 32)
         patch.setattr(process, "RESUME_AFTER", 64)
