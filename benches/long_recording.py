@@ -18,6 +18,7 @@ from checkers.check_names import CheckCode
 from checkers.facts.drain import RULES
 from checkers.verdict import Severity
 from lab.errors import LabBugError
+from lab.finished_runs.trusted_code import NO_CODE
 from lab.recording.event import LAB
 from lab.recording.journal import Journal
 from lab.recording.rundir import RunDir
@@ -78,7 +79,7 @@ def write_journals(folder: RunDir, messages: int) -> str:
 def judging_cost(folder: RunDir, lost: str) -> tuple[float, float]:
     """Merge and judge a recording, and write its report. Return the CPU seconds and the peak megabytes of this process.
     Raises LabBugError unless exactly the ``lost`` message is reported."""
-    record = judge_recording(folder, {}, (), Silent()).record(CheckCode.ACKNOWLEDGED_SURVIVE)
+    record = judge_recording(folder, {}, NO_CODE, Silent()).record(CheckCode.ACKNOWLEDGED_SURVIVE)
     assert record is not None
     found = [value for one in record.anomalies if one.severity is Severity.VIOLATION for value in one.values]
     if found != [lost]:

@@ -26,6 +26,7 @@ from checkers.history.builder import build_history, load_history
 from checkers.history.columns import History
 from checkers.history.event import Event
 from checkers.node_logs.traces import Recognizer
+from checkers.report.run_description import planned_checks
 from checkers.run_verdict import INTERRUPTED as INTERRUPTED
 from checkers.run_verdict import message_checks, not_applicable, unreadable_verdict, verdict_of
 from checkers.server_evidence import with_server_evidence
@@ -107,10 +108,11 @@ def judge(
 ) -> Verdict:
     """Judge a run.
 
-    `history` is a file, events in memory or a loaded history. `dumps_dir` is the folder with the dumps of the replicas,
-    by default that of the file. `only` names the checks to run, `without` those to leave out; without a required check
-    the verdict is unknown, unless another check finds a violation. Raises `HistoryError` for a file that is not a
-    history, `KeyError` for a check that does not exist, and `OSError` if a file cannot be opened.
+    `history` is a file, events in memory or a loaded history. `dumps_dir` is the folder with the run's plan and the
+    dumps of the replicas, by default that of the file. `only` names the checks to run, `without` those to leave out
+    beside the plan's; without a required check the verdict is unknown, unless another check finds a violation.
+    Raises `HistoryError` for a file that is not a history, `KeyError` for a check that does not exist, and `OSError`
+    if a file cannot be opened.
 
     `recognize` names the known defects of the tested system that the evidence of a loss matches. `model` judges the
     operations of a workload without messages; a run whose workload has a model of its own is unknown without it.
@@ -130,6 +132,8 @@ def judge(
         facts = gather(history, folder, model)
     except Exception as error:
         return unreadable_verdict(history, required_checkers(history), error)
+    if only is None:
+        without_codes += planned_checks(history, folder, "remove")
     selected = _selected_checkers(facts, only_codes, without_codes)
     records = []
     for number, checker in enumerate(selected, 1):

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from lab.cluster_server.driven_load import drain_cluster
 from lab.cluster_server.server import Server
 from lab.cluster_server.startup import with_spare_hosts
+from lab.finished_runs.trusted_code import NO_CODE
 from lab.plan_checks.checked_plan import check_plan
 from lab.plans.planfile import build_plan, write_plan
 from lab.recording.rundir import UP, RunDir
@@ -57,7 +58,7 @@ class DrivenCluster:
         self._result_of(sent())
 
     def judge(self, unplanned=()):
-        return judge_recording(self.folder, drain_cluster(typed_ask(self._ask), Silent(), unplanned), (), Silent())
+        return judge_recording(self.folder, drain_cluster(typed_ask(self._ask), Silent(), unplanned), NO_CODE, Silent())
 
     def close(self):
         self._result_of(self._server._run.close())

@@ -7,10 +7,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, Literal
 
 from markupsafe import Markup, escape
 
+from checkers.check_names import code_of
 from checkers.history.columns import History
 from checkers.node_logs.reading import Start as Start
 from checkers.safe_files import read_regular
@@ -87,7 +88,7 @@ def _plan(folder: Path | None) -> tuple[str, dict[str, Any]]:
         tables = tomllib.loads(source)
         declare_secrets_of_plan(tables)
         return source, tables
-    except (OSError, UnicodeDecodeError, tomllib.TOMLDecodeError):
+    except (OSError, UnicodeDecodeError, tomllib.TOMLDecodeError, RecursionError):
         return "", {}
 
 
@@ -98,6 +99,15 @@ def _text_values(table: Any) -> dict[str, str]:
 def secrets_of_run(folder: Path | None) -> set[str]:
     """Return the passwords in the plan of a run."""
     return secrets_in(_plan(folder)[1])
+
+
+def planned_checks(history: History, folder: Path | None, key: Literal["add", "remove"]) -> list[str]:
+    """Return the codes of the checks that the run's plan adds or removes. A plan with another seed is not the run's,
+    and only lies beside its history."""
+    _, plan = _plan(folder)
+    table = plan.get("judge") if "seed" in plan and plan["seed"] == history.meta.seed else None
+    words = table.get(key) if isinstance(table, dict) else None
+    return [code_of(Path(str(word)).name) for word in words] if isinstance(words, list) else []
 
 
 def describe_run(history: History, folder: Path | None) -> RunDescription:

@@ -17,7 +17,7 @@ from lab.finished_runs.outcome import Outcome
 from lab.plans.plan import Plan
 from lab.run.runner import RunResult
 
-REPORTING: Final = ("lab.run.verdict.judging", "lab.finished_runs.index_page")
+REPORTING: Final = ("lab.finished_runs.judging", "lab.run.verdict.judging", "lab.finished_runs.index_page")
 """Modules that a run with a report imports late."""
 
 

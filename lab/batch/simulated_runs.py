@@ -12,7 +12,6 @@ from typing import Final
 import msgspec
 
 from checkers.check_names import CheckCode
-from checkers.judgement import judge
 from checkers.remarks import Remark
 from checkers.verdict import Validity, Verdict
 from lab.batch.attempts import plan_digest
@@ -20,6 +19,8 @@ from lab.batch.forked_children import ChildEndedError, ForkedChildren
 from lab.batch.repeatable_plans import repeatable_plan
 from lab.batch.smaller_plans import written_out
 from lab.errors import LabError, SendsRefusedError
+from lab.finished_runs.judging import judge_run
+from lab.finished_runs.trusted_code import code_of_plan
 from lab.plan_checks.checked_plan import check_plan
 from lab.plans.plan import Plan
 from lab.recording.merge import merge_journals
@@ -70,7 +71,7 @@ def judge_simulated(plan: Plan) -> Verdict:
         if run.interrupted:
             raise KeyboardInterrupt
         merge_journals(run.folder, run.recording.sizes)
-        return judge(run.folder.history, run.folder.path, without=plan.judge.remove)
+        return judge_run(run.folder.path, code_of_plan(run.plan))
 
 
 def with_listed_faults(plan: Plan) -> Plan:

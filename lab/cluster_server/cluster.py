@@ -38,6 +38,7 @@ from lab.control.program_requests import BeginRecording
 from lab.control.request import AnswerT, Request
 from lab.control.topic_requests import EmptyTopics, ExamineStores, FollowTopic
 from lab.errors import LabError, PlanError, ProgramError
+from lab.finished_runs.trusted_code import code_of_plan
 from lab.plan_checks.checked_plan import CheckedPlan, check_plan, check_tables
 from lab.plans.mistakes import Source
 from lab.plans.plan import Plan
@@ -49,7 +50,6 @@ from lab.programs.messages import Lost, Messages
 from lab.programs.program import Program, Supervision
 from lab.programs.reporter import Reporter
 from lab.programs.unhandled_keys import await_keys_of_test, handling_advice
-from lab.run.verdict.judging_phase import own_checks, own_model
 from lab.show import Plain
 from lab.systems.registry import product_of
 from nodes.terminal import visible
@@ -221,7 +221,7 @@ class Cluster:
             topics = [topic for topic in dict.fromkeys([*self.topics, self._followed, *self._key_patterns]) if topic]
             self._experiment.finish_programs(self, topics, {**self._key_patterns, "": key}, resume_within)
         self.keeps_folder = True
-        verdict = self._experiment.judge(self.plan.judge.remove, self._out, own_model(self.plan), own_checks(self.plan))
+        verdict = self._experiment.judge(code_of_plan(self.plan), self._out)
         self._faults.note_all_healed()  # by the drain, even if the block of a fault has not ended yet
         return verdict
 

@@ -19,6 +19,7 @@ from lab.control.load_requests import StartLoad
 from lab.control.program_requests import CommandStep
 from lab.control.request import Ask
 from lab.errors import PlanError, ProgramError, UnprovenError
+from lab.finished_runs.trusted_code import TrustedCode
 from lab.finished_runs.unplanned import write_unplanned
 from lab.programs.application_report import test_and_command
 from lab.programs.finishing import record_stores
@@ -33,7 +34,6 @@ from nemesis.command import literal_arguments
 from nemesis.command_lever import Removal
 
 if TYPE_CHECKING:
-    from checkers.export.user_checks import UserCheck
     from checkers.verdict import Verdict
 
 RATES: Final = range(1, 100_001)
@@ -190,15 +190,8 @@ class Experiment:
             with contextlib.suppress(UnprovenError):
                 armed.wait()
 
-    def judge(
-        self,
-        without: Sequence[str],
-        out: Path,
-        model: object = None,
-        user_checks: "Mapping[str, UserCheck] | None" = None,
-    ) -> "Verdict":
-        """Return the verdict, and list the run in the index of the folder ``out``. The load is drained first, and is
-        judged ``without`` these checks, with the user's ``model`` if its workload has one, and with ``user_checks``."""
+    def judge(self, trusted: TrustedCode, out: Path) -> "Verdict":
+        """Drain the load, return the verdict, and list the run in the index of the folder ``out``."""
         from lab.finished_runs.index_page import (
             write_index,  # imported late, since tests without a verdict need no templates
         )
@@ -207,10 +200,10 @@ class Experiment:
             return self.verdict
         if self.has_load:
             self.drain()
-            verdict = judge_recording(self._folder, self._sizes or {}, without, Silent(), model, user_checks)
+            verdict = judge_recording(self._folder, self._sizes or {}, trusted, Silent())
         else:
             write_unplanned(self._folder, self._unplanned)
-            verdict = self._reporter.judge_programs()
+            verdict = self._reporter.judge_programs(trusted)
         write_index(out)
         self._reporter.take_verdict(verdict)
         self.verdict = replace(verdict, folder=str(self._folder.path))

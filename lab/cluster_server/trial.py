@@ -19,6 +19,7 @@ from checkers.verdict import Severity
 from lab.cluster_server.cluster import Cluster
 from lab.cluster_server.startup import with_spare_hosts
 from lab.errors import PlanError, ProgramError, UnprovenError
+from lab.finished_runs.trusted_code import code_of_plan
 from lab.plan_checks.checked_plan import CheckedPlan, check_tables
 from lab.plans.mistakes import Source
 from lab.plans.plan import Plan
@@ -184,7 +185,7 @@ def _started_programs(cluster: Cluster, application: Application, return_s: floa
 
 def _judged_trial(cluster: Cluster) -> TrialResult:
     """Let the checkers judge the recording, and return what their verdict.json says."""
-    verdict_json = cluster.reporter.judge_programs().encode()
+    verdict_json = cluster.reporter.judge_programs(code_of_plan(cluster.plan)).encode()
     stored = msgspec.json.decode(verdict_json)
     details = (record["details"] for record in stored["records"] if record["checker"] == CheckCode.PROGRAMS_GO_ON)
     result = parse_programs_result(next(details, {}))

@@ -11,24 +11,24 @@ from lab.control.control_socket import ask, stop_cluster
 from lab.errors import ExitCode, LabBugError, LabError
 from lab.finished_runs.index_page import write_index
 from lab.finished_runs.settings import stored_plan
+from lab.finished_runs.trusted_code import NO_CODE, TrustedCode, code_of_plan
 from lab.plan_checks.checked_plan import check_plan
 from lab.plans.plan import Plan
 from lab.recording.rundir import RunDir
-from lab.run.verdict.judging_phase import judge_recording, own_checks, own_model
+from lab.run.verdict.judging_phase import judge_recording
 from lab.show import Show, progress_display
 from lab.systems.registry import product_of
 
 
-def _model_of(plan: Plan, show: Show) -> object:
-    """Return the user's model for the plan of the cluster that has just stopped. If its file cannot be loaded here, say
-    why and return None: the run is then judged as far as it can be."""
-    if plan.load.sends_messages:
-        return None
+def _code_of(plan: Plan, show: Show) -> TrustedCode:
+    """Return the user's code for the plan of the cluster that has just stopped. If a file cannot be loaded here, say
+    why: the run is then judged as far as it can be."""
     try:
-        return own_model(plan if product_of(plan).survey is None else check_plan(plan).plan)
+        needs_survey = not plan.load.sends_messages and product_of(plan).survey is not None
+        return code_of_plan(check_plan(plan).plan if needs_survey else plan)
     except LabError as error:
         show.line(str(error))
-        return None
+        return NO_CODE
 
 
 def judge_and_stop(folder: RunDir, out: Path, *, as_json: bool, verbose: bool) -> tuple[ExitCode, str]:
@@ -46,7 +46,7 @@ def judge_and_stop(folder: RunDir, out: Path, *, as_json: bool, verbose: bool) -
             raise
         stop_cluster(folder)
         plan = stored_plan(folder)
-        verdict = judge_recording(folder, sizes, plan.judge.remove, show, _model_of(plan, show), own_checks(plan))
+        verdict = judge_recording(folder, sizes, _code_of(plan, show), show)
         write_index(out)
         if others := still_running_text(out):
             show.line(others.strip())

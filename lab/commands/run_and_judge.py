@@ -25,7 +25,6 @@ from lab.recording.rundir import RunDir
 from lab.show import Show, progress_display
 
 if TYPE_CHECKING:
-    from checkers.export.user_checks import UserCheck
     from checkers.verdict import Verdict
     from lab.plan_checks.checked_plan import CheckedPlan
     from lab.plan_checks.options import RunOptions
@@ -237,19 +236,22 @@ def judge_history(path: Path, only: Sequence[str], model: str | None = None) -> 
     Returns the verdict, and the run's folder if the history belongs to one. Raises PlanError.
     """
     from checkers.check_names import NAMES, is_check_file
-    from checkers.judgement import check_words
+    from checkers.history.builder import load_history
     from lab.commands.run_models import run_model
-    from lab.run.verdict.judging import judge_file
+    from lab.finished_runs.judging import check_words, judge_run
+    from lab.finished_runs.trusted_code import code_in_files
 
-    user_checks = _checks_in_files([name for name in only if is_check_file(name)])
+    check_files = [name for name in only if is_check_file(name)]
     only = [name for name in only if not is_check_file(name)]
     for name in only:
         if name not in check_words():
             raise PlanError(f"unknown checker {name!r}{nearest(name, check_words(), ', '.join(NAMES.values()))}")
     folder = path if path.is_dir() else None
     path = history_of(path)
+    trusted = code_in_files(check_files, run_model(model, path))
     try:
-        verdict = judge_file(path, list(only) or None, folder, run_model(model, path), user_checks)
+        history = load_history(path, folder=folder)
+        verdict = judge_run(path.parent, trusted, history=history, only=only or None)
     except HistoryError as error:
         from lab.commands.model_hint import missing_model_text
 
@@ -260,16 +262,6 @@ def judge_history(path: Path, only: Sequence[str], model: str | None = None) -> 
     except OSError as error:
         raise PlanError(f"cannot read history {path}: {error.strerror}") from None
     return verdict, RunDir(path.resolve().parent) if path.name == HISTORY else None
-
-
-def _checks_in_files(paths: Sequence[str]) -> dict[str, UserCheck]:
-    """Execute the files that --checker names, and return their checks. Raises PlanError."""
-    if not paths:
-        return {}
-    from lab.extensions.checks import checks_in
-    from lab.extensions.loading import loaded_files
-
-    return checks_in(loaded_files(paths, digests={}).values())
 
 
 def parse_show_arguments(run: str | None, check: str | None) -> tuple[Path, str | None]:
@@ -311,18 +303,26 @@ def report_again(
     check_files: Sequence[str] = (),
 ) -> tuple[ExitCode, str]:
     """Carry out `lab report`: judge a run again and replace its verdict and report."""
+    from checkers.history.builder import load_history
     from lab.commands.result_screen import result_text
     from lab.commands.run_models import run_model
-    from lab.run.verdict.judging import judge_run
+    from lab.finished_runs.judging import judge_run
+    from lab.finished_runs.trusted_code import code_in_files
+    from lab.run.verdict.judging import store_verdict, unrepeated_checks
 
     folder = RunDir(path.resolve())
     if not folder.path.is_dir():
         raise PlanError(f"{path} is not a run: there is no such folder")
     history_of(path)
     stored = stored_plan(folder)
-    user_checks = _checks_in_files(check_files)
+    trusted = code_in_files(check_files, run_model(model, folder.history))
     try:
-        verdict = judge_run(folder, stored.judge.remove, run_model(model, folder.history), user_checks=user_checks)
+        history = load_history(folder.history, folder=folder.path)
+        verdict = judge_run(folder.path, trusted, history=history)
+        if unrepeated := unrepeated_checks(folder, verdict, history):
+            progress_display().line(f"the stored verdict and report stay: {', '.join(unrepeated)} could not run again")
+        else:
+            store_verdict(folder, verdict, history, trusted.model)
     except HistoryError as error:
         raise PlanError(str(error)) from None
     except OSError as error:

@@ -2,7 +2,7 @@
 
 import contextlib
 import sys
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Any
 
@@ -16,15 +16,23 @@ def checks_in(files: Iterable[UserFile]) -> dict[str, UserCheck]:
     return {file.name: partial(_violations, file, file.check_function()) for file in files}
 
 
+def _results(file: UserFile, check: Any, result: object) -> Iterator[object]:
+    """Yield the items of what a check has returned. One with `yield` may return a list, too."""
+    if isinstance(result, Generator):
+        result = yield from result
+        if result is None:
+            return
+    if isinstance(result, str | Mapping) or not isinstance(result, Iterable):
+        raise file.wrong_result(check, result, "`yield` or a list of strings")
+    yield from result
+
+
 def _violations(file: UserFile, check: Any, rows: Sequence[object], faults: Sequence[object]) -> Iterator[str]:
     """Yield the sentences of a user's check. Raises UserCheckError for an exception and for any other result, so that
     neither `return False` nor a forgotten `return` passes."""
     try:
         with contextlib.redirect_stdout(sys.stderr):
-            sentences = check(rows, faults)
-            if isinstance(sentences, str | Mapping) or not isinstance(sentences, Iterable):
-                raise file.wrong_result(check, sentences, "`yield` or a list of strings")
-            for sentence in sentences:
+            for sentence in _results(file, check, check(rows, faults)):
                 if not isinstance(sentence, str):
                     raise file.wrong_result(check, sentence, "a string for each violation")
                 yield file.masked(sentence)

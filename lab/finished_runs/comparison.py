@@ -9,13 +9,13 @@ from msgspec.structs import replace
 
 from checkers.check_names import name_of
 from checkers.summary import worst_recovery
-from lab.errors import PlanError
 from lab.finished_runs.footnotes import Footnotes, footnotes_of
 from lab.finished_runs.formatting import cell
 from lab.finished_runs.latency_comparison import LatencyComparison, compare_latency
 from lab.finished_runs.listing import StoredRun, read_run
 from lab.finished_runs.outcome import LATENCY, SURVIVAL, Fault, Outcome, decode_outcome
-from lab.finished_runs.settings import differences, read_tables, stored_plan
+from lab.finished_runs.settings import differences, read_tables
+from lab.finished_runs.trusted_code import NO_CODE
 from lab.recording.rundir import RunDir
 
 Pair = tuple[Any, Any]
@@ -103,14 +103,12 @@ def _read_judged(folder: RunDir, notes: list[str]) -> StoredRun:
     if not run.outcome.outdated:
         return run
     # imported late, since they load numpy
-    from checkers.history.builder import load_history
     from checkers.history.event import HistoryError
-    from checkers.judgement import judge
+    from lab.finished_runs.judging import judge_run
 
     try:
-        without = stored_plan(folder).judge.remove
-        verdict = judge(load_history(folder.history, folder=folder.path), folder.path, without=without)
-    except (OSError, HistoryError, PlanError):
+        verdict = judge_run(folder.path, NO_CODE)
+    except (OSError, HistoryError):
         notes.append(
             f"{run.name} was judged by an earlier release and cannot be judged again: it may have been down for longer"
         )

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from typing import Any, Final
 
+from checkers.check_names import is_check_file
 from checkers.drain_rules import DrainRule
 from checkers.history.event import SEND_OK
 from checkers.history.meta import APPLICATION, PROGRAM_FINDING, PROGRAM_HANDLING, with_declared
@@ -105,7 +106,7 @@ def application_meta(
         "topics": {},
         "consumer_groups": [],
         "gates": GATES | {name: least for name, least in cluster_meta.get("gates", {}).items() if name in KEPT_GATES},
-        "required": [],
+        "required": list(filter(is_check_file, cluster_meta.get("required", ()))),
         "not_applicable": {**cluster_meta["not_applicable"], **NOT_APPLICABLE},
         "expected_faults": {},
         "started": dict(started),

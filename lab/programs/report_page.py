@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 from checkers.safe_files import replace_file
 from lab.errors import LabError
 from lab.finished_runs.outcome import Outcome, read_outcome
+from lab.finished_runs.trusted_code import TrustedCode
 from lab.interpreter import python_command
 from lab.recording.merge import merge_journals
 from lab.recording.rundir import RunDir
@@ -19,12 +20,16 @@ SUMMARY: Final = "summary.md"
 JUDGE_S: Final = 120.0
 
 
-def judge_journals(folder: RunDir) -> "Verdict":
+def judge_journals(folder: RunDir, trusted: TrustedCode) -> "Verdict":
     """Return the verdict of a cluster's journals, and write the history, verdict.json and the page into its folder."""
-    from lab.run.verdict.judging import judge_run  # imported late, since tests without a verdict need no numpy
+    from checkers.history.builder import load_history  # imported late, since tests without a verdict need no numpy
+    from lab.finished_runs.judging import judge_run
+    from lab.run.verdict.judging import store_verdict
 
     merge_journals(folder, {})
-    verdict = judge_run(folder)
+    history = load_history(folder.history, folder=folder.path)
+    verdict = judge_run(folder.path, trusted, history=history)
+    store_verdict(folder, verdict, history, trusted.model)
     _write_summary(folder, read_outcome(folder.verdict))
     return verdict
 

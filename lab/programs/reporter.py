@@ -8,6 +8,7 @@ from checkers.reasons import SentenceKind
 from checkers.remarks import Remark
 from checkers.summary import Summary
 from checkers.verdict import Verdict
+from lab.finished_runs.trusted_code import TrustedCode
 from lab.programs.application_report import ApplicationRecording
 from lab.programs.loss_explanation import render_loss, render_timeline
 from lab.programs.report_page import judge_journals, judge_journals_in_subprocess
@@ -49,10 +50,10 @@ class Reporter:
         """What limits the test's result: the remarks of its verdict, or without one those of the cluster."""
         return self._judged_remarks or self._recording.declared_remarks()
 
-    def judge_programs(self) -> Verdict:
+    def judge_programs(self, trusted: TrustedCode) -> Verdict:
         """Return the verdict of a recording without load, and write its report for the last time."""
         self._write_journals()
-        verdict = judge_journals(self._folder)
+        verdict = judge_journals(self._folder, trusted)
         self._is_judged = True
         self._take_summary(verdict.summary, has_loss=bool(verdict.summary.lost))
         return verdict

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 
 from lab.cluster.cleanup.manifest import clean
 from lab.errors import SendsRefusedError, SetupError, storage_refusal
+from lab.finished_runs.trusted_code import code_of_plan
 from lab.infrastructure import Infrastructure
 from lab.plan_checks.checked_plan import CheckedPlan
 from lab.plans.plan import Plan
@@ -24,7 +25,7 @@ from lab.run.faults.recorded_faults import RecordedFaults
 from lab.run.foreign_programs import render_foreign_programs
 from lab.run.planned_run import Run, Timings
 from lab.run.recording.system_copy import with_copied_system_file
-from lab.run.verdict.judging_phase import judge_recording, own_checks, own_model
+from lab.run.verdict.judging_phase import judge_recording
 from lab.show import Show, Silent
 from lab.systems import product_of
 
@@ -79,10 +80,7 @@ def _judge_and_index(run: Run, out: Path, began: float) -> "Verdict":
     """Judge an ended run, store its timings, and update the index page of the runs in ``out``. Return the verdict."""
     from lab.finished_runs.index_page import write_index  # imported late, because the templates would delay the start
 
-    disabled_checks = run.plan.judge.remove
-    verdict = judge_recording(
-        run.folder, run.recording.sizes, disabled_checks, run.show, own_model(run.plan), own_checks(run.plan)
-    )
+    verdict = judge_recording(run.folder, run.recording.sizes, code_of_plan(run.plan), run.show)
     run.timings.judged = time.monotonic() - began
     run.store_phases()
     write_index(out)

@@ -1,55 +1,46 @@
-"""Produces the verdict, report page and summary of a run from its folder, for new and stored runs alike."""
+"""Stores a run's verdict and report page in its folder, and sums the verdict up."""
 
 import shlex
-from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
-from pathlib import Path
 from typing import Any
 
-from checkers.export.user_checks import UserCheck
-from checkers.history.builder import load_history
+from checkers.check_names import CheckCode, is_check_file
 from checkers.history.columns import History
-from checkers.judgement import judge
 from checkers.safe_files import replace_file
 from checkers.summary import Summary
-from checkers.verdict import Verdict
+from checkers.verdict import Validity, Verdict
 from lab.cluster.privileges.sudo_user import lab_command
-from lab.finished_runs.known_defects import recognizer_for
+from lab.finished_runs.outcome import read_outcome
 from lab.recording.rundir import RunDir
 
 
-def judge_run(
-    folder: RunDir,
-    without: Sequence[str] = (),
-    model: Any = None,
-    *,
-    user_checks: Mapping[str, UserCheck] | None = None,
-    history: History | None = None,
-    progress: Callable[[str], None] = lambda _step: None,
-) -> Verdict:
-    """Judge the run's history, write verdict.json and report.html to its folder, and return the verdict.
-
-    ``without`` names checkers to leave out, and ``model`` is the user's own model of the workload. The verdict cannot
-    be valid if a required checker or a needed model is missing. ``history`` is the run's, if it is loaded already.
-    ``progress`` is told each step as it begins.
-    """
+def store_verdict(folder: RunDir, verdict: Verdict, history: History, model: Any) -> None:
+    """Write verdict.json and report.html to a run's folder. ``model`` is the user's own model of the workload."""
     from checkers.report.html import write_report
 
-    history = history or load_history(folder.history, folder=folder.path)
-    recognize = recognizer_for(history.meta)
-    verdict = judge(
-        history,
-        folder.path,
-        without=without,
-        model=model,
-        user_checks=user_checks,
-        recognize=recognize,
-        progress=progress,
-    )
     replace_file(folder.verdict, verdict.encode())
-    progress("writing the report")
     write_report(verdict, history, folder.report, changed=_changed_settings_text(folder), model=model)
-    return verdict
+
+
+def unrepeated_checks(folder: RunDir, verdict: Verdict, history: History) -> list[str]:
+    """Return the checks with the user's code that have a result in the stored verdict, and none in the new one.
+
+    The stored verdict then says more, and must stay. That is not so if only the new one has found a violation.
+    """
+    try:
+        stored = read_outcome(folder.verdict)
+    except (OSError, ValueError):
+        return []
+    if verdict.valid is Validity.INVALID and stored.verdict != verdict.valid.word:
+        return []
+    model = history.meta.traits.model
+    with_own_model = CheckCode.OPERATIONS_LINEARIZABLE if model is not None and model.is_own else None
+    return [
+        record.name
+        for record in verdict.records
+        if is_check_file(record.checker) or record.checker == with_own_model
+        if record.valid is Validity.UNKNOWN and stored.check(record.checker).valid in (True, False)
+    ]
 
 
 def _changed_settings_text(folder: RunDir) -> str | None:
@@ -60,29 +51,6 @@ def _changed_settings_text(folder: RunDir) -> str | None:
         return settings_text(changed_settings(read_tables(folder)))
     except (OSError, ValueError, RecursionError):
         return None
-
-
-def judge_file(
-    path: Path,
-    only: Sequence[str] | None = None,
-    folder: Path | None = None,
-    model: object = None,
-    user_checks: Mapping[str, UserCheck] | None = None,
-) -> Verdict:
-    """Run the checkers, or ``only`` the named ones, on a stored history, and return the verdict.
-
-    With a run's ``folder``, the file must lie inside it, since the folder may come from someone else. Raises
-    HistoryError, OSError, and KeyError for an unknown checker.
-    """
-    history = load_history(path, folder=folder)
-    return judge(
-        history,
-        folder or path.parent,
-        only=only,
-        model=model,
-        user_checks=user_checks,
-        recognize=recognizer_for(history.meta),
-    )
 
 
 def summary_of(verdict: Verdict, folder: RunDir | None) -> Summary:

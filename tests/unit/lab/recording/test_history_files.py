@@ -12,6 +12,7 @@ import pytest
 
 from checkers.history.builder import load_history
 from lab.errors import ExitCode, SetupError, storage_refusal
+from lab.finished_runs.trusted_code import NO_CODE
 from lab.recording.event import Event, event
 from lab.recording.journal import Journal
 from lab.recording.merge import merge, merge_again, merge_journals, read_journal, remove_journals, write_history
@@ -116,7 +117,7 @@ def test_a_line_that_is_too_long_is_refused_and_not_taken_for_a_torn_end(tmp_pat
     folder = RunDir.create(tmp_path, "run")
     folder.journal("lab").write_text(f'{{"value": "{"x" * 100}"}}\n')
     with pytest.raises(SetupError, match=r"line 1 of .* is longer than 100 bytes"):
-        judge_recording(folder, {}, (), Silent())
+        judge_recording(folder, {}, NO_CODE, Silent())
     assert (folder.history.exists(), folder.journal("lab").exists()) == (False, True)
 
 
@@ -127,7 +128,7 @@ def test_journals_stay_unless_all_their_events_were_read_from_the_history(tmp_pa
     journal.write("lab", "info", "meta", {"format": 1, "run": "r"})
     journal.write(0, "invoke", "send", "r/0/0", queue=queue)
     journal.close()
-    judge_recording(folder, {}, (), Silent())
+    judge_recording(folder, {}, NO_CODE, Silent())
     assert folder.journal("lab").exists() != is_readable
 
 

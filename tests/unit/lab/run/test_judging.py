@@ -11,8 +11,9 @@ from checkers.verdict import Validity
 from lab.cluster.cleanup.manifest import Owner
 from lab.commands.run_and_judge import check_history, report_again
 from lab.errors import ExitCode, PlanError, SetupError
+from lab.finished_runs.judging import judge_run
+from lab.finished_runs.trusted_code import NO_CODE
 from lab.recording.rundir import RunDir
-from lab.run.verdict.judging import judge_run
 from tests.unit.checkers.files import write_lines
 from tests.unit.checkers.story import Story
 
@@ -28,8 +29,18 @@ def run(folder: Path, **meta: Any) -> RunDir:
     ("removed", "must_be"), [((), Validity.VALID), (("C17",), Validity.VALID), (("C6",), Validity.UNKNOWN)]
 )
 def test_a_plan_may_remove_what_is_not_required(tmp_path: Path, removed: tuple[str, ...], must_be: Validity) -> None:
-    verdict = judge_run(run(tmp_path), removed)
+    folder = run(tmp_path, seed=7)
+    folder.write_plan(f"seed = 7\njudge.remove = {list(removed)}")
+    verdict = judge_run(folder.path, NO_CODE)
     assert verdict.valid is must_be, verdict.why
+    assert not any(map(verdict.record, removed))
+
+
+@pytest.mark.parametrize("plan", ["judge.remove = ['C6']", "seed = 7\njudge.remove = 6", "seed = 7\njudge = ["])
+def test_a_damaged_plan_or_that_of_another_run_removes_no_check(tmp_path: Path, plan: str) -> None:
+    folder = run(tmp_path, seed=7)
+    folder.write_plan(plan)
+    assert judge_run(folder.path, NO_CODE).record("C6") is not None
 
 
 def killed(folder: Path, **owner: Any) -> RunDir:

@@ -1,0 +1,39 @@
+"""The one function by which the lab judges a run, new or stored. An import contract keeps others from doing so."""
+
+from collections.abc import Callable, Sequence
+from pathlib import Path
+
+from checkers.history.builder import load_history
+from checkers.history.columns import History
+from checkers.judgement import check_words as check_words
+from checkers.judgement import judge
+from checkers.verdict import Verdict
+from lab.finished_runs.known_defects import recognizer_for
+from lab.finished_runs.trusted_code import TrustedCode
+from lab.recording.rundir import RunDir
+
+
+def judge_run(
+    folder: Path,
+    trusted: TrustedCode,
+    *,
+    history: History | None = None,
+    only: Sequence[str] | None = None,
+    progress: Callable[[str], None] = lambda _step: None,
+) -> Verdict:
+    """Return the verdict of the run in `folder`, whose history and plan say what is demanded. Nothing is written.
+
+    `history` is the run's, if it is loaded already. `only` names the checks to run, and `progress` is told each step as
+    it begins. Raises HistoryError, OSError, and KeyError for an unknown check.
+    """
+    if history is None:
+        history = load_history(RunDir(folder).history, folder=folder)
+    return judge(
+        history,
+        folder,
+        only,
+        model=trusted.model,
+        user_checks=trusted.checks,
+        recognize=recognizer_for(history.meta),
+        progress=progress,
+    )
