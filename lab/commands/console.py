@@ -23,6 +23,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 import click
 
 from lab.cluster.privileges.permissions import keep_others_from_writing
+from lab.commands.option_help import with_suggestion
 from lab.commands.process_setup import set_up_process
 from lab.errors import ExitCode, LabBugError, LabError, MachineError, SetupError
 from lab.show import erase_live_lines
@@ -133,6 +134,8 @@ class NearestGroup(click.Group):
         with _exit_on_closed_pipe():
             try:
                 return super().invoke(ctx)
+            except click.NoSuchOption as error:
+                raise with_suggestion(error) from None
             finally:
                 erase_live_lines()
 

@@ -15,11 +15,11 @@ import msgspec
 
 from checkers.history.event import HistoryError
 from checkers.text.passwords import masked_text, secrets_in
+from lab.commands.check_hints import check_hint, unknown_check_text
 from lab.errors import VERDICT_EXIT, ExitCode, PlanError, SetupError, storage_refusal
 from lab.finished_runs.run_folders import require_run
 from lab.plans.mistakes import OPTIONS, Source
 from lab.plans.shipped_plans import find_plan
-from lab.plans.synonyms import did_you_mean, meant_word, nearest
 from lab.plans.toml_reader import read_source
 from lab.recording.rundir import RunDir
 from lab.show import Show, progress_display
@@ -235,7 +235,7 @@ def judge_history(path: Path, only: Sequence[str], model: str | None = None) -> 
 
     Returns the verdict, and the run's folder if the history belongs to one. Raises PlanError.
     """
-    from checkers.check_names import NAMES, is_check_file
+    from checkers.check_names import is_check_file
     from checkers.history.builder import load_history
     from lab.commands.run_models import run_model
     from lab.finished_runs.judging import check_words, judge_run
@@ -245,7 +245,7 @@ def judge_history(path: Path, only: Sequence[str], model: str | None = None) -> 
     only = [name for name in only if not is_check_file(name)]
     for name in only:
         if name not in check_words():
-            raise PlanError(f"unknown checker {name!r}{nearest(name, check_words(), ', '.join(NAMES.values()))}")
+            raise PlanError(unknown_check_text(name, check_words()))
     folder = path if path.is_dir() else None
     path = history_of(path)
     trusted = code_in_files(check_files, run_model(model, path))
@@ -269,18 +269,18 @@ def parse_show_arguments(run: str | None, check: str | None) -> tuple[Path, str 
 
     A single argument may name a run or a check. Raises PlanError for an unknown name.
     """
-    from checkers.check_names import NAMES, is_check_file, known_words
+    from checkers.check_names import is_check_file, known_words
     from lab.commands.console import RUNS, RunPath
 
     if check is None and (run in known_words() or is_check_file(run or "")):
         check = run
         run = None
     if check is not None and check not in known_words() and not is_check_file(check):
-        raise PlanError(f"unknown checker {check!r}{nearest(check, known_words(), ', '.join(NAMES.values()))}")
+        raise PlanError(unknown_check_text(check, known_words()))
     name = run or "latest"
     path = Path(RunPath().convert(name, None, None))
-    if not path.exists() and check is None and (meant := meant_word(name, known_words())):
-        raise PlanError(f"no run and no check is called {name}{did_you_mean(meant)}")
+    if not path.exists() and check is None and (hint := check_hint(name, known_words())):
+        raise PlanError(f"no run and no check is called {name}{hint}")
     return (path if path.exists() else require_run(name, RUNS).path), check
 
 

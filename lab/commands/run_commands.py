@@ -17,12 +17,21 @@ import click
 from lab.commands.comparison_options import ComparisonOptions, comparison_options, pop_comparison
 from lab.commands.console import BEGAN, RUNS, RunPath, end, enter_namespace, out_option, verbose_option, yes_option
 from lab.commands.machine_refusal import offers_simulation
+from lab.commands.option_help import SectionedCommand
 from lab.commands.pipeline_commands import simulated_option, times_option
 from lab.commands.preparation import downloads_allowed, prepared_by
 from lab.errors import ExitCode, PlanError
 from lab.plans.system_names import names_text
 from lab.workload_catalogue.lookup import workload_names
 
+_RUN_SECTIONS = {
+    "The cluster": "--system --version --mode --set --replicas --groups --namesrvs --role --proxies --latency",
+    "The load": "--workload --rate --clients --time-limit --client --client-version --route-poll",
+    "Faults and checks": "--nemesis --upgrade-to --seed --checker --monitor --monitor-alarm",
+    "Comparing several runs": "--vary --seeds --jobs --scheduler --fresh --csv",
+    "Output": "--out --verbose --json",
+    "How to run": "--simulated --dry-run --offline --sudo",
+}
 _check_files_option = click.option(
     "--checker",
     "check_files",
@@ -62,7 +71,11 @@ def _check_plan(plan: Path | None, **asked: Any) -> None:
         plan_of_tables(*tables_to_run(plan, cell.options))
 
 
-@click.command(epilog="Shipped plans run by name, as in `lab run demo`; `lab new --list` and `lab drills` list them.")
+@click.command(
+    cls=SectionedCommand,
+    sections=_RUN_SECTIONS,
+    epilog="Shipped plans run by name, as in `lab run demo`; `lab new --list` and `lab drills` list them.",
+)
 @click.argument("plan", required=False, type=click.Path(path_type=Path))
 @click.option(
     "--system",

@@ -130,7 +130,7 @@ def test_a_check_that_judged_nothing_has_no_tick_and_is_not_counted_as_passed(is
     assert ("no-dirty-reads" not in idle) is is_read
     assert ("Nobody read under load" not in " ".join(verdict.summary.why)) is is_read
     passed = len(verdict.records) - len(idle) - 2
-    assert f"{passed} pass, 2 measured, {len(idle)} not exercised" in result_text(verdict, None)
+    assert f"{passed} pass, 2 measured, {len(idle)} not exercised" in result_text(verdict, None, verbose=True)
     assert ("✓ no-dirty-reads" in render_text(verdict)) is is_read
     assert check_text(verdict, "no-dirty-reads").startswith("no-dirty-reads: valid") is is_read
     assert page.count(">not exercised</span>") == len(idle)

@@ -12,11 +12,12 @@ import pytest
 from click import unstyle
 from click.testing import CliRunner
 
-from checkers.reasons import Sentence, SentenceKind
+from checkers.remarks import Remark, RemarkKind
 from checkers.summary import Cause, LoggedKind, Summary
 from checkers.verdict import Validity, Verdict
 from lab.commands.cli import main
-from lab.commands.result_screen import COLUMNS, ROWS, Screen, render_screen
+from lab.commands.output_device import COLUMNS, Screen
+from lab.commands.result_screen import ROWS, render_screen
 from lab.plans.planfile import build_plan
 from lab.recording.rundir import RunDir
 from lab.show import Live, Plain, colours, progress_display
@@ -47,10 +48,10 @@ def summary(valid: Validity, *why: str, advice: tuple[str, ...] = ()) -> Summary
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("faults", [0, 1, 4, 60])
+@pytest.mark.parametrize("faults", [0, 1, 3, 60])
 @pytest.mark.parametrize("sentences", [1, 3, 40])
 @pytest.mark.parametrize("text", ["A short one.", LONG, "x" * 5000])
-def test_all_but_the_faults_fits_one_screen(faults: int, sentences: int, text: str) -> None:
+def test_a_result_fits_one_screen(faults: int, sentences: int, text: str) -> None:
     rows = [fault(number, title=text) for number in range(faults)]
     advice = ("lab run plans/cut-destroy-promote.toml --set brokerRole=SYNC_MASTER --set inSyncReplicas=3 --seed 7",)
     found = summary(Validity.INVALID, "5 of 9 acknowledged messages are lost.", *[text] * sentences, advice=advice)
@@ -59,25 +60,44 @@ def test_all_but_the_faults_fits_one_screen(faults: int, sentences: int, text: s
         lines = [unstyle(line) for line in shown.splitlines()]
         table = [line for line in lines if re.match(r"when  |[\d.–]+ s  ", line)]
         assert len(table[1:]) == min(faults, 10)
-        assert screen.rows(lines) - len(table) - 2 * bool(faults) < ROWS, "the prompt needs a row, too"
+        assert screen.rows(lines) < ROWS, "the prompt needs a row, too"
         assert lines[0] == "invalid: 5 of 9 acknowledged messages are lost."
         assert all(len(line) <= COLUMNS for line in lines if advice[0] not in line)
         assert f"  {advice[0]}" in lines, "a command is copied whole"
 
 
-@pytest.mark.parametrize("system", ["python", "rocketmq 5.3.3", ""])
-def test_a_result_says_whose_servers_ran(system: str) -> None:
-    shown = render_screen(replace(verdict(Validity.VALID), system=system), summary(Validity.VALID, "Fine."), Screen())
-    assert ("own nodes, not Apache" in shown) == (system == "python")
-    assert ("rocketmq 5.3.3" in shown) == (system == "rocketmq 5.3.3")
+@pytest.mark.parametrize("kind", RemarkKind)
+@pytest.mark.parametrize("complete", [False, True])
+def test_a_remark_is_printed_once(kind, complete):
+    limited = replace(verdict(Validity.VALID), remarks=(Remark(kind, "One limit."), Remark(kind, "Another.")))
+    shown = render_screen(limited, summary(Validity.VALID, "Fine.", "One limit."), Screen(), complete=complete)
+    assert shown.count("One limit.") == shown.count("Another.") == 1
 
 
-def test_a_full_screen_still_says_why_a_run_is_unknown():
-    kinds = (SentenceKind.CAVEAT, SentenceKind.OVERLOAD, SentenceKind.CPU_WAIT)
-    circumstances = tuple(Sentence(kind, f"{kind} " * 40) for kind in kinds)
-    found = summary(Validity.UNKNOWN, "It proves nothing.", *(one.text for one in circumstances), "Too few sends.")
-    shown = render_screen(verdict(Validity.UNKNOWN, fault(1)), replace(found, sentences=circumstances), Screen())
-    assert shown.index("Too few sends.") < shown.index("overload")
+def test_a_full_screen_still_says_why_a_run_is_unknown_and_all_about_the_machine():
+    remarks = tuple(Remark(kind, f"{kind} " * 70 + "end.") for kind in (RemarkKind.CAVEAT, RemarkKind.MACHINE))
+    found = summary(Validity.UNKNOWN, "It proves nothing.", *(one.text for one in remarks), "Too few sends.", LONG)
+    shown = render_screen(replace(verdict(Validity.UNKNOWN, *map(fault, range(3))), remarks=remarks), found, Screen())
+    assert shown.index("Too few sends.") < shown.index("caveat")
+    assert remarks[1].text in " ".join(shown.split())
+    assert len(shown.splitlines()) < ROWS
+
+
+def test_a_result_that_cannot_fit_ends_with_its_verdict():
+    found = summary(Validity.INVALID, "5 are lost.", advice=("lab run " * 150,))
+    lines = render_screen(verdict(Validity.INVALID, *map(fault, range(9))), found, Screen()).splitlines()
+    assert lines[0] == lines[-1] == "invalid: 5 are lost."
+
+
+@pytest.mark.parametrize(("typed", "meant"), [("fault", "nemesis"), ("duration", "time-limit"), ("sed", "seed")])
+def test_an_unknown_option_gets_the_one_that_was_meant(typed, meant):
+    done = CliRunner().invoke(main, ["run", f"--{typed}", "x"])
+    assert done.exit_code == 2
+    assert done.output.endswith(f"Did you mean '--{meant}'?\n")
+
+
+def test_a_hidden_option_is_not_suggested():
+    assert "'--flaw'" not in CliRunner().invoke(main, ["run", "--flow", "x"]).output
 
 
 def test_a_full_screen_still_names_the_setting_behind_a_loss() -> None:
@@ -194,7 +214,8 @@ def runs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 @pytest.mark.parametrize(
     ("words", "first", "says"),
     [
-        (["check"], "invalid: 1 of 3 acknowledged messages is lost.", "replay:  lab replay"),
+        (["check"], "invalid: 1 of 3 acknowledged messages is lost.", "more:    lab show"),
+        (["show"], "invalid: 1 of 3 acknowledged messages is lost.", "replay:  lab replay"),
         (["check", "-v"], "invalid: 1 of 3 acknowledged messages is lost.", "What was promised, and what held"),
         (["check", "--checker", "latency"], "unknown: ", "latency: valid"),
         (["show"], "invalid: 1 of 3 acknowledged messages is lost.", "What was promised, and what held"),
@@ -214,6 +235,9 @@ def test_a_run_is_read_one_screen_or_one_check_at_a_time(runs: Path, words: list
     [
         (["latensy"], "did you mean 'latency'?"),
         (["small", "latensy"], "did you mean 'latency'?"),
+        (["lost"], "did you mean 'acknowledged-survive'?"),
+        (["small", "downtime"], "did you mean 'recovery-time'?"),
+        (["linearizable"], "has a section on linearizability"),
         (["smal"], "did you mean 'small'?"),
         (["small", "latency", "delivery"], "unexpected extra argument"),
     ],

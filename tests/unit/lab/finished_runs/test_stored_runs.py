@@ -205,7 +205,7 @@ def test_commands_that_are_told_can_be_copied(runs: Path) -> None:
     folder.write_plan('name = "demo"\n')
     path = f"'{folder.path}'"
     assert f"lab report {path}" in lab("shrink", str(folder.path)).output
-    assert f"lab replay {path}" in lab("check", str(folder.path)).output
+    assert f"lab replay {path}" in lab("show", str(folder.path)).output
 
 
 @pytest.mark.slow

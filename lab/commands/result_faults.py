@@ -1,0 +1,144 @@
+"""The table of faults in the terminal's result."""
+
+import re
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Final
+
+from checkers.facts.downtime import downtime_of
+from checkers.facts.earlier_faults import effects_by_name
+from checkers.facts.fault_effects import TAKES_COPIES
+from checkers.fault_row import FaultRow
+from checkers.report.terminal import (
+    served_until_text,
+)
+from checkers.risk import NO_RISK_CELL
+from checkers.summary import IDLE_CELL, RecoveryState, idle_suffix, outage_text, time_away
+from checkers.text.escaping import visible, visible_line
+from checkers.text.formatting import many
+from checkers.text.tables import column_widths
+from checkers.verdict import Verdict
+from checkers.words import Words
+from lab.commands.output_device import Screen, cut
+
+FAULTS_SHOWN: Final = 10
+TARGETS_NAMED: Final = 3
+NOTICEABLE_S: Final = 0.5
+"""A shorter time between two successful sends is not shown as downtime if no send failed."""
+
+
+def fault_lines(verdict: Verdict, screen: Screen) -> list[str]:
+    """Render the faults of a verdict with their nodes, their downtime and the messages that they lost."""
+    with_losses = _faults_with_losses(verdict)
+    rows = [_fault_line(fault, with_losses, verdict.words) for fault in verdict.fault_rows]
+    return _fault_table(rows, screen, "lost" if verdict.has_messages else "")
+
+
+def _faults_with_losses(verdict: Verdict) -> set[str]:
+    """Return the ids of faults that certainly caused their losses: the explanation names them, they destroyed disks,
+    or they changed the log's leader.
+
+    Other losses are only attributed to the fault that is nearest in time. Older verdicts lack the mark `proven`.
+    """
+    record = verdict.record("loss-per-fault")
+    changes = record.details.get("taken over", ()) if record is not None else ()
+    disk_faults = {
+        fault.id
+        for fault in verdict.fault_rows
+        if not effects_by_name(fault.kind, fault.asked).isdisjoint(TAKES_COPIES)
+    }
+    likely = disk_faults | {change["fault"] for change in changes}
+    return {fault.id for fault in verdict.fault_rows if (fault.rpo or {}).get("proven", fault.id in likely)}
+
+
+def _fault_table(rows: Sequence["_FaultLine"], screen: Screen, lost_heading: str) -> list[str]:
+    """Render the faults in the order of time. Of more than FAULTS_SHOWN, those with the greatest weight remain.
+
+    The nodes of a fault follow its title, or stand below it if the line would be too long.
+    """
+    if not rows:
+        return []
+    heaviest = sorted(range(len(rows)), key=lambda number: rows[number].weight, reverse=True)[:FAULTS_SHOWN]
+    heading = _FaultLine(("when", "broken", "downtime", lost_heading), "", ())
+    shown = [heading, *(rows[number] for number in sorted(heaviest))]
+    when_width, _, downtime_width, lost_width = column_widths([row.cells for row in shown])
+    downtime_width = max(downtime_width, *(len(row.affected) for row in shown))
+    room = max(screen.columns - when_width - downtime_width - lost_width - 6, 12)
+    texts = [_fault_texts(row, room) for row in shown]
+    title_width = max(len(title) for title, _ in texts)
+    lines: list[str] = []
+    for row, (title, below) in zip(shown, texts, strict=True):
+        when, _, downtime, lost = row.cells
+        lost = screen.styled(lost, fg="red") if lines else lost
+        lines.append(f"{when:{when_width}}  {title:{title_width}}  {downtime:{downtime_width}}  {lost}".rstrip())
+        further = _further_lines(below, row.affected, title_width)
+        lines += [cut(f"{'':{when_width}}  {text}", screen.columns) for text in further]
+    lines[0] = screen.styled(lines[0], dim=True)
+    if len(heaviest) < len(rows):
+        lines.append(f"{many(len(rows) - len(heaviest), 'more fault')}: lab show")
+    return lines
+
+
+def _further_lines(targets: str, affected: str, title_width: int) -> list[str]:
+    """Return the lines below a fault: its targets below the title, and what was down below the downtime."""
+    if not affected:
+        return [targets] if targets else []
+    if len(targets) <= title_width + 1:
+        return [f"{targets:{title_width + 1}} {affected}"]
+    return [f"{'':{title_width}}  {affected}", targets]
+
+
+def _fault_texts(row: "_FaultLine", room: int) -> tuple[str, str]:
+    """Return a fault with its nodes in `room` columns, and the text for a second line, which is empty if all fits."""
+    title = row.cells[1]
+    targets = f"on {row.targets}" if row.targets else ""
+    whole = f"{title} {targets}".rstrip()
+    return (whole, "") if len(whole) <= room else (cut(title, room), targets and f"  {targets}")
+
+
+@dataclass(frozen=True, slots=True)
+class _FaultLine:
+    cells: tuple[str, str, str, str]
+    targets: str
+    weight: tuple[float, ...]
+    affected: str = ""
+
+
+def _fault_line(fault: FaultRow, faults_with_losses: Collection[str], words: Words) -> _FaultLine:
+    begin = fault.injection.begin_s
+    end = fault.healing.end_s
+    period = f"{begin:.1f}–{end:.1f} s" if fault.is_healed else f"{begin:.1f} s"
+    recovery, seconds = _recovery_text(fault.rto)
+    proven = fault.injection_proof.holds
+    low, high = fault.rpo["rpo_count"] if fault.rpo and fault.id in faults_with_losses else (0, 0)
+    lost = f"{low:,}" if low == high else f"{low:,}–{high:,}"
+    lost += ", same loss" if high and fault.rpo and fault.rpo.get("shared_with") else ""
+    no_loss = NO_RISK_CELL if fault.no_risk else ""
+    title = visible(fault.title) + (", outcome unknown" if fault.has_unknown_outcome else "")
+    cells = (period, title, recovery if proven else "not proven", lost if high else no_loss)
+    downtime = None if served_until_text(fault.rto) else downtime_of(fault.rto)
+    affected = visible_line(downtime.label(words)) if downtime and proven else ""
+    return _FaultLine(cells, _targets_text(fault), (high, not proven, seconds, -begin), affected)
+
+
+def _targets_text(fault: FaultRow) -> str:
+    """Render the nodes that a fault has hit; empty if its title names them all."""
+    targets = fault.targets
+    if set(targets) <= set(re.split(r"[^\w.-]+", fault.title)):
+        return ""
+    return visible_line(", ".join(targets)) if len(targets) <= TARGETS_NAMED else many(len(targets), "node")
+
+
+def _recovery_text(rto: Mapping[str, Any] | None) -> tuple[str, float]:
+    """Return how long the service was down, as text and in seconds for sorting."""
+    if rto is None or rto.get("state") == RecoveryState.NO_DATA:
+        return IDLE_CELL if rto and rto.get("idle_s") else "–", 0.0
+    if served := served_until_text(rto):
+        return served, 0.0
+    low, high = time_away(rto)
+    figure = outage_text((low, high), digits=1) + idle_suffix(rto)
+    if rto["state"] == RecoveryState.NONE_VISIBLE and high is not None and high + rto.get("idle_s", 0) < NOTICEABLE_S:
+        return "no", 0.0
+    if rto["state"] == RecoveryState.NEVER_BACK:
+        return f"{figure}, not back", float("inf")
+    return f"{figure}, same outage" if rto.get("shared_with") else figure, low if high is None else high
