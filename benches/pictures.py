@@ -72,8 +72,7 @@ def _first_screen(browser: Browser, path: Path, width: int, height: int) -> byte
 
 def _cluster(browser: Browser) -> bytes:
     """Return an animation of the first run. It begins at the deciding moment, which a viewer of still images shows."""
-    page = _opened(browser, _first_run(), 1100, 900)
-    page.add_style_tag(content="#changes, #counter-example, #rate ~ *, .steps, .zoom { display: none !important; }")
+    page = _opened(browser, _first_run(), 1220, 1200)
     begin, end, moment = page.locator("#cursor-slider").evaluate("(s) => [s.min, s.max, s.value].map(Number)")
     times = np.linspace(begin, end, FRAMES + 2)[1:-1].tolist()
     clip = page.locator("#charts").bounding_box()
@@ -86,7 +85,7 @@ def _cluster(browser: Browser) -> bytes:
 
 
 def _report(browser: Browser) -> bytes:
-    return _first_screen(browser, _first_run(), 1280, 800)
+    return _first_screen(browser, _first_run(), 1366, 768)
 
 
 def _message(browser: Browser) -> bytes:

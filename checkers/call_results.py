@@ -37,6 +37,7 @@ class ExampleOperation:
     faults: tuple[str, ...] = ()
     is_impossible: bool = False
     faults_before: tuple[str, ...] = ()
+    message: str = ""  # the one that the example is about, since a poll may return many
 
     @property
     def time_text(self) -> str:

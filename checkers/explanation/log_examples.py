@@ -33,6 +33,7 @@ class _Answer:
     node: str
     call: str
     clause: str
+    message: str = ""
 
 
 class LogExamples:
@@ -46,14 +47,14 @@ class LogExamples:
         self._logs = anomalies.facts.logs
         self._position = self._history.meta.words.position
 
-    def gone(self, row: int) -> Example:
-        """Show a message at its offset, and then another one or none there."""
+    def gone(self, row: int, *, as_read: bool = False) -> Example:
+        """Show a message at its offset, and then another one or none there. `as_read` shows its first read."""
         logs = self._logs
         queue = int(logs.queue[row])
         offset = int(logs.offset[row])
         rows = self._sightings.rows.get(queue, np.zeros(0, np.int64))
         rivals = rows[(logs.offset[rows] == offset) & (rows != row)]
-        answers = [self._sighting(row)]
+        answers = [self._read(row, int(self._sightings.read[row])) if as_read else self._sighting(row)]
         if len(rivals):
             answers.append(self._sighting(int(rivals[self._sightings.seen[rivals].argmax()])))
             rule = f"So one {self._position} had two messages."
@@ -106,10 +107,17 @@ class LogExamples:
         if event == sightings.acknowledged[row]:
             node = self._node(int(history.sends.node[sightings.send[row]]))
             clause = f"{node or 'a broker'} acknowledged message {value} at {place}"
-            return _Answer(event, node, f"send({value}) → {place}", clause)
+            return _Answer(event, node, f"send({value}) → {place}", clause, value)
+        return self._read(row, event)
+
+    def _read(self, row: int, event: int) -> _Answer:
+        """Return the answer with this index, which gave a row to a reader."""
+        history = self._history
+        place = f"{self._position} {self._logs.offset[row]}"
+        value = self._value(row)
         node = self._node(int(history.reads.node[history.reads.returned == event][0]))
         clause = f"{node or 'a broker'} gave a reader message {value} at {place}"
-        return _Answer(event, node, f"read({place}) → {value}", clause)
+        return _Answer(event, node, f"read({place}) → {value}", clause, value)
 
     def _final_read_without(self, queue: int, offset: int) -> list[_Answer]:
         """Return the last drain of a queue that lacks an offset, if there is one."""
@@ -156,6 +164,7 @@ class LogExamples:
             line=invoked + 1,
             faults=self._faults(begin, end),
             is_impossible=is_impossible,
+            message=answer.message,
         )
 
     def _faults(self, begin_ns: int, end_ns: int) -> tuple[str, ...]:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
+from functools import partial
 
 import numpy as np
 
@@ -82,7 +83,7 @@ def _of_messages(found: LogAnomalies, records: Sequence[Record]) -> Iterator[Log
 
     is_rolled_back = found.is_gone & (found.sightings.read < NEVER) & ~logs.in_final_read_by_row
     is_allowed = bool((logs.revocable & ~is_acknowledged)[is_rolled_back].all())
-    for anomaly in counted(READS, result.ROLLED_BACK, is_rolled_back, examples.gone):
+    for anomaly in counted(READS, result.ROLLED_BACK, is_rolled_back, partial(examples.gone, as_read=True)):
         yield replace(anomaly, is_allowed=is_allowed)
     yield from counted(READS, result.UNWRITTEN, found.is_unwritten & ~is_final, examples.unwritten)
     is_read_out_of_order = (found.follows_acknowledgement | found.follows_read) & ~is_sent_out_of_order

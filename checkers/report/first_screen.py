@@ -11,6 +11,7 @@ from typing import Final
 
 from checkers.facts.group_outages import GroupOutage
 from checkers.reasons import SentenceKind
+from checkers.remarks import RemarkKind
 from checkers.summary import Summary, outage_text
 
 CHARS: Final = 460
@@ -28,6 +29,7 @@ class FirstScreen:
     advice: tuple[str, ...]
     figures: tuple[tuple[str, str, bool], ...]
     edits: tuple[tuple[str, ...], ...] = ()  # each sentence in parts; every second part is a line to add
+    remarks: tuple[str, ...] = ()  # never folded; without the tested system, which the page's first line names
 
 
 _WORDS: Final = {
@@ -43,7 +45,9 @@ def first_screen(
     """Return the texts of the first screen for the summary of a verdict. `folder` is that of the run, and
     `affected` says what was down in the longest outage. `avoided` is the longest outage of a group during which
     producers used the others."""
-    why = summary.why or (_WORDS[summary.verdict],)
+    first, *others = summary.why or (_WORDS[summary.verdict],)
+    remarks = tuple(one.text for one in summary.remarks if one.kind is not RemarkKind.SYSTEM and one.text != first)
+    why = (first, *(text for text in others if text not in remarks))
     shown = next((count for count in range(len(why), 1, -1) if sum(map(len, why[1:count])) <= CHARS), 1)
     return FirstScreen(
         first=why[0],
@@ -52,6 +56,7 @@ def first_screen(
         advice=tuple(_without_local_path(command, folder) for command in summary.advice),
         figures=tuple(_figures(summary, affected, avoided)),
         edits=tuple(tuple(edit.split("`")) for edit in summary.edits),
+        remarks=remarks,
     )
 
 

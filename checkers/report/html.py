@@ -225,6 +225,7 @@ def _page_data(verdict: Verdict, facts: Facts, folder: Path | None, start: Start
         "drained": (span.load_end if "load-end" in span.seen else span.end) / 1e9,
         "operations": operations(facts, [one.line for one in calls.example] if calls else ()),
         "faults": faults(facts),
+        "example": _example_operations(verdict),
         "outages": outage_bands(verdict),
         "idle": idle_spans_s(facts.history, span),
         "leaders": leaders(facts),
@@ -233,6 +234,22 @@ def _page_data(verdict: Verdict, facts: Facts, folder: Path | None, start: Start
         "cluster": cluster_data(verdict, facts, folder, start),
         "log": log_lines(folder, start),
     }
+
+
+def _example_operations(verdict: Verdict) -> list[dict[str, Any]]:
+    """Return the operations of the counter-example, which the timeline draws below the faults."""
+    source = verdict.linearizable.worst if verdict.linearizable else verdict.summary.operations
+    return [
+        {
+            "text": one.text,
+            "node": one.node,
+            "tip": one.render() + one.faults_text,
+            "from": one.begin_s,
+            "to": one.end_s or one.begin_s,
+            "isImpossible": one.is_impossible,
+        }
+        for one in (source.example if source else ())
+    ]
 
 
 def _without_folder(text: str, folder: Path | None) -> str:
@@ -308,7 +325,7 @@ def render_html(
             waived=[(name_of(code), reason) for code, reason in verdict.not_applicable.items()],
             queues=queue_views(verdict, facts) if verdict.has_messages else [],
             linearizability=queue_section(facts) if verdict.has_messages else call_section(verdict, facts),
-            example=logs.picture if logs else example_of_run(verdict),
+            example=example_of_run(verdict),
             logs=logs,
             settings=shorten(settings_text(history.meta), 2 * SETTINGS_SHOWN, placeholder=" …"),
             tables=tables(verdict),

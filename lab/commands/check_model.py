@@ -8,8 +8,9 @@ from __future__ import annotations
 import shlex
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from checkers.api import (
     FormatError,
@@ -38,6 +39,10 @@ from lab.commands.check_model_output import (
 )
 from lab.commands.run_models import meta_of_calls, run_model
 from lab.errors import VERDICT_EXIT, ExitCode, PlanError, SetupError
+
+if TYPE_CHECKING:
+    from checkers.history.columns import History as RunHistory
+    from checkers.linearizability_result import Linearizability
 
 
 def check_model(path: Path, options: CheckOptions, *, as_json: bool) -> tuple[ExitCode, str]:
@@ -107,9 +112,20 @@ def _describe(path: Path, options: CheckOptions, result: ModelResult, model: Any
         commands=[interpretation_command(path, options, reading) for reading in result.decision.readings],
         fields=Fields.of(options.fields),
         notes=[LAB_NOTE] if result.history.format == "lab" else [],
+        judge_logs=partial(_logs_of_run, path.parent),
     )
     with _report_write_errors(options.report):
         replace_file(options.report, page)
+
+
+def _logs_of_run(folder: Path, history: RunHistory) -> Linearizability | None:
+    """Return what a run's verdict says about linearizability, which needs only two of its checks."""
+    from checkers.check_names import CheckCode
+    from lab.finished_runs.judging import judge_run
+    from lab.finished_runs.trusted_code import NO_CODE
+
+    checks = (CheckCode.LOG_FOLLOWS_TIME, CheckCode.READ_AS_WRITTEN)
+    return judge_run(folder, NO_CODE, history=history, only=checks).linearizable
 
 
 @contextmanager

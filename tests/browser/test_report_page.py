@@ -174,11 +174,13 @@ def test_the_first_screen_says_what_when_why_and_what_to_change(
     for part in (".word", ".system", "h1", "h1 + p", ".advice", ".node.down .node-state"):
         expect(page.locator(part).first).to_be_in_viewport(ratio=1)
     if screen["width"] > 1000:  # a phone has the charts below the cluster
-        for part in ("#drawing", "#linearizable", "#counter-example"):
+        for part in ("#drawing", "#linearizable", "#rate", ".of-example.impossible"):
             expect(page.locator(part)).to_be_in_viewport(ratio=1)
         expect(page.locator("#timeline")).to_be_in_viewport(ratio=0.7)
     assert f"sends no ({lost.count:,} lost)" in page.locator("#linearizable").inner_text()
-    expect(page.locator("#counter-example .who")).to_contain_text(["at broker-a-0", "at broker-a-1"])
+    expect(page.locator("#counter-example")).to_contain_text(re.compile("broker-a-0 ack.* broker-a-1 ack"))
+    first, second = (bar.bounding_box()["x"] for bar in page.locator(".of-example .part").all())
+    assert first < page.locator(".part.for-good[title^=destroy]").bounding_box()["x"] < second
     assert "own nodes, not Apache RocketMQ" in page.locator(".system").inner_text()
     assert f"{lost.count:,} of " in page.locator("h1").inner_text()
     assert "because brokerRole=ASYNC_MASTER" in page.locator("h1 + p").inner_text()
@@ -270,3 +272,19 @@ def test_a_page_with_a_sample_of_the_sends_shows_their_whole_rate(open_page, tmp
     page.locator("#rate").hover()
     expect(page.locator("#readout")).to_have_text(re.compile(r"kept [34]\d\d"))
     expect(page.locator("#readout")).not_to_contain_text("delivered")
+
+
+def test_the_page_of_the_history_has_the_counts_and_the_example_of_the_report(invalid, open_page, tmp_path):
+    report = open_page(invalid)
+    anomalies = report.locator("p.reason:has(b)").all_inner_texts()
+    assert "gave a reader" in next(text for text in anomalies if "rolled back" in text)
+    typed("lab", "check", str(invalid.parent), "--model", "append-log", "--report", str(tmp_path / "history.html"))
+    page = open_page(tmp_path / "history.html")
+    assert page.locator("h1").inner_text().lower() == report.locator("#linearizable a").inner_text()
+    assert page.locator("p.reason:has(b)").all_inner_texts() == anomalies
+    assert page.locator("#sentence").inner_text() in report.locator("#counter-example").inner_text()
+    expect(page.locator("rect.in-example.chosen")).to_have_count(1)
+    page.get_by_role("button", name="First violation").click()
+    expect(page.locator("rect.outcome-fail")).to_have_count(0)
+    page.get_by_label("failed operations").check()
+    expect(page.locator("rect.outcome-fail").first).to_be_attached()

@@ -6,7 +6,7 @@ import os
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from checkers.api import Decision, History, HistoryLike, ModelLike, check, loaded_history
 from checkers.linearizability.formats.fields import Fields
@@ -19,6 +19,9 @@ from checkers.report.history_page.faults import read_faults
 from checkers.report.history_page.labels import label, lines_text
 from checkers.report.history_page.viewer_data import OPERATIONS_MAX, Excerpt, ViewerData
 from checkers.safe_files import replace_file
+
+if TYPE_CHECKING:
+    from checkers.report.history_page.run_result import LogJudge, RunResult
 
 DATA_BYTES_MAX: Final = 9_000_000
 """The size of the packed data, so that a page stays below 10 MB. A page that would be larger shows fewer operations."""
@@ -46,15 +49,21 @@ def render_page(
     commands: Sequence[str] = (),
     fields: Fields | None = None,
     notes: Sequence[str] = (),
+    judge_logs: LogJudge | None = None,
 ) -> bytes:
     """Return the page of a checked history and its counter-example.
 
     `command` is the command line that checked it, and `commands` has one for each interpretation that the decision
     lists. `fields` are the names of the members in its file, and `notes` further remarks for its readers.
+    `judge_logs` gives the history of one of the lab's runs the result that its report has.
     """
     history = checked.history
     decision = checked.decision
     faults = read_faults(history, fields or Fields())
+    run = _run_result(checked, judge_logs) if history.format == "lab" and faults is not None else None
+    picture = example_picture(example, checked.model_name) if example else None
+    if run and run.logs and run.example:
+        example, picture = run.example, run.logs.picture
     with garbage_collection_paused():
         viewer = ViewerData(checked, example, faults or ())
         limit = OPERATIONS_MAX
@@ -68,11 +77,12 @@ def render_page(
         .render(
             word=decision.verdict,
             name=Path(history.path).name or "history",
-            system=_system_text(history) if history.format == "lab" and faults is not None else "",
+            system=run.system if run else "",
+            run_anomalies=run.anomalies if run else (),
             verdict_text=_verdict_text(decision),
-            headline=example.finding.name if example else _headline(decision),
+            headline=run.logs.line if run and run.logs else _headline(decision, example),
             sentence=example.finding.sentence if example else _sentence(checked, viewer),
-            example=example and example_picture(example, checked.model_name),
+            example=picture,
             reasons=decision.reasons,
             readings=[{"verdict": each.verdict, "means": each.means, "command": text} for each, text in readings],
             figures=_figures(history, viewer, excerpt),
@@ -87,14 +97,10 @@ def render_page(
     return page.encode(errors="replace")
 
 
-def _system_text(history: History) -> str:
-    """Return the system and the settings of one of the lab's runs, whose file can be read a second time."""
-    from checkers.history.builder import load_history  # only the lab's own histories need these slow imports
-    from checkers.remarks import OWN_NODES
-    from checkers.report.log_result import settings_text
+def _run_result(checked: CheckedHistory, judge_logs: LogJudge | None) -> RunResult:
+    from checkers.report.history_page.run_result import run_result  # only the lab's own histories need its imports
 
-    meta = load_history(history.path).meta
-    return "; ".join(filter(None, (OWN_NODES if meta.system == "python" else meta.system, settings_text(meta))))
+    return run_result(checked, judge_logs)
 
 
 def _verdict_text(decision: Decision) -> str:
@@ -102,7 +108,9 @@ def _verdict_text(decision: Decision) -> str:
     return f"{promise[decision.verdict]} as {decision.model}"
 
 
-def _headline(decision: Decision) -> str:
+def _headline(decision: Decision, example: CounterExample | None) -> str:
+    if example is not None:
+        return example.finding.name
     if decision.verdict == "unknown":
         return "the file can be read in several ways" if decision.readings else "not decided"
     return decision.promise + (", but nothing was observed" if decision.is_vacuous else "")

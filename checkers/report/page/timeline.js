@@ -1,4 +1,4 @@
-// The timeline above the charts: the nodes, the leaders of each partition, the faults, the outages, and when the load was idle.
+// The timeline between the charts: the faults, the counter-example, the nodes, the leaders of each partition, the outages, and when the load was idle.
 
 const measure = document.createElement("canvas").getContext("2d");
 const LABEL_PX = 10;
@@ -34,7 +34,7 @@ class Timeline {
     const whose = leaders.length > 1 ? `the ${words.leader} of each ${words.queue}` : `the ${words.leader}`;
     const caption = claimedBy && rows.length ? make("div.plot-name", `${whose}, as ${claimedBy} claims`) : "";
     const lanes = this.cluster.nodes.length ? new NodeLanes(this, this.cluster, x).rows() : [];
-    this.element.replaceChildren(...lanes, caption, ...rows, ...this.faults(x, wide), ...this.outages(x), ...this.idle(x));
+    this.element.replaceChildren(...this.faults(x, wide), ...this.example(x, wide), ...lanes, caption, ...rows, ...this.outages(x), ...this.idle(x));
     this.element.style.setProperty("--track", `${wide}px`);
   }
 
@@ -83,6 +83,23 @@ class Timeline {
       if (!before || left - room >= 0) return { text, room, inside, before };
     }
     return { text: "", room: 0, inside: false, before: false };
+  }
+
+  // Returns a row for each operation of the counter-example, with its label on the side that has more room.
+  example(x, wide) {
+    return this.run.example.map(({ text, node, tip, from, to, isImpossible }, number) => {
+      const [left, right] = [x(from), Math.max(x(to), x(from) + 5)];
+      const isBefore = left > wide - right;
+      const call = isImpossible ? `✕ ${text}` : text;
+      const withNode = `${call} at ${node}`;
+      const label = make("span.beside", widthOf(withNode, 400) <= Math.max(left, wide - right) ? withNode : call);
+      Object.assign(label.style, isBefore ? { right: `${wide - left + 5}px` } : { left: `${right + 5}px` });
+      const bar = this.part("call", "", tip, left, right - left, [from, to]);
+      const row = this.row(number ? "" : "example", to < this.view.from || from > this.view.to ? [] : [bar, label]);
+      row.classList.add("of-example");
+      row.classList.toggle("impossible", isImpossible);
+      return row;
+    });
   }
 
   // Returns a row with the outages; no row for a run without any. Those of the whole topic lie on top.

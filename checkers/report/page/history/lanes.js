@@ -86,6 +86,7 @@ class Lanes {
     const shown = [];
     for (const i of this.viewer.operations) {
       if (call[i] > this.last) break;
+      if (this.viewer.isFolded(i)) continue;
       const isPending = end[i] === Infinity;
       if (this.solidEnd(i) >= this.first || (isPending && (placed.has(i) || i === this.viewer.chosen || this.viewer.processes.length <= FIXED_LANES_MAX))) shown.push(i);
     }

@@ -6,7 +6,7 @@ const KEY_CHOICES_MAX = 2000;
 class HistoryViewer {
   // With `ownsPage` the choice is kept in the address, so that it can be sent as a link, and `/` leads to the search.
   constructor(container, history, { ownsPage }) {
-    Object.assign(this, { container, history, ownsPage, byClock: false, chosen: null, branch: null, matches: null, dragging: false });
+    Object.assign(this, { container, history, ownsPage, byClock: false, chosen: null, branch: null, matches: null, dragging: false, showsFailed: false });
     if (!history.count) return void container.replaceChildren(make("p.soft", "The history has no operations."));
     this.lanes = new Lanes(this);
     this.list = new OrderList(this);
@@ -16,7 +16,7 @@ class HistoryViewer {
     const linked = ownsPage ? new URLSearchParams(location.hash.slice(1)).get("operation") : null;
     const isLinked = /^\d+$/.test(linked) && Number(linked) < history.count;
     const [first] = history.keys;
-    this.showKey(isLinked ? history.key[linked] : first.operations.length ? 0 : -1, isLinked ? Number(linked) : undefined);
+    this.showKey(isLinked ? history.key[linked] : first.operations.length ? 0 : -1, isLinked ? Number(linked) : this.exampleIn(first));
     if (isLinked) container.scrollIntoView();
     this.isStarted = true;
     new ResizeObserver(() => this.lanes.width !== this.lanes.plotWidth && this.lanes.draw()).observe(this.stage);
@@ -32,6 +32,10 @@ class HistoryViewer {
     this.jump = make("button.plain.jump", { type: "button", onclick: () => this.jumpToViolation() });
     this.jump.hidden = history.keys.every((key) => history.violationOf(key) === null);
     this.jump.textContent = history.keys[0].verdict === "invalid" ? "✕ First violation" : "? Where the order ends";
+    const example = button("★ Counter-example", "The next operation of the counter-example", () => this.stepThroughExample());
+    example.hidden = !history.example.size;
+    const failed = make("label.small.nowrap", make("input", { type: "checkbox", onchange: (event) => this.showFailed(event.target.checked) }), " failed operations");
+    failed.hidden = !history.outcome.includes(1);
     const scale = make("select", { "aria-label": "Scale of the axis", onchange: () => this.setScale(scale.value === "clock") }, make("option", { value: "events" }, "evenly spaced"), make("option", { value: "clock" }, "by the clock"));
     scale.hidden = history.axis.kind !== "clock";
     const zoom = make(
@@ -49,7 +53,7 @@ class HistoryViewer {
     };
     this.container.classList.add("viewer");
     this.container.replaceChildren(
-      make("div.bar", this.keyChoice, this.jump, this.search, zoom),
+      make("div.bar", this.keyChoice, example, this.jump, this.search, failed, zoom),
       make("div.stage-and-panel", this.stage, this.panel),
       make("p.signs.small.soft", legend.filter(([sign]) => applies[sign]).map(([sign, text]) => make("span", make(`i.sign-${sign}`), text))),
       make("p.shortcuts.small.soft", "Keys: ← → previous and next step, ↑ ↓ other process, Shift + ← → move, + − zoom, 0 all, V violation, / search. Drag to move, Ctrl + wheel to zoom."),
@@ -147,6 +151,28 @@ class HistoryViewer {
     const isInvalid = history.keys[0].verdict === "invalid";
     const found = keys.filter((key) => !isInvalid || key.verdict === "invalid" || keys.length === 1).map((key) => history.violationOf(key));
     return found.filter((i) => i !== null).sort((a, b) => history.end[a] - history.end[b]);
+  }
+
+  // The operation of the counter-example at which a key opens: its violation if that is one of them, else the last.
+  exampleIn(key) {
+    const { example } = this.history;
+    return example.has(key.failing) ? key.failing : key.operations.findLast((i) => example.has(i));
+  }
+
+  stepThroughExample() {
+    const operations = [...this.history.example];
+    this.choose(operations[(operations.indexOf(this.chosen) + 1) % operations.length]);
+  }
+
+  showFailed(showsFailed) {
+    this.showsFailed = showsFailed;
+    this.lanes.draw();
+  }
+
+  // A failed operation had no effect, so it is drawn only on request, or as a part of the counter-example.
+  isFolded(i) {
+    const { outcome, example } = this.history;
+    return outcome[i] === 1 && !this.showsFailed && i !== this.chosen && !example.has(i) && !this.matches?.has(i);
   }
 
   jumpToViolation() {

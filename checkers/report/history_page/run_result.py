@@ -1,0 +1,62 @@
+"""Gives the page of one of the lab's own histories the words, the counts and the example of that run's report."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+
+from checkers.api import Operation
+from checkers.call_results import ExampleOperation
+from checkers.history.builder import load_history
+from checkers.history.columns import History
+from checkers.linearizability.decision import DEFAULT
+from checkers.linearizability_result import Linearizability, LogAnomaly
+from checkers.remarks import OWN_NODES
+from checkers.report.history_page.checked import CheckedHistory, key_name
+from checkers.report.history_page.counter_example import CounterExample
+from checkers.report.history_page.finding import ExplainedAnomaly
+from checkers.report.log_result import LogResult, log_result, settings_text
+
+LogJudge = Callable[[History], Linearizability | None]
+
+
+@dataclass(frozen=True, slots=True)
+class RunResult:
+    """The `system` of a run with its settings. The others are set if the run's report shows why its logs are not
+    linearizable; `example` has the operations of the checked history that `logs` draws."""
+
+    system: str
+    logs: LogResult | None = None
+    anomalies: tuple[LogAnomaly, ...] = ()
+    example: CounterExample | None = None
+
+
+def run_result(checked: CheckedHistory, judge_logs: LogJudge | None) -> RunResult:
+    """Return what the report says of a run whose file can be read a second time."""
+    history = load_history(checked.history.path)
+    meta = history.meta
+    system = "; ".join(filter(None, (OWN_NODES if meta.system == "python" else meta.system, settings_text(meta))))
+    is_same_question = checked.model_name == "append-log" and checked.options.get("init", DEFAULT) is DEFAULT
+    if judge_logs is None or not is_same_question or checked.decision.verdict != "invalid":
+        return RunResult(system)
+    result = judge_logs(history)
+    if result is None or result.worst is None:
+        return RunResult(system)
+    return RunResult(system, log_result(result), result.anomalies, _example(checked, result.worst))
+
+
+def _example(checked: CheckedHistory, anomaly: LogAnomaly) -> CounterExample | None:
+    """Return the example of an anomaly as operations of the checked history; None if that lacks one of them."""
+    lines = {one.line for one in anomaly.example}
+    candidates = [op for op in checked.interpreted[0].operations if op.invoked_line in lines]
+    operations = tuple(op for one in anomaly.example if (op := _operation(one, candidates)) is not None)
+    if not operations or len(operations) < len(anomaly.example):
+        return None
+    finding = ExplainedAnomaly(anomaly.kind, anomaly.text, None, operations)
+    return CounterExample(operations, finding, anomaly.kind, key_name(checked.key_of(operations[0])))
+
+
+def _operation(wanted: ExampleOperation, candidates: Sequence[Operation]) -> Operation | None:
+    """One call is an operation for each attempt or each returned message. Return the last that fits best."""
+    of_call = [op for op in reversed(candidates) if op.invoked_line == wanted.line]
+    return max(of_call, key=lambda op: (wanted.message in (op.result or ()), op.outcome == "ok"), default=None)
