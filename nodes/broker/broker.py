@@ -375,7 +375,7 @@ class Broker:
         self, topic: str, queue_id: int, next_offset: int, tags_code: int, store_timestamp: int
     ) -> None:
         if topic == SCHEDULE_TOPIC:
-            self.delivery.levels.arrived(queue_id, store_timestamp)
+            self.delivery.levels.arrived(queue_id, next_offset, store_timestamp)
         elif topic in self._waiting_pops.topics:
             self._waiting_pops.arrived(topic, queue_id)
         if (topic, queue_id) in self.pulls.waiting_queues:

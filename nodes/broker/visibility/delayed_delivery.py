@@ -31,6 +31,8 @@ _FLAWED_EVERY = 50
 _RETRY_S = 1.0
 _CONFIRM_S = 0.2
 _UNCONFIRMED_MAX = 100_000
+_ARRIVAL_STEP_MS = 100
+"""Arrival times are rounded up to this, so that their memory does not grow with the rate of messages."""
 _LEVELS_SEARCHED = 256
 """Up to this level a new master looks for messages of levels that the settings no longer have."""
 
@@ -46,16 +48,11 @@ class _Delivered(NamedTuple):
     next_offset: int
 
 
-class _ClockSetBack(NamedTuple):
-    """A wall clock that was set back while messages of a delay level waited.
+class _Arrival(NamedTuple):
+    """The messages of a delay level before the queue offset `end` were stored by `monotonic_ms`."""
 
-    Messages before the queue offset `end` whose time stamps are later than `seen_ms`, the time when the change was
-    noticed, have time stamps that are too late by `by_ms`.
-    """
-
-    end: int = 0
-    seen_ms: int = 0
-    by_ms: int = 0
+    end: int
+    monotonic_ms: int
 
 
 class DelayedDelivery:
@@ -66,7 +63,7 @@ class DelayedDelivery:
         self._safe_end: Callable[[], int] | None = None
         self._cursor: dict[int, int] = {}
         self._timers: dict[int, asyncio.TimerHandle] = {}
-        self._clock_set_back: dict[int, _ClockSetBack] = {}
+        self._arrivals: dict[int, deque[_Arrival]] = {}
         self._unconfirmed: deque[_Delivered] = deque()
         self._confirm_timer: asyncio.TimerHandle | None = None
 
@@ -79,6 +76,8 @@ class DelayedDelivery:
         for level in range(1, len(self._core.delay_levels) + 1):
             begin, end = self._core.store.queue_bounds(SCHEDULE_TOPIC, scheduled_queue(level))
             self._cursor[level] = self._core.tables.delays.next_offset(level)
+            self._arrivals[level] = deque()
+            self._note_arrival(level, end)
             self._skip_deleted(level, begin)
             if self._cursor[level] < end:
                 self._schedule_delivery(level, 0.0)
@@ -105,18 +104,28 @@ class DelayedDelivery:
             timer.cancel()
         self._timers.clear()
         self._cursor.clear()
-        self._clock_set_back.clear()
+        self._arrivals.clear()
         self._unconfirmed.clear()
         if self._confirm_timer is not None:
             self._confirm_timer.cancel()
             self._confirm_timer = None
 
-    def arrived(self, queue_id: int, store_timestamp: int) -> None:
+    def arrived(self, queue_id: int, next_offset: int, store_timestamp: int) -> None:
         """Schedule the delivery of a delayed message that has just become readable."""
         level = queue_id + 1
-        if level in self._cursor and level not in self._timers:
+        if level not in self._cursor:
+            return
+        self._note_arrival(level, next_offset)
+        if level not in self._timers:
             since_ms = max(0, self._core.clock.now_ms() - store_timestamp)
             self._schedule_delivery(level, (self._wait_ms(level) - since_ms) / 1000)
+
+    def _note_arrival(self, level: int, end: int) -> None:
+        arrivals = self._arrivals[level]
+        monotonic_ms = (int(self._core.loop.time() * 1000) // _ARRIVAL_STEP_MS + 1) * _ARRIVAL_STEP_MS
+        if arrivals and arrivals[-1].monotonic_ms == monotonic_ms:
+            arrivals.pop()
+        arrivals.append(_Arrival(end, monotonic_ms))
 
     def _wait_ms(self, level: int) -> int:
         wait_ms = self._core.delay_levels.wait_ms(level)
@@ -152,7 +161,7 @@ class DelayedDelivery:
         end = 0
         for record in batch.records:
             stored = layout.decode_record(record)
-            due_ms = self._stored_ms(level, cursor, stored.store_timestamp, batch.max_offset, now_ms) + wait_ms
+            due_ms = min(stored.store_timestamp, now_ms - self._waited_ms(level, cursor)) + wait_ms
             if due_ms > now_ms:
                 next_due_ms = due_ms
                 break
@@ -171,21 +180,15 @@ class DelayedDelivery:
                 self._confirm_timer = core.loop.call_later(_CONFIRM_S, self._confirm_by_time)
         self._schedule_delivery(level, max(0.0, (next_due_ms - now_ms) / 1000) if next_due_ms else 0.0)
 
-    def _stored_ms(self, level: int, offset: int, stamp_ms: int, end: int, now_ms: int) -> int:
-        """Return when a message was stored, by the current clock.
+    def _waited_ms(self, level: int, offset: int) -> int:
+        """Return how long the next message of a level has waited at least, by the monotonic clock.
 
-        If the clock was set back, the time stamp lies in the future; without this correction the message would wait
-        longer than its level says.
+        After the wall clock was set back, its time stamp alone would make it wait longer than its level says.
         """
-        clock_set_back = self._clock_set_back.get(level, _ClockSetBack())
-        stored_ms = (
-            stamp_ms - clock_set_back.by_ms
-            if offset < clock_set_back.end and stamp_ms > clock_set_back.seen_ms
-            else stamp_ms
-        )
-        if stored_ms > now_ms:
-            self._clock_set_back[level] = _ClockSetBack(end, now_ms, stamp_ms - now_ms)
-        return min(stored_ms, now_ms)
+        arrivals = self._arrivals[level]
+        while arrivals and arrivals[0].end <= offset:
+            arrivals.popleft()
+        return int(self._core.loop.time() * 1000) - arrivals[0].monotonic_ms if arrivals else 0
 
     def _release(self, stored: layout.StoredMessage, offset: int) -> int:
         """Call `_store_again` once for the message at an offset of its level, unless a flaw is planted."""

@@ -86,6 +86,23 @@ def test_the_wall_clock_decides_and_a_delivered_message_is_not_recalled_by_a_clo
     run_virtually(story())
 
 
+@pytest.mark.parametrize("back_ms", [2000, 60_000])
+def test_a_clock_that_is_set_back_does_not_lengthen_a_delay_level(back_ms):
+    async def story():
+        async with brokers(message_delay_level=(4700,)) as cluster:
+            cluster.clock.ahead_ms = back_ms
+            counts = []
+            for second in range(12):
+                if second == 4:
+                    cluster.clock.ahead_ms = 0
+                counts.append(len(await cluster.master.bodies()))
+                await send_timed(cluster, str(second), DELAY=1)
+                await asyncio.sleep(1)
+            assert counts == [0, 0, 0, 0, 0, 1, 2, 3, 4, 5, 6, 7]
+
+    run_virtually(story())
+
+
 def test_a_message_that_waits_longer_than_files_are_kept_is_not_deleted_with_them(monkeypatch):
     monkeypatch.setattr(timers, "_HALF_HOUR_MS", 1000)
     small = {"mapped_file_size_commit_log": 4096, "file_reserved_time": 0, "recall_message_enable": True}
