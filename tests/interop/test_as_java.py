@@ -25,6 +25,7 @@ FAILURE_S = 7.5
 PAUSE_S = 0.05
 TIMEOUT_S = 3
 TICK_S = 0.001  # of Java's clock
+REPEATED_MAX_S = 10 * TIMEOUT_S
 LIMITED = {"retryAnotherBrokerWhenNotStoreOK": True, "sendMsgMaxTimeoutPerRequest": 1000}
 ADVISED = LIMITED | {"sendLatencyFaultEnable": True, "com.rocketmq.remoting.client.connect.timeout": 500}
 OF_BROKERS = [
@@ -63,8 +64,10 @@ async def fared(servers, process, failure, groups, *, limits_attempts):
         took_s = time.monotonic() - sent_s
         # If an attempt ends in the very millisecond of the timeout, Java makes its retries with no time left. They
         # lead back to the same broker. as-java does not imitate this chance, so the test repeats such a send.
-        if tries > 1 and not limits_attempts and took_s >= TIMEOUT_S - TICK_S:
+        has_retried_late = tries > 1 and not limits_attempts and took_s >= TIMEOUT_S - TICK_S
+        if has_retried_late and isinstance(process, JavaClientProcess):
             repeated_s += took_s
+            assert repeated_s < REPEATED_MAX_S, "Java retries after its timeout too often for a chance"
             continue
         attempts.append(tries)
         if answer.get("status") == "SEND_OK":
