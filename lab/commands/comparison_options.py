@@ -14,7 +14,7 @@ _OPTIONS: Final = (
         "--vary",
         multiple=True,
         metavar="KEY=A,B",
-        help="Compare these values of a key of --set, or of system, version, mode or client; may be repeated.",
+        help="Compare these values of a key of --set, or of an option such as mode or rate; may be repeated.",
     ),
     click.option(
         "--seeds",
@@ -22,7 +22,12 @@ _OPTIONS: Final = (
         metavar="N",
         help=f"Compare runs with so many seeds (with --vary {DEFAULT_SEEDS} by default).",
     ),
-    click.option("--jobs", type=click.IntRange(1), metavar="N", help="Parallel runs of a comparison (1 by default)."),
+    click.option(
+        "--jobs",
+        type=click.IntRange(1),
+        metavar="N",
+        help="Parallel runs of a comparison (by default 1; if simulated, one for each core).",
+    ),
     click.option("--scheduler", metavar="ADDRESS", help="Compare on the machines of a Dask cluster."),
     click.option("--fresh", is_flag=True, help="Start over instead of continuing an interrupted comparison."),
     click.option("--csv", "as_csv", is_flag=True, help="The comparison as CSV on stdout."),
@@ -53,11 +58,11 @@ def comparison_options(command: Callable[..., None]) -> Callable[..., None]:
     return command
 
 
-def pop_comparison(arguments: dict[str, Any]) -> ComparisonOptions | None:
+def pop_comparison(arguments: dict[str, Any], *, plan_varies: bool = False) -> ComparisonOptions | None:
     """Remove these options from a command's arguments, and return them; None for a single run. Raises PlanError."""
     names = [field.name for field in fields(ComparisonOptions) if field.name in arguments]
     asked = ComparisonOptions(**{name: arguments.pop(name) for name in names})
-    if asked.vary or asked.seeds:
+    if asked.vary or asked.seeds or plan_varies:
         return asked
     if asked != ComparisonOptions():
         raise PlanError("--jobs, --scheduler, --fresh and --csv are for a comparison; add --vary KEY=A,B or --seeds N")

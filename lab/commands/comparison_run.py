@@ -9,19 +9,23 @@ from pathlib import Path
 from checkers.text.escaping import visible_line
 from checkers.text.formatting import many
 from lab.batch.attempts import plan_digest
-from lab.batch.comparison.combinations import Combination, combinations
+from lab.batch.comparison.combinations import Combination
 from lab.batch.comparison.data import render_csv, render_json
+from lab.batch.comparison.equal_faults import refuse_unequal_faults
 from lab.batch.comparison.figures import CellResult, Comparison, Run
+from lab.batch.comparison.fitting import Draft
 from lab.batch.comparison.page import write_files
 from lab.batch.comparison.table import render_text, title
+from lab.batch.executors import cores
 from lab.batch.repeated_runs import batch_code
 from lab.batch.suite import Execution, TableRuns
 from lab.batch.suite_cells import Cell
 from lab.batch.suite_table import render_outcome
 from lab.batch.termination import sigterm_as_interrupt
+from lab.commands.comparison_cells import cell_drafts, errors_of
 from lab.commands.comparison_options import ComparisonOptions
 from lab.commands.console import enter_namespace
-from lab.commands.run_and_judge import carry_out, tables_to_run
+from lab.commands.run_and_judge import carry_out
 from lab.errors import ExitCode, NotSurveyedError, PlanError, SetupError
 from lab.finished_runs.outcome import Outcome
 from lab.plan_checks.checked_plan import check_tables, plan_to_show
@@ -60,18 +64,20 @@ def run_comparison(
     """Return the exit code of the worst run, and the text for stdout. Raises PlanError and SetupError."""
     if as_json and asked.as_csv:
         raise PlanError("--json and --csv exclude each other; every comparison writes both files beside its page")
-    combined = combinations(asked.vary, options, asked.seed_count)
-    is_simulated = all(tables_to_run(path, each.options)[0].get("simulated") for each in combined)
-    execution = Execution(asked.jobs or 1, asked.scheduler, asked.fresh, carry_out if is_simulated else None)
+    drafts, about_left_out = cell_drafts(path, options, asked.vary, asked.seed_count)
+    is_simulated = all(draft.tables.get("simulated") for draft in drafts)
+    jobs = asked.jobs or (cores() if is_simulated else 1)  # virtual time does not depend on other runs
+    execution = Execution(jobs, asked.scheduler, asked.fresh, carry_out if is_simulated else None)
     execution.refuse_shared_cores()
     runs_here = not (dry_run or asked.scheduler)
     if runs_here and not is_simulated:
         enter_namespace()
-    cells = _checked_cells(path, combined, asked.seed_count, runs_here=runs_here)
-    remarks = list(dict.fromkeys(remark for cell in cells for remark in cell.remarks))
+    cells = _checked_cells(drafts, asked.seed_count, runs_here=runs_here)
+    remarks = [*about_left_out, *dict.fromkeys(remark for cell in cells for remark in cell.remarks)]
     comparison = Comparison(cells[0].first_plan.name, list(cells[0].plans), [cell.result() for cell in cells], remarks)
     if dry_run:
-        lines = [*_announcement(comparison, cells), *(f"  {each.label}" for each in combined if each.label)]
+        labels = [cell.combination.label for cell in cells]
+        lines = [*_announcement(comparison, cells), *(f"  {label}" for label in labels if label)]
         return ExitCode.VALID, render_json(comparison) if as_json else "\n".join(map(visible_line, lines))
     page = out / f"{comparison.plan}-compared-{_digest(cells)}.html"
     comparison = _with_runs(comparison, cells, execution, page.with_suffix(".jsonl"))
@@ -83,32 +89,25 @@ def run_comparison(
     return code, f"{table}\n\npage: {page} (also .csv and .json)"
 
 
-def _checked_cells(
-    path: Path | None, combined: Sequence[Combination], seed_count: int, *, runs_here: bool
-) -> list[_CheckedCell]:
-    """Check each combination with each seed. Raises PlanError and SetupError, which name the combination."""
+def _checked_cells(drafts: Sequence[Draft], seed_count: int, *, runs_here: bool) -> list[_CheckedCell]:
+    """Check each cell with each seed, and keep one of those that are equal. Raises PlanError and SetupError."""
+    first_seed = 1 if drafts[0].plan.seed is None else drafts[0].plan.seed
+    seeds = range(first_seed, first_seed + seed_count)
     cells: dict[str, _CheckedCell] = {}
-    seeds: Sequence[int] = ()
-    for combination in combined:
-        try:
-            if not seeds:
-                seed = plan_to_show(*tables_to_run(path, combination.options)).seed
-                first_seed = 1 if seed is None else seed
-                seeds = range(first_seed, first_seed + seed_count)
-            cell = _checked_cell(path, combination, seeds, runs_here=runs_here)
-        except (PlanError, SetupError) as error:
-            if combination.label:
-                error.args = (f"with {combination.label}:\n{error}",)
-            raise
-        if (equal := cells.setdefault(cell.fingerprint, cell)) is not cell:
-            raise PlanError(f"{equal.combination.label} and {combination.label} give the same plan")
+    for draft in drafts:
+        with errors_of(draft.combination):
+            cell = _checked_cell(draft, seeds, runs_here=runs_here)
+        equal = cells.setdefault(cell.fingerprint, cell)
+        if equal.combination.values != cell.combination.values:
+            note = f"{cell.combination.label} gives the same plan, which runs once."
+            cells[cell.fingerprint] = replace(equal, remarks=(*equal.remarks, note))
+    for seed in seeds:
+        refuse_unequal_faults([(cell.combination, cell.plans[seed]) for cell in cells.values()])
     return list(cells.values())
 
 
-def _checked_cell(
-    path: Path | None, combination: Combination, seeds: Sequence[int], *, runs_here: bool
-) -> _CheckedCell:
-    tables, source = tables_to_run(path, combination.options)
+def _checked_cell(draft: Draft, seeds: Sequence[int], *, runs_here: bool) -> _CheckedCell:
+    combination, tables, source = draft.combination, draft.tables, draft.source
     plans = {seed: plan_to_show({**tables, "seed": seed}, source) for seed in seeds}  # each seed draws other faults
     first_plan = plans[seeds[0]]
     notices = render_foreign_programs(first_plan)
@@ -118,11 +117,11 @@ def _checked_cell(
         if runs_here:
             raise
         notices.append(f"not checked in full on this machine: {error}")
-        return _CheckedCell(combination, plans, plan_digest(first_plan), (), notices)
+        return _CheckedCell(combination, plans, plan_digest(first_plan), draft.notes, notices)
     if runs_here:
         refuse_lacking(checked.plan)
     notices += checked.about_services
-    return _CheckedCell(combination, plans, plan_digest(checked.plan), checked.remarks, notices)
+    return _CheckedCell(combination, plans, plan_digest(checked.plan), (*draft.notes, *checked.remarks), notices)
 
 
 def _digest(cells: Sequence[_CheckedCell]) -> str:

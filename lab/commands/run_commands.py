@@ -44,31 +44,30 @@ _check_files_option = click.option(
 def _fetch(
     plan: Path | None, out: Path, verbose: bool, as_json: bool, dry_run: bool, offline: bool, **options: Any
 ) -> None:
-    from lab.batch.comparison.combinations import combinations
-    from lab.commands.run_and_judge import tables_to_run
+    from lab.commands.comparison_cells import cell_drafts, varied_by_plan
     from lab.plan_checks.checked_plan import plan_of_tables
     from lab.plan_checks.options import RunOptions
     from lab.systems.fetching import fetch_missing
 
-    comparison = pop_comparison(options) or ComparisonOptions()
+    comparison = pop_comparison(options, plan_varies=bool(varied_by_plan(plan))) or ComparisonOptions()
     if offline or comparison.scheduler:
         return
     with downloads_allowed(), contextlib.suppress(PlanError):  # the command reports it with all other mistakes
-        cells = combinations(comparison.vary, RunOptions(**options), comparison.seed_count)
-        plans = [plan_of_tables(*tables_to_run(plan, cell.options)) for cell in cells]
+        cells, _ = cell_drafts(plan, RunOptions(**options), comparison.vary, comparison.seed_count)
+        plans = [plan_of_tables(cell.tables, cell.source) for cell in cells]
         for each in plans:
             fetch_missing(each)
 
 
 def _check_plan(plan: Path | None, **asked: Any) -> None:
-    from lab.batch.comparison.combinations import combinations
-    from lab.commands.run_and_judge import tables_to_run
+    from lab.commands.comparison_cells import cell_drafts
     from lab.plan_checks.checked_plan import plan_of_tables
     from lab.plan_checks.options import RunOptions
 
     options = {field.name: asked[field.name] for field in fields(RunOptions) if field.name in asked}
-    for cell in combinations(asked["vary"], RunOptions(**options), seed_count=1):
-        plan_of_tables(*tables_to_run(plan, cell.options))
+    cells, _ = cell_drafts(plan, RunOptions(**options), asked["vary"])
+    for cell in cells:
+        plan_of_tables(cell.tables, cell.source)
 
 
 @click.command(
@@ -154,10 +153,11 @@ def run(plan: Path | None, out: Path, verbose: bool, as_json: bool, dry_run: boo
     """
     if dry_run:
         _tune_for_computing()
+    from lab.commands.comparison_cells import varied_by_plan
     from lab.commands.run_and_judge import run_and_report, tables_to_run
     from lab.plan_checks.options import RunOptions
 
-    if comparison := pop_comparison(options):
+    if comparison := pop_comparison(options, plan_varies=bool(varied_by_plan(plan))):
         from lab.commands.comparison_run import run_comparison
 
         end(*run_comparison(plan, RunOptions(**options), comparison, out, as_json=as_json, dry_run=dry_run))

@@ -39,6 +39,8 @@ PLACEHOLDERS: Final = {"kind": "kill", "at": Duration(0)}
 """Values for required keys that a fault lacks, so that the other checks can go on. Mistakes that follow from them are
 dropped."""
 SHOWN_MAX: Final = 60
+VARY: Final = "vary"
+"""The key by which a file is a comparison. `lab run` makes a plan without it for each cell."""
 
 
 def plan_from_tables(tables: Mapping[str, Any]) -> tuple[Plan, list[Mistake]]:
@@ -201,6 +203,9 @@ def _value_text(value: Any) -> str:
 def _unknown_key(key: str, value: Any, fields: list[str], place: Place) -> Mistake:
     """Return the mistake for an unknown key, with the key that was probably meant: one with this meaning in the same
     table, the same key in another table, or a similar spelling."""
+    if (*place, key) == (VARY,):
+        words = f"{VARY} makes this plan a comparison, which only `lab run` takes; use the plan.toml of one of its runs"
+        return Mistake(words, (VARY,))
     table = str(place[0]) if place else ""
     where = f" in [{table}]" if table else ""
     tables_with_key = [plan_key.table for plan_key in plan_keys() if plan_key.name == key]

@@ -129,6 +129,11 @@ class Modes(Protocol):
         """Return the mode of a checked plan; None if the system has no modes."""
         return mode_named(self.modes(), plan.cluster.mode)
 
+    def missing_mode(self, plan: Plan) -> str:
+        """Return a clause if the plan's servers lack its mode, which other releases have; otherwise nothing."""
+        mode = mode_named(self.modes(), plan.cluster.mode)
+        return "" if mode is None else mode.version_refusal(plan.cluster.version)
+
     def move_to_mode(self, tables: dict[str, Any], name: str) -> None:
         """Remove from the tables of a plan what they must not have in the mode that an option gives them."""
         return

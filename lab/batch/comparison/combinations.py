@@ -2,7 +2,7 @@
 
 import itertools
 import math
-from collections.abc import Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
@@ -12,20 +12,27 @@ from lab.plan_checks.options import RunOptions, parse_properties
 from lab.plans.system_names import takes_version
 
 MOST_RUNS: Final = 1000
+_PLAN_KEY_OF_OPTION: Final = {
+    **{name: f"cluster.{name}" for name in ("system", "version", "mode", "replicas", "groups", "namesrvs", "proxies")},
+    **{name: f"load.{name}" for name in ("client", "client_version", "route_poll", "workload", "rate", "clients")},
+    "latency": "sites.latency",
+    "monitor": "monitor.command",
+    "monitor_alarm": "monitor.alarm",
+    "time_limit": "time_limit",
+}
 _OPTION_OF_KEY: Final = {
-    "system": "system",
-    "cluster.system": "system",
-    "version": "version",
+    **{key: name for name, plan_key in _PLAN_KEY_OF_OPTION.items() for key in (name, name.replace("_", "-"), plan_key)},
     "release": "version",
-    "cluster.version": "version",
-    "mode": "mode",
-    "cluster.mode": "mode",
-    "client": "client",
-    "load.client": "client",
-    "client-version": "client_version",
-    "load.client_version": "client_version",
+    "upgrade-to": "upgrade_to",
+    "nemesis": "nemesis",
+    "checker": "checkers",
+    "role": "roles",
 }
 """The keys that stand for an option of `lab run`. Every other key means what it means for --set."""
+_NEVER_SETTINGS: Final = ("system", "version", "mode", "client", "client_version")
+"""The name of any other option gives way to a setting that the system has under it."""
+_NUMBERS: Final = ("replicas", "groups", "namesrvs", "proxies", "rate", "clients")
+_REPEATABLE: Final = ("nemesis", "checkers", "roles")
 _QUOTES: Final = "\"'"
 
 
@@ -46,30 +53,69 @@ class Combination:
         """Such as ``brokerRole=SYNC_MASTER flushDiskType=SYNC_FLUSH``; empty if only the seed varies."""
         return " ".join(f"{key}={value}" for key, value in self.shown_values.items() if value)
 
+    def values_of(self, names: Collection[str]) -> tuple[str, ...]:
+        """Return its values for these options, and for the keys in the plan's tables of these names."""
+        return tuple(value for key, value in self.values.items() if _name_of(key).partition(".")[0] in names)
 
-def combinations(texts: Sequence[str], options: RunOptions, seed_count: int) -> list[Combination]:
-    """Return all combinations for texts such as ``acks=1,all``; the last key changes fastest. Raises PlanError."""
+    def varies(self, option: str) -> bool:
+        """Return whether a varied key stands for this field of `RunOptions`."""
+        return bool(self.values_of([option]))
+
+    def without(self, settings: Collection[str]) -> "Combination":
+        """Return it without a value for these settings, whether or not their keys begin with a table."""
+        lacking = [key for key in self.values if key in settings or key.partition(".")[2] in settings]
+        return replace(self, values=self.values | dict.fromkeys(lacking, ""))
+
+
+def unchosen(of_plan: Sequence[str], vary: Sequence[str], options: RunOptions) -> list[str]:
+    """Return those texts of a plan's key `vary` whose keys get no value on the command line. Raises PlanError."""
+    taken = _given_names(options) | {_name_of(_key_and_values(text)[0]) for text in vary}
+    return [text for text in of_plan if _name_of(_key_and_values(text)[0]) not in taken]
+
+
+def combinations(
+    texts: Sequence[str], options: RunOptions, seed_count: int, is_setting: Callable[[str], bool] = lambda _key: False
+) -> list[Combination]:
+    """Return all combinations for texts such as ``acks=1,all``; the last key changes fastest. `is_setting` tells
+    whether the system has a setting with a key. Raises PlanError."""
     varied = [_key_and_values(text) for text in texts]
     keys = [key for key, _ in varied]
-    _refuse_repeated_keys(keys, options)
+    of_options = [
+        key for key in keys if key in _OPTION_OF_KEY and (_name_of(key) in _NEVER_SETTINGS or not is_setting(key))
+    ]
+    _refuse_repeated_keys(keys, of_options, options)
     run_count = seed_count * math.prod(len(values) for _, values in varied)
     if run_count > MOST_RUNS:
         raise PlanError(f"these values and seeds make {run_count:,} runs; a comparison has at most {MOST_RUNS:,}")
     by_options = {}
     for values in itertools.product(*(values for _, values in varied)):
-        combination = _combination(dict(zip(keys, values, strict=True)), options)
+        combination = _combination(dict(zip(keys, values, strict=True)), of_options, options)
         by_options[combination.options] = combination
     return list(by_options.values())
 
 
-def _combination(values: dict[str, str], options: RunOptions) -> Combination:
+def _combination(values: dict[str, str], of_options: Collection[str], options: RunOptions) -> Combination:
     """Lay the values over the options. Among several systems, a version is not meant for our nodes, which have none."""
-    chosen: dict[str, Any] = {_OPTION_OF_KEY[key]: value for key, value in values.items() if key in _OPTION_OF_KEY}
+    chosen = {_name_of(key): _option_value(key, values[key], options) for key in of_options}
     if "system" in chosen and not takes_version(chosen["system"]):
         chosen["version"] = None
         values = {key: "" if _OPTION_OF_KEY.get(key) == "version" else value for key, value in values.items()}
-    settings = [f"{key}={value}" for key, value in values.items() if key not in _OPTION_OF_KEY]
+    settings = [f"{key}={value}" for key, value in values.items() if key not in of_options]
     return Combination(values, replace(options, settings=(*options.settings, *settings), **chosen))
+
+
+def _name_of(key: str) -> str:
+    return _OPTION_OF_KEY.get(key, key)
+
+
+def _option_value(key: str, text: str, options: RunOptions) -> Any:
+    name = _name_of(key)
+    if name in _REPEATABLE:
+        return (*getattr(options, name), text)
+    try:
+        return int(text) if name in _NUMBERS else text
+    except ValueError:
+        raise PlanError(f"--vary {key}: {text!r} is not a whole number") from None
 
 
 def _key_and_values(text: str) -> tuple[str, list[str]]:
@@ -115,11 +161,17 @@ def _unquoted(value: str) -> str:
     return value[1:-1] if is_quoted else value
 
 
-def _refuse_repeated_keys(keys: Sequence[str], options: RunOptions) -> None:
-    taken = {_OPTION_OF_KEY.get(key, key) for key in parse_properties(options.settings)}
-    taken |= {option for option in _OPTION_OF_KEY.values() if getattr(options, option)}
+def _given_names(options: RunOptions) -> set[str]:
+    """Return the options and the settings that have one value for all cells."""
+    of_options = {name for name in _OPTION_OF_KEY.values() if getattr(options, name) and name not in _REPEATABLE}
+    return of_options | set(map(_name_of, parse_properties(options.settings)))
+
+
+def _refuse_repeated_keys(keys: Sequence[str], of_options: Collection[str], options: RunOptions) -> None:
+    taken_options = _given_names(options)
+    taken_settings = set(parse_properties(options.settings))
     for key in keys:
-        name = _OPTION_OF_KEY.get(key, key)
+        name, taken = (_name_of(key), taken_options) if key in of_options else (key, taken_settings)
         if name in taken:
             raise PlanError(f"--vary {key}: another option gives {key} a value, too; list all its values in one --vary")
         taken.add(name)

@@ -4,7 +4,7 @@ from dataclasses import fields, replace
 from functools import cache
 from typing import Final
 
-from lab.plans.plan import DLEDGER, MASTER_SLAVE
+from lab.plans.plan import CONTROLLER, DLEDGER, MASTER_SLAVE
 from lab.plans.topology import NAMESRV
 from lab.settings.declared import Declarations, Setting
 from lab.systems.rocketmq.settings import DECLARED as OF_APACHE
@@ -52,6 +52,10 @@ _SETTINGS: Final = (
     OF_APACHE["fileReservedTime"],
     OF_APACHE["autoCreateTopicEnable"],
 )
+_OF_CONTROLLERS: Final = tuple(
+    Setting(key, modes=[CONTROLLER], deciding=False) for key in ("allAckInSyncStateSet", "minInSyncReplicas")
+)
+"""Our nodes lack that mode, so a comparison of modes leaves these out."""
 DECLARED: Final = Declarations(
-    *map(_from_loader, _SETTINGS), *OF_PRODUCERS, usual_key=lambda key: _USUAL_KEYS.get(key, key)
+    *map(_from_loader, _SETTINGS), *_OF_CONTROLLERS, *OF_PRODUCERS, usual_key=lambda key: _USUAL_KEYS.get(key, key)
 )

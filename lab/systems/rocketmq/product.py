@@ -46,19 +46,28 @@ class RocketMQProduct(Product):
     def modes(self) -> Sequence[Mode]:
         return (BY_ELECTION, BY_OPERATOR, BY_CONTROLLERS)
 
+    def missing_mode(self, plan: Plan) -> str:
+        from lab.systems.rocketmq.plan_checks.releases import FIRST_SUPPORTED_CONTROLLER
+
+        if plan.cluster.mode != CONTROLLER:
+            return ""
+        if plan.cluster.system != ROCKETMQ:
+            return f"mode {CONTROLLER} needs Apache's servers (--system {ROCKETMQ})"
+        return Mode(CONTROLLER, since=FIRST_SUPPORTED_CONTROLLER).version_refusal(plan.cluster.version)
+
     def move_to_mode(self, tables: dict[str, Any], name: str) -> None:
         from lab.systems.rocketmq.migration import move_tables
 
         move_tables(tables, name)
 
     def default_tables(self, choices: Choices) -> dict[str, Any]:
-        """A property of masters and slaves, or a promotion, selects their mode. A leader that is elected or appointed
-        by controllers is first cut off and later killed."""
+        """A property of masters and slaves, or a promotion, selects their mode. In every mode, the leader is cut off
+        and killed."""
         is_promoted = any(spec.startswith("promote") for spec in choices.faults)
         mode = choices.mode or (MASTER_SLAVE if is_promoted else self.background_mode(choices.settings))
-        if mode not in (DLEDGER, CONTROLLER):
-            return {"cluster": {"mode": mode}}
-        tables: dict[str, Any] = {"cluster": {"mode": mode, "namesrvs": 3}}
+        tables: dict[str, Any] = {"cluster": {"mode": mode}}
+        if mode in (DLEDGER, CONTROLLER):
+            tables["cluster"]["namesrvs"] = 3
         if not choices.faults:
             tables["nemesis"] = {"faults": list(DEFAULT_FAULTS), "count": len(DEFAULT_FAULTS)}
         return tables

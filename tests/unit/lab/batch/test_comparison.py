@@ -90,7 +90,8 @@ def test_the_worst_run_decides_and_none_is_replaced(executor, tmp_path, outcomes
     ("arguments", "words"),
     [
         (("--vary", "flushDiskType=SYNC_FLUSH,SYNK_FLUSH"), "with flushDiskType=SYNK_FLUSH"),
-        (("--vary", "time_limit=60s,1m"), "the same plan"),
+        (("--vary", "rate=1,many"), "whole number"),
+        (("--vary", "rate=1,2", "--set", "load.rate=3"), "another option"),
         (("--vary", "flushDiskType=SYNC_FLUSH"), "two or more"),
         (("--vary", "load.rate=1,,2"), "two or more"),
         (("--vary", "load.rate=1,1"), "twice"),

@@ -22,7 +22,8 @@ from lab.systems.rocketmq.send_ok import copies_of
 from lab.systems.rocketmq.setting_values import settings_of, values_of
 
 PLANS = Path(__file__).resolve().parents[4] / "plans"
-FILES = sorted(path for path in PLANS.glob("*.toml") if path.stem not in ("partition-matrix", "scenarios", "flaws"))
+NOT_SINGLE_PLANS = ("partition-matrix", "scenarios", "flaws", "which-mode")
+FILES = sorted(path for path in PLANS.glob("*.toml") if path.stem not in NOT_SINGLE_PLANS)
 
 
 def plan(**tables: object) -> Plan:
@@ -287,7 +288,7 @@ def test_the_topology_names_everything_once() -> None:
         (RunOptions(), "dledger", ("partition:isolate-leader", "kill:leader")),
         (RunOptions(nemesis=("pause:leader",)), "dledger", ("pause:leader",)),
         (RunOptions(settings=("flushDiskType=ASYNC_FLUSH",)), "dledger", ("partition:isolate-leader", "kill:leader")),
-        (RunOptions(mode="master-slave"), "master-slave", ()),
+        (RunOptions(mode="master-slave"), "master-slave", ("partition:isolate-leader", "kill:leader")),
         (RunOptions(settings=("brokerRole=SYNC_MASTER",), nemesis=("kill:master",)), "master-slave", ("kill:master",)),
         (RunOptions(nemesis=("promote:slave",)), "master-slave", ("promote:slave",)),
     ],

@@ -9,9 +9,9 @@ import pytest
 from click.testing import CliRunner
 
 from lab.commands.cli import main
-from lab.commands.run_and_judge import plan_of
+from lab.commands.comparison_cells import cell_drafts
 from lab.errors import PlanError
-from lab.plan_checks.checked_plan import refuse_mistakes
+from lab.plan_checks.checked_plan import plan_of_tables, refuse_mistakes
 from lab.plan_checks.options import RunOptions
 from lab.plans.shipped_plans import SHIPPED, find_plan, shipped_plans, shipped_text
 
@@ -21,8 +21,9 @@ ROOT = Path(__file__).resolve().parents[4]
 @pytest.mark.parametrize(("name", "text"), [pytest.param(*plan, id=plan[0]) for plan in shipped_plans().items()])
 def test_every_shipped_plan_says_what_it_shows_and_is_possible(name: str, text: str) -> None:
     assert text
-    plan = plan_of(Path(name), RunOptions())
-    refuse_mistakes(plan)
+    cells, _ = cell_drafts(Path(name), RunOptions(), ())
+    for cell in cells:
+        refuse_mistakes(plan_of_tables(cell.tables, cell.source))
 
 
 @pytest.mark.slow

@@ -1,0 +1,80 @@
+"""From the plan and the options of `lab run` to the tables of each cell of a comparison."""
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+
+from lab.batch.comparison.combinations import Combination, combinations, unchosen
+from lab.batch.comparison.fitting import Draft, fitted
+from lab.commands.run_and_judge import tables_to_run
+from lab.errors import LabError, PlanError, SetupError
+from lab.plan_checks.options import RunOptions
+from lab.plans.mistakes import Mistake, refusal
+from lab.plans.plan_from_tables import VARY
+from lab.plans.planfile import stands_for_default_plan
+from lab.plans.shipped_plans import find_plan
+from lab.plans.toml_reader import read_source
+from lab.systems.registry import product_of
+
+
+def varied_by_plan(path: Path | None) -> list[str]:
+    """Return the texts of a plan's key `vary`. Raises PlanError."""
+    if path is None or stands_for_default_plan(path):
+        return []
+    source = read_source(find_plan(path))
+    texts = source.tables.get(VARY)
+    if texts is None:
+        return []
+    if not (texts and isinstance(texts, list) and all(isinstance(text, str) for text in texts)):
+        raise refusal([Mistake(f'{VARY} takes a list such as ["mode=master-slave,dledger"]', (VARY,))], source)
+    return texts
+
+
+def cell_drafts(
+    path: Path | None, options: RunOptions, vary: Sequence[str], seed_count: int = 1
+) -> tuple[list[Draft], list[str]]:
+    """Return the cells, and a sentence for those that are left out. A single run is one cell. Raises PlanError."""
+    of_plan = varied_by_plan(path)
+    texts = [*unchosen(of_plan, vary, options), *vary]
+    combined = combinations(texts, options, seed_count, partial(_is_setting, path, options))
+    drafts = [_draft(path, combination) for combination in combined]
+    if not (vary or of_plan):
+        return drafts, []
+    if path is None and not (combined[0].varies("time_limit") or drafts[0].plan.fault):
+        longest = max(draft.plan.time_limit for draft in drafts)  # each system has its default, which times the faults
+        drafts = [
+            replace(draft, tables=draft.tables | {"time_limit": str(longest)})
+            if draft.plan.time_limit < longest
+            else draft
+            for draft in drafts
+        ]
+    return fitted(drafts)
+
+
+@contextmanager
+def errors_of(combination: Combination) -> Iterator[None]:
+    """Let a PlanError or SetupError of the block name the combination."""
+    try:
+        yield
+    except (PlanError, SetupError) as error:
+        if combination.label:
+            error.args = (f"with {combination.label}:\n{error}",)
+        raise
+
+
+def _draft(path: Path | None, combination: Combination) -> Draft:
+    with errors_of(combination):
+        tables, source = tables_to_run(path, combination.options)
+    return Draft(combination, {key: value for key, value in tables.items() if key != VARY}, source)
+
+
+def _is_setting(path: Path | None, options: RunOptions, key: str) -> bool:
+    """Return whether the plan's system has a setting with this key."""
+    try:
+        plan = _draft(path, Combination({}, options)).plan
+        values = product_of(plan).resolved_settings(plan)
+    except LabError:  # the checks of the cells report it
+        return False
+    return key in values.declared or values.value(key) is not None

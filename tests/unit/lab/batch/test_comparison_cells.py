@@ -1,0 +1,95 @@
+"""All cells of a comparison meet the same failures, and each leaves out what its mode or release lacks."""
+
+import json
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from lab.batch.comparison.combinations import combinations
+from lab.batch.comparison.equal_faults import without_promotions
+from lab.commands.cli import main
+from lab.commands.comparison_cells import cell_drafts
+from lab.commands.run_and_judge import plan_of
+from lab.errors import ExitCode, PlanError
+from lab.generator.faults import fault_schedule
+from lab.plan_checks.options import RunOptions
+
+MODES = "--vary mode=master-slave,dledger"
+THREE = [["master-slave", "ASYNC_MASTER"], ["master-slave", "SYNC_MASTER"], ["dledger", ""]]
+
+
+def dry_run(arguments):
+    return CliRunner().invoke(main, ["run", *arguments.split(), "--seeds", "1", "--simulated", "--dry-run", "--json"])
+
+
+@pytest.mark.parametrize(
+    ("arguments", "values"),
+    [
+        (f"cut-destroy-promote {MODES} --vary brokerRole=ASYNC_MASTER,SYNC_MASTER", THREE),
+        (f"cut-destroy-promote {MODES} --vary master.brokerRole=ASYNC_MASTER,SYNC_MASTER", THREE),
+        ("which-mode", THREE),
+        ("which-mode --mode dledger", [[""]]),
+        ("which-mode --set brokerRole=SYNC_MASTER", [["master-slave"], ["dledger"]]),
+        ("--vary time_limit=60s,1m", [["60s"]]),
+        ("--vary time-limit=30s,60s", [["30s"], ["60s"]]),
+        ("--vary nemesis=kill:leader,pause:leader", [["kill:leader"], ["pause:leader"]]),
+    ],
+)
+def test_each_different_cell_runs_once(arguments, values):
+    result = dry_run(arguments)
+    assert result.exit_code == ExitCode.VALID, result.output
+    assert [list(cell["values"].values()) for cell in json.loads(result.stdout)["cells"]] == values
+
+
+@pytest.mark.parametrize(
+    ("arguments", "words"),
+    [
+        (f"{MODES} --set brokerRoll=SYNC_MASTER", "brokerRoll"),
+        ("which-mode --set brokerRoll=SYNC_MASTER", "brokerRoll"),
+        (f"{MODES} --vary brokerRole=SYNC_MASTER,SYNK", "SYNK"),
+        (f"{MODES} --vary slaveTimeout=1000,soon", "soon"),
+        ("--vary mode=dledger,dleger", "dleger"),
+        ("which-mode --mode controller", "no controller"),
+        (f"{MODES} --nemesis transfer", "elect"),
+        (f"{MODES} --nemesis kill:leader --nemesis promote", "different faults"),
+        ("steady --set nemesis.adaptive=true --vary flushDiskType=SYNC_FLUSH,ASYNC_FLUSH", "different faults"),
+    ],
+)
+def test_mistakes_and_unequal_faults_are_refused(arguments, words):
+    result = dry_run(arguments)
+    assert (result.exit_code, words in result.output) == (ExitCode.USAGE, True), result.output
+
+
+def test_the_default_faults_are_equal_in_all_modes_and_systems():
+    cells, _ = cell_drafts(None, RunOptions(), ["system=python,rocketmq", "mode=master-slave,dledger"])
+    (schedule,) = {fault_schedule(cell.plan, 1) for cell in cells}
+    assert (len(cells), {fault.kind for fault in schedule}) == (4, {"partition", "kill"})
+
+
+def test_only_controllers_get_their_settings_and_only_pairs_an_operator():
+    cells, _ = cell_drafts(Path("which-mode"), RunOptions(system="rocketmq"), ())
+    for cell in cells:
+        mode = cell.plan.cluster.mode
+        assert ("allAckInSyncStateSet" in cell.keys) == (mode == "controller")
+        assert len(cell.plan.fault) == (7 if mode == "master-slave" else 4)
+
+
+def test_a_fault_after_a_promotion_keeps_its_id_and_time():
+    faults = [
+        {"kind": "kill", "at": "5s", "for": "9s"},
+        {"kind": "promote", "during": "f1", "at": "2s"},
+        {"kind": "pause", "after": "f2", "at": "1s"},
+    ]
+    _, pause = without_promotions({"fault": faults})["fault"]
+    assert pause == {"kind": "pause", "id": "f3", "during": "f1", "after": "", "at": "3s"}
+
+
+def test_the_name_of_an_option_gives_way_to_a_setting():
+    first = combinations(["replicas=2,3", "rate=5,6", "route-poll=2s,3s"], RunOptions(), 1, "rate".__eq__)[0]
+    assert first.options == RunOptions(replicas=2, route_poll="2s", settings=("rate=5",))
+
+
+def test_other_commands_refuse_a_plan_that_varies():
+    with pytest.raises(PlanError, match="comparison"):
+        plan_of(Path("which-mode"), RunOptions())
