@@ -1,9 +1,10 @@
-"""Keeps Ctrl-C and SIGTERM from interrupting the start of a child process, which nobody would end then."""
+"""Keeps Ctrl-C, SIGTERM and a closed terminal from interrupting work that must be finished."""
 
 import contextlib
+import os
 import signal
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Final
 
 INTERRUPTS: Final = (signal.SIGINT, signal.SIGTERM)
@@ -24,3 +25,32 @@ def interrupts_deferred() -> Iterator[None]:
             signal.signal(number, handler)
         if arrived:
             signal.raise_signal(arrived[0])
+
+
+@contextlib.contextmanager
+def sigterm_noted(note: Callable[[], None] = lambda: None) -> Iterator[None]:
+    """Let SIGTERM only call `note` during the block, which is the last work of a run. Ctrl-C still ends it."""
+    previous = signal.signal(signal.SIGTERM, lambda *_: note())
+    try:
+        yield
+    finally:
+        signal.signal(signal.SIGTERM, previous)
+
+
+def treat_hangup_as_sigterm() -> None:
+    """From now on, turn SIGHUP into SIGTERM, and discard the output for a terminal that is gone.
+
+    Only the first SIGHUP counts, since the shell and the kernel each send one. Under `nohup` nothing changes.
+    """
+    terminals = [descriptor for descriptor in (1, 2) if os.isatty(descriptor)]
+
+    def hang_up(*_: object) -> None:
+        signal.signal(signal.SIGHUP, lambda *_: None)
+        with open(os.devnull, "wb") as nowhere:
+            for descriptor in terminals:
+                if not os.isatty(descriptor):
+                    os.dup2(nowhere.fileno(), descriptor)
+        signal.raise_signal(signal.SIGTERM)
+
+    if threading.current_thread() is threading.main_thread() and signal.getsignal(signal.SIGHUP) is signal.SIG_DFL:
+        signal.signal(signal.SIGHUP, hang_up)

@@ -122,7 +122,8 @@ class Live:
         """Print one line above the live line."""
         from rich.markup import escape
 
-        self._console.print(f"[dim]{self._now() - self._start:6.1f} s[/dim]  {escape(_continued(text))}")
+        with contextlib.suppress(OSError):  # the terminal was closed, and its SIGHUP has not arrived yet
+            self._console.print(f"[dim]{self._now() - self._start:6.1f} s[/dim]  {escape(_continued(text))}")
 
     def progress(self, text: str, table: Sequence[str] = ()) -> None:
         """Replace the live line, and the lines of the table below it. After `close`, this brings the line back."""

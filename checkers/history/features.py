@@ -137,6 +137,9 @@ FEATURES: Final = (
     Feature(name="drain-parts", events=(DRAIN_PART,)),
     # A run whose load the lab ended for lack of disk space or memory is not valid.
     Feature(name="shortage", events=("shortage",)),
+    # A stall of the machine excuses a silence, and may spoil a fault. A kill for lack of memory is no crash.
+    Feature(name="machine-trouble", events=("machine-stall", "memory-kill")),
+    Feature(name="machine-trouble", events=("machine-cpu",), when=has_key("throttled_ns")),
     # Distant clients that never got an answer in time show no outage.
     Feature(name="far-clients", events=("far-clients",)),
     # A run whose stores did not age as planned is not valid.

@@ -15,6 +15,7 @@ from lab.cluster.privileges.userns import require_hosts
 from lab.control.control_socket import STOP_S
 from lab.errors import SetupError
 from lab.interpreter import python_command
+from lab.interrupts import interrupts_deferred
 from lab.plan_checks.checked_plan import CheckedPlan
 from lab.plan_checks.simulation import refuse_simulated
 from lab.plans.plan import Plan
@@ -45,13 +46,23 @@ def start_cluster(checked: CheckedPlan, out: Path, owner: Owner | None = None) -
     folder = RunDir.create(out, UP)
     text = write_plan(checked.plan)
     folder.write_plan(text)
+    with contextlib.ExitStack() as stack:
+        with interrupts_deferred():
+            process = _start_process(folder, text, owner)
+            stack.enter_context(terminate_on_error(process))
+        _wait_until_up(process, folder, START_S + checked.plan.cluster.ready_within.s)
+        yield folder
+
+
+def _start_process(folder: RunDir, plan_text: str, owner: Owner | None) -> subprocess.Popen[bytes]:
+    """Start the background process with this plan, and return it."""
     with (
         open(folder.path / "lab.stderr", "ab", opener=readable) as errors,
         tempfile.TemporaryFile(
             "w", encoding="utf-8"
         ) as plan,  # not a path: the owner of a parent folder could replace the file
     ):
-        plan.write(text)
+        plan.write(plan_text)
         plan.flush()
         process = subprocess.Popen(
             server_command(folder, owner),
@@ -61,9 +72,7 @@ def start_cluster(checked: CheckedPlan, out: Path, owner: Owner | None = None) -
             start_new_session=True,
         )
     _started.append(process)
-    with terminate_on_error(process):
-        _wait_until_up(process, folder, START_S + checked.plan.cluster.ready_within.s)
-        yield folder
+    return process
 
 
 def reap() -> None:

@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Final
 
 from checkers.text.passwords import masked_command
+from lab.batch.termination import sigterm_as_interrupt
 from lab.cluster.privileges.sudo_user import lab_command, typed_command
 from lab.cluster_server.startup import start_cluster, with_spare_hosts
 from lab.commands.background_cluster import status_text, still_running_text
@@ -45,7 +46,7 @@ def bring_up(path: Path | None, options: RunOptions, out: Path, *, with_load: bo
     for sentence in (*render_foreign_programs(checked.plan, watched=with_load), *checked.about_services):
         show.line(sentence)
     show.line(f"starting {topology.size_text()}")
-    with contextlib.closing(show), start_cluster(checked, out) as folder:
+    with contextlib.closing(show), sigterm_as_interrupt(), start_cluster(checked, out) as folder:
         location = ask(folder, LocateHost(topology.clients[0]))
         for warning in location.warnings:
             show.line(warning)

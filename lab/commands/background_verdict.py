@@ -12,6 +12,7 @@ from lab.errors import ExitCode, LabBugError, LabError
 from lab.finished_runs.index_page import write_index
 from lab.finished_runs.settings import stored_plan
 from lab.finished_runs.trusted_code import NO_CODE, TrustedCode, code_of_plan
+from lab.interrupts import sigterm_noted
 from lab.plan_checks.checked_plan import check_plan
 from lab.plans.plan import Plan
 from lab.recording.rundir import RunDir
@@ -46,7 +47,8 @@ def judge_and_stop(folder: RunDir, out: Path, *, as_json: bool, verbose: bool) -
             raise
         stop_cluster(folder)
         plan = stored_plan(folder)
-        verdict = judge_recording(folder, sizes, _code_of(plan, show), show)
+        with sigterm_noted():
+            verdict = judge_recording(folder, sizes, _code_of(plan, show), show)
         write_index(out)
         if others := still_running_text(out):
             show.line(others.strip())

@@ -26,6 +26,7 @@ from lab.cluster.privileges.permissions import keep_others_from_writing
 from lab.commands.option_help import with_suggestion
 from lab.commands.process_setup import set_up_process
 from lab.errors import ExitCode, LabBugError, LabError, MachineError, SetupError
+from lab.interrupts import treat_hangup_as_sigterm
 from lab.show import erase_live_lines
 from nodes.terminal import protect_terminals
 
@@ -144,6 +145,7 @@ class NearestGroup(click.Group):
         code: object = 0
         atexit.register(gc.freeze)  # Python would search all objects for garbage several times before it exits
         _prepare_outputs()
+        treat_hangup_as_sigterm()
         set_up_process()
         kwargs["obj"] = keep_others_from_writing()
         try:

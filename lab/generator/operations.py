@@ -117,11 +117,16 @@ def due_ns(plan: Plan, thread: int, counter: int) -> int:
     return _time_with_bursts(load, thread, turn * NS_PER_S // load.rate)
 
 
+def schedule_end_ns(plan: Plan, overtime_ns: int) -> int:
+    """Return the time of the load from which no operation is scheduled."""
+    aging_ns = plan.aging.within.ns if plan.aging.is_wanted else 0
+    return aging_ns + plan.time_limit.ns + overtime_ns + (OPEN_END_NS if plan.is_open_ended else 0)
+
+
 def _times(plan: Plan, thread: Thread, rng: Random, overtime_ns: int) -> Iterator[int]:
     interval = plan.load.clients * NS_PER_S / plan.load.rate
     start = interval * (thread.number % plan.load.clients) / plan.load.clients
-    aging_ns = plan.aging.within.ns if plan.aging.is_wanted else 0
-    limit = aging_ns + plan.time_limit.ns + overtime_ns + (OPEN_END_NS if plan.is_open_ended else 0)
+    limit = schedule_end_ns(plan, overtime_ns)
     for number in range(int(limit / interval) + 1):
         at_ns = int(start + number * interval + rng.uniform(0, JITTER) * interval)
         if at_ns >= limit:

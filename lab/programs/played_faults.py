@@ -20,7 +20,8 @@ from lab.recording.journal import Journal
 from lab.run.cluster.testcluster import TestCluster
 from lab.run.faults.fault_progress import FaultRecorder
 from lab.run.faults.fault_scheduler import FaultScheduler, make_fault
-from lab.workloads.load_clock import LoadClock
+from lab.run.recording.machine_watch import MachineWatch
+from lab.workloads.schedule_clock import ScheduleClock
 from nemesis.effects import Effect
 from nemesis.fault import Action, Fault, FaultRun, Record, Verified
 
@@ -52,7 +53,8 @@ class PlayedFaults(FaultRecorder):
         self._aimed = {fault.plan.id: fault for fault in request.faults}
         self._counts = ProgramCounts(cluster.clock.monotonic_ns, journal.start_ns)
         self._service = ProgramService(cluster, self._counts, has_consumers=bool(request.consumers))
-        self._clock = LoadClock(cluster.clock.monotonic_ns(), cluster.clock)
+        self._machine = MachineWatch(journal, cluster.folder.path)
+        self._clock = ScheduleClock(cluster.clock.monotonic_ns(), cluster.clock, self._machine.meter)
         self._halves: list[Half] = []
         self._failures: list[str] = []
         self._healings = 0  # those that are under way
@@ -109,12 +111,14 @@ class PlayedFaults(FaultRecorder):
 
     async def _play(self) -> None:
         following = asyncio.ensure_future(self._service.follow_roles())
+        self._machine.start()
         try:
             await self.scheduler.run(self._clock)
         except Exception as error:  # the user's process must learn of it, or it would take the faults for complete
             self._clock.stopped.set()
             self._failures.append(f"the faults could not be carried out: {error!r}")
         finally:
+            self._machine.stop()
             following.cancel()
 
     async def _may_begin(self, fault: FaultPlan) -> bool:

@@ -1,7 +1,7 @@
 """Ends a run early.
 
 The first Ctrl-C stops the load, then the lab heals, drains and judges as usual, for a few seconds at most. Then, or at
-a second one, it takes everything down at once. SIGTERM does the same.
+a second one, it takes everything down at once. SIGTERM does the same, but never keeps an ended run from its verdict.
 """
 
 import asyncio
@@ -36,6 +36,7 @@ class Interruption:
         """
         loop = asyncio.get_running_loop()
         self._task = asyncio.current_task()
+        outer_handler = signal.getsignal(signal.SIGTERM)
         for number in STOP_SIGNALS:
             loop.add_signal_handler(number, self._handle_signal)
         try:
@@ -49,6 +50,11 @@ class Interruption:
             self._task = None
             for number in STOP_SIGNALS:
                 loop.remove_signal_handler(number)
+            signal.signal(signal.SIGTERM, outer_handler)
+
+    def note(self) -> None:
+        """Remember a signal that has come after the block of `watching`, so that a batch of runs ends."""
+        self.has_come = True
 
     def fail(self, error: SetupError) -> None:
         """End the block of `watching` at once with this error."""

@@ -14,6 +14,7 @@ import msgspec
 from lab.errors import SetupError
 from lab.generator.faults import FaultPlan, fault_schedule, with_leader
 from lab.infrastructure import Infrastructure
+from lab.interrupts import sigterm_noted
 from lab.plan_checks.checked_plan import CheckedPlan
 from lab.plans.planfile import write_plan
 from lab.recording.injections import injections
@@ -124,7 +125,12 @@ class Run:
         log_workers(self.folder.log, forked=not self.plan.simulated)  # sets the file to which they will log
         client_factory = self.cluster.system.clients(self.show.line)
         self._fork_workers(client_factory)
-        self.cluster.infrastructure.run(self._run_all_phases(client_factory))
+        with self.outlasting_sigterm(), contextlib.closing(self):
+            self.cluster.infrastructure.run(self._run_all_phases(client_factory))
+
+    def outlasting_sigterm(self) -> contextlib.AbstractContextManager[None]:
+        """Return a context for the teardown and the judging, in which SIGTERM only marks the run as `interrupted`."""
+        return sigterm_noted(self._interruption.note)
 
     def _fork_workers(self, client_factory: ClientsFactory) -> None:
         """Fork a worker for each client host, with sends scheduled for `overtime_ns` beyond the time limit.
@@ -181,6 +187,7 @@ class Run:
                 self.timings.drained = self._elapsed_s()
         finally:
             self._record_phase_end(Phase.DRAIN)  # while the nodes still report their CPU time
+            self.recording.machine.stop()
             self._record_time_of_first_ack()
             teardown_began = time.monotonic()
             self.recording.ignore_exits()  # the exits from here on are the lab's own doing

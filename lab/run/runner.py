@@ -70,7 +70,7 @@ def run_plan(
         on_phase_end=on_phase_end,
         replayed=replayed,
     )
-    with _naming_recording(ended_run.folder, (OSError,)):
+    with ended_run.outlasting_sigterm(), _naming_recording(ended_run.folder, (OSError,)):
         verdict = _judge_and_index(ended_run, out, began)
     _speed_up_next_start(ended_run, checked.topology.nodes)
     return RunResult(verdict, ended_run.folder, checked.plan, ended_run.timings, ended_run.interrupted)

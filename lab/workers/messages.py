@@ -52,6 +52,14 @@ class Begin:
     is_idle: bool = False
     expected_faults: tuple[str, ...] = ()  # see `ExpectFault`; for a worker that is started again
     member_orders: dict[int, MemberOrder] = field(default_factory=dict)  # likewise, see `OrderMembers`
+    prolonged_ns: int = 0  # likewise, see `Prolong`
+
+
+@dataclass(frozen=True, slots=True)
+class Prolong:
+    """Go on for so long in all beyond the planned end of the load, since the machine has stalled."""
+
+    by_ns: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -229,6 +237,7 @@ Command = (
     JoinGroup
     | Begin
     | ExpectFault
+    | Prolong
     | SetIdle
     | OrderMembers
     | Guarantees

@@ -28,6 +28,7 @@ from lab.workers.messages import (
     OrderMembers,
     Ping,
     Progress,
+    Prolong,
     Quit,
     Ready,
     SetIdle,
@@ -129,6 +130,8 @@ class WorkerPool:
             self._begin = replace(self._begin, guarantees=command.of)
         elif self._begin is not None and isinstance(command, StopLoad):
             self._begin = replace(self._begin, is_load_stopped=True)
+        elif self._begin is not None and isinstance(command, Prolong):
+            self._begin = replace(self._begin, prolonged_ns=command.by_ns)
         elif self._begin is not None and isinstance(command, SetIdle):
             self._begin = replace(self._begin, is_idle=command.is_idle)
         elif self._begin is not None and isinstance(command, ExpectFault):

@@ -16,6 +16,7 @@ from multiprocessing.connection import Connection
 from typing import Any, Final
 
 from lab.errors import SetupError, storage_refusal
+from lab.generator.operations import schedule_end_ns
 from lab.generator.threads import Kind, Threads
 from lab.infrastructure import MACHINE_CLOCK, Clock
 from lab.plans.plan import Plan
@@ -42,6 +43,7 @@ from lab.workers.messages import (
     Ping,
     PlaceSentinels,
     Progress,
+    Prolong,
     Quit,
     Ready,
     ReportJournalSize,
@@ -65,6 +67,7 @@ from nemesis.effects import Effect
 PR_SET_PDEATHSIG: Final = 1
 PROGRESS_S: Final = 0.25
 CLOSE_S: Final = 1.0
+MAX_PROLONGATION_NS: Final = 24 * 3600 * 10**9
 _log = logging.getLogger("lab.worker")
 
 
@@ -144,9 +147,8 @@ class Worker:
             context.first_process = spec.restart.first_process
             context.tally = spec.restart.tally
         self._threads = spec.threads.on(spec.host)
-        host = Host(
-            context, self._threads, spec.folder.client(spec.host), self._spawn, self._report_crash, spec.overtime_ns
-        )
+        overtime_ns = spec.overtime_ns + (MAX_PROLONGATION_NS if spec.clock is MACHINE_CLOCK else 0)
+        host = Host(context, self._threads, spec.folder.client(spec.host), self._spawn, self._report_crash, overtime_ns)
         self._clients = spec.clients.make(host)
         self._context = self._clients.context
         self._load: list[asyncio.Task[None]] = []
@@ -215,6 +217,8 @@ class Worker:
                 self._handle_begin(command)
             case ExpectFault():
                 self._expect_faults(command.spec)
+            case Prolong():
+                self._prolong(command.by_ns)
             case SetIdle():
                 self._load_clock.is_idle = command.is_idle
             case OrderMembers():
@@ -266,11 +270,15 @@ class Worker:
     def _handle_begin(self, command: Begin) -> None:
         self._context.guarantees = dict(command.guarantees)
         self._begin(command.begin_ns)
+        self._prolong(command.prolonged_ns)
         self._load_clock.is_idle = command.is_idle
         if command.is_load_stopped:
             self._stop_load()
         self._expect_faults(*command.expected_faults)
         self._pass_orders(command.member_orders)
+
+    def _prolong(self, by_ns: int) -> None:
+        self._load_clock.end_ns = schedule_end_ns(self._spec.plan, self._spec.overtime_ns + by_ns)
 
     def _stop_load(self) -> None:
         self._load_clock.stopped.set()

@@ -59,14 +59,25 @@ class LoadClock:
         """Whether the operations that become due are left out."""
         self.joined_ns = 0
         """When this worker joined the load. Earlier operations belong to a killed worker, and are not repeated."""
+        self.end_ns: int | None = None
+        """Operations from this time on wait until the lab prolongs the load, or stops it."""
 
     def now(self) -> int:
         """Return the nanoseconds since the load began."""
         return self._clock.monotonic_ns() - self.begin
 
+    def before(self, ago_ns: int) -> int:
+        """Return what this clock showed so many nanoseconds of real time ago."""
+        return self.now() - ago_ns
+
+    async def await_steady_machine(self) -> bool:
+        """Wait until the last stall of the machine is long enough ago for a fault; return False if the load is stopped
+        meanwhile. Only a `ScheduleClock` knows of stalls."""
+        return True
+
     def restart(self) -> None:
         """Count from now on, as the faults of a run do when its stores have aged."""
-        self.begin = self._clock.monotonic_ns()
+        self.begin += self.now()
 
     async def wait_until_unless_stopped(self, at_ns: int) -> bool:
         """Wait until this time of the load; return False if the load is stopped meanwhile."""

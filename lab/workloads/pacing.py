@@ -1,10 +1,13 @@
 """The one loop that paces the load of every workload."""
 
 from collections.abc import AsyncIterator, Iterable
+from typing import Final
 
 from lab.generator.operations import Op
 from lab.workloads.client_process import Tally
 from lab.workloads.load_clock import LoadClock
+
+PROLONGATION_POLL_S: Final = 0.1
 
 
 async def due_operations(clock: LoadClock, schedule: Iterable[Op], tally: Tally, weight: int = 1) -> AsyncIterator[Op]:
@@ -15,6 +18,9 @@ async def due_operations(clock: LoadClock, schedule: Iterable[Op], tally: Tally,
     for op in schedule:
         if op.at_ns < clock.joined_ns:  # it was due before this worker replaced a killed one
             continue
+        while clock.end_ns is not None and op.at_ns >= clock.end_ns:
+            if not await clock.sleep_unless_stopped(PROLONGATION_POLL_S):
+                return
         if clock.too_late(op.at_ns):
             tally.skipped += weight * op.messages
             continue

@@ -5,13 +5,13 @@ from collections.abc import Iterator
 from functools import cache
 from pathlib import Path
 
-import psutil
-
 from lab.cluster.kernel.cgroups import THIS_PROCESS
 
 
 def free_memory_bytes(process: Path = THIS_PROCESS) -> int:
     """Return the least that is free on the machine and in any cgroup of a `process`, which is its folder in /proc."""
+    import psutil  # imported late, since it would delay the start of a run
+
     free: list[int] = [psutil.virtual_memory().available]
     for folder in limited_cgroups(process):
         with contextlib.suppress(OSError, ValueError, KeyError):  # the cgroup has no such limit

@@ -44,6 +44,7 @@ from lab.container_spec import Completed
 from lab.infrastructure import NodeExit, NodeNotReadyError, NodeSpec
 from nemesis.world import LeverError, NodeState, PortState
 
+PAUSED_ROUND_S = 5.0  # a poll that overruns its time limit by so much was paused with the lab
 READY_POLL_S = 0.01
 SLOWEST_READY_POLL_S = 0.15
 READY_POLL_GROWTH = 1.1  # a node that starts slowly is asked less and less often, since it needs the CPU
@@ -163,6 +164,7 @@ class Supervisor(NodeTable[NodeProcess]):
         """Wait until the node answers on its port. Raises NodeNotReadyError, at once if the node ends meanwhile."""
         deadline = time.monotonic() + timeout_s
         pause_s = READY_POLL_S
+        polled_at = time.monotonic()
         while True:
             process = self._running(node)
             if process is None:
@@ -170,7 +172,11 @@ class Supervisor(NodeTable[NodeProcess]):
             state = await self.port(node, min(self.spec(node).ping_s, max(0.01, deadline - time.monotonic())))
             if state is PortState.ANSWERS:
                 return
-            if time.monotonic() >= deadline:
+            round_s = time.monotonic() - polled_at
+            polled_at += round_s
+            if round_s > pause_s + self.spec(node).ping_s + PAUSED_ROUND_S:
+                deadline += round_s
+            if polled_at >= deadline:
                 raise NodeNotReadyError(f"{node} did not answer within {timeout_s:g} s{self._stderr_tail(node)}")
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(pause_s):

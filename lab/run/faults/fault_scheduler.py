@@ -13,7 +13,7 @@ from lab.generator.faults import FaultPlan, with_leader
 from lab.plans.fault_tables import ELECTION, REACTIONS, SENDS, USUAL_SENDS
 from lab.run.faults.fault_progress import Course, FaultRecorder
 from lab.run.faults.recorded_faults import RecordedFaults
-from lab.workloads.load_clock import LoadClock
+from lab.workloads.load_clock import LATE_NS, LoadClock
 from nemesis import catalogue
 from nemesis.effects import Effect, Effects, Need
 from nemesis.fault import CHANGES_MEMBERS, Action, Fault, FaultRun, Record, Verified
@@ -292,11 +292,7 @@ class FaultScheduler:
 
         That is earlier than now, since verifying the effect takes time. A skipped fault gets the present time.
         """
-        now_ns = load_clock.now()
-        if record.skipped:
-            return now_ns
-        elapsed_ns = self._world.now_ns() - record.t_done_ns
-        return now_ns - elapsed_ns
+        return load_clock.before(0 if record.skipped else self._world.now_ns() - record.t_done_ns)
 
     async def _carry_out(self, fault: FaultPlan, load_clock: LoadClock, zero_ns: int = 0) -> None:
         """Wait until a fault is due and no earlier one blocks it; then inject and heal it, unless `_may_begin` vetoes.
@@ -431,7 +427,7 @@ class FaultScheduler:
         # The result is {} if there was no wait. A failed recovery may set `_has_given_up`.
         wait_results = await self._await_preconditions(fault, load_clock)
         was_stopped_while_waiting = bool(wait_results) and load_clock.stopped.is_set()
-        if self._has_given_up or was_stopped_while_waiting:
+        if self._has_given_up or was_stopped_while_waiting or not await load_clock.await_steady_machine():
             return
         # Retarget the fault if the plan assumed another leader: "kill:a" becomes "kill:b" if b leads instead of a.
         (fault,) = with_leader((fault,), self._episode_leader.planned, self._episode_leader.actual)
@@ -515,10 +511,14 @@ class FaultScheduler:
 
     async def _await_beginning_of(self, fault_id: str, deadline_ns: int | None, load_clock: LoadClock) -> None:
         """Wait until the fault with this id has begun, at most until the deadline if there is one."""
-        timeout_s = None if deadline_ns is None else (deadline_ns - load_clock.now()) / 1e9
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(timeout_s):
-                await self._progress_by_id[fault_id].begun.reached.wait()
+        begun = self._progress_by_id[fault_id].begun.reached
+        while not begun.is_set():  # repeated if the clock has stopped during the wait
+            timeout_s = None if deadline_ns is None else (deadline_ns - load_clock.now()) / 1e9
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(timeout_s):
+                    await begun.wait()
+            if deadline_ns is not None and deadline_ns - load_clock.now() < LATE_NS:
+                return
 
 
 async def _await_reaction(

@@ -36,12 +36,13 @@ from lab.show import Live, Show, Silent
 from lab.workers.deployed_consumers import WorkerConsumers
 from lab.workers.idle_producers import WorkerProducers
 from lab.workers.levers import NodesAndWorkers
-from lab.workers.messages import Begin, Guarantees, Joined, JoinGroup, Progress, Ready
+from lab.workers.messages import Begin, Guarantees, Joined, JoinGroup, Progress, Prolong, Ready
 from lab.workers.pool import WorkerPool
 from lab.workers.worker import WorkerSpec
 from lab.workloads.clients import ClientsFactory
 from lab.workloads.load_clock import LoadClock
 from lab.workloads.outcomes import Guarantee
+from lab.workloads.schedule_clock import ScheduleClock
 from nemesis.fault import Record, Verified
 from nemesis.flaws import LeverFlaw, with_flawed_levers
 from nemesis.world import World
@@ -154,7 +155,7 @@ class LoadPhase:
         self._status_line = _progress_line(cluster, time_limit_ns)
         self._overtime = Overtime(  # prolongs the load until enough sends show the recovery
             self.acknowledged,
-            now_ns=cluster.clock.monotonic_ns,
+            now_ns=recording.machine.meter.running_ns,
             recover_s=declaration.recover_s if awaits_recovery else None,
         )
         self._connect_cluster_to_workers()
@@ -274,7 +275,7 @@ class LoadPhase:
         """
         begin_ns = self.cluster.clock.monotonic_ns() + BEGIN_DELAY_NS
         self.scheduler = scheduler
-        self.clock = LoadClock(begin_ns, self.cluster.clock)
+        self.clock = ScheduleClock(begin_ns, self.cluster.clock, self.recording.machine.meter)
         self._watch_for_reasons_to_stop(scheduler)
         if round_trip_s := far_clients_round_trip_s(self.cluster.plan):
             self.recording.record.note("far-clients", {"round_trip_s": round_trip_s})
@@ -282,11 +283,15 @@ class LoadPhase:
         begins_paused = is_idle and not self.cluster.plan.aging.is_wanted
         self.pool.send(Begin(begin_ns, self.cluster.guarantees.by_address(), is_idle=begins_paused))
         self.observers.start_polling()
+        self.recording.machine.start(on_delay=lambda delay_ns: self.pool.send(Prolong(delay_ns)))
 
     def _watch_for_reasons_to_stop(self, scheduler: FaultScheduler) -> None:
         """Set up what may end the load early: an overdue recovery, two messages at one offset, or a failed worker."""
         self.limits = RecoveryLimits(
-            self.cluster, now_ns=self.recording.journal.now, healed_ns=lambda: scheduler.healed_ns
+            self.cluster,
+            now_ns=self.recording.journal.now,
+            healed_ns=lambda: scheduler.healed_ns,
+            meter=self.recording.machine.meter,
         )
         is_watched = self.cluster.plan.drain.stop_at_violation or self._has_display
         if is_watched and _has_unique_offsets(self.cluster.plan):
@@ -334,7 +339,7 @@ class LoadPhase:
 
     def renew_clock(self) -> None:
         """Replace the stopped clock by one that runs, so that the load can go on after its faults were stopped."""
-        self.clock = LoadClock(self.clock.begin, self.cluster.clock)
+        self.clock = ScheduleClock(self.clock.begin, self.cluster.clock, self.recording.machine.meter)
 
     async def await_gates(self) -> None:
         """Keep the load running until it has the acknowledged sends that a verdict needs (`gates`), or time is up.

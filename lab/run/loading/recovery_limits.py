@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 from lab.plans.topology import Group, Queue
 from lab.run.cluster.testcluster import TestCluster
 from lab.workers.messages import Progress
+from lab.workloads.stall_meter import StallMeter
 from nemesis.world import NodeState
 
 TIMER_MARGIN_S: Final = 10.0
@@ -32,14 +33,18 @@ class RecoveryLimits:
     last healing or the group's last acknowledgement. After the start of a node, the system's `recover_s` applies, too.
     """
 
-    def __init__(self, cluster: TestCluster, now_ns: Callable[[], int], healed_ns: Callable[[], int]) -> None:
+    def __init__(
+        self, cluster: TestCluster, now_ns: Callable[[], int], healed_ns: Callable[[], int], meter: StallMeter
+    ) -> None:
         """Derive the time limits for a recovery from the timers that the system declares (`claims`).
 
-        ``now_ns`` returns the present time, and ``healed_ns`` the time at which the last fault was healed.
+        ``now_ns`` returns the present time, and ``healed_ns`` the time at which the last fault was healed. The stalls
+        that ``meter`` has found count towards no limit.
         """
         self._cluster = cluster
         self._now_ns = now_ns
         self._healed_ns = healed_ns
+        self._meter = meter
         self._acknowledged: Counter[str] = Counter()  # sends, by replica group
         self._silent_since_ns: dict[str, int] = {}  # by replica group
         self._missing_topic: _MissingTopic | None = None  # set while a cluster's only node lacks the topic
@@ -157,7 +162,11 @@ class RecoveryLimits:
     def _silent_s(self, group: str) -> float:
         """Return the seconds since a group last acknowledged a send, or since the last healing if that is later."""
         now_ns = self._now_ns()
-        return (now_ns - max(self._silent_since_ns.get(group, now_ns), self._healed_ns())) / 1e9
+        return self._without_stalls_s(now_ns - max(self._silent_since_ns.get(group, now_ns), self._healed_ns()))
+
+    def _without_stalls_s(self, past_ns: int) -> float:
+        """Return for how many seconds of the last ``past_ns`` the machine did not stall."""
+        return (self._meter.running_ns() - self._meter.running_ns(ago_ns=past_ns)) / 1e9
 
     def _since_start_s(self) -> float:
         """Return the time since a node was last started under load; infinite if none was."""
@@ -166,4 +175,4 @@ class RecoveryLimits:
         for node in cluster.topology.nodes:
             count_before_load = self._starts_before_load.get(node, 0)
             starts_ns += cluster.supervisor.starts.get(node, [])[count_before_load:]
-        return (cluster.clock.monotonic_ns() - max(starts_ns)) / 1e9 if starts_ns else float("inf")
+        return self._without_stalls_s(cluster.clock.monotonic_ns() - max(starts_ns)) if starts_ns else float("inf")

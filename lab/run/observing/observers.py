@@ -22,6 +22,7 @@ class Observers:
         """Create the watchers that write the cluster's state to the run's history. None is started yet."""
         self._cluster = cluster
         self._record = recording.record
+        self._machine = recording.machine
         self._show = show
         self._poller = StatusPoller(cluster, recording.record, recording.journal.now)
         self.extents = ExtentWatch(cluster, recording.record.note, recording.journal.now)  # what the topic holds
@@ -49,6 +50,7 @@ class Observers:
     async def stop(self) -> None:
         """End the polling and the monitoring. Raises the error that ended the polling before, for example that of a
         full disk."""
+        self._machine.stop()
         await self._poller.stop()
         await self.settings.finish()
         await self.extents.stop()

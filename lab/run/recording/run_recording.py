@@ -3,15 +3,22 @@
 import contextlib
 import hashlib
 import os
+from typing import Final
 
 import msgspec
 
+from checkers.history.machine_events import MEMORY_KILL, MemoryKill
 from checkers.safe_files import replace_file
-from lab.infrastructure import NodeExit
+from lab.cluster.kernel.machine_counters import MemoryKills
+from lab.infrastructure import MACHINE_CLOCK, NodeExit
 from lab.recording.journal import Journal
 from lab.run.cluster.testcluster import TestCluster
 from lab.run.recording.lab_journal import LabJournal
+from lab.run.recording.machine_watch import MachineWatch
 from lab.systems.interface.contract import Views
+
+KILLED_CHILD_CODE: Final = 137
+"""The exit code of a start script or a container whose server got SIGKILL."""
 
 
 class RunRecording:
@@ -32,6 +39,9 @@ class RunRecording:
         self.run_id = hashlib.sha256(f"{plan.seed}/{clock.time_ns()}/{pid}".encode()).hexdigest()[:8]
         self.sizes: dict[str, int] = {}  # bytes written to each journal, by its writer
         self._statuses_at_exit: dict[str, Views] = {}  # by node: its last status in each group before it exited
+        self._kill_counter = MemoryKills()
+        self.memory_kills: list[MemoryKill] = []
+        self.machine = MachineWatch(self.journal, cluster.folder.path, on_reading=self._kill_counter.expire)
 
     def follow_nodes(self) -> None:
         """Record the exits and restarts of nodes from now on."""
@@ -60,4 +70,15 @@ class RunRecording:
         if (last_status := self._cluster.roles.last.get(ended.node)) is not None:
             self._statuses_at_exit[ended.node] = last_status
         with contextlib.suppress(OSError):  # a callback cannot report this; the next journal write will
+            self._record_memory_kill(ended)
             self.record.exit(ended)
+
+    def _record_memory_kill(self, ended: NodeExit) -> None:
+        """Record it if the kernel has ended a node for lack of memory."""
+        is_killed = ended.signal == "SIGKILL" or ended.code == KILLED_CHILD_CODE
+        if ended.expected or not is_killed or self._cluster.clock is not MACHINE_CLOCK:
+            return
+        shares_cgroup = self._cluster.infrastructure.limits is None
+        if kill := self._kill_counter.kill_of(ended.node, ended.pid, is_counted_in_cgroup=shares_cgroup):
+            self.memory_kills.append(kill)
+            self.record.note(MEMORY_KILL, msgspec.to_builtins(kill))

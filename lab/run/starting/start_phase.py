@@ -18,7 +18,13 @@ async def start_nodes(
 ) -> None:
     """Start all nodes, call ``on_started``, and return when the cluster serves its topics. Raises SetupError."""
     recording.follow_nodes()
-    await cluster.open(on_started)
+    try:
+        await cluster.open(on_started)
+    except SetupError:
+        if not recording.memory_kills:
+            raise
+        kill = recording.memory_kills[0]
+        raise SetupError(f"the kernel killed the starting {kill.node} for lack of memory: {kill.limit_text}") from None
     if further_topics := [topic for topic in cluster.plan.cluster.topics if topic != cluster.plan.load.topic]:
         try:
             await Masters(cluster).create_topics(further_topics)
