@@ -86,6 +86,9 @@ class ExcuseKind(StrEnum):
     registration afterwards. Routes also differ for that long after queues were added, or a replaced master returned."""
     DISTURBED_NODES = "disturbed-nodes"
     """A node grows or is slow in a run with a fault that can change its work. An idle phase or a clock cannot."""
+    MACHINE_STALL = "machine-stall"
+    """A silence, a timeout, a stale route or a gap between polls lies in a recorded pause of the lab or stall of its
+    disk, or in an election that began with it. The rest of a silence must be within the window."""
     CPU_SHORTAGE = "cpu-shortage"
     """A node is slow by no more than its sampled waits for a CPU explain."""
 

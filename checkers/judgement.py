@@ -25,6 +25,7 @@ from checkers.facts.facts import Facts, gather
 from checkers.history.builder import build_history, load_history
 from checkers.history.columns import History
 from checkers.history.event import Event
+from checkers.machine_excuse import judge_with_stalls
 from checkers.node_logs.traces import Recognizer
 from checkers.report.run_description import planned_checks
 from checkers.run_verdict import INTERRUPTED as INTERRUPTED
@@ -72,7 +73,7 @@ def _applies(checker: Checker, facts: Facts) -> bool:
 
 def _record_with_excuses(checker: Checker, facts: Facts) -> Record:
     """Run a check, and add the excuses that all checks have in common."""
-    record = judge_with_commands(checker.check, facts)
+    record = judge_with_stalls(partial(judge_with_commands, checker.check), facts)
     return reduce(Record.with_excuse, noted_excuses(facts, record), record)
 
 

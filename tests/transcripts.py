@@ -15,6 +15,7 @@ FILE_NAME = re.compile(r"# (\w+\.\w+)\n")
 PROMPT = re.compile(r"^\$ ", re.MULTILINE)
 OMISSION = "…"
 NUMBER = r"\d+(?:,\d{3})*(?:\.\d+)?"
+MACHINE_REMARK = re.compile(r" This machine disturbed the run: .*?\.(?= |$)(?: [\w ]+ may be too high\.)?")
 VARYING = {
     "<time>": re.compile(r"\d{8}T\d{6}Z(?:-\d+)?"),
     "<digest>": re.compile(r"\b[0-9a-f]{8}(?=/)"),
@@ -68,7 +69,7 @@ def save_files(page: str, folder: Path) -> None:
 
 def comparable(text: str) -> str:
     """Return the text without what differs between runs. That includes its layout, which follows from the figures."""
-    text = " ".join(text.split())
+    text = MACHINE_REMARK.sub("", " ".join(text.split()))
     for placeholder, pattern in VARYING.items():
         text = pattern.sub(placeholder, text)
     return text

@@ -26,6 +26,7 @@ from checkers.explanation.loss_consequences import is_open, separate_consequence
 from checkers.explanation.loss_evidence import Loss
 from checkers.explanation.loss_faults import explained_losses
 from checkers.explanation.loss_story import LossExplanation
+from checkers.explanation.machine_remark import machine_sentence
 from checkers.explanation.message_causes import causes_of_lost, totals
 from checkers.explanation.reader_explanations import late_messages_texts
 from checkers.explanation.replay_differences import replay_sentences
@@ -43,7 +44,6 @@ from checkers.explanation.restart_explanations import (
 from checkers.explanation.restart_hazards import restart_hazard_sentences
 from checkers.explanation.result_limits import (
     idle_power_cut_text,
-    machine_pause_text,
     no_fault_text,
     nobody_read_text,
 )
@@ -187,7 +187,7 @@ def explain(
         idle_power_cut_text(facts, valid),
         planted_flaws_text(facts.history.meta),
         overload,
-        machine_pause_text(facts),
+        machine_sentence(facts),
         Sentence(SentenceKind.CPU_WAIT, _processor_wait_text(records)),
         Sentence(SentenceKind.CONSEQUENCES, folded_sentence),
         *_sentences_of_checks(facts, records, valid, missing, other_reasons),
@@ -234,7 +234,7 @@ def _explain_calls(
         *(excuse.text for excuse in excuses_of(records) if not excuse.holds),
         planted_flaws_text(facts.history.meta),
         Sentence(SentenceKind.OVERLOAD, shortfall.sentences if shortfall else ""),
-        machine_pause_text(facts),
+        machine_sentence(facts),
         Sentence(SentenceKind.CPU_WAIT, _processor_wait_text(records)),
         *_sentences_of_checks(facts, records, valid, missing, reasons),
     ]

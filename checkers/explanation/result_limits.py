@@ -6,7 +6,6 @@ from typing import Final
 
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
-from checkers.facts.machine_pauses import clip_spans, machine_pauses, total_seconds
 from checkers.history.columns import DRAIN
 from checkers.history.meta import Started
 from checkers.verdict import Validity
@@ -43,12 +42,3 @@ def idle_power_cut_text(facts: Facts, valid: Validity) -> str:
     if any(((cut.inject_begin - FRESH_NS < acknowledged) & (acknowledged < cut.inject_end)).any() for cut in cuts):
         return ""
     return "Nothing was acknowledged in the second before the power cut, so unsynced messages were not tested."
-
-
-def machine_pause_text(facts: Facts) -> str:
-    """Return for how long the machine stood still during the load."""
-    load = (facts.span.load_begin, facts.span.load_end)
-    stood_s = total_seconds(clip_spans(machine_pauses(facts), *load))
-    if not stood_s:
-        return ""
-    return f"This machine was paused for {stood_s:.1f} s, the lab included. Latencies and recovery times include that."

@@ -7,9 +7,9 @@ from typing import Final
 
 from checkers.check_names import CheckCode
 from checkers.explanation.declared_remarks import declared_remarks
+from checkers.explanation.machine_remark import GENERAL_TEXT, machine_remark
 from checkers.explanation.result_limits import (
     idle_power_cut_text,
-    machine_pause_text,
     no_fault_text,
     nobody_read_text,
 )
@@ -66,9 +66,9 @@ def _missing_recount(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
 
 def _machine_trouble(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
     slowing = (SentenceKind.OVERLOAD, SentenceKind.CPU_WAIT)
-    texts = [machine_pause_text(facts), *(sentence.text for sentence in verdict.sentences if sentence.kind in slowing)]
-    general_text = "The machine was paused or overloaded, which distorts times and rates."
-    yield from (Remark(RemarkKind.MACHINE, text, tuple(Figure), general_text) for text in texts)
+    yield machine_remark(facts)
+    consequences = (sentence.text for sentence in verdict.sentences if sentence.kind in slowing)
+    yield from (Remark(RemarkKind.MACHINE, text, tuple(Figure), GENERAL_TEXT) for text in consequences)
 
 
 _SOURCES: Final[tuple[Callable[[Facts, Verdict], Iterator[Remark]], ...]] = (

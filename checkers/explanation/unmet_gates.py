@@ -17,7 +17,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
 from checkers.facts.load_shortfall import shortfall_text
 from checkers.facts.lost_leaders import LOST_LEADER, LostLeader
-from checkers.facts.machine_pauses import machine_pauses
+from checkers.facts.machine import stalled_spans
 from checkers.facts.restarts import recorded_values
 from checkers.facts.serving_conditions import Span
 from checkers.facts.subscriptions import queues_of_topic
@@ -48,6 +48,8 @@ _REQUIREMENTS: Final[Mapping[str, str]] = {
 
 def unmet_gate_reasons(facts: Facts, records: Sequence[Record]) -> Iterator[str]:
     """Yield a text for each kind of gate that is not met: what is missing, and what would decide the next run."""
+    if facts.span.interrupted and "load-begin" not in facts.span.seen:  # the plan is not to blame
+        return
     record = next((record for record in records if record.checker == CheckCode.HISTORY_SOUND), None)
     gates: Sequence[Gate] = record.details.get("gates", ()) if record is not None else ()
     reported: set[str] = set()
@@ -175,7 +177,7 @@ def _unanswered_reasons(facts: Facts, gate: Gate) -> Iterator[str]:
     waited = events.time[events.partner[rows]] - begun
     if np.count_nonzero(recovering) > len(rows) / 2:
         yield f"Most were made while the cluster recovered from a fault. {_LONGER_RUN}"
-    elif not history.meta.simulated and (shortfall_text(facts) or machine_pauses(facts)):
+    elif not history.meta.simulated and (shortfall_text(facts) or stalled_spans(facts)):
         yield "The machine did not keep up. Lower --rate, or use a less busy machine."
     elif np.count_nonzero(waited >= MOST * history.meta.operation_timeout_ns) > len(rows) / 2:
         yield "Most of them timed out. Try a higher load.operation_timeout."

@@ -12,7 +12,8 @@ import numpy as np
 from checkers.facts.aging import aging_end
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
-from checkers.facts.machine_pauses import machine_pauses, subtract_spans
+from checkers.facts.machine import excused_ns, recorded_stalls, stalled_spans
+from checkers.facts.machine_pauses import subtract_spans
 from checkers.facts.serving_conditions import Span
 from checkers.history.columns import INVOKE, OK, Int, Mask
 
@@ -61,12 +62,14 @@ class ClientWaits:
             return int(self._send_begins.max(initial=phases.load_begin))
         stores_prefilled_at = aging_end(history)  # the time limit counts from then
         deadline = max(phases.load_begin, stores_prefilled_at) + history.meta.time_limit_ns
+        deadline += sum(stall.end - stall.begin for stall in recorded_stalls(self._facts))  # they prolong the load
         return min(phases.load_end, deadline)  # the load may have been stopped earlier
 
     def _rate_before_faults(self) -> float:
         """Return the sends a second that the clients achieved before the first fault, at most the planned rate."""
         until = self._baseline_end()
         duration_ns = self._facts.idle.non_idle_ns(self._facts.span.load_begin, until)
+        duration_ns -= excused_ns(self._facts, self._facts.span.load_begin, until)
         achieved = np.count_nonzero(self._send_begins < until) * SECOND / max(duration_ns, SECOND)
         planned = self._facts.history.meta.rate
         return float(min(achieved, planned) if planned else achieved)
@@ -117,7 +120,7 @@ class ClientWaits:
     @cached_property
     def _machine_pauses(self) -> tuple[Span, ...]:
         """The spans in which the test machine itself stalled."""
-        return machine_pauses(self._facts)
+        return tuple(stalled_spans(self._facts))
 
     @cached_property
     def _send_waits(self) -> tuple[Int, Int]:

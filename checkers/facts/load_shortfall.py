@@ -9,7 +9,9 @@ from typing import Final, NamedTuple
 
 import numpy as np
 
+from checkers.facts.client_waits import ClientWaits
 from checkers.facts.facts import Facts
+from checkers.facts.machine import cpu_shortage, killed_nodes, recorded_stalls
 from checkers.facts.node_samples import all_samples
 from checkers.history.calls import calls_of_load
 from checkers.history.columns import INFO, INVOKE, OK, History, Int, Mask
@@ -32,6 +34,9 @@ SECOND: Final = 1_000_000_000
 MAX_SKIPPED_CALLS: Final = 1000
 """The most skipped calls that are counted for one pause of a client. This bounds the memory."""
 
+MIN_WAITING_SHARE: Final = 0.7
+"""Clients that wait for answers for this share of the time are held back by them."""
+
 SATURATED_CPU_SHARE: Final = 0.7
 """A Python process that runs or waits for a CPU for this share of the time delays its operations."""
 
@@ -43,12 +48,13 @@ class Bottleneck(Enum):
     SERVER_CPU = "The servers were the limit: they took most of this machine's CPU time."
     SERVER_LATENCY = "The servers were the limit: each producer waits for its answer, so more producers may help."
     CALL_LATENCY = "The servers were the limit: each client waits for its answer, so more clients may help."
+    QUOTA = "The CPU quota of the lab's container (cgroup) was the limit."
     MACHINE = "The lab's clients waited for CPUs that other processes of this machine used."
 
 
 @dataclass(frozen=True, slots=True)
 class Shortfall:
-    """Operations a second. `bottleneck` is None in a history without samples of the clients' processes."""
+    """Operations a second. `bottleneck` is None unless one was measured."""
 
     asked: float
     managed: float
@@ -129,11 +135,13 @@ def _rate_in_whole_seconds(times: Int, begin: int, end: int) -> float | None:
 
 
 def _first_fault_or_pause_at(facts: Facts, last_operation: int) -> int:
-    """Return the time of the first fault, of the first pause of the load, or of its last operation: the earliest."""
+    """Return the time of the first fault, pause of the load or trouble of the machine; else of the last operation."""
     first_load = facts.idle.first_load
     fault_begins = [window.disturbs_from for window in facts.windows]
     pause_begins = [since for since, _ in facts.idle.spans if since > first_load]
-    return min([last_operation, *fault_begins, *pause_begins])
+    stall_begins = [stall.begin for stall in recorded_stalls(facts) if stall.end > first_load]
+    kills = [killed.time for killed in killed_nodes(facts)]
+    return min([last_operation, *fault_begins, *pause_begins, *stall_begins, *kills])
 
 
 def _are_calls_on_time(history: History, rate: float, until: int) -> bool:
@@ -185,13 +193,17 @@ def _call_start_times(history: History) -> Int:
 
 def _find_bottleneck(facts: Facts, begin: int, end: int) -> Bottleneck | None:
     """Return what limited the load from `begin` to `end`, judging by the CPU time of the clients' processes and of the
-    nodes; None if no client was sampled."""
+    nodes; None if no limit was measured."""
+    shortage = cpu_shortage(facts, begin, end)
+    if shortage.is_throttled:
+        return Bottleneck.QUOTA
     cpu = _cpu_use(facts.history, begin, end)
     if not cpu.cpus_wanted_by_client:
         return None
     if max(cpu.cpus_wanted_by_client) >= SATURATED_CPU_SHARE:
         return _main_cpu_user(cpu)
-    # No client was short of CPU time, so they mostly waited for answers.
+    if shortage.is_busy or ClientWaits(facts).busy_share((begin, end)) < MIN_WAITING_SHARE:
+        return None
     return Bottleneck.SERVER_LATENCY if facts.history.meta.traits.sends_messages else Bottleneck.CALL_LATENCY
 
 

@@ -89,17 +89,6 @@ def total_seconds(spans: Iterable[Span]) -> float:
     return sum(end - begin for begin, end in spans) / 1e9
 
 
-def pause_excuse(pauses: Iterable[Span], begin: int, end: int, excess_s: float) -> str:
-    """Return a remark that pauses of the machine may explain why the time from `begin` to `end` was `excess_s` seconds
-    over its limit. Return "" if the pauses were too short for that."""
-    paused_s = total_seconds(clip_spans(pauses, begin, end))
-    return (
-        f"this machine was paused for {paused_s:.1f} s, which may be the reason"
-        if paused_s and paused_s >= excess_s
-        else ""
-    )
-
-
 def clip_spans(spans: Iterable[Span], begin: int, end: int) -> list[Span]:
     """Return the parts of some spans that lie within `[begin, end]`."""
     return [(max(since, begin), min(until, end)) for since, until in spans if since < end and until > begin]

@@ -421,13 +421,22 @@ def observe(history: History) -> Observed:
     )
 
 
-def status_gap_texts(history: History, observed: Observed, excluded: frozenset[str], begin: int, end: int) -> list[str]:
+def status_gap_texts(
+    history: History,
+    observed: Observed,
+    excluded: frozenset[str],
+    begin: int,
+    end: int,
+    stalled_ns: Callable[[int, int], int],
+) -> list[str]:
     """Return the reasons why the status polls from `begin` to `end` are insufficient evidence, such as a voter that was
-    not polled for too long. The `excluded` nodes need no polls."""
+    not polled for too long. The `excluded` nodes need no polls. `stalled_ns` returns the excused part of a span."""
     reasons = [] if history.meta.groups else ["the run names no broker group"]
     for name, group in sorted(history.meta.groups.items()):
         changes = [change for change in observed.memberships if change.group == name]
-        problems = _reasons_group_cannot_be_judged(group, observed.of_group(name), changes, excluded, begin, end)
+        problems = _reasons_group_cannot_be_judged(
+            group, observed.of_group(name), changes, excluded, begin, end, stalled_ns
+        )
         reasons += [f"{name}: {problem}" for problem in problems]
     for kind, count in sorted(observed.unreadable.items()):
         if kind in ("status", "membership"):
@@ -442,6 +451,7 @@ def _reasons_group_cannot_be_judged(
     excluded: frozenset[str],
     begin: int,
     end: int,
+    stalled_ns: Callable[[int, int], int],
 ) -> Iterator[str]:
     """Yield the reasons why a group cannot be judged from `begin` to `end`.
 
@@ -454,7 +464,7 @@ def _reasons_group_cannot_be_judged(
     elif not _is_majority(group.votes, voters):  # `votes` is the initial quorum size
         yield f"{group.votes} votes are not a majority of {len(voters)} voters"
     watched = [node for node in voters if node not in excluded]
-    for node, since, until in sampling_gaps(statuses, watched, begin, end):
+    for node, since, until in sampling_gaps(statuses, watched, begin, end, stalled_ns):
         yield f"{node} was not asked for its status between {since / 1e9:.3f} s and {until / 1e9:.3f} s"
     for change in changes:
         if not _is_majority(change.quorum, change.voters):
@@ -480,7 +490,7 @@ def _is_majority(votes: int, voters: Sequence[str]) -> bool:
 
 
 def sampling_gaps(
-    statuses: Iterable[Status], wanted: Iterable[str], begin: int, end: int
+    statuses: Iterable[Status], wanted: Iterable[str], begin: int, end: int, stalled_ns: Callable[[int, int], int]
 ) -> list[tuple[str, int, int]]:
     """Return (node, gap begin, gap end) for each `wanted` node that was not polled for more than `MAX_STATUS_GAP_NS`.
 
@@ -494,7 +504,8 @@ def sampling_gaps(
     gaps = []
     for node, times in poll_times_by_node.items():
         instants = [begin, *(time for time in sorted(times) if begin <= time <= end), end]
-        longest_gap = max(pairwise(instants), key=lambda pair: pair[1] - pair[0], default=(begin, end))
-        if not times or longest_gap[1] - longest_gap[0] > MAX_STATUS_GAP_NS:
-            gaps.append((node, *longest_gap))
+        long_gaps = [(since, until) for since, until in pairwise(instants) if until - since > MAX_STATUS_GAP_NS]
+        unexcused = [gap for gap in long_gaps if gap[1] - gap[0] - stalled_ns(*gap) > MAX_STATUS_GAP_NS]
+        if not times or unexcused:
+            gaps.append((node, *max(unexcused, key=lambda gap: gap[1] - gap[0], default=(begin, end))))
     return gaps

@@ -105,6 +105,7 @@ class Facts:
     before_restart: Facts | None = None  # None if these facts have nothing from after a restart
     model: Any = None  # the one that the caller gave for a workload without messages
     fates: Int = _NOT_GIVEN  # the `Fate` of each send; derived if it is not given
+    excuses_stalls: bool = True  # whether the rules about time leave out the machine's recorded stalls
     answers: NodeAnswers = field(init=False)
     cluster_windows: tuple[Window, ...] = field(init=False)  # without the faults that only take clients away
     idle: IdleTime = field(init=False)

@@ -2,18 +2,19 @@
 
 from checkers.facts.facts import gather
 from checkers.facts.load_shortfall import Bottleneck, shortfall_of
-from checkers.facts.machine_pauses import machine_pauses, total_seconds
+from checkers.facts.machine import stalled_spans
+from checkers.facts.machine_pauses import total_seconds
 from checkers.facts.processor_waits import longest_processor_wait
 from checkers.history import load_history
 
-CPU_BOTTLENECKS = (Bottleneck.CLIENTS, Bottleneck.SERVER_CPU, Bottleneck.MACHINE)
+CPU_BOTTLENECKS = (Bottleneck.CLIENTS, Bottleneck.SERVER_CPU, Bottleneck.MACHINE, Bottleneck.QUOTA)
 LONG_WAIT_S = 1.0
 """A node that waits so long for a CPU can miss the timeouts of elections and requests."""
 
 
 def shortage_in(facts):
     """Return the measurement that shows a shortage of CPU time from the start of the load on; "" if none does."""
-    if pauses := machine_pauses(facts):
+    if pauses := stalled_spans(facts):
         return f"the lab did not run for {total_seconds(pauses):.1f} s"
     shortfall = shortfall_of(facts)
     if shortfall and shortfall.bottleneck in CPU_BOTTLENECKS:

@@ -182,7 +182,11 @@ def wrong_faults(truth, answer):
 def wrong_pauses(truth, answer):
     """Virtual time never stands still."""
     sentences = (*answer.summary.why, *(violation.text for violation in answer.violations))
-    yield from (("false pause", text) for text in sentences if re.search("machine (was paused|stood still)", text))
+    yield from (
+        ("false pause", text)
+        for text in sentences
+        if re.search("machine (was paused|stood still|stalled|disturbed)", text)
+    )
 
 
 COMPARISONS = (

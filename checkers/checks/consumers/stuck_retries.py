@@ -13,6 +13,7 @@ from checkers.checks.consumers.unhandled_messages import REFUSED, STUCK, Unhandl
 from checkers.facts.facts import Facts
 from checkers.facts.group_deliveries import deliveries_to
 from checkers.facts.held_messages import is_cluster_healed
+from checkers.facts.machine import excused_ns
 
 OVERDUE_S: Final = 10
 """A retry is stuck once it has been due for so long on a healthy broker."""
@@ -39,6 +40,8 @@ def stuck_retries(
         deliveries = int(deliveries_by_value[history.sends.value[message.row]])
         due_s = (waited_until - history.time_of(message.last_seen)) / 1e9 - max(held["delays_s"][:deliveries])
         healthy_s = held["waited_s"].get(facts.group_of(int(facts.send_queue[message.row])), 0)
-        if min(due_s, healthy_s) >= OVERDUE_S:
+        overdue_s = min(due_s, healthy_s)
+        stalled_s = excused_ns(facts, waited_until - round(max(0, overdue_s) * 1e9), waited_until) / 1e9
+        if overdue_s - stalled_s >= OVERDUE_S:
             stuck.append(replace(message, cause=STUCK))
     return stuck

@@ -11,7 +11,7 @@ from checkers.checks.clock_shifts import ClockShifts
 from checkers.checks.noted_excuses import merged_excuses
 from checkers.facts.facts import Facts
 from checkers.facts.group_deliveries import TIMER_PRECISION_NS
-from checkers.facts.machine_pauses import machine_pauses, pause_excuse
+from checkers.facts.machine import BoundDoubts
 from checkers.history.columns import FAIL, History
 from checkers.summary import outage_text
 from checkers.verdict import Anomaly, Findings, Severity
@@ -146,13 +146,13 @@ def _report_too_late(facts: Facts, findings: Findings, worst_first: list[_Arriva
 
     A finding is undecided if the timer's precision or a pause of the test machine can explain the excess.
     """
-    pauses = machine_pauses(facts)
+    machine = BoundDoubts(facts)
     for arrival in worst_first:
         least_s, most_s = arrival.lateness_s  # a range, since the client rounds the due time up to a second
         if most_s <= bound_s:
             break
         if least_s > bound_s:
-            excuse = pause_excuse(pauses, arrival.due_ns, arrival.received_ns, least_s - bound_s)  # "" if there is none
+            excuse = machine.text(arrival.due_ns, arrival.received_ns, least_s - bound_s)  # "" if there is none
         else:
             excuse = "too close to tell"
         text = f"came {outage_text((least_s, most_s))} after its time, allowed are {bound_s:g} s"

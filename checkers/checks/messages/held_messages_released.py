@@ -17,6 +17,7 @@ from checkers.checks.declaration import Checker
 from checkers.checks.messages.due_times import TIMING_FINDINGS, Delivery, report_early, report_lateness
 from checkers.facts.facts import Facts
 from checkers.facts.held_messages import StuckMessages, is_cluster_healed, stuck_messages
+from checkers.facts.machine import is_mostly_stalled
 from checkers.history.columns import DRAIN, History, Int
 from checkers.verdict import Anomaly, Findings, Record, Severity, kept_per_type
 
@@ -82,7 +83,9 @@ def _report_stuck(facts: Facts, findings: Findings) -> None:
     shifts = ClockShifts(facts)
     for stuck in stuck_messages(facts):
         is_clock_shifted = any(shifts.while_held(row, facts.span.end) for row in stuck.rows.tolist())
-        severity = Severity.VIOLATION if is_cluster_healed(facts) and not is_clock_shifted else Severity.UNDECIDED
+        gave_up_at = facts.history.time_of(stuck.event)
+        is_doubtful = is_clock_shifted or is_mostly_stalled(facts, gave_up_at - round(stuck.waited_s * 1e9), gave_up_at)
+        severity = Severity.VIOLATION if is_cluster_healed(facts) and not is_doubtful else Severity.UNDECIDED
         anomalies = (_stuck_anomaly(facts.history, severity, stuck, row) for row in stuck.rows.tolist())
         report_capped(findings, anomalies, total=len(stuck.rows))
 

@@ -24,7 +24,7 @@ from checkers.checks.service.outage_scopes import send_scope
 from checkers.facts.client_absences import disturbed
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
-from checkers.facts.machine_pauses import machine_pauses, pause_excuse
+from checkers.facts.machine import BoundDoubts
 from checkers.facts.outages import STABLE_SERVICE_NS, Outage, fault_periods, outages, outages_of
 from checkers.facts.send_answers import PROMISED, UNANSWERED, WEAKER, send_answers
 from checkers.history.columns import DRAIN, NEVER, OK, Int, Mask
@@ -366,8 +366,8 @@ def _check_quantile(facts: Facts, findings: Findings, label: str, quantile: Any,
 
 
 def _exceeded_anomaly(facts: Facts, text: str, excess_ms: float) -> Anomaly:
-    """Return the violation of a bound. It is undecided if the machine was paused for long enough to explain it."""
-    excuse = pause_excuse(machine_pauses(facts), facts.span.load_begin, facts.span.load_end, excess_s=excess_ms / 1e3)
+    """Return the violation of a bound. It is undecided if the machine's trouble may explain it."""
+    excuse = BoundDoubts(facts).text(facts.span.load_begin, facts.span.load_end, excess_s=excess_ms / 1e3)
     if excuse:
         return Anomaly("latency-exceeded", Severity.UNDECIDED, f"{text} ({excuse})")
     return Anomaly("latency-exceeded", Severity.VIOLATION, text)

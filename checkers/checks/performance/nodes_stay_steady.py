@@ -38,6 +38,7 @@ from checkers.checks.performance.response_times import (
     unanswered_requests,
 )
 from checkers.facts.facts import Facts
+from checkers.facts.machine import excused_spans
 from checkers.facts.node_samples import EVENT as SAMPLES
 from checkers.facts.node_samples import Float, NodeSamples, all_samples
 from checkers.facts.text import names_text, seconds_text
@@ -191,12 +192,15 @@ def _middle_of_load_ns(facts: Facts) -> int:
 
 
 def outside_faults(facts: Facts) -> Mask:
-    """Mark the events during the load that are more than one operation timeout away from every fault."""
+    """Mark the events during the load that are more than one operation timeout away from every fault, and from every
+    stall of the machine."""
     time = facts.history.events.time
     is_undisturbed: Mask = (time >= facts.span.load_begin) & (time <= facts.span.load_end)
     timeout_ns = facts.history.meta.operation_timeout_ns
     for fault in facts.windows:
         is_undisturbed &= (time < fault.disturbs_from - timeout_ns) | (time > fault.heal_end + timeout_ns)
+    for begin, end in excused_spans(facts):
+        is_undisturbed &= (time < begin - timeout_ns) | (time > end + timeout_ns)
     return is_undisturbed
 
 

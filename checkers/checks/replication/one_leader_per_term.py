@@ -14,6 +14,7 @@ then answers alone.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
 from itertools import pairwise
 from math import inf
 from typing import Any, Final, NamedTuple
@@ -31,6 +32,7 @@ from checkers.checks.replication.leader_acknowledgements import (
 from checkers.checks.replication.reported_terms import confirmed_leaders, forgotten_term_excuse, has_reported_terms
 from checkers.excuses import Excuse, ExcuseKind
 from checkers.facts.facts import Facts
+from checkers.facts.machine import excused_ns
 from checkers.facts.observations import Status, status_gap_texts
 from checkers.facts.serving_conditions import has_unknown_cut
 from checkers.facts.term_leaders import Acks, Claim, Term, acknowledgements, claims, timeline
@@ -133,7 +135,9 @@ def _report_missing_evidence(facts: Facts, acks: Acks, terms: Mapping[str, list[
             "terms are those of groups that elect, and the groups of this run do not promise one leader a term"
         )
     # Nodes whose status was not polled throughout the load; `excluded` ones were removed for good.
-    for gap in status_gap_texts(facts.history, facts.observed, facts.drain.excluded, span.load_begin, span.load_end):
+    for gap in status_gap_texts(
+        facts.history, facts.observed, facts.drain.excluded, span.load_begin, span.load_end, partial(excused_ns, facts)
+    ):
         findings.doubt(gap)
     for group in sorted(meta.groups):
         if not terms.get(group):

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Final, NamedTuple
 
 import numpy as np
@@ -19,6 +20,7 @@ import numpy as np
 from checkers.check_names import CheckCode
 from checkers.checks.declaration import Checker
 from checkers.facts.facts import Facts
+from checkers.facts.machine import excused_ns
 from checkers.facts.observations import Status, status_gap_texts
 from checkers.facts.text import names_text, seconds_text, send_text
 from checkers.history.columns import Int, Mask
@@ -59,7 +61,9 @@ def _report_missing_evidence(
     meta = facts.history.meta
     span = facts.span
     # Nodes whose status was not polled throughout the load; `excluded` ones were removed for good.
-    for gap in status_gap_texts(facts.history, facts.observed, facts.drain.excluded, span.load_begin, span.load_end):
+    for gap in status_gap_texts(
+        facts.history, facts.observed, facts.drain.excluded, span.load_begin, span.load_end, partial(excused_ns, facts)
+    ):
         findings.doubt(gap)
     for group in sorted(meta.groups):
         group_statuses = [status for status in statuses if status.group == group]

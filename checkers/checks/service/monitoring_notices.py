@@ -11,8 +11,7 @@ from checkers.checks.declaration import Checker
 from checkers.facts.alerts import Notice, alerts, notices
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
-from checkers.facts.machine_pauses import machine_pauses, pause_excuse
-from checkers.facts.serving_conditions import Span
+from checkers.facts.machine import BoundDoubts, excused_ns
 from checkers.facts.text import seconds_text
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
@@ -38,12 +37,14 @@ def check_monitoring(facts: Facts) -> Record:
     # A notice is a fault together with its first alert, if it got one.
     fault_notices, false_alarms = notices(all_alerts, facts.windows, facts.span)
     allowed_delay_s = facts.history.meta.bounds.detect_s
-    pauses = () if allowed_delay_s is None else machine_pauses(facts)  # needed only to excuse an exceeded bound
+    machine = BoundDoubts(facts)
     for notice in fault_notices:
-        _report_detection(facts, notice, pauses, findings)
+        _report_detection(facts, notice, machine, findings)
     for alert in false_alarms:
         text = f"{alert.name} began at {seconds_text(alert.begin)} although nothing was broken: {alert.text}"
         severity = Severity.NOTE if allowed_delay_s is None else Severity.VIOLATION
+        if allowed_delay_s is not None and excused_ns(facts, alert.begin - round(allowed_delay_s * 1e9), alert.begin):
+            text, severity = _violation_unless_excused(text, "this machine had just stalled")
         findings.found(Anomaly("without-cause", severity, text, ops=(alert.op,), core=(alert.op,)))
     _report_monitor_command_failures(facts, fault_notices, findings)
     findings.counts["faults"] = len(fault_notices)
@@ -56,13 +57,13 @@ def check_monitoring(facts: Facts) -> Record:
     return findings.record()
 
 
-def _report_detection(facts: Facts, notice: Notice, pauses: Sequence[Span], findings: Findings) -> None:
+def _report_detection(facts: Facts, notice: Notice, machine: BoundDoubts, findings: Findings) -> None:
     """Record the time from a fault to its first alert, and add a finding if the alert is missing, late or ambiguous."""
     fault = notice.window
     delay_s = notice.after_s
     if delay_s is not None:
         findings.metrics[f"noticed {fault.id} after s"] = (round(delay_s[0], 3), round(delay_s[1], 3))
-    problem = _detection_problem(notice, facts.history.meta.bounds.detect_s, pauses, facts.span.load_begin)
+    problem = _detection_problem(notice, facts.history.meta.bounds.detect_s, machine, facts.span.load_begin)
     if problem is not None:
         text, severity = problem
         kind = "unnoticed" if delay_s is None else "noticed-late"
@@ -84,27 +85,27 @@ def _report_monitor_command_failures(facts: Facts, fault_notices: Sequence[Notic
 
 
 def _detection_problem(
-    notice: Notice, allowed_s: float | None, machine_pause_spans: Sequence[Span], monitored_from: int
+    notice: Notice, allowed_s: float | None, machine: BoundDoubts, monitored_from: int
 ) -> tuple[str, Severity] | None:
     """Return a text and a severity if the alert for a fault is missing, late or ambiguous; else None.
 
     `notice.after_s` is the (least, most) delay of the alert, or None without one. `allowed_s` is None without a limit.
     """
     if notice.after_s is None:
-        return _missing_alert_problem(notice, allowed_s, machine_pause_spans)
+        return _missing_alert_problem(notice, allowed_s, machine)
     if allowed_s is None:  # the delay is then only measured
         return None
     fault = notice.window
     _, longest_delay_s = notice.after_s
     if longest_delay_s > allowed_s:
-        return _late_alert_problem(fault, notice.after_s, allowed_s, machine_pause_spans, monitored_from=monitored_from)
+        return _late_alert_problem(fault, notice.after_s, allowed_s, machine, monitored_from=monitored_from)
     if notice.doubt:
         return f"{fault.title} ({fault.id}) may not have been noticed: {notice.doubt}", Severity.UNDECIDED
     return None
 
 
 def _late_alert_problem(
-    fault: Window, delay_s: tuple[float, float], allowed_s: float, pauses: Sequence[Span], monitored_from: int
+    fault: Window, delay_s: tuple[float, float], allowed_s: float, machine: BoundDoubts, monitored_from: int
 ) -> tuple[str, Severity]:
     """Return the text and severity for a late alert. It is undecided if the alert may have been in time, the fault
     began before the monitoring, or pauses of the machine explain the delay."""
@@ -113,12 +114,10 @@ def _late_alert_problem(
     if least_s <= allowed_s or fault.inject_end < monitored_from:
         return text, Severity.UNDECIDED
     alert_time = fault.inject_begin + round(most_s * 1e9)
-    return _violation_unless_excused(
-        text, pause_excuse(pauses, fault.inject_begin, alert_time, excess_s=least_s - allowed_s)
-    )
+    return _violation_unless_excused(text, machine.text(fault.inject_begin, alert_time, excess_s=least_s - allowed_s))
 
 
-def _missing_alert_problem(notice: Notice, allowed_s: float | None, pauses: Sequence[Span]) -> tuple[str, Severity]:
+def _missing_alert_problem(notice: Notice, allowed_s: float | None, machine: BoundDoubts) -> tuple[str, Severity]:
     """Return the text and severity for a fault (`notice.window`) that raised no alert. It is a violation only if the
     fault lasted longer than `allowed_s` (None: no limit), and pauses of the lab's machine do not explain that."""
     fault = notice.window
@@ -128,7 +127,7 @@ def _missing_alert_problem(notice: Notice, allowed_s: float | None, pauses: Sequ
         return f"{text}: {notice.doubt}", Severity.NOTE if allowed_s is None else Severity.UNDECIDED
     if allowed_s is None or lasted_s <= allowed_s:
         return text, Severity.NOTE
-    excuse = pause_excuse(pauses, fault.inject_end, fault.heal_begin, lasted_s - allowed_s)
+    excuse = machine.text(fault.inject_end, fault.heal_begin, lasted_s - allowed_s)
     return _violation_unless_excused(f"{text}; {allowed_s:g} s are allowed", excuse)
 
 

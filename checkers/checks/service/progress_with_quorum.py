@@ -38,6 +38,7 @@ from checkers.checks.service.stall_search import (
 from checkers.checks.service.stalls import (
     Stall,
     fault_of_stall,
+    is_machines_stall,
     machine_pause_excuse,
     overload_excuse,
     stall_text,
@@ -49,7 +50,7 @@ from checkers.facts.early_ends import without_last_failures
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_windows import Window
-from checkers.facts.machine_pauses import machine_pauses
+from checkers.facts.machine import excused_ns, stalled_spans
 from checkers.facts.send_answers import groups_without_promises
 from checkers.facts.serving_conditions import (
     MAX_VOTERS,
@@ -219,6 +220,7 @@ def _recording_doubts(facts: Facts) -> Iterator[str]:
     if count := facts.observed.unreadable.get("membership", 0):
         yield f"{count} membership events could not be read"
     silent = facts.idle.non_idle_ns(last_send(facts), facts.span.load_end)
+    silent -= excused_ns(facts, last_send(facts), facts.span.load_end)
     if silent > 2 * meta.operation_timeout_ns + meta.progress.window_s * 1e9:
         yield f"nobody sent anything in the last {silent / 1e9:.1f} s of the load"
 
@@ -300,6 +302,7 @@ def _report_group_stalls(facts: Facts, group: str, findings: Findings) -> tuple[
     sends = GroupSends(facts, group)
     findings.excuses += sends.excused_silences()
     stalls = [*sends.stalls(), *stalls_of_all_readers(facts, group, sends.allowed_silence_ns, findings.excuses)]
+    stalls = [stall for stall in stalls if not is_machines_stall(facts, stall, sends.allowed_silence_ns)]
     with_requests = [stall for stall in stalls if stall.what != "idle"]  # "idle": clients requested nothing
     _report_longest_first(facts, with_requests, findings)
     return sends.long_obligations(), stalls
@@ -307,7 +310,7 @@ def _report_group_stalls(facts: Facts, group: str, findings: Findings) -> tuple[
 
 def _report_longest_first(facts: Facts, stalls: Sequence[Stall], findings: Findings) -> None:
     """Report each stall, beginning with the longest."""
-    pauses = machine_pauses(facts) if stalls else ()
+    pauses = stalled_spans(facts) if stalls else ()
     for stall in sorted(stalls, key=lambda stall: stall.end - stall.begin, reverse=True):
         _report_stall(facts, stall, pauses, findings)
 
@@ -381,6 +384,9 @@ def _readiness_doubts(facts: Facts, group: str) -> str:
         doubts = "; whether everything was healed is not proven"
     if progress := _final_catch_up_text(facts, group):
         doubts += f"; it served, and was only late: {progress}"
+    gave_up_at = facts.drain.time(DrainRule.READY, group_scopes(group))
+    if excused_ns(facts, gave_up_at - round(_allowed_recovery_s(facts.history.meta) * 1e9), gave_up_at):
+        doubts += "; this machine stalled at the end of that wait"
     return doubts
 
 
@@ -404,7 +410,7 @@ def _never_recovered_anomaly(group: str, text: str, *, doubt: str, events: tuple
 def _slow_machine_text(facts: Facts, group: str, begin: int, end: int) -> str:
     """Return a clause if a lack of CPU or a pause of the machine may explain a group's outage; else ""."""
     stall = Stall(group, what="send", begin=begin, end=end)
-    return starvation_excuse(facts, stall) or machine_pause_excuse(facts, stall, machine_pauses(facts))
+    return starvation_excuse(facts, stall) or machine_pause_excuse(facts, stall, stalled_spans(facts))
 
 
 def _is_healed(facts: Facts, group: str) -> bool:

@@ -38,7 +38,7 @@ from checkers.facts.fault_groups import has_independent_groups
 from checkers.facts.fault_windows import Window
 from checkers.facts.group_outages import GroupOutage, group_outages
 from checkers.facts.idle_time import IdleTime
-from checkers.facts.machine_pauses import machine_pauses, pause_excuse
+from checkers.facts.machine import BoundDoubts, is_mostly_stalled
 from checkers.facts.new_clients import new_clients
 from checkers.facts.outages import (
     MIN_OUTAGE_NS,
@@ -117,7 +117,8 @@ def _record_stall_without_fault(
 ) -> None:
     """Record the longest stall of consumers that no fault explains, if there is one."""
     while_polling = classifier.without_fault(waits)
-    stalls = filter(None, [while_polling, *passed_over_waits(facts, waits, classifier)])
+    found = filter(None, [while_polling, *passed_over_waits(facts, waits, classifier)])
+    stalls = [stall for stall in found if not is_mostly_stalled(facts, *stall.certain_span)]
     longest_stall = max(stalls, key=lambda stall: stall.certain_end - stall.certain_begin, default=None)
     if longest_stall is None:
         return
@@ -281,11 +282,10 @@ class _RecoveryLimitJudge:
     """Records recovery times, and compares them with the bounds of the plan."""
 
     def __init__(self, facts: Facts, findings: Findings) -> None:
-        """Take the plan's limits on recovery times. Pauses of the machine are needed only to excuse an exceeded one."""
+        """Take the plan's limits on recovery times."""
         self._findings = findings
         self._bounds = facts.history.meta.bounds
-        has_bound = self._bounds.rto_s is not None or self._bounds.consumer_rto_s is not None
-        self._machine_pauses = machine_pauses(facts) if has_bound else ()
+        self._machine = BoundDoubts(facts)
 
     def report_producers(self, fault: Window, overall: Recovery | None, rows: Sequence[Recovery]) -> None:
         """Record and check the `overall` recovery time of sends after a fault. `rows` has those of single queues."""
@@ -317,8 +317,8 @@ class _RecoveryLimitJudge:
     def _why_unproven(self, recovery: Recovery, allowed_s: float) -> str:
         """Return why a recovery that may have exceeded `allowed_s` is no proven violation; "" if it is one."""
         proven_s = recovery.lower  # the lower bound of the downtime
-        if proven_s > allowed_s:  # proven (""), unless a pause of the lab's machine explains the excess
-            return pause_excuse(self._machine_pauses, *recovery.certain_span, excess_s=proven_s - allowed_s)
+        if proven_s > allowed_s:  # proven (""), unless the lab's machine explains the excess
+            return self._machine.text(*recovery.certain_span, excess_s=proven_s - allowed_s)
         if recovery.began_before:  # the consumers had stalled before the fault
             return "they stalled before it"
         if recovery.unobserved_s:

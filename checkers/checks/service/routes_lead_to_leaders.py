@@ -25,6 +25,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_windows import Window
 from checkers.facts.group_changes import added_at
+from checkers.facts.machine import excused_spans
 from checkers.facts.observations import SIDE_CHANNEL, Listing, Route
 from checkers.facts.rivals import end_of
 from checkers.facts.serving_conditions import has_unknown_cut
@@ -36,6 +37,7 @@ from checkers.verdict import Anomaly, Findings, Record, Severity
 NAME: Final = CheckCode.ROUTES_LEAD_TO_LEADERS
 TITLE: Final = "routes lead to who serves"
 
+_FINDINGS_WITHOUT_DEADLINE: Final = ("route-regression", "wrong-queues")
 _REQUEST_TIME: Final = attrgetter("asked_at")
 
 
@@ -447,6 +449,14 @@ class _RouteJudge:
                 text += f", in {len(terms.served)} terms"
                 self._findings.found(Anomaly("flapping", Severity.NOTE, text, scope=terms.group))
 
+    def _follows_machine_stall(self, answer: Route) -> bool:
+        """Tell whether a stall of the machine may have delayed a registration, or let one expire, before an answer."""
+        return any(
+            begin <= answer.time
+            and answer.asked_at <= end + self._allowed_lag_ns(answer) + min(end - begin, self._expiry_ns)
+            for begin, end in excused_spans(self._facts)
+        )
+
     def _report_violation(
         self,
         kind: str,
@@ -457,6 +467,8 @@ class _RouteJudge:
         excused_by: Window | None = None,
     ) -> None:
         """Add a violation with these answers as evidence. If a client got the last one, the text names its host."""
+        if kind not in _FINDINGS_WITHOUT_DEADLINE and any(map(self._follows_machine_stall, routes)):
+            return
         source_text = "" if routes[-1].source == SIDE_CHANNEL else f" (asked from {routes[-1].source})"
         ops = tuple(sorted({route.index for route in routes}))
         violation = Anomaly(kind, Severity.VIOLATION, text + source_text, scope=group, ops=ops, core=ops, fault=fault)

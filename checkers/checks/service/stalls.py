@@ -13,6 +13,7 @@ from checkers.checks.service.owed_progress import (
 )
 from checkers.facts.facts import Facts
 from checkers.facts.load_shortfall import shortfall_text
+from checkers.facts.machine import excused_ns
 from checkers.facts.machine_pauses import subtract_spans, total_seconds
 from checkers.facts.processor_waits import starved
 from checkers.facts.serving_conditions import Span, merge_spans
@@ -98,6 +99,12 @@ def starvation_excuse(facts: Facts, stall: Stall) -> str:
         return ""
     shares_text = ", ".join(f"{node} for {shares[node]:.0%} of it" for node in starved_nodes)
     return f"; but nodes waited for a CPU ({shares_text}), so the machine may be the reason"
+
+
+def is_machines_stall(facts: Facts, stall: Stall, allowed_ns: int) -> bool:
+    """Tell whether a stall has ended, and is within `allowed_ns` without the recorded stalls of the machine."""
+    of_machine_ns = excused_ns(facts, stall.begin, stall.end)
+    return stall.has_ended and of_machine_ns > 0 and stall.end - stall.begin - of_machine_ns <= allowed_ns
 
 
 def machine_pause_excuse(facts: Facts, stall: Stall, pauses: Sequence[Span]) -> str:

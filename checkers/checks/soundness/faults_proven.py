@@ -16,6 +16,7 @@ import numpy as np
 from checkers.check_names import CheckCode
 from checkers.checks.declaration import Checker
 from checkers.checks.soundness.call_risks import WITHOUT_RISK, call_risks
+from checkers.checks.soundness.disturbed_runs import disturbed_faults
 from checkers.facts.aging import aged_stores
 from checkers.facts.client_absences import EVENT, absent_hosts, runs_on, stops_clients
 from checkers.facts.commands import failure_text
@@ -69,6 +70,8 @@ def check_fault_proof(facts: Facts) -> Record:
         _report_failed_injection(facts, findings, step)
         _report_sends_while_idle(facts, findings, step)
         _report_unproven_healing(facts, findings, step)
+    for finding in disturbed_faults(facts):
+        findings.found(finding)
     # The remaining findings concern the run as a whole.
     _report_heals_without_injection(facts, findings)
     _report_idle_consumers(facts, findings)
@@ -510,6 +513,7 @@ CHECKER: Final = Checker(
         "unproven-injection": "Undecided: the probes contradict the fault, or never confirmed it; or a command "
         "did not end as expected.",
         "unproven-heal": "Undecided: the probes contradict the healing, or never confirmed it.",
+        "disturbed-fault": "Undecided: the machine stalled for a second or more, within a second of the injection.",
         "unhealed": "Undecided: the fault never ended.",
         "unfinished-roll": "A roll stopped before it had restarted all its nodes.",
         "stores-not-aged": "Undecided: the stores were not seen to age as the plan says; a note in a search.",

@@ -15,6 +15,7 @@ import numpy as np
 
 from checkers.check_names import CheckCode
 from checkers.checks.declaration import Checker
+from checkers.checks.soundness.disturbed_runs import lack_of_load_text
 from checkers.checks.soundness.unanswered_operations import UNANSWERED_LEAST as UNANSWERED_LEAST
 from checkers.checks.soundness.unanswered_operations import inside_windows as inside_windows
 from checkers.checks.soundness.unanswered_operations import operations as operations
@@ -24,6 +25,7 @@ from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window, wanted_faults
 from checkers.facts.group_changes import added_at, is_removed
+from checkers.facts.machine import excused_ns
 from checkers.facts.served_writes import FaultSuccesses
 from checkers.facts.subscriptions import queues_of_topic, required_sends
 from checkers.history.builder import RULE_DENSE, RULE_KNOWN_RUN, RULE_ONE_OPEN, RULE_PAIRED, RULE_RETIRED, RULE_UNIQUE
@@ -94,6 +96,8 @@ def check_history_sound(facts: Facts) -> Record:
     _check_activity(facts, findings)
     _check_run_finished(facts, findings)
     _check_load_marks(facts, findings)
+    if lack_of_load := lack_of_load_text(facts):
+        findings.doubt(lack_of_load)
     return findings.record()
 
 
@@ -249,6 +253,7 @@ def _check_final_silence(facts: Facts, sent_at: Int, findings: Findings) -> None
     meta = facts.history.meta
     are_sends_required = meta.gate_values().send_ok > 0  # the configured minimum of acknowledged sends
     silent_ns = facts.idle.non_idle_ns(begin=int(sent_at.max(initial=0)), end=facts.span.load_end)
+    silent_ns -= excused_ns(facts, int(sent_at.max(initial=0)), facts.span.load_end)
     allowed_ns = 2 * meta.operation_timeout_ns + SILENCE_MARGIN_NS  # the load ends only with the last answer
     if are_sends_required and len(sent_at) and silent_ns > allowed_ns:
         findings.doubt(f"nobody sent anything in the last {silent_ns / 1e9:.1f} s of the load")

@@ -17,6 +17,7 @@ from checkers.facts.early_ends import LAST_MOMENT_NS
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import HARMS_MACHINE, Effect
 from checkers.facts.fault_windows import Window
+from checkers.facts.machine import excused_ns, killed_nodes
 from checkers.facts.restarts import CLEAN_EXITS, FAILED_START, FailedStart, failed_starts
 from checkers.facts.serving_conditions import restarts
 from checkers.facts.text import seconds_text
@@ -93,7 +94,8 @@ def _report_exits(facts: Facts, findings: Findings) -> list[FailedStart]:
     for node, event in _unintended_exits(facts):
         process = (node, str(_fields(event).get("pid")))
         has_disk_or_resource_fault = _had_fault_at(facts, node, event.time, effects=HARMS_MACHINE)
-        if has_disk_or_resource_fault or _fields(event).get("signal") == "SIGKILL":
+        is_out_of_memory = any(killed.kill.pid == _fields(event).get("pid") for killed in killed_nodes(facts))
+        if has_disk_or_resource_fault or is_out_of_memory or _fields(event).get("signal") == "SIGKILL":
             failed_start_by_process.pop(process, None)
         # `ending` is the exit code or signal. It is "" if the start only hung, so that the exit is a separate finding.
         is_reported_as_failed_start = process in failed_start_by_process and failed_start_by_process[process].ending
@@ -134,6 +136,11 @@ def _classify_exit(facts: Facts, node: str, event: Event, has_machine_fault: boo
     """Return the type of finding, the severity and the likely cause of an exit that the lab had not ordered.
     `has_machine_fault` tells whether a fault was acting on the node's machine."""
     fields = _fields(event)
+    for killed in killed_nodes(facts):
+        if (killed.kill.node, killed.kill.pid) == (node, fields.get("pid")):
+            if killed.has_outgrown_limit:
+                return "unexpected-exit", Severity.VIOLATION, f"after it had outgrown its memory: {killed.sizes_text}"
+            return "out-of-memory", Severity.UNDECIDED, f"for lack of memory: {killed.sizes_text}"
     if node in facts.history.meta.supervised and (fault := _recent_fault_title(facts, node, event.time)):
         return "supervised-exit", Severity.NOTE, f"during or shortly after {fault}; its supervisor starts it again"
     if fields.get("code") in CLEAN_EXITS and (command := _recent_command_title(facts, event.time)):
@@ -143,6 +150,9 @@ def _classify_exit(facts: Facts, node: str, event: Event, has_machine_fault: boo
     is_unfinished = "load-begin" in facts.span.seen and not facts.span.drained
     if is_unfinished and event.time >= facts.span.end - LAST_MOMENT_NS:
         return "unexpected-exit", Severity.UNDECIDED, "perhaps for the same reason as the recording"
+    grace_ns = round(facts.history.meta.progress.grace_s * 1e9)
+    if node in facts.history.meta.supervised and excused_ns(facts, event.time - grace_ns, event.time):
+        return "unexpected-exit", Severity.UNDECIDED, "perhaps because this machine had just stalled"
     cause = "and no fault explains it"
     if fields.get("signal") == "SIGKILL":
         cause += " (SIGKILL came from another process, or from the kernel when memory ran out)"
@@ -265,6 +275,7 @@ CHECKER: Final = Checker(
         "vanished-topic": "After a crash, a node lacked the topic that it had had.",
         "vanished-group": "After a crash, a node or the cluster lacked the consumer group that it had had.",
         "unexpected-exit": "A node exited although no fault killed it.",
+        "out-of-memory": "Undecided: the kernel killed a node, since the machine or its container lacked memory.",
         "log-pattern": "A node logged a known line, such as a stack trace; the line decides the severity.",
         "supervised-exit": "Note: a node that a supervisor restarts exited during or shortly after a fault.",
         "exit-after-command": "Note: a node shut down in order during or shortly after an operator's command.",

@@ -9,6 +9,7 @@ import numpy as np
 from checkers.facts.client_absences import disturbed
 from checkers.facts.command_effects import disturbing_steps
 from checkers.facts.facts import Facts
+from checkers.facts.machine import excused_spans
 from checkers.facts.registrations import registered_at
 from checkers.facts.serving_conditions import exits, merge_spans, restarts
 from checkers.history.columns import DRAIN, INFO, INVOKE, NEVER, OK, History, Int, Mask, Reads
@@ -28,14 +29,14 @@ def operations(history: History) -> tuple[Int, Int, Int]:
 
 
 def inside_windows(facts: Facts, begin: Int, end: Int) -> Mask:
-    """Mark the time intervals `[begin, end]` that overlap a fault of the cluster or the restart of a node.
+    """Mark the time intervals `[begin, end]` that overlap a fault, the restart of a node or a stall of the machine.
 
     A restart, after a fault or by a supervisor, lasts until the node is ready and listed in the routes again.
     """
     inside = np.zeros(len(begin), dtype=bool)
     for fault in disturbing_steps(facts):
         inside |= (begin <= fault.heal_end) & (end > fault.disturbs_from)
-    for since, until in merge_spans(_restart_spans(facts)):
+    for since, until in merge_spans([*_restart_spans(facts), *excused_spans(facts)]):
         inside |= (begin <= until) & (end > since)
     return inside
 

@@ -80,7 +80,7 @@ def test_a_load_that_fell_short_before_anything_was_broken_is_told() -> None:
     [
         (0.95, 0.0, 2.0, Bottleneck.CLIENTS),
         (0.3, 0.6, 1.6, Bottleneck.SERVER_CPU),
-        (0.1, 0.0, 0.1, Bottleneck.SERVER_LATENCY),
+        (0.1, 0.0, 0.1, None),  # the answers were quick, so nothing shows a limit
         (0.1, 0.8, 0.1, Bottleneck.MACHINE),
     ],
 )

@@ -11,7 +11,8 @@ from checkers.checks.performance.growth import Limit, Trend, growth, trend
 from checkers.checks.performance.nodes_stay_steady import outside_faults
 from checkers.checks.performance.response_times import LAB, ResponseTimes, served_meanwhile
 from checkers.facts.load_shortfall import Bottleneck, shortfall_of
-from checkers.facts.machine_pauses import PollSchedule, clip_spans, machine_pauses, pause_excuse
+from checkers.facts.machine import BoundDoubts
+from checkers.facts.machine_pauses import PollSchedule, clip_spans, machine_pauses
 from checkers.facts.node_samples import NodeSamples
 from checkers.facts.processor_waits import longest_processor_wait, starved
 from tests.unit.checkers.limits.parts import facts_of, fault, instants, ns, span, status
@@ -149,7 +150,7 @@ def test_a_shortfall_is_below_nine_tenths_of_the_rate_for_three_seconds(until, r
 @pytest.mark.parametrize(
     ("clients", "waiting", "server", "bottleneck"),
     [
-        ((6, 6), 0, 9, Bottleneck.SERVER_LATENCY),
+        ((6, 6), 0, 9, None),  # the answers were quick, so nothing shows a limit
         ((1, 3), 5, 6, Bottleneck.MACHINE),
         ((1, 3), 5, 8, Bottleneck.SERVER_CPU),
         ((1, 8), 0, 1, Bottleneck.CLIENTS),
@@ -195,8 +196,9 @@ def test_the_machine_was_paused_if_most_polls_are_over_half_a_second_late(late_n
 def test_pauses_excuse_as_much_as_lies_within_the_span():
     pauses = [span(0, 1), span(2, 3), span(4, 6), span(5, 9)]
     assert clip_spans(pauses, *span(1, 5)) == [span(2, 3), span(4, 5)]
-    assert [bool(pause_excuse(pauses, *span(1, 5), excess)) for excess in (2, 2.1)] == [True, False]
-    assert pause_excuse([], *span(1, 5), 0) == ""
+    events = "; ".join(f"lab machine-stall kind=pause begin={begin} end={end}" for begin, end in pauses)
+    assert [bool(BoundDoubts(facts_of(events)).text(*span(1, 5), excess)) for excess in (2, 2.1)] == [True, False]
+    assert BoundDoubts(facts_of()).text(*span(1, 5), 0) == ""
 
 
 @pytest.mark.parametrize(("used", "longest"), [(ns(3), (B, 4)), (ns(2.9), ("", 0)), (None, (B, 4))])

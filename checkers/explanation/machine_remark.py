@@ -1,0 +1,65 @@
+"""The one remark on the trouble of the machine that a run was made on."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from checkers.facts.facts import Facts
+from checkers.facts.machine import cpu_shortage, killed_nodes, recorded_stalls, stalled_spans
+from checkers.facts.machine_pauses import clip_spans, total_seconds
+from checkers.history.machine_events import StallKind
+from checkers.remarks import Figure, Remark, RemarkKind
+from checkers.text.formatting import at
+
+GENERAL_TEXT: Final = "The machine stalled or was overloaded, which distorts times and rates."
+
+_STALL_PHRASES: Final = {StallKind.PAUSE: "the lab was paused", StallKind.DISK: "its disk stalled"}
+
+
+def machine_remark(facts: Facts) -> Remark:
+    """Return the remark with the figures that the trouble may have distorted. Its text is empty on a sound machine."""
+    lasting = [*_kill_clauses(facts), *_cpu_clauses(facts)]
+    clauses = [*_stall_clauses(facts), *lasting]
+    if not clauses:
+        return Remark(RemarkKind.MACHINE, "")
+    text = f"This machine disturbed the run: {'; '.join(clauses)}."
+    under_load = clip_spans(stalled_spans(facts), facts.span.load_begin, facts.span.load_end)
+    if not lasting and not under_load:
+        return Remark(RemarkKind.MACHINE, text, general_text=GENERAL_TEXT)
+    if any(lasting or fault.inject_begin < under_load[-1][1] for fault in facts.windows):
+        return Remark(
+            RemarkKind.MACHINE, f"{text} Downtimes and latencies may be too high.", tuple(Figure), GENERAL_TEXT
+        )
+    return Remark(RemarkKind.MACHINE, f"{text} Latencies may be too high.", (Figure.LATENCY, Figure.RATE), GENERAL_TEXT)
+
+
+def machine_sentence(facts: Facts) -> str:
+    """Return the remark's text for the explanation of a verdict; empty if the machine only lacked CPU time."""
+    return machine_remark(facts).text if any(_stall_clauses(facts)) or any(_kill_clauses(facts)) else ""
+
+
+def _stall_clauses(facts: Facts) -> Iterator[str]:
+    stalls = recorded_stalls(facts)
+    for kind, phrase in _STALL_PHRASES.items():
+        spans = [(stall.begin, stall.end) for stall in stalls if stall.kind is kind]
+        if not stalls and kind is StallKind.PAUSE:  # the inferred ones of an earlier release
+            spans = clip_spans(stalled_spans(facts), facts.span.load_begin, facts.span.load_end)
+        if len(spans) == 1:
+            yield f"{phrase} for {total_seconds(spans):.1f} s at {at(spans[0][0])}"
+        elif spans:
+            yield f"{phrase} {len(spans):,} times, for {total_seconds(spans):.1f} s in all"
+
+
+def _kill_clauses(facts: Facts) -> Iterator[str]:
+    if kills := [killed for killed in killed_nodes(facts) if not killed.has_outgrown_limit]:
+        more = f", the first of {len(kills)} such kills" if len(kills) > 1 else ""
+        yield f"the kernel killed {kills[0].kill.node} for lack of memory{more}; {kills[0].sizes_text}"
+
+
+def _cpu_clauses(facts: Facts) -> Iterator[str]:
+    cpu = cpu_shortage(facts, facts.span.load_begin, facts.span.load_end)
+    if cpu.is_throttled:
+        yield f"a quota of {cpu.quota:g} CPUs throttled the lab for {cpu.throttled:.0%} of the load"
+    elif cpu.is_busy:
+        yield f"processes waited for a CPU for {cpu.pressure:.0%} of the load"

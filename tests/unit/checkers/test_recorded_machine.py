@@ -1,0 +1,133 @@
+"""The recorded trouble of the machine excuses what lies in it, and nothing else."""
+
+import pytest
+
+from checkers.checks.service.progress_with_quorum import check_progress
+from checkers.checks.soundness.disturbed_runs import disturbed_faults, lack_of_load_text
+from checkers.checks.soundness.processes_healthy import check_process_health
+from checkers.excuses import ExcuseKind
+from checkers.explanation.machine_remark import machine_remark
+from checkers.facts.facts import gather
+from checkers.facts.load_shortfall import Bottleneck, shortfall_of
+from checkers.facts.machine import BoundDoubts
+from checkers.facts.observations import sampling_gaps
+from checkers.machine_excuse import judge_with_stalls
+from checkers.remarks import Figure
+from checkers.verdict import Validity
+from tests.unit.checkers.raft import A, B, RaftStory
+
+SECOND = 10**9
+
+
+class Run(RaftStory):
+    """Five sends a second."""
+
+    def __init__(self, **meta):
+        super().__init__(progress={"grace_s": 3, "window_s": 2}, **meta)
+        self.sent = 0
+
+    def until(self, seconds, answer="ok", *, is_slow=False):
+        while self.now < seconds * SECOND:
+            number = self.sent
+            self.sent += 1
+            self.now += 0 if is_slow else SECOND // 5
+            self.tell(f"0>s({number})")
+            self.now += SECOND // 5 if is_slow else 0
+            self.tell(f"0<s({number})@{number}" if answer == "ok" else f"0xs({number})")
+        return self
+
+    def noted(self, name, **value):
+        self.add("lab", "info", name, value)
+        return self
+
+    def stalled(self, until, kind="pause", answer="fail"):
+        begin = self.now
+        if kind == "disk":
+            self.until(until, answer)
+        else:
+            self.at(until)
+        return self.noted("machine-stall", kind=kind, begin=begin, end=self.now)
+
+    def facts(self):
+        self.drain("[]")
+        return gather(self.history())
+
+
+@pytest.mark.parametrize("kind", ["pause", "disk"])
+def test_a_silence_in_a_stall_is_excused_with_its_evidence(kind):
+    facts = Run().until(6).stalled(14, kind).until(20).facts()
+    record = judge_with_stalls(check_progress, facts)
+    (excuse,) = record.excuses
+    assert (record.valid, excuse.kind) == (Validity.VALID, ExcuseKind.MACHINE_STALL)
+    assert excuse.evidence == (facts.history.lab("machine-stall")[0].index,)
+    assert machine_remark(facts).figures == (Figure.LATENCY, Figure.RATE)
+
+
+@pytest.mark.parametrize(
+    ("silent_from", "silent_until", "valid"),
+    [(8, 13, Validity.VALID), (6.5, 13.5, Validity.UNKNOWN), (8, 18, Validity.INVALID), (5, 12, Validity.INVALID)],
+)
+def test_the_rest_of_a_silence_is_judged(silent_from, silent_until, valid):
+    run = Run().until(silent_from).until(8, "fail").stalled(12, "disk").until(silent_until, "fail").until(25)
+    assert check_progress(run.facts()).valid is valid
+
+
+@pytest.mark.parametrize(("role", "valid"), [("candidate", Validity.VALID), ("follower", Validity.UNKNOWN)])
+def test_a_stall_includes_only_an_election_that_began_with_it(role, valid):
+    run = Run().until(6).status(B).stalled(9, "disk").status(B, role).until(11.5, "fail").status(B, "leader", 2)
+    assert check_progress(run.until(12, "fail").until(20).facts()).valid is valid
+
+
+def test_a_pause_hides_no_shorter_gap_between_polls():
+    statuses = Run().at(20).status(A).facts().observed.statuses
+    gaps = sampling_gaps(statuses, [A], 0, 27 * SECOND, lambda begin, _end: 0 if begin else 19 * SECOND)
+    assert gaps == [(A, statuses[0].time, 27 * SECOND)]
+
+
+@pytest.mark.parametrize(
+    ("stall", "fault_at", "count"), [((), 9.4, 1), ((), 11, 0), (("disk",), 9.4, 1), (("disk", "ok"), 9.4, 0)]
+)
+def test_a_fault_right_after_the_load_stood_still_is_undecided(stall, fault_at, count):
+    run = Run().until(6).stalled(9, *stall).until(fault_at)
+    run.fault("k", "kill", targets=[A])
+    assert len(list(disturbed_faults(run.until(20).facts()))) == count
+
+
+@pytest.mark.parametrize(("end", "is_lacking"), [(32, True), (36, False)])
+def test_half_of_the_planned_load_must_be_undisturbed(end, is_lacking):
+    facts = Run(time_limit_ns=12 * SECOND).until(2).stalled(30).until(end).facts()
+    assert bool(lack_of_load_text(facts)) is is_lacking
+
+
+@pytest.mark.parametrize(
+    ("killed_pid", "last_mb", "valid"),
+    [(7, 35, Validity.UNKNOWN), (8, 35, Validity.INVALID), (7, 300, Validity.INVALID)],
+)
+def test_a_kill_for_lack_of_memory_is_undecided_unless_the_node_has_grown(killed_pid, last_mb, valid):
+    run = Run().until(5).noted("memory-kill", node=A, pid=killed_pid, limit_mb=400, is_cgroup_limit=True)
+    run.noted("node-exit", node=A, pid=7, signal="SIGKILL", expected=False)
+    run.noted("node-samples", node=A, incarnation=1, t=[0, 4 * SECOND], private=[30 << 20, last_mb << 20])
+    facts = run.until(20).facts()
+    assert check_process_health(facts).valid is valid
+    assert bool(machine_remark(facts).text) is (last_mb == 35)
+
+
+def test_a_pause_is_no_overload():
+    assert shortfall_of(Run(rate=5.0).until(6).stalled(14).until(20).facts()) is None
+
+
+@pytest.mark.parametrize(
+    ("reading", "bottleneck"),
+    [
+        ({}, Bottleneck.SERVER_LATENCY),
+        ({"throttled_ns": 8 * SECOND}, Bottleneck.QUOTA),
+        ({"pressure_ns": 9 * SECOND}, None),
+    ],
+)
+def test_only_a_measured_bottleneck_is_named(reading, bottleneck):
+    run = Run(rate=50.0, clients=["x"]).noted("machine-cpu", quota=0.5).until(10, is_slow=True)
+    run.noted("machine-cpu", quota=0.5, **reading).noted("node-samples", node="x", t=[0, 10 * SECOND], cpu_s=[0, 1])
+    facts = run.facts()
+    assert shortfall_of(facts).bottleneck is bottleneck
+    assert (Figure.LATENCY in machine_remark(facts).figures) is bool(reading)
+    assert bool(BoundDoubts(facts).text(0, 5 * SECOND, excess_s=1)) is (bottleneck is Bottleneck.QUOTA)
