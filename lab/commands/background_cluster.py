@@ -16,6 +16,7 @@ from typing import Final, NoReturn, TypeVar
 
 import msgspec
 
+from checkers.facts.text import term_text
 from lab.cluster_server.host_command import run_and_report, run_on_host
 from lab.control.cluster_requests import ClusterStatus, GetStatus, HostLocation, LocateHost, NodeStatus
 from lab.control.control_socket import ask, newest_cluster, running_clusters, stop_cluster
@@ -140,7 +141,7 @@ def _node_line(node: NodeStatus, status: ClusterStatus) -> str:
         role = node.kind
         details = "; ".join(f"{title} of {', '.join(led)}" for title, led in by_title.items())
     elif node.epoch is not None:
-        details = f"{term} {node.epoch}, log end {node.end}"
+        details = f"{term} {term_text(node.epoch)}, log end {node.end}"
     elif groups.get(node.role) == "master":
         details = "leads its role"
     if isolation := status.isolated.get(node.node):

@@ -33,12 +33,12 @@ def single_value_calls(raw_history: RawHistory, calls: Iterable[Call], *, lenien
     `lenient`: a dequeue that failed with the word that the queue was empty may have been wrong about that.
     """
     single_calls = [part for call in calls for part in _without_inner(raw_history, call)]
-    enqueued = {hashable(call.argument) for call in single_calls if call.f == "enqueue"}
+    enqueued = _enqueued(single_calls)
     single_calls = [_with_empty_answer(call, enqueued, lenient=lenient) for call in single_calls]
     if any(call.f == "enqueue" and call.argument.__class__ is list and call.argument for call in single_calls):
         dequeued = {hashable(part) for call in single_calls for part in _taken(call)}
         single_calls = _split_batches(raw_history, single_calls, "enqueue", dequeued)
-        enqueued = {hashable(call.argument) for call in single_calls if call.f == "enqueue"}
+        enqueued = _enqueued(single_calls)
     if any(call.f == "dequeue" and call.result.__class__ is list for call in single_calls):
         single_calls = _split_batches(raw_history, single_calls, "dequeue", enqueued)
     return single_calls
@@ -78,6 +78,10 @@ def drains_as_dequeues(raw_history: RawHistory, calls: Sequence[Call]) -> list[C
         else:
             dequeues += [replace(dequeue, kind=INFO, completed=-1, result=UNSET)] * (value_count - len(values))
     return dequeues
+
+
+def _enqueued(calls: Iterable[Call]) -> set[Any]:
+    return {hashable(call.argument) for call in calls if call.f == "enqueue" and call.argument is not UNSET}
 
 
 def _taken(call: Call) -> list[Any]:

@@ -120,6 +120,8 @@ def _token(_asked_value: Any, kind: int, answer: Any, _error: bool) -> Result:
 
 
 def _enqueue(argument: Any, kind: int, result: Any, _error: bool) -> Result:
+    if argument is UNSET:
+        raise _asked("the value to enqueue is missing")
     if _null(argument):
         raise _asked("null cannot be put in: a dequeue that answers null found nothing")
     _echo(argument, kind, result)

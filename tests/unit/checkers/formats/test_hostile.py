@@ -120,6 +120,16 @@ def test_broken_json_lines(text: str | bytes, says: str, piece: int) -> None:
     assert "\n" not in str(caught.value)
 
 
+@pytest.mark.parametrize("model", ["fifo-queue", "total-queue"])
+def test_an_enqueue_without_its_argument_is_refused_with_its_line(model: str) -> None:
+    text = (
+        '{"process": 0, "f": "enqueue", "argument": 7, "start": 1, "end": 2}\n'
+        '{"process": 0, "f": "enqueue", "start": 3, "end": 4}\n'
+    )
+    with pytest.raises(FormatError, match="line 2: the value to enqueue is missing"):
+        list(imported(text, model).operations)
+
+
 SHAPES: list[tuple[str, str, Any, Any, str]] = [
     ("cas-register", "cas", 1, None, "line 1: the value must be [from, to], not 1"),
     ("cas-register", "cas", [1, 2, 3], None, "line 1: the value must be [from, to]"),
