@@ -34,27 +34,27 @@ jobs:
     env:
       PART: ${{ matrix.part }}
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-python@v5
+      - uses: actions/checkout@v5
+      - uses: actions/setup-python@v6
         with:
           python-version: ${{ matrix.python }}
-      - uses: actions/setup-java@v4
+      - uses: actions/setup-java@v5
         with:
           distribution: temurin
           java-version: "17"
-      - uses: actions/setup-go@v5
+      - uses: actions/setup-go@v6
         with:
           go-version: stable
           cache: false
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
       - name: Cache the libraries and servers
-        uses: actions/cache@v4
+        uses: actions/cache@v5
         with:
           path: /var/tmp/downloads
           key: ${{ matrix.machine }}-${{ matrix.python }}-${{ matrix.part }}-${{ hashFiles('constraints.txt', 'lab/systems/**/download.py') }}
       - name: Check out Porcupine for its histories
         if: matrix.part != 'headlines' && matrix.part != 'wheel'
-        uses: actions/checkout@v4
+        uses: actions/checkout@v5
         with:
           repository: anishathalye/porcupine
           ref: 55508eb201b314c218d7e8412c3ea4b9499a5f53
@@ -63,6 +63,10 @@ jobs:
       - name: Convert those histories
         if: matrix.part != 'headlines' && matrix.part != 'wheel'
         run: python3 -m tests.porcupine_histories build/porcupine "$RUNNER_TEMP/histories"
+      - name: Let tests create user namespaces, and reach the checkout from them
+        run: |
+          chmod o+x "$HOME"
+          sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       - name: Run the tests as root, since power cuts need loop devices
         run: |
           command=(.ci/run "$PART")
@@ -78,7 +82,7 @@ jobs:
         run: |
           sudo find /tmp/pytest-of-root \( -name report.html -o -name verdict.json -o -name stderr \) -print0 |
             sudo tar --null --files-from - --create --gzip --file reports.tar.gz
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         if: failure()
         with:
           name: reports-${{ matrix.machine }}-${{ matrix.part }}-${{ matrix.python }}
@@ -89,8 +93,8 @@ jobs:
     runs-on: macos-15
     timeout-minutes: 20
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-python@v5
+      - uses: actions/checkout@v5
+      - uses: actions/setup-python@v6
         with:
           python-version: "3.13"
           cache: pip
@@ -108,9 +112,9 @@ jobs:
       matrix:
         machine: [ubuntu-24.04, ubuntu-24.04-arm]
     steps:
-      - uses: actions/checkout@v4
-      - uses: docker/setup-buildx-action@v3
-      - uses: docker/build-push-action@v6
+      - uses: actions/checkout@v5
+      - uses: docker/setup-buildx-action@v4
+      - uses: docker/build-push-action@v7
         with:
           context: .
           load: true

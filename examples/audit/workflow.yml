@@ -13,10 +13,10 @@ jobs:
     env:
       CONF: conf
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
         with:
           fetch-depth: 2 # HEAD is the merge of the pull request, and its first parent is the base
-      - uses: actions/setup-python@v5
+      - uses: actions/setup-python@v6
         with:
           python-version: "3.12"
       - run: pip install "$SOURCE"

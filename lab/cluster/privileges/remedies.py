@@ -20,8 +20,8 @@ CONTAINER_MARKS: Final = ("/.dockerenv", "/run/.containerenv")
 SYSTEMD: Final = Path("/run/systemd/system")
 RUN_IMAGE: Final = 'docker run --rm -it --privileged -v "$PWD:$PWD" -w "$PWD" -v brokerlab:/cache'
 DNF_PACKAGES: Final = {
-    "default-jdk-headless": "java-17-openjdk-devel",
-    "default-jre-headless": "java-17-openjdk-headless",
+    "default-jdk-headless": "java-21-openjdk-devel",
+    "default-jre-headless": "java-21-openjdk-headless",
     "iproute2": "iproute iproute-tc",
     "libc6-dev": "glibc-devel",
     "libnftables1": "nftables",
