@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from typing import Final
 
-from nemesis.fault import Done, Fault, Proof, UnsupportedError
+from nemesis.fault import NO_EFFECT, Done, Fault, Proof, UnsupportedError
 from nemesis.file_moments import FileMoment, FileOperation, FileTrap
 from nemesis.log_pattern import LOG, LogPattern
 from nemesis.process import Terminate
@@ -23,6 +23,8 @@ FILES_NOT_WATCHED_ERROR: Final = (
     "the nodes' file operations are not watched; start the cluster with `lab up --file-moments`, or in Python with "
     "file_moments=True"
 )
+MAX_LATENESS_S: Final = 2.0
+"""A fault that begins more than this after its planned moment has not tested that moment."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,6 +57,7 @@ class AtMoment:
         self._trigger = trigger
         self._needs_current_roles = needs_roles
         self._was_triggered = False
+        self._lateness_s = 0.0
         # Set if the trigger is a file operation: the trap blocks the node just before that operation.
         self._trap_and_operation: tuple[FileTrap, FileOperation] | None = None
         self._was_node_restarted = False  # by another fault, while its file operation was blocked
@@ -78,6 +81,8 @@ class AtMoment:
             done = await self._inject_for_node(world, fault_id, node)
         # If the trigger was a file operation, its node has been blocked there until now.
         done = self._record_file_trigger(world, done, blocked_since_ns=triggered_ns)
+        if not {"window", "elections"} & done.evidence.keys():  # with these, the plan asks for a further wait
+            self._lateness_s = ((done.t_begun_ns or triggered_ns) - triggered_ns) / 1e9 - self._trigger.after_s
         return dataclasses.replace(done, evidence={**trigger_evidence, **done.evidence})
 
     async def _with_cached_roles_if_possible(self, world: World, roles: Awaitable[Mapping[str, RoleReport]]) -> World:
@@ -115,8 +120,12 @@ class AtMoment:
         return await self.inner.heal(world) if self._was_triggered else Done((), "nothing to heal", world.now_ns())
 
     async def prove_healed(self, world: World) -> Proof:
-        """Verify that the wrapped fault is gone. If its trigger never occurred, there is nothing to verify."""
-        return await self.inner.prove_healed(world) if self._was_triggered else Proof.of(True)
+        """Verify that the wrapped fault is gone, and report it as without effect if it has missed its moment."""
+        proof = await self.inner.prove_healed(world) if self._was_triggered else Proof.of(True)
+        if self._lateness_s <= MAX_LATENESS_S:
+            return proof
+        reason = f"it struck {self._lateness_s:.1f} s after its moment; aim it at that-node or at a node's name"
+        return dataclasses.replace(proof, evidence={**proof.evidence, NO_EFFECT: reason})
 
     def _record_file_trigger(self, world: World, done: Done, *, blocked_since_ns: int) -> Done:
         """If a file operation triggered the fault, return the result `done` with that operation and an earlier start.

@@ -158,17 +158,7 @@ class Pause(ProcessFault):
 
     kind = "pause"
     hits = (NodeState.RUNNING,)
-
-    async def _wait_until_serving(self, world: World, node: str) -> None:
-        """Wait, up to a timeout, until a starting node has opened its port or no longer runs.
-
-        A pause is verified by a port that is open but silent, so it must not come earlier.
-        """
-        async for _ in RepeatUntilTimeout(world, world.patience.start_s):
-            if world.processes.state(node) is not NodeState.RUNNING:
-                return
-            if await world.processes.port(node, world.patience.ask_s) is not PortState.REFUSES:
-                return
+    _starting_nodes: frozenset[str] = frozenset()  # the targets that had not opened their ports yet
 
     async def _inject_one(self, world: World, target: TargetNode) -> str:
         """Freeze all threads of one target, and return a description."""
@@ -179,13 +169,17 @@ class Pause(ProcessFault):
         return await world.processes.resume(target.node)
 
     async def _check_injected(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
-        """Return whether all threads of the target are stopped and its port is silent, and the observations."""
+        """Return whether all threads of the target are stopped and it answers nothing, and the observations."""
         stopped = await world.processes.stopped(target.node)
         port = await world.processes.port(target.node, world.patience.silent_s)
-        return stopped and port is PortState.SILENT, {"stopped": stopped, "port": port.value}
+        if port is PortState.REFUSES:
+            self._starting_nodes |= {target.node}
+        return stopped and port is not PortState.ANSWERS, {"stopped": stopped, "port": port.value}
 
     async def _check_healed(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
         """Return whether the resumed target answers, and the evidence. One that has died meanwhile passes, too."""
+        if target.node in self._starting_nodes:
+            await _await_start(world, target.node)
         if world.processes.state(target.node) in _DEAD_STATES:
             return True, {"state": world.processes.state(target.node).value}
         port = await await_port(world, target.node, PortState.ANSWERS, world.patience.resume_s)
@@ -230,10 +224,13 @@ def _faults_on_dead_node(world: World, node: str) -> list[str]:
 async def _await_start(world: World, node: str) -> PortState:
     """Wait until a started node answers, or has exited and will not return by itself. Return its last port state."""
     timeouts = world.patience
-    async for _ in RepeatUntilTimeout(world, timeouts.start_s):
+    attempts = RepeatUntilTimeout(world, timeouts.start_s)
+    async for _ in attempts:
         port_state = await world.processes.port(node, timeouts.ask_s)
         if port_state is PortState.ANSWERS or _will_stay_down(world, node):
             break
+        if world.processes.state(node) is NodeState.PAUSED and not world.ledger.waiting_ended.is_set():
+            attempts.restart()  # a frozen node cannot finish its start
     return port_state
 
 

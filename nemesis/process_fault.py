@@ -72,7 +72,7 @@ class ProcessFault(ABC):
     async def _await_targets(
         self, world: World, roles: Mapping[str, RoleReport]
     ) -> tuple[tuple[str, ...], dict[str, object]]:
-        """Choose the target nodes, and wait until they are ready for the fault. Return (nodes, election details).
+        """Choose the target nodes. Return (nodes, election details).
 
         The targets "elected" and "voter" first wait for the next election; for all others the details are empty. If the
         test plan allows it, nodes in an unsuitable state, such as dead, are left out.
@@ -82,8 +82,6 @@ class ProcessFault(ABC):
             self._target_selector, world, self._delay_after_election_s
         )
         nodes = self._select_nodes(world, selector, roles)
-        if not election_details:  # after an election, the node serves already and must be hit now
-            await asyncio.gather(*(self._wait_until_serving(world, node) for node in _lab_managed_nodes(world, nodes)))
         may_skip_down_nodes = world.ledger.skips_missed
         if may_skip_down_nodes:
             nodes = self._hittable_nodes(world, nodes)
@@ -206,10 +204,6 @@ class ProcessFault(ABC):
         return await self._prove(world, self._targets_free_of_other_faults(), self._check_healed, self._error_by_node)
 
     # --- what the kinds differ in
-
-    async def _wait_until_serving(self, world: World, node: str) -> None:
-        """Hook for subclasses that must wait for a starting node before the injection. By default it does nothing."""
-        del world, node
 
     async def _apply_to_all(self, world: World, targets: Sequence[TargetNode]) -> frozenset[Pair]:
         """Hook that runs once, before any target gets the fault. Return the links that it has cut; by default none."""

@@ -27,9 +27,14 @@ class RepeatUntilTimeout:
 
     def __init__(self, world: World, timeout_s: float) -> None:
         self._now = asyncio.get_running_loop().time
+        self._timeout_s = timeout_s
         self._deadline = self._now() + timeout_s
         self._pause_s = world.patience.poll_s
         self._is_first_iteration = True
+
+    def restart(self) -> None:
+        """Count the timeout from now."""
+        self._deadline = self._now() + self._timeout_s
 
     def __aiter__(self) -> RepeatUntilTimeout:
         return self

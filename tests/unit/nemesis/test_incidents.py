@@ -330,23 +330,26 @@ def test_a_second_healing_proves_again_instead_of_believing_the_first(spec: str)
     asyncio.run(story())
 
 
-def test_a_node_that_has_just_been_started_is_paused_once_it_serves() -> None:
+def test_a_node_that_is_starting_is_paused_at_once() -> None:
     async def story() -> None:
         fake = FakeWorld()
         fake.world = replace(fake.world, patience=ProofTimeouts())
         fake.processes.starting["broker-a-0"] = 3
-        injected = await fault_run(fake, "pause:broker-a-0").inject()
-        assert injected.verified is Verified.TRUE, injected.evidence
+        pause = fault_run(fake, "pause:broker-a-0")
+        injected = await pause.inject()
+        assert injected.evidence["broker-a-0"] == {"stopped": True, "port": "refuses"}
+        assert (injected.verified, (await pause.heal()).verified) == (Verified.TRUE, Verified.TRUE)
 
     asyncio.run(story())
 
 
-def test_a_pause_of_a_node_that_never_serves_is_not_proven() -> None:
+def test_a_pause_of_a_node_that_never_serves_is_not_healed() -> None:
     async def story() -> None:
         fake = FakeWorld()
         fake.processes.starting["broker-a-0"] = 1_000_000
-        injected = await fault_run(fake, "pause:broker-a-0").inject()
-        assert injected.verified is Verified.FALSE, injected.evidence
+        pause = fault_run(fake, "pause:broker-a-0")
+        await pause.inject()
+        assert (await pause.heal()).verified is Verified.FALSE
 
     asyncio.run(story())
 

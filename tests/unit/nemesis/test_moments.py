@@ -265,3 +265,18 @@ def test_a_target_waits_for_the_election_of_each_group_that_it_names():
     world = dataclasses.replace(FakeWorld().world, elections=EachGroupElects())
     target, _ = asyncio.run(await_election_target("broker-a/elected+broker-b/elected", world))
     assert target == "broker-a-1+broker-b-1"
+
+
+@pytest.mark.parametrize(("asking_s", "is_late"), [(0, False), (3, True)])
+def test_a_fault_that_strikes_seconds_after_its_moment_has_tested_nothing(asking_s, is_late):
+    fake = FakeWorld()
+    fake.elections.coming = [VOTED]
+    roles = fake.role_reports.roles
+
+    async def slow_roles():
+        fake.ticks += asking_s * 10**9
+        return await roles()
+
+    fake.role_reports.roles = slow_roles
+    _, healed = run(fake, "kill:broker-a/master,when=voter")
+    assert (healed.verified, bool(healed.no_effect)) == (Verified.TRUE, is_late)

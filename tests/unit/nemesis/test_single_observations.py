@@ -66,7 +66,7 @@ def healed(world, spec):
         ("destroy:all", "processes.store_gone", False),
         ("destroy:all", "processes.port", PortState.ANSWERS),
         ("pause:all", "processes.stopped", False),
-        ("pause:all", "processes.port", PortState.REFUSES),
+        ("pause:all", "processes.port", PortState.ANSWERS),
         ("power:all", "processes.state", NodeState.RUNNING),
         ("power:all", "disks.canaries", Canaries(synced=False, unsynced=False)),
         ("power:all", "disks.canaries", Canaries(synced=True, unsynced=True)),
