@@ -21,7 +21,7 @@ from checkers.programs.handling import (
     was_killed,
 )
 from checkers.programs.keys import printing_times_by_key
-from checkers.programs.kills import holding_evidence, idle_kills_finding
+from checkers.programs.kills import HELD, are_convincing, holding_evidence, idle_kills_finding
 from checkers.programs.observations import Flow, Habits, KillAtWork, Pending, TopicReading
 from checkers.programs.output import RecordedProgram
 from checkers.programs.pending import partly_pending_text, pending_finding, pending_keys
@@ -105,7 +105,7 @@ class FlowJudgement:
             producer_stall_s=self._longest_silence_s(acknowledged_ns),
             served_during=tuple(fault.id for fault in self._faults if is_served_during(fault, self._acknowledged_ns)),
             gaps={fault.id: risk.gap for fault, risk in zip(self._faults, self._risks, strict=True)},
-            kills_with_messages=sum(map(bool, self._holdings.values())),
+            kills_with_messages=sum(holding in HELD for holding in self._holdings.values()),
         )
 
     @property
@@ -117,12 +117,12 @@ class FlowJudgement:
         """Return the findings about faults that put no message at risk, so that surviving them proves nothing.
 
         ``needed`` is how many faults of brokers must have put messages at risk. Kills of a working consumer are
-        repeated until one hits while it holds a message, so one such hit suffices for all of them.
+        repeated until they are convincing, so they are judged together.
         """
         risks = zip(self._faults, self._risks, strict=True)
         findings = risk_findings([risk for fault, risk in risks if fault.id not in self._holdings], needed)
-        if self._holdings and not any(self._holdings.values()):
-            findings.append(idle_kills_finding(len(self._holdings)))
+        if self._holdings and not are_convincing(self._holdings):
+            findings.append(idle_kills_finding(self._holdings))
         return findings
 
     def _duplicates_reading(self) -> TopicReading | None:
@@ -169,7 +169,7 @@ class FlowJudgement:
             self._acknowledged_ns,
             removes=bool(self._consumers) and self._reading.removes,
         )
-        gaps = {fault: None if holding else RiskGap.IDLE_CONSUMER for fault, holding in self._holdings.items()}
+        gaps = {fault: None if holding in HELD else RiskGap.IDLE_CONSUMER for fault, holding in self._holdings.items()}
         return [
             replace(risk, gap=gaps.get(fault.id, risk.gap)) for fault, risk in zip(self._faults, risks, strict=True)
         ]

@@ -19,15 +19,17 @@ from checkers.text.formatting import many
 
 
 class Holding(Enum):
-    """What shows that a killed consumer held a message."""
+    """What shows whether a killed consumer held a message."""
 
     REDELIVERY = auto()  # it had handled a key, which came again
     BROKER_STATE = auto()
+    NOTHING = auto()  # it had a backlog, and the brokers counted no unacknowledged delivery
 
 
+HELD: Final = (Holding.REDELIVERY, Holding.BROKER_STATE)
 CONVINCING_STATES: Final = 3
-"""The kills go on until the brokers' state has shown a held message so often. A consumer that acknowledges before its
-work also holds each message for a moment, and one kill may hit that moment."""
+"""The brokers' state must show a held message at so many more kills than it shows none. A consumer that acknowledges
+before its work also holds each message for a moment, and some kills may hit that moment."""
 
 
 def holding_evidence(
@@ -37,10 +39,10 @@ def holding_evidence(
     consumers: Sequence[RecordedProgram],
     copies: Mapping[str, int],
 ) -> dict[str, Holding | None]:
-    """Return for each kill of a consumer, by its id, the evidence that the consumer held a message; None if there is
-    none.
+    """Return for each kill of a consumer, by its id, the evidence on whether the consumer held a message; None if
+    there is none.
 
-    Only such a kill can show a loss. ``copies`` says how many messages have each key, as far as that is known.
+    ``copies`` says how many messages have each key, as far as that is known.
     """
     waits = waits_of(producer.acknowledged.first_ns, [consumer.handled.first_ns for consumer in consumers])
     faults_by_id = {fault.id: fault for fault in faults}
@@ -56,6 +58,8 @@ def holding_evidence(
             found[fault.id] = Holding.REDELIVERY
         elif had_work and _was_held(kill, earlier, is_alone=len(consumers) == 1):
             found[fault.id] = Holding.BROKER_STATE
+        elif had_work and {group.held for group in kill.at_kill} == {0}:
+            found[fault.id] = Holding.NOTHING
         else:
             found[fault.id] = None
         earlier = kill.at_restart
@@ -63,20 +67,25 @@ def holding_evidence(
 
 
 def are_convincing(found: Mapping[str, Holding | None]) -> bool:
-    """Return whether the kills so far have provably met a held message, so that no further one is needed.
+    """Return whether the kills so far show that the consumer holds its messages while it works on them.
 
     ``found`` is the result of `holding_evidence`.
     """
     counts = Counter(found.values())
-    return counts[Holding.REDELIVERY] > 0 or counts[Holding.BROKER_STATE] >= CONVINCING_STATES
+    return counts[Holding.REDELIVERY] > 0 or counts[Holding.BROKER_STATE] - counts[Holding.NOTHING] >= CONVINCING_STATES
 
 
-def idle_kills_finding(kills: int) -> ProgramFinding:
-    """Return the doubt about kills of which none has provably met a message."""
+def idle_kills_finding(found: Mapping[str, Holding | None]) -> ProgramFinding:
+    """Return the doubt about kills that are not convincing. ``found`` is the result of `holding_evidence`."""
+    counts = Counter(found.values())
     text = (
-        f"In {many(kills, 'kill')}, neither the brokers' state nor a redelivery showed that the consumer held a "
-        "message, so none was at risk. Let the producer send faster, or the consumer work longer on each message."
+        f"In {many(len(found), 'kill')}, no message came again, and the brokers' state showed a held message at "
+        f"{counts[Holding.BROKER_STATE] or 'none'} of them, which is too few. "
     )
+    if empty := counts[Holding.NOTHING]:
+        text += f"At {empty} the consumer held none in spite of its backlog, so it may acknowledge before its work."
+    else:
+        text += "Let the producer send faster, or the consumer work longer on each message."
     return doubt(text, NOTHING_AT_RISK)
 
 

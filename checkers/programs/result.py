@@ -70,11 +70,12 @@ class FailureCounts(msgspec.Struct, frozen=True, kw_only=True):
 
     before_faults: int
     by_fault: dict[str, int]
+    after_stop: int = 0  # reported after the lab had asked the producer to stop
 
     @property
     def total(self) -> int:
         """The number of all failed sends."""
-        return self.before_faults + sum(self.by_fault.values())
+        return self.before_faults + sum(self.by_fault.values()) + self.after_stop
 
 
 class ProgramsResult(msgspec.Struct, frozen=True, kw_only=True):

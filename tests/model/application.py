@@ -81,7 +81,7 @@ class Programs:
             try:
                 batch = [await self._send(client) for _ in range(shop.batch)]
             except (OSError, NotStored):
-                self.failed_sends += not stop.is_set()
+                self.failed_sends += 1
                 say("the send failed")
                 if shop.flaw == GIVES_UP:
                     await stop.wait()

@@ -47,7 +47,7 @@ NOTHING = ((), ())
         (found(NOTHING, other=[(120, "1")]), [Holding.REDELIVERY]),
         (found(NOTHING, handled=[(6, "2")], other=[(7, "1"), (120, "2")]), [None]),  # another group gets every message
         (found((state(4), ())), [Holding.BROKER_STATE]),
-        (found((state(), ())), [None]),
+        (found((state(), ())), [Holding.NOTHING]),
         (found((state(4), ()), placed_ns=101), [None]),  # it was sent to a consumer that was frozen already
         (found((state(4), state(4)), (state(4), state(4))), [Holding.BROKER_STATE, None]),  # left by the first kill
         (found((state(4), state(4)), (state(8), ())), [Holding.BROKER_STATE] * 2),
@@ -65,6 +65,11 @@ def test_the_brokers_state_ends_the_kills_only_at_the_third():
     states = [(state(position), ()) for position in range(3)]
     assert [are_convincing(found(*states[:count])) for count in (1, 2, 3)] == [False, False, True]
     assert are_convincing(found(NOTHING, handled=[(120, "1")]))
+
+
+def test_a_kill_that_finds_no_held_message_in_spite_of_a_backlog_cancels_one_that_does():
+    states = [(state(), ()), *((state(position), ()) for position in range(4))]
+    assert [are_convincing(found(*states[:count])) for count in (4, 5)] == [False, True]
 
 
 def test_an_event_keeps_its_observation_and_a_damaged_one_becomes_an_obstacle():

@@ -237,13 +237,13 @@ def test_the_figures_of_duplicates_and_stalls():
 
 
 @pytest.mark.parametrize("held", [0, 1])
-def test_one_kill_of_a_consumer_that_holds_a_message_suffices(held):
+def test_one_kill_at_which_the_brokers_saw_a_held_message_is_too_few(held):
     kills = [fault_observation(fault(at, at, f"k{at}", "kill:consumer", programs=("consumer",))) for at in (4, 5)]
     states = [KillAtWork(t_ns=END, fault="k4"), KillAtWork(t_ns=END, fault="k5", at_kill=(group(held),))]
     flow = Flow(t_ns=0, topic="t", producers=("producer",), consumers=("consumer",), handle_s=5)
     end = [LastKey(t_ns=END, topic="t", lines=6), reading(KEYS)]
     result = judge_programs(recording(flow, *produced(KEYS), *consumed(KEYS), *kills, *states, *end))
-    assert kinds(result) == ([] if held else ["nothing-at-risk undecided"])
+    assert kinds(result) == ["nothing-at-risk undecided"]
     assert result.flows[0].kills_with_messages == held
     assert result.flows[0].gaps == {"k4": RiskGap.IDLE_CONSUMER, "k5": None if held else RiskGap.IDLE_CONSUMER}
 

@@ -7,7 +7,7 @@ import pytest
 from checkers.programs import standstill
 from checkers.programs.faults import last_end_ns
 from checkers.programs.handling import idle_consumers, skipped_at_start, stall_finding
-from checkers.programs.kills import Holding, are_convincing, holding_evidence
+from checkers.programs.kills import HELD, Holding, are_convincing, holding_evidence
 from checkers.programs.observations import Awaited, KillAtWork, Wait, WaitEnd
 from checkers.programs.risks import fault_risks, waits_of
 from checkers.risk import UNDER_WAY_NS, RiskGap
@@ -217,7 +217,7 @@ def test_a_redelivery_is_a_unique_key_of_the_killed_process_that_its_group_handl
 def test_what_an_earlier_kill_has_left_is_not_held_by_the_consumer(earlier, at_kill, is_held):
     idle = group(0, name="idle")
     states = {"earlier": (idle, earlier), "at_kill": (idle, at_kill)}
-    assert holding(*consumed("a"), **states) is (Holding.BROKER_STATE if is_held else None)
+    assert (holding(*consumed("a"), **states) in HELD) is is_held
     assert holding(*consumed("abc"), **states) is None
 
 
