@@ -54,13 +54,22 @@ def _waived_checkers(history: History) -> set[str]:
     return (declared - {CheckCode.OPERATIONS_LINEARIZABLE}) | message_checks(history)
 
 
-def required_checkers(history: History) -> tuple[str, ...]:
-    """Return the codes of the checkers without which a run cannot be valid."""
+def _demanded_checkers(history: History, folder: Path | None) -> list[str]:
+    """Return the codes of the checks that the run's plan adds, or that enforce its bounds. Nothing waives these."""
+    pops = bool(history.lab("receive"))
+    from_programs = history.meta.traits.from_programs
+    of_bounds = [bound.check_for(pops=pops, from_programs=from_programs) for bound in history.meta.bounds.in_force()]
+    return [*planned_checks(history, folder, "add"), *of_bounds]
+
+
+def required_checkers(history: History, folder: Path | None = None) -> tuple[str, ...]:
+    """Return the codes of the checkers without which a run cannot be valid. `folder` has its plan."""
     names = list(REQUIRED)
     names += [checker.name for checker in _BY_NUMBER if checker.required_if(history.meta)]
     names += [code_of(word) for word in history.meta.required]
     waived = _waived_checkers(history)
-    return tuple(name for name in dict.fromkeys(names) if name not in waived)
+    applicable = [name for name in names if name not in waived]
+    return tuple(dict.fromkeys([*applicable, *_demanded_checkers(history, folder)]))
 
 
 def _applies(checker: Checker, facts: Facts) -> bool:
@@ -132,10 +141,10 @@ def judge(
     try:
         facts = gather(history, folder, model)
     except Exception as error:
-        return unreadable_verdict(history, required_checkers(history), error)
+        return unreadable_verdict(history, required_checkers(history, folder), error)
     if only is None:
         without_codes += planned_checks(history, folder, "remove")
-    selected = _selected_checkers(facts, only_codes, without_codes)
+    selected = _selected_checkers(facts, folder, only_codes, without_codes)
     records = []
     for number, checker in enumerate(selected, 1):
         progress(f"check {number} of {len(selected)}: {checker.title}")
@@ -154,11 +163,13 @@ def _codes_of(words: Sequence[str]) -> list[str]:
     return [code_of(word) for word in words]
 
 
-def _selected_checkers(facts: Facts, only: Sequence[str] | None, without: Sequence[str]) -> list[Checker]:
+def _selected_checkers(
+    facts: Facts, folder: Path | None, only: Sequence[str] | None, without: Sequence[str]
+) -> list[Checker]:
     """Return the checks to run: those in `only`, or else all that apply or are required. Those in `without` and those
     that the run waives are left out."""
     if only is None:
-        required = required_checkers(facts.history)
+        required = required_checkers(facts.history, folder)
         wanted = [checker for checker in CHECKERS if _applies(checker, facts) or checker.name in required]
     else:
         wanted = [checker for checker in CHECKERS if checker.name in only]
@@ -172,4 +183,4 @@ def _selected_checkers(facts: Facts, only: Sequence[str] | None, without: Sequen
 
 def compose(facts: Facts, records: Sequence[Record], folder: Path | None = None) -> Verdict:
     """Compose the records of one run into its verdict. `folder` is that of the run; the advice may name its plan."""
-    return verdict_of(facts, records, required_checkers(facts.history), folder)
+    return verdict_of(facts, records, required_checkers(facts.history, folder), folder)

@@ -60,6 +60,14 @@ _WITHOUT_MESSAGES: Final = frozenset(
 )
 """The checks that can judge a workload without messages."""
 
+_MEASUREMENTS: Final = (
+    CheckCode.RECOVERY_TIME,
+    CheckCode.LOSS_PER_FAULT,
+    CheckCode.LATENCY,
+    CheckCode.MONITORING_NOTICES,
+)
+"""The checks that cannot fail without a bound."""
+
 _ROLLBACKS: Final = ("unacked-dirty-read", "unacked-vanished-read", "inconsistent-offsets")
 """The findings that deny the title of their check even as notes."""
 
@@ -147,14 +155,8 @@ def _remark(record: Record, bounds: Bounds) -> str:
     """Return the word for a valid check that is no pass (see `Record.remark`); empty for all others."""
     if not record.valid or record.judged_nothing:
         return ""
-    bounds_of_measurements: dict[str, tuple[object, ...]] = {
-        CheckCode.RECOVERY_TIME: (bounds.rto_s, bounds.consumer_rto_s),
-        CheckCode.LOSS_PER_FAULT: (bounds.rpo_count, bounds.rpo_s, bounds.lost_weak),
-        CheckCode.LATENCY: (*bounds.send_ms.values(), *bounds.delivery_ms.values()),
-        CheckCode.MONITORING_NOTICES: (bounds.detect_s,),
-    }
-    if record.checker in bounds_of_measurements:
-        return MEASURED if all(bound is None for bound in bounds_of_measurements[record.checker]) else ""
+    if record.checker in _MEASUREMENTS:
+        return "" if any(bound.check == record.checker for bound in bounds.in_force()) else MEASURED
     return ALLOWED if any(anomaly.type in _ROLLBACKS for anomaly in record.anomalies) else ""
 
 

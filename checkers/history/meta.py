@@ -7,6 +7,7 @@ from typing import Any, Final
 
 import msgspec
 
+from checkers.bounds import Bounds as Bounds
 from checkers.claims import Abilities, Claims, with_typed_remedies
 from checkers.client_departures import ClientDeparture
 from checkers.history.event import FORMAT_VERSION, FORMAT_WITH_FEATURES
@@ -158,29 +159,6 @@ APPLICATION: Final = "application"
 
 GATE_NAMES: Final = Gates.__struct_fields__
 """The names of the gates that a plan may set."""
-
-
-class Bounds(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Limits that a plan may set, in seconds or as counts. Exceeding one is a violation; without a limit a value is
-    only measured.
-
-    A limit with an unknown name makes the history unreadable, since no check would enforce it.
-    """
-
-    rto_s: float | None = None
-    consumer_rto_s: float | None = None
-    rpo_count: int | None = None
-    rpo_s: float | None = None
-    detect_s: float | None = None
-    lost_weak: int | None = None
-    never_handled: int | None = None
-    """Without it, no acknowledged message may stay unhandled."""
-    redelivered: int | None = None
-    timer_lateness_s: float | None = None
-    repairs: int | None = None
-    """How many nodes may fail to start after a crash although that is no finding in itself."""
-    send_ms: dict[str, float] = msgspec.field(default_factory=dict)
-    delivery_ms: dict[str, float] = msgspec.field(default_factory=dict)
 
 
 class Meta(msgspec.Struct, frozen=True, dict=True):

@@ -120,6 +120,7 @@ class Cluster:
         start = self._ask(BeginRecording())
         self.began_ns = start.start_ns  # times in `story` and on the report page are counted from here
         self.recording = ApplicationRecording(start, self._ask, has_topics=bool(self.topics))
+        self.recording.gates = self.plan.judge.gates
         self.reporter = Reporter(
             self._process.folder, self.recording, self.habits, next(iter(self.topics), self.plan.load.topic)
         )

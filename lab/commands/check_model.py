@@ -37,7 +37,7 @@ from lab.commands.check_model_output import (
     result_text,
     svg_text,
 )
-from lab.commands.run_models import meta_of_calls, run_model
+from lab.commands.run_models import meta_of_calls, run_model, with_answer_of_run
 from lab.errors import VERDICT_EXIT, ExitCode, PlanError, SetupError
 
 if TYPE_CHECKING:
@@ -69,6 +69,8 @@ def check_model(path: Path, options: CheckOptions, *, as_json: bool) -> tuple[Ex
         model = judged_as(history, model) if own else model
         result = ModelResult(history, check(history, model, **judging))
         invalid = result.decision.validity is Validity.INVALID
+        if result.decision and model == "append-log" and history.format == "lab":
+            result.decision = with_answer_of_run(result.decision, path)
         if invalid and options.minimize:
             result.small = minimal(history, model, decision=result.decision, **judging)
             result.small_decision = check(result.small.operations, model, **judging)

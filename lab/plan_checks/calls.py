@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
+from checkers.bounds import PLAN_BOUNDS
 from lab.plans.mistakes import SYSTEM, Mistake, Place
 from lab.plans.plan import SYSTEM_FILE_DEFAULTS, Load, Plan
 from lab.plans.plan_from_tables import place_text
@@ -15,7 +16,7 @@ from nemesis.command_lever import Removal
 
 GENERAL_LOAD_KEYS: Final = ("workload", "rate", "clients", "hosts", "operation_timeout", "topic", "queues")
 """The keys of [load] that have an effect."""
-BOUNDS_WITHOUT_MESSAGES: Final = ("rto_s", "detect_s", "repairs")
+BOUNDS_WITHOUT_MESSAGES: Final = [name for name, bound in PLAN_BOUNDS.items() if not bound.needs_messages]
 """The bounds that such a run measures."""
 
 

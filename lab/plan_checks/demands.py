@@ -1,10 +1,12 @@
 """Checks that a run measures what `[judge]` demands of it. A demand that nothing measures would leave every run
 unknown, or would be passed over."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from typing import Final
 
-from checkers.check_names import code_of, name_of
+from checkers.bounds import PLAN_BOUNDS
+from checkers.check_names import CheckCode, code_of, name_of
+from lab.plan_checks.simulation import NOT_JUDGED
 from lab.plans.client_behaviour import (
     sends_half_messages,
 )
@@ -12,19 +14,6 @@ from lab.plans.mistakes import Mistake, Place
 from lab.plans.plan import GRPC, Plan
 from lab.workload_catalogue.lookup import workload_names
 
-CHECK_OF_BOUND: Final[Mapping[str, str]] = {
-    "rto_s": "recovery-time",
-    "consumer_rto_s": "recovery-time",
-    "rpo_count": "loss-per-fault",
-    "rpo_s": "loss-per-fault",
-    "lost_weak": "loss-per-fault",
-    "detect_s": "monitoring-notices",
-    "repairs": "processes-healthy",
-    "never_handled": "delivery",
-    "redelivered": "delivery",
-    "timer_lateness_s": "held-messages-released",
-}
-"""The check that enforces each bound."""
 THROUGH_PROXIES: Final = {
     "progress-with-quorum": "gRPC clients depend on proxies, whose faults and caches this check does not know",
 }
@@ -47,10 +36,8 @@ def unmeasured_demands(plan: Plan) -> Iterator[Mistake]:
     """Yield a mistake for each bound, gate and added check that the run could not judge."""
     judge = plan.judge
     removed = {name_of(code_of(word)) for word in judge.remove}
-    for bound in judge.bounds:
-        check = CHECK_OF_BOUND.get(bound)
-        if bound in ("never_handled", "timer_lateness_s") and plan.load.pops:
-            check = "received-until-acknowledged"
+    for bound in filter(PLAN_BOUNDS.__contains__, judge.bounds):
+        check = name_of(PLAN_BOUNDS[bound].check_for(pops=plan.load.pops, from_programs=False))
         if reason := f"judge.remove has its check, {check}" if check in removed else _why_unmeasured(plan, bound):
             place = ("judge", "bounds", bound)
             yield Mistake(f"nothing measures {bound} in [judge.bounds]: {reason}", place, (*LOAD, ("monitor",)))
@@ -69,11 +56,14 @@ def unmeasured_demands(plan: Plan) -> Iterator[Mistake]:
 
 def _why_unmeasured(plan: Plan, bound: str) -> str:
     """Return why the plan's load or monitoring gives no figure for a bound; empty if it gives one."""
-    if bound == "detect_s" and not plan.monitor.watches:
+    check = PLAN_BOUNDS[bound].check
+    if plan.simulated and name_of(check) in NOT_JUDGED:
+        return NOT_JUDGED[name_of(check)]
+    if check == CheckCode.MONITORING_NOTICES and not plan.monitor.watches:
         return NO_MONITORING
     if bound == "consumer_rto_s" and not plan.load.traits.senders_read and not plan.load.consumes:
         return "the load has no consumers"
-    if CHECK_OF_BOUND.get(bound) == "delivery" and not plan.load.consumes:
+    if check == CheckCode.DELIVERY and not plan.load.consumes:
         return "the load has no consumer group"
     if bound == "timer_lateness_s" and not plan.load.traits.is_delayed:
         return f"only the workload {workload_names(lambda workload: workload.traits.is_delayed)} has timer messages"
@@ -85,5 +75,5 @@ def idle_bounds(plan: Plan) -> Iterator[str]:
     so it is no mistake."""
     if not plan.fault and not plan.nemesis.faults and not plan.nemesis.adaptive:
         for bound in plan.judge.bounds:
-            if CHECK_OF_BOUND.get(bound) == "recovery-time":
+            if bound in PLAN_BOUNDS and PLAN_BOUNDS[bound].check == CheckCode.RECOVERY_TIME:
                 yield f"{bound} in [judge.bounds] demands nothing, since the plan has no fault"

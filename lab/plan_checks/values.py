@@ -4,6 +4,7 @@ import math
 import re
 from collections.abc import Iterator
 
+from checkers.bounds import PLAN_BOUNDS
 from lab.generator.faults import wanted_and_possible
 from lab.plan_checks.transactions import transaction_mistakes
 from lab.plans.duration import Duration
@@ -21,8 +22,6 @@ from nemesis.flaws import LeverFlaw
 from nodes.flaws import Flaw
 
 GROUP_PUNCTUATION = "%|_-"  # RocketMQ class Validators
-COUNTS = {**dict.fromkeys(("rpo_count", "lost_weak", "never_handled", "redelivered"), "messages"), "repairs": "nodes"}
-"""The bounds that are counts, each with what it counts."""
 
 
 def unusable_plan_name(plan: Plan) -> Iterator[Mistake]:
@@ -97,12 +96,11 @@ def wrong_limits(plan: Plan) -> Iterator[Mistake]:
     """Yield mistakes about gates and bounds that no check knows, and that would therefore never be applied."""
     if not plan.judge.gates and not plan.judge.bounds:
         return
-    from checkers.history.meta import GATE_NAMES, Bounds  # imported late, since it loads numpy
+    from checkers.history.meta import GATE_NAMES  # imported late, since it loads numpy
 
-    numbers = [key for key in Bounds.__struct_fields__ if getattr(Bounds(), key) is None]  # the others are tables
     for table, limits, known in (
         ("gates", plan.judge.gates, GATE_NAMES),
-        ("bounds", plan.judge.bounds, numbers),
+        ("bounds", plan.judge.bounds, tuple(PLAN_BOUNDS)),
     ):
         for key, value in limits.items():
             place = ("judge", table, key)
@@ -110,8 +108,8 @@ def wrong_limits(plan: Plan) -> Iterator[Mistake]:
                 yield Mistake(f"unknown key {key!r} in [judge.{table}]{nearest(key, known)}", place)
             elif not 0 <= value < math.inf:
                 yield Mistake(f"{key} = {value} in [judge.{table}]: a number from 0 on", place)
-            elif key in COUNTS and value != int(value):
-                yield Mistake(f"{key} = {value} in [judge.{table}]: a whole number of {COUNTS[key]}", place)
+            elif key in PLAN_BOUNDS and (unit := PLAN_BOUNDS[key].counts) and value != int(value):
+                yield Mistake(f"{key} = {value} in [judge.{table}]: a whole number of {unit}", place)
 
 
 def wrong_times(plan: Plan) -> Iterator[Mistake]:

@@ -33,8 +33,7 @@ NOT_APPLICABLE: Final = {
 }
 """Checks of a run that cannot judge programs by their output, each with the reason."""
 GATES: Final = {"send_ok": 1, "deliveries": 0, "warm_send_ok": 0, "recovered_send_ok": 0, "attempts_per_fault": 0}
-KEPT_GATES: Final = ("faults_with_risk",)
-"""The gates of a plan that hold for programs, too."""
+"""The gates for programs, unless the plan has others."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,10 +91,14 @@ def with_other_client(cluster_meta: Mapping[str, Any], guide: ProgramGuide, habi
 
 
 def application_meta(
-    cluster_meta: Mapping[str, Any], name: str, started: Mapping[str, Any], programs: Sequence[str]
+    cluster_meta: Mapping[str, Any],
+    name: str,
+    started: Mapping[str, Any],
+    programs: Sequence[str],
+    gates: Mapping[str, float] | None = None,
 ) -> Event:
     """Return the first event of the history. ``cluster_meta`` describes the cluster, as for a run of the lab, and
-    ``name`` is that of the test."""
+    ``name`` is that of the test. ``gates`` are the plan's."""
     value = {
         **cluster_meta,
         "run": name,
@@ -105,7 +108,7 @@ def application_meta(
         "programs": list(programs),
         "topics": {},
         "consumer_groups": [],
-        "gates": GATES | {name: least for name, least in cluster_meta.get("gates", {}).items() if name in KEPT_GATES},
+        "gates": GATES | dict(gates or {}),
         "required": list(filter(is_check_file, cluster_meta.get("required", ()))),
         "not_applicable": {**cluster_meta["not_applicable"], **NOT_APPLICABLE},
         "expected_faults": {},

@@ -57,6 +57,7 @@ class ApplicationRecording:
         """Begin an empty recording, and take the cluster's timers and caveats from ``start``."""
         self._ask = ask
         self.start_ns = start.start_ns
+        self.gates: Mapping[str, float] = {}  # those of the plan
         self.guide = start.guide
         self.programs: list[Program] = []
         self.named_topics: dict[str, str] = {}  # by program, where the test has said which topic it uses
@@ -180,7 +181,7 @@ class ApplicationRecording:
         if acknowledgements or not sent_by_test:
             cluster_meta = with_other_client(cluster_meta, self.guide, habits)
         name, command = test_and_command()
-        meta = application_meta(cluster_meta, name, {**started(self.start_ns), "command": command}, names)
+        meta = application_meta(cluster_meta, name, {**started(self.start_ns), "command": command}, names, self.gates)
         readings = with_proven_losses(self.readings, self.proven_losses())
         events = application_events(
             [*acknowledgements, *sent_by_test], readings, names, topic, self.start_ns, time.monotonic_ns()

@@ -5,25 +5,14 @@ from typing import Final
 
 from msgspec import NODEFAULT
 
-from checkers.history.meta import Bounds, Gates
+from checkers.bounds import PLAN_BOUNDS
+from checkers.history.meta import Gates
 from lab.plans.duration import Duration
 from lab.plans.plan_keys import Key, plan_keys
 from lab.plans.planfile import value_text
 from lab.reference.table import Table, code, codes
 
 TITLES: Final = {"": "At the top of the file", "fault": "`[[fault]]`"}
-BOUNDS: Final = {
-    "rto_s": "seconds without an acknowledgement after a fault",
-    "consumer_rto_s": "seconds without a delivery after a fault",
-    "rpo_count": "acknowledged messages that are lost",
-    "rpo_s": "seconds from the oldest lost acknowledgement to the fault",
-    "detect_s": "seconds until the monitoring reports a fault; alerts without a cause count then, too",
-    "lost_weak": "lost messages whose send got a status that promises nothing, such as FLUSH_SLAVE_TIMEOUT",
-    "never_handled": "acknowledged messages that a consumer group never handled; 0 unless it is set",
-    "redelivered": "deliveries of a message to a consumer group that had received it before",
-    "timer_lateness_s": "seconds from the time of a timer message to its first delivery",
-    "repairs": "nodes that do not start after a crash, where the claims or the plan excuse that",
-}
 GATES: Final = {
     "send_ok": "at least so many acknowledged sends in the whole run",
     "deliveries": "at least so many deliveries in the whole run",
@@ -39,12 +28,12 @@ GATES: Final = {
 
 
 def tables() -> Iterator[Table]:
-    """Yield a table for each table of a plan. Raises KeyError for a bound or gate that has no description."""
+    """Yield a table for each table of a plan. Raises KeyError for a gate that has no description."""
     for name in dict.fromkeys(key.table for key in plan_keys()):
         rows = [_key_row(key) for key in plan_keys() if key.table == name]
         yield Table(TITLES.get(name, f"`[{name}]`"), ("key", "takes", "default", "meaning", "example"), rows)
-    bounds = [name for name in Bounds.__struct_fields__ if not name.endswith("_ms")]  # a plan's bound is one number
-    yield Table("`[judge.bounds]`", ("bound", "at most"), [(code(name), BOUNDS[name]) for name in bounds])
+    bounds = [(code(name), bound.meaning) for name, bound in PLAN_BOUNDS.items()]
+    yield Table("`[judge.bounds]`", ("bound", "at most"), bounds)
     gates = [(code(name), code(f"{getattr(Gates(), name):g}"), GATES[name]) for name in Gates.__struct_fields__]
     yield Table("`[judge.gates]`", ("gate", "default", "a valid run needs"), gates)
 

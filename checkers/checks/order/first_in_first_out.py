@@ -26,11 +26,12 @@ import numpy as np
 
 from checkers.check_names import CheckCode
 from checkers.checks.declaration import AfterRestart, Checker
-from checkers.checks.order.log_rows import keeps_offset, ranks_of
+from checkers.checks.order.log_rows import keeps_offset
 from checkers.checks.order.search_budgets import grown_budget
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
+from checkers.facts.read_order import ranks_of
 from checkers.facts.text import seconds_text, value_text
 from checkers.history.columns import FAIL, MODE_ASSIGN, NEVER, OK, POLL, History, Int, Mask, equals_next, mask_of
 from checkers.linearizability.checker import decide

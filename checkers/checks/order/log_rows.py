@@ -12,11 +12,3 @@ def keeps_offset(facts: Facts, log_rows: Int) -> Mask:
     is_kept = np.zeros(len(log_rows), dtype=bool)
     is_kept[has_row] = facts.logs.keeps_offset_by_row[log_rows[has_row]]
     return is_kept
-
-
-def ranks_of(facts: Facts, log_rows: Int) -> Int:
-    """Return the index of each log row among the messages of its queue; -1 for no row (-1) or a discarded one."""
-    has_row = log_rows >= 0
-    ranks = np.full(len(log_rows), -1, dtype=np.int64)
-    ranks[has_row] = facts.logs.rank[log_rows[has_row]]
-    return ranks

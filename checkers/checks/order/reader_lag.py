@@ -8,21 +8,15 @@ import numpy as np
 
 from checkers.facts.array_search import suffix_minima
 from checkers.facts.facts import Facts
+from checkers.facts.read_order import read_times_ns
 from checkers.history.columns import (
     NEVER,
     OK,
     POLL,
     READ,
-    History,
     Int,
     Reads,
 )
-
-
-def read_times_ns(history: History, entries: Int) -> Int:
-    """Return when each of these entries (messages that reads returned) reached its reader."""
-    read_rows = history.entries.read[entries]
-    return history.events.time[history.reads.returned[read_rows]]
 
 
 def largest_lags(facts: Facts) -> Iterator[tuple[int, int, int]]:

@@ -11,6 +11,7 @@ from typing import Final
 
 import msgspec
 
+from checkers.bounds import Bounds
 from checkers.check_names import CheckCode
 from checkers.checks.declaration import Checker
 from checkers.facts.facts import Facts
@@ -68,7 +69,22 @@ def check_programs(facts: Facts) -> Record:
         findings.counts[FAILED_SEND_COUNT] = result.failed_sends.total
     _add_message_counts(findings, result, is_beside_load=_has_lab_load(facts))
     _add_findings_stored_in_old_history(findings, facts)
+    if not _has_lab_load(facts):
+        _check_bounds(facts.history.meta.bounds, findings)
     return findings.record()
+
+
+def _check_bounds(bounds: Bounds, findings: Findings) -> None:
+    """Compare the figures of the user's consumers with the plan's bounds. One without a figure is undecided."""
+    if bounds.never_handled is not None and "never handled" not in findings.counts:
+        findings.doubt("the plan has the bound never_handled, and no program reported handled keys")
+    if bounds.redelivered is None:
+        return
+    if (count := findings.counts.get("redelivered")) is None:
+        findings.doubt("the plan has the bound redelivered, and no program's redeliveries were counted")
+    elif count > bounds.redelivered:
+        text = f"redeliveries to the programs: {count:,}, allowed are {bounds.redelivered:,}"
+        findings.found(Anomaly("redelivered-exceeded", Severity.VIOLATION, text))
 
 
 def _has_lab_load(facts: Facts) -> bool:
@@ -197,6 +213,7 @@ CHECKER: Final = Checker(
         "idle-consumer": "One of several consumers handled nothing after the last fault, so it may hang.",
         "stored-twice": "Several messages have one key; a note unless `--once stored` is given.",
         "handled-twice": "A key was handled several times; a note unless `--once handled` is given.",
+        "redelivered-exceeded": "More keys were handled again than the bound `redelivered` allows.",
         "failed-sends": "The producer printed lines that match `--failed`; a note unless they exceed `--max-failed`.",
         "standstill": "Undecided: a producer that still ran, or consumers that had work, did not go on in time.",
         "weak-acknowledgement": "Note: a program's connections show that it can lose messages, as with `acks=1`.",

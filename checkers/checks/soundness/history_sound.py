@@ -276,6 +276,7 @@ def _count_delivered_messages(history: History) -> int:
     entries = history.entries
     reads = history.reads
     is_from_drain = reads.kind[entries.read] == DRAIN  # for each message that a read returned
+    is_from_drain &= not history.meta.traits.from_programs  # there the lab's reading is the only reader
     delivered_values = entries.value[~is_from_drain & (entries.value >= 0)]
     return int(np.count_nonzero(mask_of(delivered_values, len(history.values))))
 
@@ -368,12 +369,13 @@ def _minimum_per_destination(facts: Facts) -> float:
 
 
 def _send_times_by_group(facts: Facts, is_wanted: Mask) -> Iterator[tuple[str, Int]]:
-    """Yield the name of each broker group, with the times at which the wanted sends to it began."""
+    """Yield the name of each broker group, with the times at which the wanted sends to it began. Those of the
+    user's programs name no group, and count for each."""
     history = facts.history
     sent_at = history.events.time[history.sends.invoked]
     group_number_by_send = send_groups(facts)  # positions among the sorted names
     for number, group in enumerate(sorted(history.meta.groups)):
-        yield group, sent_at[is_wanted & (group_number_by_send == number)]
+        yield group, sent_at[is_wanted & ((group_number_by_send == number) | history.meta.traits.from_programs)]
 
 
 def _require_send_to_each_topic(facts: Facts, is_acknowledged: Mask, require: _ThresholdCheck) -> None:

@@ -13,7 +13,7 @@ A file is read once, into columns; an operation becomes an object when it is acc
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, fields, replace
 from functools import partial
 from typing import Any, Final
@@ -22,6 +22,7 @@ import msgspec
 import numpy as np
 import numpy.typing as npt
 
+from checkers.facts.facts import gather
 from checkers.facts.log_operations import (
     empty_reads,
     entries_read,
@@ -29,8 +30,9 @@ from checkers.facts.log_operations import (
     skipped_by_drains,
     stored_by_attempts,
 )
+from checkers.facts.read_order import entries_after_skips
 from checkers.history.builder import REGISTER_READ, RULE_RETIRED, SET_READ, HistoryBuilder
-from checkers.history.columns import ALIAS_TOPICS, FAIL, INFO, OK, History, distinct
+from checkers.history.columns import ALIAS_TOPICS, DRAIN, FAIL, INFO, OK, History, distinct
 from checkers.history.compiled_reader import COMPILED_READER, CompiledReader
 from checkers.history.event import SEND_OK, Event, HistoryError
 from checkers.history.files import decode_block
@@ -217,15 +219,33 @@ def _log(history: History) -> tuple[_Rows, dict[int, Int], Sequence[str]]:
         code=int(Code.LOG_END), outcome=OK, queue=empty.queue, call=empty.invoked, event=empty.returned, value=NULL,
         offset=empty.offset, node=empty.node,
     )  # fmt: skip
-    positions = _positions([appends, messages_read])
+    skips = list(_skipping_reads(history))
+    positions = _positions([appends, messages_read, *skips])
     skipped = [
         _reads(history, Code.LOG_END, np.full(len(missing), drain)[:SKIPPED_MAX], NULL, missing[:SKIPPED_MAX])
         for drain, missing in skipped_by_drains(history, positions).items()
     ]
-    rows = _in_order([appends, attempts, messages_read, ends_read, *skipped])
+    rows = _in_order([appends, attempts, messages_read, ends_read, *skipped, *skips])
     logs = [number for number, name in enumerate(history.queues) if not name.startswith(ALIAS_TOPICS)]
     is_of_log = np.isin(rows.queue, logs)
     return rows if is_of_log.all() else rows.at(np.flatnonzero(is_of_log)), positions, names
+
+
+def _skipping_reads(history: History) -> Iterator[_Rows]:
+    """Yield reads for the messages that readers skipped: one that got 11 and then 13 was given 13 for offset 12."""
+    entries = history.entries
+    reads = history.reads
+    polled = np.flatnonzero((reads.kind != DRAIN)[entries.read])  # `skipped_by_drains` has the others
+    polled = polled[np.lexsort((reads.queue[entries.read[polled]], reads.process[entries.read[polled]]))]
+    if not (np.diff(entries.offset[polled]) > 1).any():  # saves deriving the facts
+        return
+    facts = gather(history)
+    after = entries_after_skips(facts)
+    after = after[reads.kind[entries.read[after]] != DRAIN][:SKIPPED_MAX]
+    logs = facts.logs
+    kept = np.flatnonzero(logs.rank >= 0)
+    skipped = kept[np.searchsorted(kept, logs.row_by_entry[after]) - 1]
+    yield _reads(history, Code.LOG_READ, entries.read[after], entries.value[after], logs.offset[skipped])
 
 
 def _messages_read(history: History) -> _Rows:

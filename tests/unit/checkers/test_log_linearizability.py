@@ -23,7 +23,7 @@ def judged(tmp_path):
     def result_of(story):
         path = tmp_path / "history.jsonl"
         path.write_bytes(msgspec.json.Encoder().encode_lines(story.events))
-        verdict = judge(path, only=["log-follows-time"])
+        verdict = judge(path, only=["log-follows-time", "read-as-written"])
         result = verdict.linearizable
         assert not result.reason
         assert check(path, "append-log").verdict == ("invalid" if result.anomalies else "valid")
@@ -109,9 +109,16 @@ def test_each_anomaly_has_its_kind_and_an_example(judged, events):
     assert all(sum(operation.is_impossible for operation in one.example) == 1 for one in anomalies)
 
 
-def test_a_read_that_skips_a_message_is_not_linearizable():
-    story = Story().tell(f"{SENT} 0>s(b) 0<s(b)@1 0>s(c) 0<s(c)@2 1>poll 1<poll=[0:a,2:c]")
-    result = judge(story.events, only=["read-as-written"]).linearizable
+@pytest.mark.parametrize(
+    "events",
+    [
+        "0>s(b) 0<s(b)@1 0>s(c) 0<s(c)@2 1>poll 1<poll=[0:a,2:c]",
+        "1>poll 0>s(b) 0<s(b)@1 0>s(c) 0<s(c)@2 1<poll=[0:a,2:c]",
+        "1>poll 1<poll=[0:a] 0>s(b) 0<s(b)@1 0>s(c) 0<s(c)@2 1>poll 1<poll=[2:c]",
+    ],
+)
+def test_a_read_that_skips_a_message_is_not_linearizable(judged, events):
+    result = judged(Story().tell(f"{SENT} {events}"))
     assert (result.reads, [one.kind for one in result.anomalies], result.is_allowed) == ("no", ["skipped"], False)
 
 

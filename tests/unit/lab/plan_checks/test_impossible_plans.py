@@ -7,12 +7,13 @@ from typing import Any
 import pytest
 from click.testing import CliRunner, Result
 
+from checkers.bounds import PLAN_BOUNDS
+from checkers.judgement import judge
 from lab.commands.cli import main
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import check_plan, refuse_mistakes
-from lab.plan_checks.demands import CHECK_OF_BOUND
 from lab.plans.planfile import build_plan, tables_text
-from lab.reference.plan_keys import BOUNDS
+from tests.unit.checkers.story import Story
 from tests.unit.lab.systems.system_files.in_memory import IN_MEMORY
 
 RAFT = {"mode": "dledger"}
@@ -95,8 +96,14 @@ def test_what_may_succeed_is_accepted(tables):
     refuse_mistakes(build_plan(tables, "plan"))
 
 
-def test_every_bound_has_its_check():
-    assert set(CHECK_OF_BOUND) == set(BOUNDS)
+@pytest.mark.parametrize("name", PLAN_BOUNDS)
+def test_every_bound_has_its_check(name):
+    check = PLAN_BOUNDS[name].check
+    with pytest.raises(PlanError, match=r"judge\.remove has its check"):
+        refuse_mistakes(build_plan({"judge": {"bounds": {name: 5}, "remove": [check]}}, "plan"))
+    for bounds, verdict in (({}, "valid"), ({name: 5}, "unknown")):
+        story = Story(bounds=bounds, not_applicable={"C7": "no dumps", check: "it is waived"})
+        assert judge(story.tell("0>s(a) 0<s(a)@0 1>poll 1<poll=[0:a]").drain("[a]").events).valid.word == verdict
 
 
 def test_a_bound_on_recovery_without_a_fault_gets_a_remark():

@@ -9,6 +9,7 @@ import pytest
 
 from checkers.verdict import Validity
 from lab.cluster.cleanup.manifest import Owner
+from lab.commands.check_model import CheckOptions, check_model
 from lab.commands.run_and_judge import check_history, report_again
 from lab.errors import ExitCode, PlanError, SetupError
 from lab.finished_runs.judging import judge_run
@@ -116,3 +117,18 @@ def test_planted_flaws_are_told_whoever_judges_the_run(tmp_path: Path, flaws: tu
         code, text = check_history(folder.path, (), as_json=as_json)
         assert code is ExitCode.VALID
         assert ("Flaws are planted (ack-before-quorum)" in " ".join(text.split())) is bool(flaws)
+
+
+def test_strict_logs_are_unknown_where_the_line_of_the_run_is(tmp_path: Path) -> None:
+    folder = run(tmp_path)
+    strict = CheckOptions(model="append-log")
+    assert check_model(folder.history, strict, as_json=True)[0] is ExitCode.VALID
+    write_lines(folder.history, Story().tell("0>s(a) 0<s(a)@0").events)  # no final read
+    for as_json in (False, True):
+        assert check_model(folder.history, strict, as_json=as_json)[0] is ExitCode.UNKNOWN
+
+
+@pytest.mark.parametrize(("returned", "code"), [("", 0), ("[]", 0), ("['too few']", 1), ("False", 3)])
+def test_what_a_check_with_yield_returns_counts(tmp_path: Path, returned: str, code: int) -> None:
+    (check := tmp_path / "own.py").write_text(f"def check(rows, faults):\n    yield from ()\n    return {returned}\n")
+    assert check_history(run(tmp_path).path, [str(check)], as_json=True)[0] == code
