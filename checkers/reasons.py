@@ -39,6 +39,8 @@ class SentenceKind(StrEnum):
     SHARED_CAUSE = "shared-cause"  # why the cluster as a whole acknowledged too early
     TOPIC_GONE = "topic-gone"
     KNOWN_DEFECT = "known-defect"  # one that the evidence of a loss matches, with its versions and remedy
+    CANDIDATES = "candidates"  # known defects that fit the release and the symptom, without evidence
+    ONSET = "onset"  # when a harm began, after which fault, and under which leader
     NOT_RECOVERED = "not-recovered"  # a group did not serve again after all healings
     REPAIR = "repair"  # the lab has run the vendor's repair for a node that refused to start
     OTHER_FAULTS = "other-faults"  # those of a replay that differ from the recorded ones

@@ -1,4 +1,4 @@
-"""Adds to a verdict what the servers logged about its losses and crashes, and the known defects that this matches."""
+"""Adds to a verdict what the servers logged about its harms, when these began, and the known defects that match."""
 
 from __future__ import annotations
 
@@ -9,24 +9,34 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
+from checkers.check_names import CheckCode, name_of
 from checkers.explanation.crash_reports import crash_findings, crash_report
 from checkers.explanation.damage_traces import damage_traces, damaged_sends
 from checkers.explanation.fork_traces import fork_traces
+from checkers.explanation.harm_onsets import Onset, onsets_of
 from checkers.explanation.loss_course import course_text
 from checkers.explanation.loss_explanations import KNOWN_DEFECT, UNKNOWN
 from checkers.explanation.loss_faults import explained_losses
 from checkers.explanation.loss_sentences import NO_KNOWN_CAUSE
-from checkers.explanation.loss_traces import loss_traces, trace_of_crash, trace_of_unindexed_copies
+from checkers.explanation.loss_traces import (
+    AFTER_NS,
+    loss_traces,
+    members_and_faults,
+    refusal_traces,
+    trace_of_crash,
+    trace_of_unindexed_copies,
+)
 from checkers.explanation.message_causes import causes_of_lost, totals
 from checkers.explanation.regression_traces import regression_traces
 from checkers.explanation.service_traces import redelivery_traces, stall_traces
 from checkers.explanation.term_traces import shared_term_traces, term_traces
 from checkers.explanation.unexplained_checks import unexplained_checks, unlisted_findings
 from checkers.facts.facts import Facts
+from checkers.facts.fault_effects import Effect
 from checkers.node_logs.kinds import LINE_CHARS
 from checkers.node_logs.reading import LogEntry, log_files, node_entries
-from checkers.node_logs.traces import DAMAGED, LOST, LossTrace, Matches, Recognized, Recognizer
-from checkers.node_logs.unusual import RESOLUTION_NS, unusual_lines
+from checkers.node_logs.traces import DAMAGED, LOST, UNREACHABLE, LossTrace, Matches, Recognized, Recognizer
+from checkers.node_logs.unusual import RESOLUTION_NS, Focus, unusual_lines
 from checkers.reasons import Sentence, SentenceKind, distinct_sentences, texts_of
 from checkers.report.run_description import secrets_of_run, start_of
 from checkers.summary import Cause, LoggedKind
@@ -41,6 +51,7 @@ _RUN_FOLDER: Final = re.compile(r"(?<![\w/])/[^\s=,]*/nodes/")
 MAX_COMPARED_PER_TYPE: Final = 20_000
 """So many findings of one type are compared with the known defects. With more, their check stays unexplained."""
 
+_LogReader = Callable[[str], Sequence[LogEntry]]
 _Checks = Mapping[str, Callable[[], Record]]
 
 
@@ -53,12 +64,16 @@ def with_server_evidence(
 ) -> Verdict:
     """Return the verdict with the unusual lines of the affected nodes in `folder`, and with the defects that
     `recognize` finds. Its result stays the same, also if this crashes. `repeat_by_code` runs each check again."""
-    if verdict.valid is not Validity.INVALID or not verdict.told:
+    if verdict.valid is Validity.VALID or not verdict.told:
         return verdict
     try:
         read_logs = _log_reader(facts, folder)
+        if verdict.valid is Validity.UNKNOWN:
+            return _with_refusals(verdict, facts, folder, recognize, read_logs)
         of_crashes = _crash_traces(facts, verdict, folder, read_logs)
         traces = [*loss_traces(facts, verdict, read_logs), *of_crashes]
+        if all(trace.outcome != UNREACHABLE and not trace.is_topic_gone for trace in traces):
+            traces += refusal_traces(facts, read_logs)
         traces += stall_traces(facts, verdict, read_logs)
         traces += redelivery_traces(facts, verdict, read_logs)
         traces += fork_traces(facts, read_logs)
@@ -75,7 +90,8 @@ def with_server_evidence(
             regressions = regression_traces(facts, complete, read_logs)
             matches += [(one, recognize(one)) for one in regressions if (one.cause, one.regression) not in traced]
         defects = [defect for _, matched in matches for defect in matched]
-        lines = _quoted_lines(facts, folder, traces, defects)
+        onsets = onsets_of(facts, verdict, traces)
+        lines = _quoted_lines(facts, folder, read_logs, traces, onsets, defects)
         settled_courses = _settled_courses(facts, matches)
         causes = _with_defects_as_causes(verdict.causes, facts, matches)
         unexplained = unexplained_checks(facts, complete, matches) if defects else ()
@@ -92,7 +108,8 @@ def with_server_evidence(
     named = [Sentence(SentenceKind.KNOWN_DEFECT, text) for text in _naming_texts(matches)]
     named += _damage_sentences(facts, matches)
     place = _end_of_loss_story(sentences)
-    verdict = _with_sentences(verdict, (*sentences[:place], *named, *sentences[place:]))
+    open_onsets = [onset for onset in onsets if not defects or name_of(onset.check) in unexplained]
+    verdict = _with_sentences(verdict, (*sentences[:place], *named, *sentences[place:], *_onset_sentences(open_onsets)))
     return replace(
         verdict,
         logged=tuple(lines),
@@ -101,6 +118,30 @@ def with_server_evidence(
         causes=causes,
         crashes=tuple(trace.crash for trace in of_crashes if trace.crash is not None),
     )
+
+
+def _with_refusals(
+    verdict: Verdict, facts: Facts, folder: Path | None, recognize: Recognizer | None, read_logs: _LogReader
+) -> Verdict:
+    """Return an unknown verdict with the evidence about groups that refused to serve. No check has proven that outage,
+    so only log lines can show a defect."""
+    if not (traces := refusal_traces(facts, read_logs)):
+        return verdict
+    matches = [(trace, [one for one in recognize(trace) if one.lines] if recognize else []) for trace in traces]
+    defects = [defect for _, matched in matches for defect in matched]
+    onsets = onsets_of(facts, verdict, traces)
+    named = [Sentence(SentenceKind.KNOWN_DEFECT, text) for text in _naming_texts(matches)]
+    return replace(
+        _with_sentences(verdict, (*verdict.sentences, *(named or _onset_sentences(onsets)))),
+        logged=tuple(_quoted_lines(facts, folder, read_logs, traces, onsets, defects)),
+        known_losses=tuple(dict.fromkeys(defect.id for defect in defects)),
+    )
+
+
+def _onset_sentences(onsets: Sequence[Onset]) -> list[Sentence]:
+    """The counter-example of operations already has their times, nodes and faults."""
+    untold = (onset for onset in onsets if onset.check != CheckCode.OPERATIONS_LINEARIZABLE)
+    return [Sentence(SentenceKind.ONSET, onset.render()) for onset in untold]
 
 
 def _with_all_findings(verdict: Verdict, repeat_by_code: _Checks) -> Verdict:
@@ -157,14 +198,32 @@ def _log_reader(facts: Facts, folder: Path | None) -> Callable[[str], Sequence[L
 
 
 def _quoted_lines(
-    facts: Facts, folder: Path | None, traces: Sequence[LossTrace], defects: Sequence[Recognized]
+    facts: Facts,
+    folder: Path | None,
+    read_logs: _LogReader,
+    traces: Sequence[LossTrace],
+    onsets: Sequence[Onset],
+    defects: Sequence[Recognized],
 ) -> list[LoggedKind]:
-    if not traces:
+    if not traces and not onsets:
         return []
+    logs = {node: entries for trace in traces for node, entries in trace.logs.items()}
+    foci = [Focus(node, trace.begin, trace.end) for trace in traces for node in trace.nodes]
+    for onset in onsets:
+        members, _ = members_and_faults(facts, onset.group)
+        logs |= {node: read_logs(node) for node in members}
+        if onset.leader:  # what made it unfit may have happened long before it led
+            foci.append(Focus(onset.leader.node, facts.span.load_begin, max(onset.time, onset.leader.first) + AFTER_NS))
+        if fault := onset.fault:
+            foci += [Focus(node, fault.inject_begin, fault.heal_end + AFTER_NS) for node in fault.targets]
     first_fault = min((fault.disturbs_from for fault in facts.cluster_windows), default=facts.span.end)
-    calm_until = min(first_fault, *(trace.first_sent for trace in traces))
+    calm_until = min(first_fault, *(trace.first_sent for trace in traces), *(onset.time for onset in onsets))
     calm_until = max(calm_until, facts.span.load_begin + RESOLUTION_NS)  # even if the very first message is lost
-    lines = unusual_lines(traces, [entry for defect in defects for entry in defect.lines], calm_until)
+    restarting = (one for one in facts.windows if one.has(Effect.ENDS_PROCESS) or one.has(Effect.RESTARTS_PROCESS))
+    restarts = [
+        Focus(node, one.inject_begin, one.heal_end + RESOLUTION_NS) for one in restarting for node in one.targets
+    ]
+    lines = unusual_lines(logs, foci, [entry for defect in defects for entry in defect.lines], calm_until, restarts)
     secrets = secrets_of_run(folder)
     return [replace(line, text=_shown_text(line.text, secrets)) for line in lines]
 

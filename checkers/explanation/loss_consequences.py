@@ -11,6 +11,7 @@ from typing import Final
 import numpy as np
 
 from checkers.check_names import CheckCode
+from checkers.explanation.harm_order import harm_rank
 from checkers.facts.facts import Facts
 from checkers.reasons import Reason, ReasonKind
 from checkers.text.formatting import joined
@@ -45,7 +46,7 @@ def is_open(record: Record, reason: Reason) -> bool:
 
 
 def separate_consequences(facts: Facts, records: Sequence[Record]) -> tuple[list[tuple[Record, Reason]], str]:
-    """Return the reasons that are not about lost messages, each with the record of its check.
+    """Return the reasons that are not about lost messages, each with the record of its check, the worst first.
 
     The second value is a sentence that names the checks whose other reasons follow from the loss; empty if there are
     none.
@@ -65,6 +66,7 @@ def separate_consequences(facts: Facts, records: Sequence[Record]) -> tuple[list
                 and level is Validity.INVALID
             ):
                 folded_checks.append(record.name)
+    other_reasons.sort(key=lambda pair: harm_rank(pair[0].checker if pair[0].valid is Validity.INVALID else ""))
     if not folded_checks:
         return other_reasons, ""
     fail = "fails" if len(folded_checks) == 1 else "fail"

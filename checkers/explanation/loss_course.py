@@ -49,7 +49,7 @@ def course_text(facts: Facts, loss: Loss) -> str:
         sentences.append(f"{loss.acknowledger} acknowledged {them}.")
     elif loss.holder:
         sentences.append(f"{loss.holder} led when {they_were} acknowledged.")
-    faults = joined([_fault_text(fault) for fault in course.faults], SHOWN_FAULTS) if course.faults else "none"
+    faults = joined([fault_text(fault) for fault in course.faults], SHOWN_FAULTS) if course.faults else "none"
     sentences.append(f"Faults until {they_were} missed: {faults}.")
     if leader := course.leader:
         has_log = any(
@@ -62,7 +62,8 @@ def course_text(facts: Facts, loss: Loss) -> str:
     return " ".join(sentences)
 
 
-def _fault_text(fault: Window) -> str:
+def fault_text(fault: Window) -> str:
+    """Return the title of a fault with its nodes and its time."""
     unnamed = [node for node in fault.targets if node not in fault.title]
     nodes = f" on {'+'.join(fault.targets)}" if unnamed else ""
     return f"{fault.title}{nodes} at {at(fault.inject_begin)}"

@@ -18,6 +18,7 @@ from checkers.explanation.loss_faults import explained_losses
 from checkers.facts.crash_outcomes import CrashOutcome
 from checkers.facts.crashes import recorded_crashes, recorded_repairs
 from checkers.facts.drain import split_queue
+from checkers.facts.ended_service import groups_without_service
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
 from checkers.facts.lost_names import lost_names, unsynced_files
@@ -73,6 +74,12 @@ def loss_traces(facts: Facts, verdict: Verdict, read_logs: Callable[[str], Seque
     for group in _groups_never_recovered(verdict)[: TRACES_MAX - len(traces)]:
         traces += filter(None, [_trace_of_outage(facts, group, read_logs)])
     return traces
+
+
+def refusal_traces(facts: Facts, read_logs: Callable[[str], Sequence[LogEntry]]) -> list[LossTrace]:
+    """Return the traces of the groups that were ready and refused to serve, also if the run is too short to fail."""
+    groups = groups_without_service(facts)[:TRACES_MAX]
+    return [trace for group in groups if (trace := _trace_of_outage(facts, group, read_logs))]
 
 
 def trace_of_unindexed_copies(loss: LossTrace) -> LossTrace | None:

@@ -14,6 +14,7 @@ from checkers.explanation.unmet_gates import unmet_gate_reasons
 from checkers.facts.cleanup import possible_cleanup
 from checkers.facts.commands import failure_text
 from checkers.facts.drain import split_queue, unhealed
+from checkers.facts.ended_service import lasting_refusal
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Proof, Window
 from checkers.facts.lost_leaders import LOST_LEADER, LostLeader
@@ -135,6 +136,16 @@ def _lacks_faults(facts: Facts, records: Sequence[Record]) -> bool:
     return any(record.checker == CheckCode.FAULTS_PROVEN for record in records) and not has_effective_fault(facts)
 
 
+def _refusals(facts: Facts, records: Sequence[Record]) -> Iterator[str]:
+    """Yield the queues that the cluster refused to serve to the end. Time is not what their drain has lacked."""
+    queues_by_error: dict[str, list[str]] = {}
+    for queue in facts.drain.doubts if facts.span.drained else ():
+        if error := lasting_refusal(facts, queue):
+            queues_by_error.setdefault(error, []).append(facts.queue_name(queue))
+    for error, names in queues_by_error.items():
+        yield f"{joined(names, 3)} could not be read back: the cluster was ready, but requests kept failing ({error})."
+
+
 def _drain(facts: Facts, records: Sequence[Record]) -> Iterator[Sentence | str]:
     """Yield queues that were not read to their end: a message that is missing there is not proven to be lost."""
     if not facts.span.drained:
@@ -153,7 +164,7 @@ def _drain(facts: Facts, records: Sequence[Record]) -> Iterator[Sentence | str]:
             trimmed.append(facts.queue_name(queue))
         elif (ends := _short_drain(facts, queue)) is not None:
             short.append((facts.queue_name(queue), *ends))
-        elif DrainRule.HEALED not in rules:
+        elif DrainRule.HEALED not in rules and not lasting_refusal(facts, queue):
             unread.append((facts.queue_name(queue), doubts[0].detail))
     yield from _not_ready_sentences(facts, groups)
     rows = facts.lost.undecided if meta.consumer_groups else np.union1d(facts.lost.undecided, facts.lost.removed)
@@ -234,6 +245,7 @@ def _judging(facts: Facts, records: Sequence[Record]) -> Iterator[str]:
 UNKNOWN_REASONS: Final[tuple[Callable[[Facts, Sequence[Record]], Iterator[Sentence | str]], ...]] = (
     _cut_short,
     _faults,
+    _refusals,
     unmet_gate_reasons,
     _drain,
     _judging,

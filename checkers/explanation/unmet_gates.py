@@ -13,6 +13,7 @@ from checkers.call_results import CALL_GATES
 from checkers.check_names import CheckCode
 from checkers.checks.soundness.history_sound import last_change, send_groups, unanswered_outside_faults, warm_up_end
 from checkers.facts.client_waits import SECOND, ClientWaits
+from checkers.facts.ended_service import groups_without_service
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
 from checkers.facts.load_shortfall import shortfall_text
@@ -103,7 +104,7 @@ def _advice(facts: Facts, gate: str, scope: str, required: float) -> tuple[str, 
         return _fault_advice(facts, waits, next(window for window in facts.windows if window.id == scope), required)
     if gate == "recovered_send_ok":
         stayed_down = facts.restart is not None and not facts.restart.cured
-        remedy = "The nodes' logs may say why." if stayed_down else _LONGER_RUN
+        remedy = "The nodes' logs may say why." if stayed_down or groups_without_service(facts) else _LONGER_RUN
         return _usual_outcome(facts, scope, (last_change(facts) or 0, span.load_end), required), remedy
     is_warm_up = gate == "warm_send_ok"
     end = min(warm_up_end(facts), span.load_end) if is_warm_up else span.load_end
@@ -175,7 +176,7 @@ def _unanswered_reasons(facts: Facts, gate: Gate) -> Iterator[str]:
         healed = window.inject_end if window.permanent else window.heal_end
         recovering |= (begun > healed) & (begun - healed <= history.meta.progress.grace_s * SECOND)
     waited = events.time[events.partner[rows]] - begun
-    if np.count_nonzero(recovering) > len(rows) / 2:
+    if np.count_nonzero(recovering) > len(rows) / 2 and not groups_without_service(facts):
         yield f"Most were made while the cluster recovered from a fault. {_LONGER_RUN}"
     elif not history.meta.simulated and (shortfall_text(facts) or stalled_spans(facts)):
         yield "The machine did not keep up. Lower --rate, or use a less busy machine."

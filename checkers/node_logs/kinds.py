@@ -18,6 +18,10 @@ _LEVEL: Final = re.compile(r"""(?x)
     | (?i: (?<![\w.])(?:WRN|ERR|FTL|WARN|WARNING|ERROR|SEVERE|CRITICAL|FATAL|PANIC)\b )
     | (?:^|\ )\#\  # as Valkey marks them
 """)
+_ERROR: Final = re.compile(
+    r"\b(?:ERR|FTL|ERROR|SEVERE|CRITICAL|FATAL|(?i:panic))\b|\[(?:error|critical)\]|\w(?:Exception|Error)\b"
+)
+_CONNECTION: Final = re.compile(r"(?i)connect|socket|channel|broken pipe|timed? ?out|unreachable|no route to host")
 
 
 def kind_of_line(line: str) -> str:
@@ -31,3 +35,13 @@ def is_warning(line: str) -> bool:
     """Tell whether the first level that a line names is that of a warning or an error."""
     level = _LEVEL.search(line[:LINE_CHARS])
     return level is not None and level["ordinary"] is None
+
+
+def is_error(warning: str) -> bool:
+    """Tell whether a line that `is_warning` has a higher level, or an exception."""
+    return _ERROR.search(warning[:LINE_CHARS]) is not None
+
+
+def is_about_connection(line: str) -> bool:
+    """Tell whether a line speaks of a connection or a timeout, as sound servers do in nearly every fault."""
+    return _CONNECTION.search(line[:LINE_CHARS]) is not None

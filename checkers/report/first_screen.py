@@ -47,7 +47,10 @@ def first_screen(
     producers used the others."""
     first, *others = summary.why or (_WORDS[summary.verdict],)
     remarks = tuple(one.text for one in summary.remarks if one.kind is not RemarkKind.SYSTEM and one.text != first)
-    why = (first, *(text for text in others if text not in remarks))
+    # Without a loss, these tell more than the findings of the checks.
+    kinds = () if summary.lost else (SentenceKind.KNOWN_DEFECT, SentenceKind.ONSET)
+    leading = [sentence.text for sentence in summary.sentences if sentence.kind in kinds][:2]
+    why = (first, *leading, *(text for text in others if text not in (*remarks, *leading)))
     shown = next((count for count in range(len(why), 1, -1) if sum(map(len, why[1:count])) <= CHARS), 1)
     return FirstScreen(
         first=why[0],

@@ -126,12 +126,15 @@ class _Result:
         defects = texts_of(summary.sentences_of(SentenceKind.KNOWN_DEFECT))
         # Among the reasons, the causes of a loss would leave no room to say that the cluster is still down.
         outage = texts_of(summary.sentences_of(SentenceKind.NOT_RECOVERED))[:1] if summary.lost else ()
-        why = [sentence for sentence in self.why if sentence not in (*defects, *outage)]
+        onset = () if summary.lost else texts_of(summary.sentences_of(SentenceKind.ONSET))[:1]
+        candidates = texts_of(summary.sentences_of(SentenceKind.CANDIDATES))
+        why = [sentence for sentence in self.why if sentence not in (*defects, *outage, *onset, *candidates)]
         reasons = _fitting_reasons(why, screen, max(layout.reason_rows, self._rows_of_causes(why)))
-        evidence = screen.wrapped(" ".join(defects)) if defects else []
+        evidence = [line for text in (*onset, " ".join(defects)) if text for line in screen.wrapped(text)]
         evidence += _quoted_lines(summary, screen)[: 1 if layout.is_brief and defects else None]
+        evidence += [line for text in candidates for line in screen.wrapped(text)]
         evidence += self.example
-        evidence += [] if layout.is_brief and defects else _crash_lines(summary, screen)
+        evidence += [] if layout.is_brief and _are_logs_quoted(summary) else _crash_lines(summary, screen)
         evidence += screen.wrapped(outage[0]) if outage else []
         rows = measured_rows(self.verdict, summary) if layout.has_measurements else {}
         hidden = len(why) - len(reasons)
@@ -214,7 +217,7 @@ def _with_relative_path(text: str) -> str:
 
 def _are_logs_quoted(summary: Summary) -> bool:
     """Log lines are quoted only where they tell more: for a known defect, or without any cause."""
-    is_unexplained = any(cause.name == UNKNOWN for cause in summary.causes)
+    is_unexplained = any(cause.name == UNKNOWN for cause in summary.causes) or not (summary.causes or summary.advice)
     return bool(summary.known_losses) or (is_unexplained and any(line.is_warning for line in summary.logged))
 
 

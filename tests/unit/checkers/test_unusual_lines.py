@@ -64,6 +64,8 @@ def test_each_unusual_kind_is_quoted_once_with_its_count(system, tmp_path):
     logged = judge(losing(), tmp_path).logged
     assert [(line.node, line.count, int(line.first_s), line.is_warning) for line in logged] == [
         (MASTER, 3, 32, True),
+        (MASTER, 1, 60, True),
+        (SLAVE, 1, 32, True),
         (MASTER, 1, 31, False),
     ]
     assert "cut at 3200" in logged[0].text
@@ -88,7 +90,16 @@ def test_a_group_that_never_recovers_has_the_lines_of_its_last_fault(tmp_path):
     story.at(31).fault("f1", "pause", targets=[A]).at(33).fault("f1", "pause", "heal", targets=[A])
     write_log(tmp_path, A, [(32, True, "stuck"), (60, True, "long after the healing")])
     verdict = judge(story.at(70).drain("[a]", rules={"D4": False}).history(), tmp_path)
-    assert [line.text for line in verdict.logged] == ["WARN stuck"]
+    assert [line.text for line in verdict.logged] == ["WARN stuck", "WARN long after the healing"]
+
+
+def test_an_exception_that_repeats_precedes_the_noise_of_a_fault_even_if_it_began_earlier(tmp_path):
+    noise = [(31, True, f"cannot connect to {name}") for name in ("east", "west", "north")]
+    at_each_start = [(second, True, "no plugin: java.lang.LinkageError") for second in (1, 1, 33, 33)]
+    write_log(tmp_path, MASTER, [*at_each_start, *noise])
+    write_log(tmp_path, SLAVE, [(second, True, "copy failed\njava.io.IOException") for second in (3, 15, 27)])
+    first, *others = judge(losing(), tmp_path).logged
+    assert (first.node, first.count, len(others)) == (SLAVE, 3, len(noise))
 
 
 def test_a_valid_run_quotes_nothing(tmp_path):
