@@ -7,8 +7,8 @@ from typing import Final
 from checkers.remedy import MODE, Remedy
 from checkers.text.formatting import listed
 from lab.audit.rule_input import match_at_places, match_at_setting
-from lab.events.added_defects import with_caveat
-from lab.events.exposures import Exposure, exposures_of
+from lab.events.added_defects import advised_release, with_caveat
+from lab.events.exposures import Exposure, all_exposures_of
 from lab.events.user_topic import Subject
 from lab.findings.finding import Basis, Counted, Finding, Severity
 from lab.findings.rule import Match, Rule
@@ -31,7 +31,7 @@ _PROMISES: Final = {
 
 @Rule[Subject](
     id="known-defect",
-    finds="a known loss of this version and mode; the id goes on with the name of that loss",
+    finds="a known loss or lasting outage of this version and mode; the id goes on with its name",
     severity=BREAKS_PROMISE,
     milder="a note if it breaks no promise of these settings, and either concerns only fsync or may be in all versions",
     change=_NO_REMEDY,
@@ -130,8 +130,8 @@ def open_defects(subject: Subject) -> dict[str, Exposure]:
     """Return the known defects that this version may have and that the settings do not remedy. The keys are the
     suffixes that their findings add to `known-defect`."""
     defects: dict[str, Exposure] = {}
-    for exposure in exposures_of(subject, {}):
-        if exposure.is_open_defect:
+    for exposure in all_exposures_of(subject, {}):
+        if exposure.is_open_defect and (exposure.loss.threatens_topics_in_use or exposure.loss.ends_service):
             defects.setdefault(exposure.loss.finding_id, exposure)
     return defects
 
@@ -141,7 +141,7 @@ def _was_seen_only_later(subject: Subject, name: str) -> bool:
     for a cluster of 2.3."""
     version = product_of(subject.plan).version(subject.plan)
     series = version_numbers(version)[:2]
-    losses = [exposure.loss for exposure in exposures_of(subject, {}) if exposure.loss.finding_id == name]
+    losses = [exposure.loss for exposure in all_exposures_of(subject, {}) if exposure.loss.finding_id == name]
     known_versions: list[str] = []
     for loss in losses:
         known_versions += [*loss.seen_in, loss.affects.interval_of(version).first]
@@ -163,21 +163,27 @@ def _defect_problem_text(exposure: Exposure, version: str) -> str:
     """Return the problem of a defect's finding: what is lost, and whether that was seen in this ``version`` or is only
     not ruled out for it."""
     loss = exposure.loss
-    lost = "messages"
+    harm = "end the service" if loss.ends_service else "lose messages"
     if exposure.breaks_promise and loss.breaks:
-        lost = f"acknowledged messages that should {_PROMISES[loss.breaks]}"
+        harm = f"lose acknowledged messages that should {_PROMISES[loss.breaks]}"
     noun = category_noun([loss])
     if version in loss.seen_in:
-        return f"a {noun} that was seen in this version can lose {lost}"
-    return f"a {noun} can lose {lost}; it was seen in {listed(loss.seen_in)}, and is not ruled out for this version"
+        return f"a {noun} that was seen in this version can {harm}"
+    return f"a {noun} can {harm}; it was seen in {listed(loss.seen_in)}, and is not ruled out for this version"
 
 
 def _defect_advice_text(subject: Subject, exposure: Exposure) -> str:
     """Return the advice against a defect: its remedies with their drawbacks and their own defects, and what lowers its
-    risk."""
+    risk. All defects of a cluster get the same release."""
     loss = exposure.loss
-    remedies = exposure.remedies
+    remedies = [remedy for remedy in exposure.remedies if not remedy.version]
+    otherwise = _NO_REMEDY
+    if exposure.sound_version and (release := advised_release(subject.plan)):
+        if release in loss.affects:
+            otherwise = f"none in {release}, which is advised against the other defects"
+        else:
+            remedies.append(next((one for one in exposure.remedies if one.version == release), Remedy(version=release)))
     ways = [with_caveat(listed(remedy.phrases()), subject.plan, remedy) for remedy in remedies]
-    change = " or ".join(filter(None, (*ways, loss.procedure))) or _NO_REMEDY
+    change = " or ".join(filter(None, (*ways, loss.procedure))) or otherwise
     remarks = [*(remedy.drawback for remedy in remedies), loss.mitigation]
     return ". ".join(text.rstrip(".") for text in (change, *remarks) if text)

@@ -7,6 +7,7 @@ from checkers.text.formatting import listed
 from lab.plans.plan import Plan
 from lab.systems.interface.known_loss_texts import category_noun
 from lab.systems.interface.known_losses import KnownLoss
+from lab.systems.interface.versions import version_numbers
 from lab.systems.registry import product_named, product_of
 
 
@@ -25,6 +26,26 @@ def added_defects(plan: Plan, move: Remedy) -> tuple[KnownLoss, ...]:
     return tuple(loss for loss in absent if _affects(loss, next_version, next_mode))
 
 
+def advised_release(plan: Plan) -> str:
+    """Return the one release to advise against the defects of a plan's cluster; empty if no remedy is a release.
+
+    It has the fewest defects. Among equals it adds the fewest, and is the nearest upgrade or else downgrade.
+    """
+    product = product_of(plan)
+    version = product.version(plan)
+    mode = product.mode(plan)
+    losses = product_named(product.server_system(plan)).known_losses()
+    present = [one for one in losses if one.is_defect and _affects(one, version, mode.name if mode else "")]
+    named = sorted({remedy.version for loss in present for remedy in loss.remedies} - {""}, key=version_numbers)
+    older = [release for release in named if version_numbers(release) < version_numbers(version)]
+
+    def defect_counts(release: str) -> tuple[int, int]:
+        added = len(added_defects(plan, Remedy(version=release)))
+        return sum(release in loss.affects for loss in present) + added, added
+
+    return min([*named[len(older) :], *reversed(older)], key=defect_counts, default="")
+
+
 def defects_phrase(defects: Sequence[KnownLoss]) -> str:
     """Return "the known defects `a` and `b`"."""
     return f"the known {category_noun(defects)} {listed([f'`{loss.id}`' for loss in defects])}"
@@ -35,7 +56,8 @@ def with_caveat(advice: str, plan: Plan, move: Remedy) -> str:
     if not (defects := added_defects(plan, move)):
         return advice
     target = listed(Remedy(version=move.version, topology=_only_mode(move)).phrases())
-    return f"{advice} (but {target} may lose messages by {defects_phrase(defects)})"
+    harms = sorted({"stop serving" if loss.ends_service else "lose messages" for loss in defects})
+    return f"{advice} (but {target} may {' or '.join(harms)} by {defects_phrase(defects)})"
 
 
 def _only_mode(move: Remedy) -> dict[str, str]:
@@ -43,4 +65,4 @@ def _only_mode(move: Remedy) -> dict[str, str]:
 
 
 def _affects(loss: KnownLoss, version: str, mode: str) -> bool:
-    return loss.threatens_topics_in_use and version in loss.affects and loss.fits_mode(mode)
+    return (loss.threatens_topics_in_use or loss.ends_service) and version in loss.affects and loss.fits_mode(mode)

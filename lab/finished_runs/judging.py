@@ -8,7 +8,7 @@ from checkers.history.columns import History
 from checkers.judgement import check_words as check_words
 from checkers.judgement import judge
 from checkers.verdict import Verdict
-from lab.finished_runs.known_defects import recognizer_for
+from lab.finished_runs.known_defects import recognizer_for, with_candidates
 from lab.finished_runs.trusted_code import TrustedCode
 from lab.recording.rundir import RunDir
 
@@ -28,7 +28,7 @@ def judge_run(
     """
     if history is None:
         history = load_history(RunDir(folder).history, folder=folder)
-    return judge(
+    verdict = judge(
         history,
         folder,
         only,
@@ -37,3 +37,4 @@ def judge_run(
         recognize=recognizer_for(history.meta),
         progress=progress,
     )
+    return with_candidates(verdict, history.meta, folder)

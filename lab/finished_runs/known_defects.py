@@ -1,14 +1,26 @@
-"""Names the known defects of a run's system that the evidence of its losses matches."""
+"""Names the known defects of a run's system that the evidence of its losses matches, and offers those that
+have only a symptom as candidates."""
 
 import re
 from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
 from typing import Final
 
+from checkers.check_names import name_of
+from checkers.facts.earlier_faults import effects_by_name
 from checkers.history.meta import Meta
 from checkers.node_logs.traces import DAMAGE_OUTCOMES, LossTrace, Recognized, Recognizer
+from checkers.reasons import Sentence, SentenceKind, texts_of
+from checkers.text.formatting import listed
+from checkers.verdict import Verdict
+from lab.finished_runs.outcome import decode_outcome
+from lab.finished_runs.symptoms import has_symptom
 from lab.plans.system_names import ENTRIES
 from lab.systems.downloads.users_servers import OWN_VERSION
 from lab.systems.interface.known_loss_texts import category_noun, naming_sentences
+from lab.systems.interface.known_losses import KnownLoss
+from lab.systems.interface.reproductions import Symptom
 from lab.systems.registry import known_losses_of
 
 _VERSION: Final = re.compile(r"\d+(?:\.\d+)+")
@@ -21,14 +33,9 @@ def recognizer_for(meta: Meta) -> Recognizer:
     out none, since a patch may have brought one back. Nothing of the run is executed, and a system is loaded only when
     there is a loss.
     """
-    name, _, build = meta.system.lower().partition(" ")
-    found = _VERSION.search(build)
-    version = found[0] if found and not OWN_VERSION.search(build) else ""
 
     def recognize(trace: LossTrace) -> Sequence[Recognized]:
-        losses = () if meta.flaws else known_losses_of(name)
-        possible = (loss for loss in losses if version in loss.affects and loss.fits_mode(meta.mode))
-        possible = (loss for loss in possible if loss.damages or trace.outcome not in DAMAGE_OUTCOMES)
+        possible = (loss for loss in _possible_losses(meta) if loss.damages or trace.outcome not in DAMAGE_OUTCOMES)
         matches = ((loss, loss.evidence(trace)) for loss in possible if loss.evidence is not None)
         return [
             Recognized(
@@ -39,6 +46,52 @@ def recognizer_for(meta: Meta) -> Recognizer:
         ]
 
     return recognize
+
+
+def _possible_losses(meta: Meta) -> list[KnownLoss]:
+    """Return the entries that fit the release and the mode of a run."""
+    name, _, build = meta.system.lower().partition(" ")
+    found = _VERSION.search(build)
+    version = found[0] if found and not OWN_VERSION.search(build) else ""
+    losses = () if meta.flaws else known_losses_of(name)
+    return [loss for loss in losses if version in loss.affects and loss.fits_mode(meta.mode)]
+
+
+def with_candidates(verdict: Verdict, meta: Meta, folder: Path) -> Verdict:
+    """Return the verdict with a sentence about its `candidates`. `--accept` does not count them."""
+    if not verdict.told or not (losses := candidates(verdict, meta, folder)):
+        return verdict
+    ids = listed(list(dict.fromkeys(loss.same_as or loss.id for loss in losses)))
+    text = f"Not proven, but known for this release and symptom: {ids} (lab docs defects)."
+    sentences = (*verdict.sentences, Sentence(SentenceKind.CANDIDATES, text))
+    return replace(verdict, sentences=sentences, told=texts_of(sentences))
+
+
+def candidates(verdict: Verdict, meta: Meta, folder: Path) -> list[KnownLoss]:
+    """Return the defects without `evidence` whose symptom a run has, unless a named defect or a setting explains it."""
+    # The release of a client library is not that of the servers.
+    losses = [loss for loss in _possible_losses(meta) if loss.evidence is None and not loss.library]
+    if not any(loss.symptom for loss in losses):
+        return []
+    outcome = replace(decode_outcome(verdict.encode()), folder=str(folder))
+    open_checks = set(outcome.failures_beside(outcome.known_losses))
+    effects = {effect for fault in verdict.fault_rows for effect in effects_by_name(fault.kind, fault.asked)}
+    are_settings_blamed = bool(outcome.causes) and all(cause.settings for cause in outcome.causes)
+
+    def is_open(symptom: Symptom) -> bool:
+        if not symptom.fails_check:
+            return not outcome.known_losses
+        is_specific = bool(symptom.cause or symptom.logged)
+        has_own_sentence = any(sentence.check == name_of(symptom.check) for sentence in verdict.sentences)
+        return name_of(symptom.check) in open_checks and (is_specific or has_own_sentence or not are_settings_blamed)
+
+    return [
+        loss
+        for loss in losses
+        if loss.same_as not in outcome.known_losses and meta.claims.replicas >= loss.least_replicas
+        if not loss.needs_effect or loss.needs_effect in effects
+        if loss.symptom is not None and is_open(loss.symptom) and has_symptom(outcome, loss.symptom)
+    ]
 
 
 def category_noun_of(ids: Sequence[str]) -> str:

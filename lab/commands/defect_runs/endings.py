@@ -1,20 +1,16 @@
 """Decides whether one run has shown a known defect, is free of it, or proves nothing."""
 
-import functools
-import math
-import re
 from collections.abc import Collection
-from pathlib import Path
 from typing import Final
 
 from checkers.check_names import CheckCode, name_of
 from checkers.explanation.loss_consequences import FOLLOWS
 from checkers.explanation.loss_explanations import KNOWN_DEFECT
-from checkers.node_logs.reading import first_lines, log_files
 from lab.batch.bisection.release_runs import omission_of
 from lab.batch.same_failure import Ending
 from lab.batch.suite_cells import INVALID, VALID
 from lab.finished_runs.outcome import SURVIVAL, Outcome
+from lab.finished_runs.symptoms import bounds_of_figure, has_symptom, is_logged
 from lab.systems.interface.known_losses import KnownLoss
 from lab.systems.interface.reproductions import ControlKind, Symptom
 
@@ -34,7 +30,7 @@ def ending_of_try(defect: KnownLoss, outcome: Outcome) -> Ending:
     if defect.symptom is None:
         has_shown = is_named
     else:
-        has_shown = _has_symptom(outcome, defect.symptom) and (is_named or defect.evidence is None)
+        has_shown = has_symptom(outcome, defect.symptom) and (is_named or defect.evidence is None)
     if has_shown:
         return Ending.FAILS
     return Ending.PASSES if _is_free_of(defect.symptom, outcome, ()) else Ending.OTHERWISE
@@ -57,10 +53,10 @@ def other_failures(defect: KnownLoss, outcome: Outcome, accepted: Collection[str
     No verdict names a defect that has only a symptom. Such a defect explains the check of that symptom, but a loss only
     if all of it has the symptom's cause: any other bug could have lost the messages as well.
     """
-    left = outcome.failures_beside({defect.id, *accepted})
+    left = outcome.failures_beside({defect.id, defect.same_as, *accepted})
     symptom = defect.symptom
     explained: Collection[str] = ()
-    if defect.evidence is None and symptom is not None and symptom.fails_check and _has_symptom(outcome, symptom):
+    if defect.evidence is None and symptom is not None and symptom.fails_check and has_symptom(outcome, symptom):
         if symptom.check != SURVIVAL:
             explained = [name_of(symptom.check)]
         elif {cause.name for cause in outcome.causes} == {symptom.cause}:
@@ -82,7 +78,7 @@ def ending_of_control(defect: KnownLoss, outcome: Outcome) -> Ending:
     if defect.id in outcome.known_losses:
         return Ending.FAILS
     symptom_decides = defect.evidence is None or control.kind is ControlKind.RELEASE
-    if symptom is not None and symptom_decides and _has_symptom(outcome, symptom):
+    if symptom is not None and symptom_decides and has_symptom(outcome, symptom):
         is_any_loss = symptom.check == SURVIVAL and not (symptom.cause or symptom.logged)
         if not (is_any_loss and _are_losses_tolerated(outcome, control.tolerates)):
             return Ending.FAILS
@@ -92,20 +88,6 @@ def ending_of_control(defect: KnownLoss, outcome: Outcome) -> Ending:
 def _is_decided(outcome: Outcome) -> bool:
     """Return whether a run was not interrupted, and its verdict is valid or invalid."""
     return outcome.verdict in (VALID, INVALID) and not outcome.interrupted
-
-
-def _has_symptom(outcome: Outcome, symptom: Symptom) -> bool:
-    """Return whether a run has every part that a defect's symptom specifies: the invalid check, the figure above its
-    limit, the cause, the finding after a crash, and the log line."""
-    if symptom.fails_check and outcome.check(symptom.check).word != INVALID:
-        return False
-    if symptom.figure and _bounds_of_figure(outcome, symptom)[0] <= symptom.above:
-        return False
-    if symptom.cause and symptom.cause not in {cause.name for cause in outcome.causes}:
-        return False
-    if symptom.after_crash and symptom.after_crash not in {crash.finding for crash in outcome.crashes}:
-        return False
-    return not symptom.logged or _is_logged(outcome.folder, symptom.logged) is True
 
 
 def _is_free_of(symptom: Symptom | None, outcome: Outcome, tolerated: Collection[str]) -> bool:
@@ -120,8 +102,8 @@ def _is_free_of(symptom: Symptom | None, outcome: Outcome, tolerated: Collection
         return False
     if symptom.fails_check:
         return True
-    is_below = bool(symptom.figure) and _bounds_of_figure(outcome, symptom)[1] <= symptom.above
-    return is_below or (bool(symptom.logged) and _is_logged(outcome.folder, symptom.logged) is False)
+    is_below = bool(symptom.figure) and bounds_of_figure(outcome, symptom)[1] <= symptom.above
+    return is_below or (bool(symptom.logged) and is_logged(outcome.folder, symptom.logged) is False)
 
 
 def _are_losses_tolerated(outcome: Outcome, tolerated: Collection[str]) -> bool:
@@ -130,19 +112,3 @@ def _are_losses_tolerated(outcome: Outcome, tolerated: Collection[str]) -> bool:
     causes = {cause.name for cause in outcome.causes}
     reasons = (causes - {KNOWN_DEFECT}) | set(outcome.known_losses)
     return bool(causes and reasons) and reasons <= set(tolerated) and not outcome.undecided
-
-
-def _bounds_of_figure(outcome: Outcome, symptom: Symptom) -> tuple[float, float]:
-    """Return the lower and the upper bound of the symptom's figure. One that the run lacks may have any size."""
-    figure = outcome.check(symptom.check).figure(symptom.figure)
-    lower, upper = figure if isinstance(figure, list | tuple) else (figure, figure)
-    return lower or 0.0, math.inf if upper is None else upper
-
-
-@functools.cache
-def _is_logged(folder: str | None, pattern: str) -> bool | None:
-    """Return whether a node of the run in a folder has logged such a line; None if its logs are gone."""
-    if folder is None or not (logs := [*log_files(Path(folder, "nodes"))]):
-        return None
-    search = re.compile(pattern).search
-    return any(search(line) for log in logs for line in first_lines(log, Path(folder)))

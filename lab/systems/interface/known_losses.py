@@ -122,7 +122,7 @@ class KnownLoss:
     breaks: Promise | None = None  # None if it is by design, or if no setting promises otherwise
     evidence: Callable[[LossTrace], Sequence[LogEntry] | None] | None = None
     """Returns None unless a loss shows this defect, and else the log lines that do, if any. Without it, no verdict
-    names the defect."""
+    names the defect, but a run with its `symptom` offers it as a candidate."""
     operation: str = ""  # a clause about the usual step of operators that causes it, of which the audit warns
     least_replicas: int = 1  # smaller groups cannot have the loss
     loses_messages: bool = True
@@ -163,6 +163,11 @@ class KnownLoss:
     removes_topic: bool = False
     """True if `evidence` matches a group that never recovers only when its topic is gone. The defect then also explains
     the missing route."""
+    ends_service: bool = False
+    """True if it loses nothing, but one usual failure stops a usual cluster until an operator repairs it. The audit
+    warns of it, and so does advice that leads into it."""
+    needs_effect: str = ""
+    """An `Effect` of faults without which it cannot show. No run without such a fault offers it as a candidate."""
 
     def __post_init__(self) -> None:
         if not self.source:

@@ -80,6 +80,19 @@ def _update_hid_creation(trace: LossTrace) -> Sequence[LogEntry] | None:
     return deletions or None
 
 
+def _orphaned_after_kills(trace: LossTrace) -> Sequence[LogEntry] | None:
+    """Killed servers deleted the stream as an orphan: the one that lacks it, or most of a cluster that does. No fault
+    has changed the stream or harmed files, and no kill waited for a file operation, as the later defects need."""
+    lacks_stream = trace.is_topic_gone or trace.cause == Missing.TOPIC or trace.outcome == UNREACHABLE
+    is_changed = any(fault.effects & {Effect.ALTERS_TOPIC, Effect.ADDS_MEMBER} for fault in trace.faults)
+    is_aimed = any(crash.operation for crash in trace.crashes)
+    kills = [fault.begin for fault in trace.faults if Effect.ENDS_PROCESS in fault.effects]
+    if not lacks_stream or not kills or is_changed or is_aimed or _may_have_harmed_files(trace):
+        return None
+    deletions = [entry for node in trace.logs for time, _, entry in trace.logged(node, _ORPHANED) if time > min(kills)]
+    return deletions if 2 * len({entry.node for entry in deletions}) > len(trace.logs) else None
+
+
 def _first_early_crash(trace: LossTrace, node: str, since: int) -> int | None:
     """Return when a node first crashed after an instant, if it had not run for long enough to write a snapshot."""
     started = 0
@@ -119,6 +132,7 @@ KNOWN_LOSSES: Final = (
         remedies=(Remedy({"sync_interval": "always"}),),
         remedies_from="2.10.23",
         reports=("#7567",),
+        needs_effect=Effect.LOSES_UNSYNCED,
         symptom=Symptom(CheckCode.READ_AS_WRITTEN, figure="inconsistent-offsets"),
         tries=6,
         frequency=Frequency(3, 5),
@@ -180,12 +194,13 @@ KNOWN_LOSSES: Final = (
         frequency=Frequency(1, 1),
     ),
     KnownLoss(
-        "the whole stream, after repeated kills",
+        "the whole stream, after one or more kills",
         "nats-kills",
         seen_in=("2.10.22",),
         affects=Versions(last="2.10.22"),
         remedies=(Remedy(version="2.10.23"),),
         reports=("#6888",),
+        evidence=_orphaned_after_kills,
         breaks=Promise.WRITTEN,
         symptom=_LOSS,
         control=_ON_2_12_1,
@@ -193,7 +208,7 @@ KNOWN_LOSSES: Final = (
         frequency=Frequency(1, 2),
     ),
     KnownLoss(
-        "the whole stream, after repeated kills",
+        "the whole stream, after one or more kills",
         "nats-kills --version 2.9.25 --set sync_interval=2m",
         seen_in=("2.9.25",),
         affects=Versions(last="2.10.22"),
@@ -203,6 +218,7 @@ KNOWN_LOSSES: Final = (
         released_id="nats-kills",
         same_as="nats-kills",
         breaks=Promise.WRITTEN,
+        needs_effect=Effect.ENDS_PROCESS,
         symptom=_LOSS,
         control=_ON_2_12_1,
         tries=4,

@@ -3,10 +3,12 @@
 from typing import Final
 
 from checkers.check_names import CheckCode
+from checkers.facts.fault_effects import Effect
 from checkers.remedy import Remedy
 from lab.systems.interface.known_losses import UNBOUNDED, UNREPORTED, Category, KnownLoss, Versions
 from lab.systems.interface.reproductions import Control, ControlKind, Frequency, Symptom
 from lab.systems.rocketmq.apache.role_change_defects import refused_epoch
+from lab.systems.rocketmq.apache.typed_topics import TYPED_TOPICS
 
 _TWO_MASTERS_IN_ONE_EPOCH: Final = Symptom(CheckCode.ONE_LEADER_PER_TERM, figure="two-leaders-one-term")
 _FORMER_LEADER_IN_ROUTE: Final = Symptom(CheckCode.ROUTES_LEAD_TO_LEADERS, figure="route-regression")
@@ -48,6 +50,7 @@ DEFECTS_WITHOUT_LOSS: Final = (
         mode="controller",
         source=f"a gap in the fix of #6316; {UNREPORTED}",
         loses_messages=False,
+        needs_effect=Effect.FREEZES_PROCESS,
         symptom=_FORMER_LEADER_IN_ROUTE,
         tries=4,
         frequency=Frequency(5, 6),
@@ -86,6 +89,7 @@ DEFECTS_WITHOUT_LOSS: Final = (
         mechanism="It registers as the master once more before it learns the new term.",
         mitigation="A short `registerNameServerPeriod` limits the time without a route.",
         loses_messages=False,
+        needs_effect=Effect.FREEZES_PROCESS,
         symptom=Symptom(CheckCode.ROUTES_LEAD_TO_LEADERS),
         tries=4,
         frequency=Frequency(3, 3),
@@ -130,12 +134,13 @@ DEFECTS_WITHOUT_LOSS: Final = (
         remedies=(Remedy(version="5.5.1"),),
         least_replicas=2,
         source="#9984, #10030; also reported for 5.3.4",
-        mitigation="With few topics, each gap is short.",
+        mitigation="With few topics each gap is short, unless one has a message type: see `typed-topics`.",
         loses_messages=False,
         reports=("#9984", "#10030"),
         symptom=Symptom(CheckCode.RECOVERY_TIME, logged="delete topic config OK.*topicName=lab,", fails_check=False),
         frequency=Frequency(2, 2),
     ),
+    TYPED_TOPICS,
     KnownLoss(
         "Slaves refuse consumers while the master is down.",
         "rocketmq/slave-refuses-reads",

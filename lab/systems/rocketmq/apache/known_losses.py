@@ -3,6 +3,7 @@
 from typing import Final
 
 from checkers.check_names import CheckCode
+from checkers.facts.fault_effects import Effect
 from checkers.remedy import Remedy
 from lab.systems.interface.known_losses import (
     BY_DESIGN,
@@ -125,7 +126,7 @@ KNOWN_LOSSES: Final = (
         affects=UNBOUNDED,
         mode="master-slave",
         least_replicas=2,
-        source=f"{UNREPORTED}; #3015 is related",
+        source=f"{UNREPORTED} with a power cut; #3349 has the same after a failed fsync, and #3015 is related",
         mechanism="A master sends its log before it has synced it, and a slave never truncates its own.",
         mitigation="A copy of the master's store should repair the slave; the lab has not run that. Keep the slave's "
         "old store: with `ASYNC_FLUSH`, it may have the only copies of acknowledged messages.",
@@ -211,6 +212,7 @@ KNOWN_LOSSES: Final = (
         mode="controller",
         source=UNREPORTED,
         mechanism="A slave confirms messages before it has synced them.",
+        needs_effect=Effect.LOSES_UNSYNCED,
         symptom=Symptom(CheckCode.ACKNOWLEDGED_SURVIVE),
         tries=12,
         frequency=Frequency(2, 6),
@@ -308,6 +310,7 @@ KNOWN_LOSSES: Final = (
         released_id="power-loss",
         mitigation="#7355 reports that deleting `consumequeue` before the start repairs a member.",
         reports=("#1397", "#7355"),
+        needs_effect=Effect.LOSES_UNSYNCED,
         symptom=Symptom(CheckCode.REPLICAS_AGREE, figure="stranded"),
         frequency=Frequency(1, 1),
     ),

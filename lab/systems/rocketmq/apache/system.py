@@ -27,6 +27,7 @@ from lab.systems.rocketmq.apache.jvm_programs import admin_command, compiler_opt
 from lab.systems.rocketmq.apache.property_keys import translated
 from lab.systems.rocketmq.apache.release import Release, java, release_of
 from lab.systems.rocketmq.apache.store_files import StoreFiles
+from lab.systems.rocketmq.apache.typed_topics import TYPED_TOPICS
 from lab.systems.rocketmq.calls import Assigned, LogPattern, LogPiece, NodeStatus, queue_of
 from lab.systems.rocketmq.node_calls import (
     CLUSTER,
@@ -70,7 +71,6 @@ PING_S: Final = 5.0  # long, because a starting JVM also handles requests whose 
 ASK_S: Final = 3.0
 STATUS_S: Final = 4.0  # for all requests of a status: checkers count 5 s without a status as unobserved
 FIRST_REPORT: Final = re.compile(r"slave\[/([\d.]+):\d+\] request offset")
-TYPED_TOPICS_NOT_COPIED: Final = ("5.3.2", "5.3.3")  # SlaveSynchronize fails at the first topic that has an attribute
 TYPED_TOPICS_HINT: Final = (
     "slaves of this release fail to copy topics if one has a message type; "
     "set cluster.replicas = 1 or cluster.topic_on_slaves = false"
@@ -287,7 +287,7 @@ class RocketMQSystem(RocketMQNodes):
         other_nodes = [other for other in group.nodes if other != node]  # any member may be the master
         without_topic = [slave for slave in other_nodes if not await self._knows(slave, topic)]
         cluster = self._plan.cluster
-        is_known_defect = cluster.topic_types and self.release.version in TYPED_TOPICS_NOT_COPIED
+        is_known_defect = cluster.topic_types and self.release.version in TYPED_TOPICS.affects
         needs_unused_topics = cluster.more_topics and not self._plan.awaits_service  # those come only by copying
         if cluster.mode in (MASTER_SLAVE, DLEDGER) and not is_known_defect and not needs_unused_topics:
             for slave in without_topic:  # one that refuses copies everything by itself

@@ -1,5 +1,6 @@
 """The audit warns of a defect that breaks what the settings promise, and its advice names the defects that it adds."""
 
+import re
 from dataclasses import replace
 
 import pytest
@@ -9,6 +10,7 @@ from lab.assessment.patching import write_audit_patch
 from lab.audit.report import audit_text
 from lab.audit.version_rules import is_broken_promise
 from lab.events.added_defects import added_defects
+from lab.plans.planfile import build_plan
 from lab.systems.interface.known_losses import KnownLoss, Versions
 from lab.systems.registry import product_named
 from tests.unit.lab.audit.clusters import EXAMPLES, audit_of_folder, edited, regressions
@@ -198,3 +200,17 @@ def test_a_pitfall_is_not_called_a_defect():
     assert "full-disk (pitfall)" not in names
     assert finding_of(audit, "known-defect-emptied-slave-lacks-files").problem.startswith("a pitfall ")
     assert finding_of(audit, "known-defect-full-disk").problem.startswith("a defect ")
+
+
+@pytest.mark.parametrize("version", ["5.3.1", "5.3.2", "5.3.3", "5.3.4", "5.4.0"])
+def test_an_audit_advises_one_release_and_warns_of_typed_topics_where_they_fail(tmp_path, version):
+    audit = audit_of_folder(three_brokers(tmp_path, CONTROLLERS + "flushDiskType=SYNC_FLUSH\n"), version=version)
+    advice = " ".join(finding.change for finding in audit.findings)
+    assert len(set(re.findall(r"version (5\.\d\.\d)", advice))) == 1
+    kinds = {finding.kind for finding in audit.findings}
+    assert ("known-defect-typed-topics" in kinds) == (version in ("5.3.2", "5.3.3"))
+
+
+def test_advice_that_leads_into_a_lasting_outage_names_it():
+    plan = build_plan({"cluster": {"system": "rocketmq", "version": "5.5.1"}}, "t")
+    assert "typed-topics" in {loss.id for loss in added_defects(plan, Remedy(version="5.3.3"))}

@@ -350,3 +350,40 @@ EMPTIED = loss(logs=logs(a=[SENT_LAST_FILE]), bounds={"a": bounds((19, 0, 100)),
 )
 def test_the_defects_of_a_returning_master(trace, defects):
     assert named(trace, mode="master-slave") == defects
+
+
+NOT_COPIED = "20 ERROR SyncTopicConfig Exception, a java.lang.RuntimeException: only add attribute is supported while"
+WITHOUT_TOPICS = replace(
+    loss(),
+    outcome=UNREACHABLE,
+    last_served=34 * S,
+    refusals={("b", "TOPIC_NOT_EXIST"): 36 * S},
+    logs=logs(b=[NOT_COPIED, TAKES_OVER]),
+)
+
+
+@pytest.mark.parametrize(
+    ("changes", "is_named"),
+    [
+        ({}, True),
+        ({"logs": logs(b=[TAKES_OVER], c=[NOT_COPIED])}, False),
+        ({"logs": logs(b=[NOT_COPIED, "30 INFO Update slave topic config from master", TAKES_OVER])}, False),
+        ({"last_served": 90 * S}, False),
+        ({"outcome": "lost"}, False),
+    ],
+)
+def test_typed_topics_explain_only_the_outage_of_the_slave_that_lost_them(changes, is_named):
+    found = recognizer_for(Meta(system="rocketmq 5.3.3", mode="controller"))(replace(WITHOUT_TOPICS, **changes))
+    assert ("typed-topics" in [defect.id for defect in found]) == is_named
+
+
+@pytest.mark.parametrize(
+    ("deleting", "effects", "is_topic_gone", "is_named"),
+    [("ab", KILL, True, True), ("a", KILL, True, False), ("ab", POWER, True, False), ("ab", KILL, False, False)],
+)
+def test_kills_explain_only_a_whole_stream_that_most_servers_deleted(deleting, effects, is_topic_gone, is_named):
+    lines = {node: ["33 [WRN] Detected orphaned stream '$G > lab'"] * (node in deleting) for node in "abc"}
+    trace = loss(
+        is_topic_gone=is_topic_gone, faults=(fault(effects, "abc", 30, 31),), logs=logs(**lines), claims=Claims()
+    )
+    assert [defect.id for defect in recognizer_for(Meta(system="NATS 2.9.17"))(trace)] == ["nats-kills"] * is_named

@@ -1,0 +1,79 @@
+"""The defect by which slaves of 5.3.2 and 5.3.3 lose their topics once one topic has an attribute."""
+
+import re
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from checkers.facts.crashes import Missing
+from checkers.facts.fault_effects import Effect
+from checkers.node_logs.reading import LogEntry
+from checkers.node_logs.traces import STALLED, UNREACHABLE, LossTrace
+from checkers.remedy import Remedy
+from lab.systems.interface.known_losses import KnownLoss, Versions
+from lab.systems.interface.reproductions import Control, ControlKind
+
+_COPY_FAILED: Final = re.compile(r"SyncTopicConfig Exception.*only add attribute is supported")
+_COPIED: Final = re.compile(r"Update slave topic config from master")
+_TO_MASTER: Final = re.compile(r"Begin to change to master")
+_FAILOVER_NS: Final = 30_000_000_000
+"""For so long, the old master and the clients' old routes may outlast a promotion."""
+
+
+def promoted_without_topics(trace: LossTrace) -> Sequence[LogEntry] | None:
+    """Return the lines in which a slave failed to restore its topics, if the service ended when that slave became the
+    master; otherwise None. A crashed node that lacks its topic matches if it had logged them itself."""
+    if trace.crash is not None:
+        return (
+            (_failed_copies(trace, trace.crash.node, trace.last_ack) or None) if trace.cause == Missing.TOPIC else None
+        )
+    if trace.outcome == UNREACHABLE and trace.refusals:
+        began = trace.last_served
+    elif trace.outcome == STALLED:
+        began = trace.first_sent
+    else:
+        return None
+    for node, promoted_at in _promotions(trace):
+        is_in_outage = began - _FAILOVER_NS <= promoted_at and (
+            trace.outcome != STALLED or promoted_at <= trace.last_ack
+        )
+        if is_in_outage and (failures := _failed_copies(trace, node, promoted_at)):
+            return failures
+    return None
+
+
+def _promotions(trace: LossTrace) -> Iterator[tuple[str, int]]:
+    for node in trace.logs:
+        yield from ((node, time) for time, _, _ in trace.logged(node, _TO_MASTER))
+    for fault in trace.faults:
+        if Effect.PROMOTES in fault.effects:
+            yield from ((node, fault.begin) for node in fault.targets)
+
+
+def _failed_copies(trace: LossTrace, node: str, until: int) -> list[LogEntry]:
+    """Return the failures of a node since it last copied the topics, up to an instant."""
+    copied_at = max((time for time, _, _ in trace.logged(node, _COPIED) if time <= until), default=0)
+    return [entry for time, _, entry in trace.logged(node, _COPY_FAILED) if copied_at <= time <= until]
+
+
+TYPED_TOPICS: Final = KnownLoss(
+    "Once any topic has a `message.type` or another attribute, a slave deletes its topics and fails to restore them. "
+    "After a failover they stay away, also those without a type, and nobody can send or read.",
+    "rocketmq/typed-topics",
+    seen_in=("5.3.3",),
+    affects=Versions(first="5.3.2", last="5.3.3"),
+    remedies=(Remedy(version="5.3.4"),),
+    least_replicas=2,
+    reports=("#9403", "#9499", "#9547", "#9804", "#9925"),
+    source="#9403, #9499, #9547, #9804, #9925; fixed by #9404",
+    mechanism="A slave deletes its topics, and stops restoring them at the first that has a `message.type`.",
+    mitigation="After a failover, create the topics again.",
+    loses_messages=False,
+    ends_service=True,
+    removes_topic=True,
+    evidence=promoted_without_topics,
+    control=Control(
+        ControlKind.RELEASE,
+        "--version 5.5.1",
+        reason="The fix was merged before 5.3.4; the lab has not run that release.",
+    ),
+)

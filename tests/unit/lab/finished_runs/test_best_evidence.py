@@ -1,0 +1,56 @@
+"""Without a known cause, a result says when the harm began, and offers the defects that fit."""
+
+import pytest
+
+from checkers.explanation.harm_onsets import onsets_of
+from checkers.explanation.loss_traces import refusal_traces
+from checkers.facts.facts import gather
+from checkers.judgement import judge
+from checkers.reasons import SentenceKind
+from lab.finished_runs.judging import judge_run
+from lab.finished_runs.known_defects import candidates
+from lab.finished_runs.trusted_code import NO_CODE
+from tests.unit.checkers.story import NODES, QUEUE, Story
+
+
+def after_fault(kind, **meta):
+    story = Story(**meta).at(30).tell("0>s(a) 0<s(a)@0")
+    return story.at(31).fault("f1", kind, targets=NODES[:1]).at(33).fault("f1", kind, "heal", targets=NODES[:1])
+
+
+def test_a_reordering_has_its_time_and_the_last_fault_before_it():
+    story = after_fault("pause").at(40).tell("0>s(b) 0<s(b)@2 0>s(c) 0<s(c)@1")
+    story.at(50).fault("f2", "pause", targets=NODES[:1]).at(51).fault("f2", "pause", "heal", targets=NODES[:1])
+    history = story.at(70).drain("[a,c,b]").history()
+    verdict = judge(history)
+    onset = onsets_of(gather(history), verdict, [])[0]
+    assert (onset.time // 10**9, onset.fault.id) == (40, "f1")
+    assert verdict.summary.sentences_of(SentenceKind.ONSET)[0].text == onset.render()
+
+
+@pytest.mark.parametrize(
+    ("answer", "seconds", "lacked_time"), [("fail", 9, False), ("fail", 2, True), ("info", 9, True)]
+)
+def test_a_higher_budget_is_advised_only_if_time_was_lacking(answer, seconds, lacked_time):
+    story = after_fault("pause").at(70)
+    story.begin_drain(dict.fromkeys(("D1", "D2", "D3"), True), ())
+    story.step("D4", True, excluded=[])
+    for number in range(seconds):
+        for kind in ("invoke", answer):
+            story.at(71 + number).add(9000 + number, kind, "send", f"r/9/{number}", queue=QUEUE, sentinel=True)
+    story.step("D5", False)
+    story.phase("drain-end")
+    assert ("higher budget" in " ".join(judge(story.history()).told)) == lacked_time
+    assert bool(refusal_traces(gather(story.history()), lambda node: ())) != lacked_time
+
+
+@pytest.mark.parametrize(
+    ("system", "kind", "offered"),
+    [("NATS 2.9.17", "kill", ["nats-kills-2.9"]), ("NATS 2.9.17", "pause", []), ("NATS 2.12.1", "kill", [])],
+)
+def test_a_candidate_fits_the_release_and_the_faults_and_is_no_known_loss(system, kind, offered, tmp_path):
+    history = after_fault(kind, system=system).at(70).drain("[]").history()
+    verdict = judge_run(tmp_path, NO_CODE, history=history)
+    assert [loss.id for loss in candidates(verdict, history.meta, tmp_path)] == offered
+    assert len(verdict.summary.sentences_of(SentenceKind.CANDIDATES)) == len(offered)
+    assert verdict.known_losses == ()
