@@ -46,10 +46,12 @@ class Onset:
     group: str
     fault: Window | None
     leader: Leadership | None
+    next_fault: Window | None  # a message may be sent long before the fault that harms it
 
     def render(self) -> str:
         """Return it as one sentence."""
-        fault = f"after {fault_text(self.fault)}" if self.fault else "before any proven fault"
+        later = f"before {fault_text(self.next_fault)}" if self.next_fault else "without a proven fault"
+        fault = f"after {fault_text(self.fault)}" if self.fault else later
         text = f"{self.clause} at {at(self.time)}, {fault}"
         if self.leader is None:
             return f"{text}."
@@ -115,16 +117,18 @@ def _moment(facts: Facts, record: Record, violation: Anomaly) -> tuple[int, str]
         name = next(iter(violation.values), None)
         value = history.values.index(name) if name is not None and name in history.values else None
         if value is not None and len(calls := history.sends.invoked[history.sends.value == value]):
-            return history.time_of(int(calls[0])), f"The check {record.name} fails for a message that was sent"
-    return None if shown_at is None else (shown_at, f"The check {record.name} first failed")
+            return history.time_of(int(calls[0])), f"The first finding of {record.name} is about a message sent"
+        return None if shown_at is None else (shown_at, f"The first finding of {record.name} showed only in the drain")
+    return shown_at, f"The first finding of {record.name} is about an event"
 
 
 def _onset(facts: Facts, check: str, clause: str, time: int, group: str) -> Onset:
     groups = facts.history.meta.groups
     group = group or (next(iter(groups)) if len(groups) == 1 else "")
-    earlier = (fault for fault in facts.windows if fault.is_injection_proven and fault.inject_begin <= time)
-    fault = max(earlier, key=lambda fault: fault.inject_begin, default=None)
-    return Onset(check, clause, time, group, fault, _leader_from(facts, group, time) if group else None)
+    proven = sorted((one for one in facts.windows if one.is_injection_proven), key=lambda one: one.inject_begin)
+    fault = next((one for one in reversed(proven) if one.inject_begin <= time), None)
+    next_fault = next((one for one in proven if one.inject_begin > time), None)
+    return Onset(check, clause, time, group, fault, _leader_from(facts, group, time) if group else None, next_fault)
 
 
 def _leader_from(facts: Facts, group: str, time: int) -> Leadership | None:

@@ -27,11 +27,14 @@ NOTICEABLE_S: Final = 0.5
 """A shorter time between two successful sends is not shown as downtime if no send failed."""
 
 
-def fault_lines(verdict: Verdict, screen: Screen) -> list[str]:
-    """Render the faults of a verdict with their nodes, their downtime and the messages that they lost."""
+def fault_lines(verdict: Verdict, screen: Screen, *, is_minimal: bool) -> list[str]:
+    """Render the faults of a verdict with their nodes, their downtime and the messages that they lost.
+
+    With `is_minimal`, nodes that need a line of their own are left out.
+    """
     with_losses = _faults_with_losses(verdict)
     rows = [_fault_line(fault, with_losses, verdict.words) for fault in verdict.fault_rows]
-    return _fault_table(rows, screen, "lost" if verdict.has_messages else "")
+    return _fault_table(rows, screen, "lost" if verdict.has_messages else "", is_minimal=is_minimal)
 
 
 def _faults_with_losses(verdict: Verdict) -> set[str]:
@@ -51,7 +54,7 @@ def _faults_with_losses(verdict: Verdict) -> set[str]:
     return {fault.id for fault in verdict.fault_rows if (fault.rpo or {}).get("proven", fault.id in likely)}
 
 
-def _fault_table(rows: Sequence["_FaultLine"], screen: Screen, lost_heading: str) -> list[str]:
+def _fault_table(rows: Sequence["_FaultLine"], screen: Screen, lost_heading: str, *, is_minimal: bool) -> list[str]:
     """Render the faults in the order of time. Of more than FAULTS_SHOWN, those with the greatest weight remain.
 
     The nodes of a fault follow its title, or stand below it if the line would be too long.
@@ -71,7 +74,7 @@ def _fault_table(rows: Sequence["_FaultLine"], screen: Screen, lost_heading: str
         when, _, downtime, lost = row.cells
         lost = screen.styled(lost, fg="red") if lines else lost
         lines.append(f"{when:{when_width}}  {title:{title_width}}  {downtime:{downtime_width}}  {lost}".rstrip())
-        further = _further_lines(below, row.affected, title_width)
+        further = _further_lines("" if is_minimal else below, row.affected, title_width)
         lines += [cut(f"{'':{when_width}}  {text}", screen.columns) for text in further]
     lines[0] = screen.styled(lines[0], dim=True)
     if len(heaviest) < len(rows):

@@ -57,6 +57,7 @@ class _Layout:
     has_measurements: bool = False
     has_blank_lines: bool = True
     is_brief: bool = False  # shortens the promise, the remarks, and the evidence of a known defect
+    is_minimal: bool = False  # also leaves out the lines that only name a fault's nodes, and a defect's log lines
 
 
 _LAYOUTS: Final = (
@@ -64,6 +65,7 @@ _LAYOUTS: Final = (
     *(_Layout(rows) for rows in range(WHY_ROWS, WHY_LEAST, -1)),
     *(_Layout(rows, has_blank_lines=False) for rows in range(WHY_ROWS, WHY_LEAST, -1)),
     *(_Layout(rows, has_blank_lines=False, is_brief=True) for rows in range(WHY_ROWS, WHY_LEAST - 1, -1)),
+    _Layout(SENTENCE_ROWS, has_blank_lines=False, is_brief=True, is_minimal=True),
 )
 
 
@@ -111,7 +113,6 @@ class _Result:
         self.remarks = [remark for remark in verdict.remarks if remark.text != self.headline]
         self.why = [text for text in why if all(text != remark.text for remark in self.remarks)]
         self.example = example_lines(summary.operations) if verdict.valid is Validity.INVALID else []
-        self.faults = fault_lines(verdict, screen)
 
     def complete_text(self) -> str:
         """Return all sentences and rows in full, without the faults."""
@@ -131,7 +132,8 @@ class _Result:
         why = [sentence for sentence in self.why if sentence not in (*defects, *outage, *onset, *candidates)]
         reasons = _fitting_reasons(why, screen, max(layout.reason_rows, self._rows_of_causes(why)))
         evidence = [line for text in (*onset, " ".join(defects)) if text for line in screen.wrapped(text)]
-        evidence += _quoted_lines(summary, screen)[: 1 if layout.is_brief and defects else None]
+        if not (layout.is_minimal and defects):
+            evidence += _quoted_lines(summary, screen)[: 1 if layout.is_brief and defects else None]
         evidence += [line for text in candidates for line in screen.wrapped(text)]
         evidence += self.example
         evidence += [] if layout.is_brief and _are_logs_quoted(summary) else _crash_lines(summary, screen)
@@ -142,7 +144,8 @@ class _Result:
         rows["more"] = f"lab show ({findings}all checks and measurements)"
         footer = self._footer(rows, SENTENCE_ROWS if layout.is_brief else PROMISE_ROWS, is_brief=layout.is_brief)
         reason_lines = [line for reason in reasons for line in reason]
-        parts = (self._head(), reason_lines, evidence, self._advice(), self.faults, footer)
+        faults = fault_lines(self.verdict, screen, is_minimal=layout.is_minimal)
+        parts = (self._head(), reason_lines, evidence, self._advice(), faults, footer)
         return ("\n\n" if layout.has_blank_lines else "\n").join("\n".join(part) for part in parts if part)
 
     def verdict_lines(self) -> list[str]:
