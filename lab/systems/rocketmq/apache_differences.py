@@ -7,6 +7,8 @@ from msgspec.structs import replace
 
 from checkers.claims import Claims
 from checkers.vendor_differences import FaultPattern, PossibleDefect, VendorClaims
+from lab.generator.faults import fault_schedule
+from lab.generator.target_choice import FaultWord
 from lab.plans.plan import COPIED, DLEDGER, EMPTY, MASTER_SLAVE, ROCKETMQ, Plan
 from lab.plans.system_names import ENTRIES
 from lab.plans.topology import has_effect
@@ -78,13 +80,25 @@ def _failover_defects(plan: Plan) -> Iterator[PossibleDefect]:
             absences += [replace(_CUT, asked="isolate"), replace(_CUT, asked="blackhole")]
         for absence in absences:
             yield PossibleDefect("returning-slave-ahead", (absence, _PROMOTION))
-    emptying = () if cluster.returns == EMPTY else (_LOST_STORE,)
-    yield PossibleDefect("emptied-slave-lacks-files", (*emptying, _TWO_PROMOTIONS))
-    yield PossibleDefect("emptied-slave-lacks-files", (replace(_LOST_STORE, asked="rejoin=yes"), _PROMOTION))
+    if cluster.returns == EMPTY or not _loses_only_last_master(plan):
+        emptying = () if cluster.returns == EMPTY else (_LOST_STORE,)
+        yield PossibleDefect("emptied-slave-lacks-files", (*emptying, _TWO_PROMOTIONS))
+        yield PossibleDefect("emptied-slave-lacks-files", (replace(_LOST_STORE, asked="rejoin=yes"), _PROMOTION))
     if not cluster.topic_on_slaves:
         yield PossibleDefect("topic-not-on-slave", (_PROMOTION,))
     if load.lag_ns:
         yield PossibleDefect("slave-refuses-reads", (_CRASH,))
+
+
+def _loses_only_last_master(plan: Plan) -> bool:
+    """Return whether the only store that a plan loses is that of the master which its last step replaces. No broker
+    that began empty is promoted then."""
+    if plan.nemesis.faults or len(plan.fault) < 2:
+        return False
+    *earlier, loss, promotion = fault_schedule(plan, plan.seed or 0)
+    is_of_master = FaultWord.parse(loss.spec).target in ("leader", "master")
+    is_first_loss = not any(step.effects.has(Effect.LOSES_STORE) for step in earlier)
+    return is_of_master and is_first_loss and promotion.during == loss.id and promotion.effects.has(Effect.PROMOTES)
 
 
 def _dledger_defects() -> Iterator[PossibleDefect]:

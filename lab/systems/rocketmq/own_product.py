@@ -5,7 +5,9 @@ from pathlib import Path
 from typing import Final
 
 from lab.plans.mistakes import SYSTEM, Mistake
-from lab.plans.plan import Plan, names_folder
+from lab.plans.plan import COPIED, Plan, names_folder
+from lab.plans.topology import has_effect
+from nemesis.effects import Effect
 from lab.settings.declared import Declarations
 from lab.systems.product import Review
 from lab.systems.rocketmq.own_releases import FORMER_VERSIONS, code_folder, running_version
@@ -31,6 +33,8 @@ class OwnNodes(RocketMQProduct):
     def remarks(self, plan: Plan) -> Iterator[str]:
         from lab.systems.interface.changes import changes_of
 
+        if plan.simulated and plan.cluster.returns == COPIED and has_effect(plan, Effect.PROMOTES):
+            yield "In a simulation, a former master fetches the log from its successor instead of getting its files."
         named = {plan.cluster.version, *(change.version for _, change in changes_of(plan))}
         for version in sorted(named.intersection(FORMER_VERSIONS)):
             yield f"version {version} runs the installed nodes, which are {running_version(version)}; {_NAME_FOLDER}"

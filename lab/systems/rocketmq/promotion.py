@@ -24,6 +24,8 @@ class SlavePromotion:
 
     def __init__(self, plan: Plan, topology: Topology, nodes: System, store_of: Callable[[str], Path]) -> None:
         self._plan = plan
+        self._returns = EMPTY if plan.simulated and plan.cluster.returns == COPIED else plan.cluster.returns
+        """A simulation has no files to copy. Our own empty slaves fetch the whole log and all topics instead."""
         self._topology = topology
         self._nodes = nodes
         self._store_of = store_of
@@ -54,13 +56,13 @@ class SlavePromotion:
                 old_role = system.assigned(other)
                 system.assign(other, Assigned("SLAVE", before.broker_id))
                 is_dead = supervisor.state(other) in (NodeState.DEAD, NodeState.DESTROYED)
-                if plan.cluster.returns == AS_IT_WAS and is_dead:
+                if self._returns == AS_IT_WAS and is_dead:
                     self.old_files[other] = old_role
                 else:
                     supervisor.declare(system.prepare(other))
-                if plan.cluster.returns == EMPTY and supervisor.state(other) is NodeState.DEAD:
+                if self._returns == EMPTY and supervisor.state(other) is NodeState.DEAD:
                     emptied.append(await supervisor.delete_store(other))
-                if plan.cluster.returns == COPIED and supervisor.state(other) is not NodeState.DESTROYED:
+                if self._returns == COPIED and supervisor.state(other) is not NodeState.DESTROYED:
                     to_copy_for[other] = supervisor.incarnation(other)
         system.assign(node, new_role)
         self.old_files.pop(node, None)
@@ -93,7 +95,7 @@ class SlavePromotion:
         """Make a running broker take the role that its configuration already has. While it is stopped, its store is
         copied for the former masters in `to_copy_for`, which has the incarnations in which they were replaced.
         Raises LeverError."""
-        returns_empty = self._plan.cluster.returns == EMPTY and not role.master
+        returns_empty = self._returns == EMPTY and not role.master
         promote_by = self._plan.cluster.promote_by
         cannot_follow = promote_by == RECONFIGURE and not role.master  # only a start makes Apache's brokers follow
         if promote_by != "restart" and not returns_empty and not cannot_follow:

@@ -30,10 +30,9 @@ def refuse_fault(spec: FaultSpec, plan: Plan, fault_words: Sequence[str]) -> Non
     by_call = spec.effects.has(Need.PROMOTION) and plan.cluster.promote_by != "restart"
     if by_call:
         _offered_call(plan)
-    if spec.effects.has(Need.PROMOTION) and plan.cluster.returns == COPIED and (by_call or plan.simulated):
+    if by_call and plan.cluster.returns == COPIED:
         raise PlanError(
-            f'cluster.returns = "{COPIED}" copies the files of a stopped slave: it needs cluster.promote_by = '
-            '"restart", and a run that is not simulated'
+            f'cluster.returns = "{COPIED}" copies the files of a stopped slave: it needs cluster.promote_by = "restart"'
         )
     if (
         spec.effects.has(Need.PROMOTION)
