@@ -25,9 +25,17 @@ class RemarkKind(StrEnum):
     VENDOR_DIFFERS = "vendor-differs"  # the vendor's servers are weaker than the nodes that imitate them
     PLANTED_FLAWS = "planted-flaws"
     NO_FAULT = "no-fault"
+    NO_FAILOVER = "no-failover"
     UNTESTED = "untested"  # the load or the faults left something out
     NOT_RECOUNTED = "not-recounted"
     CAVEAT = "caveat"  # declared before the run, such as a setting that was ignored
+    ROUTE_POLL = "route-poll"  # producers learn of a new leader only at their next poll
+    QUICK_ROUTING = "quick-routing"  # they learn of it sooner than the vendor's do
+    FAULT_LENGTH = "fault-length"
+    OPERATOR = "operator"
+    DISKS_IN_MEMORY = "disks-in-memory"
+    TIMER_SLACK = "timer-slack"
+    LOAD = "load"  # the lab's load, and not the broker, limits a figure
     MACHINE = "machine"
 
 

@@ -65,10 +65,22 @@ class Shortfall:
         return f"asked for {self.asked:,.0f} {self.unit}/s, managed {self.managed:,.0f}"
 
     @property
+    def lacks_clients(self) -> bool:
+        """Whether the clients only waited for answers, which is no trouble of the machine."""
+        return self.bottleneck in (Bottleneck.SERVER_LATENCY, Bottleneck.CALL_LATENCY)
+
+    @property
     def sentences(self) -> str:
         """The overload warning in a verdict: the requested and the achieved rate, and the bottleneck if it is known."""
         cause = f" {self.bottleneck.value}" if self.bottleneck else ""
+        if self.lacks_clients:
+            return f"The plan {self}.{cause}"
         return f"Overloaded: {self}.{cause} Latencies and recovery times include that overload."
+
+
+def skipped_operations(history: History) -> int:
+    """Return how many scheduled operations the lab has recorded as dropped, because their clients were far behind."""
+    return sum(event.value for event in history.lab("skipped-load") if isinstance(event.value, int))
 
 
 def shortfall_text(facts: Facts, until: int | None = None) -> str:

@@ -285,8 +285,8 @@ class History:
     def intended_times(self) -> Int:
         """Return the time at which each send was due by the load's schedule; if that is not recorded, its invocation.
 
-        Latency is measured from this time. Otherwise a stall would hide the sends that had to wait for it (coordinated
-        omission).
+        A bound on latency counts from this time. Otherwise a stall would hide the sends that had to wait for it
+        (coordinated omission).
         """
         invoked = self.events.time[self.sends.invoked]
         intended = self.sends.intended

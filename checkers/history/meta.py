@@ -232,6 +232,10 @@ class Meta(msgspec.Struct, frozen=True, dict=True):
     """The delay of every message of the load."""
     handling_ns: int | None = None
     """How long a consumer works on each message; None if the plan does not say."""
+    route_poll_s: float | None = None
+    """How long producers may keep a route that has failed; None if the system has no routes, or does not say."""
+    stores_in_memory: bool = False
+    timer_slack_ns: int = 0
     tcp: str = "fast-heal"
     """The plan's `cluster.tcp`. With "linux" a request may arrive long after a cut."""
     unheld: list[str] = msgspec.field(default_factory=list)

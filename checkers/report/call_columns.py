@@ -26,11 +26,11 @@ class CallFate(IntEnum):
     REJECTED = 7
 
 
-def call_columns(history: History, place: Int, example_lines: Collection[int], late_ns: int) -> dict[str, Any]:
+def call_columns(history: History, place: Int, example_lines: Collection[int]) -> dict[str, Any]:
     """Return the JSON data with which the HTML report draws client calls, such as reads and writes of a register.
 
     `place` maps an event's index to its number on the page (-1: not shown). `example_lines` are the history lines of
-    the counter-example. Delays are given in units of `late_ns`.
+    the counter-example.
     """
     model = history.meta.traits.model
     read_names = model.reads if model else ()
@@ -39,7 +39,7 @@ def call_columns(history: History, place: Int, example_lines: Collection[int], l
     fates = np.array([_colour_category(call, read_names, example_lines) for call in calls], dtype=np.int64)
     table = _CallTable(calls, fates, number_by_event=place)
     return {
-        "sends": table.as_send_columns(late_ns),  # the page draws calls with its code for sends
+        "sends": table.as_send_columns(),  # the page draws calls with its code for sends
         "calls": [_call_caption(call, read_names) for call in table.calls],  # their captions
         "fate_counts": np.bincount(fates).tolist(),
         # `as_send_columns` has collected these names, and refers to them by index.
@@ -62,7 +62,7 @@ class _CallTable:
         self.nodes = NameTable()  # both tables give names a number when the columns are built
         self.errors = NameTable()
 
-    def as_send_columns(self, delay_unit_ns: int) -> dict[str, Any]:
+    def as_send_columns(self) -> dict[str, Any]:
         """Return the calls in the HTML report's columns for sends, so that the same code can draw them."""
         absent = [-1] * len(self.calls)  # for the columns that apply only to sends
         return {
@@ -71,7 +71,6 @@ class _CallTable:
             "offset": _delta_encoded(absent),
             "node": [self.nodes[call.field("node")] for call in self.calls],
             "error": [self.errors[_error_code(call)] for call in self.calls],
-            "late": [_lateness_ns(call) // delay_unit_ns for call in self.calls],  # start behind schedule
             "fate": self._outcomes.tolist(),  # the category that colours the call
             **dict.fromkeys(("queue", "status", "term", "attempts", "cause", "held"), absent),
             "replicas": [],
@@ -96,12 +95,6 @@ def _colour_category(call: Operation, reads: Collection[str], example_lines: Col
         return CallFate.UNKNOWN
     # A rejection is a regular answer, as to a compare-and-set that did not match.
     return CallFate.REJECTED if is_rejection(call.returned) else CallFate.FAILED
-
-
-def _lateness_ns(call: Operation) -> int:
-    """Return how long after its scheduled time a call began; 0 if it had none."""
-    intended = call.invoked.intended
-    return 0 if intended is None else max(0, call.invoked.time - intended)
 
 
 def _error_code(call: Operation) -> str | None:

@@ -269,7 +269,7 @@ def _latency(canvas: Canvas, axis: _Axis, top: float) -> None:
         return base - PLOT * min(level, 1.0)
 
     marks = [(y(10.0**power), _millis(10.0**power)) for power in range(low, high + 1)]
-    _frame(canvas, axis, top, marks, "Latency of answered sends (logarithmic)")
+    _frame(canvas, axis, top, marks, "Latency of sends (logarithmic)")
     for values, kind in ((series.worst, "worst"), (series.p95, "p95"), (series.p50, "p50")):
         points = [
             None if value is None else (axis.x(series.start + (number + 0.5) * series.width), y(value))

@@ -23,8 +23,6 @@ OPERATIONS_MAX: Final = 250_000
 """How many operations a page holds, about 2 MB. If a run has more, the page first leaves out reads and other
 operations, then messages that were kept or removed; the remaining ones are spread evenly."""
 
-LATE_NS: Final = 100_000
-"""The unit of the column `late`: how much later than scheduled a send was issued."""
 
 NAME_CHARS: Final = (24, 1000)
 NAMES_CHARS: Final = 4_000_000
@@ -175,7 +173,6 @@ def _sends(facts: Facts, rows: Int, fate: Int, place: Int) -> dict[str, Any]:
         "offset": _steps_within(facts.send_queue[rows], sends.offset[rows]),
         "status": sends.status[rows],
         "node": sends.node[rows],
-        "late": ((facts.history.events.time[sends.invoked] - facts.history.intended_times())[rows] // LATE_NS),
         "term": facts.send_term[rows],
         "error": sends.error[rows],
         "attempts": sends.attempts[rows],
@@ -278,4 +275,4 @@ def operations(facts: Facts, example_lines: Collection[int] = ()) -> dict[str, A
         "receipts": _receipts(history, place),
         "commits": _commits(history, place),
     }
-    return columns | call_columns(history, place, example_lines, LATE_NS) if has_calls else columns
+    return columns | call_columns(history, place, example_lines) if has_calls else columns

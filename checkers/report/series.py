@@ -75,15 +75,16 @@ def read_series(history: History, lost: Int | None = None) -> Series:
 
     done = sends.returned >= 0
     finished = np.where(done, events.time[sends.returned], events.time[sends.invoked]) / 1e9
-    latency = (finished - history.intended_times() / 1e9) * 1000
+    latency = (finished - begun) * 1000
+    latency = np.where(sends.type == INFO, np.maximum(latency, history.meta.operation_timeout_ns / 1e6), latency)
     promised = promises(history)
-    answered = done & (promised if promised.any() else sends.type == OK)
+    measured = sends.type != FAIL
     p50: list[float | None] = [None] * bins
     p95: list[float | None] = [None] * bins
     worst: list[float | None] = [None] * bins
-    order = np.argsort(place[answered], kind="stable")
-    values = latency[answered][order]
-    where = place[answered][order]
+    order = np.argsort(place[measured], kind="stable")
+    values = latency[measured][order]
+    where = place[measured][order]
     edges = np.searchsorted(where, np.arange(bins + 1))
     for number in range(bins):
         mine = values[edges[number] : edges[number + 1]]

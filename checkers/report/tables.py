@@ -9,6 +9,7 @@ from typing import Any, Final
 
 from checkers.check_names import CheckCode
 from checkers.facts.text import term_text
+from checkers.latency_names import ABOVE
 from checkers.summary import idle_suffix, outage_text, time_away
 from checkers.verdict import Verdict
 from checkers.words import Words
@@ -186,6 +187,10 @@ def _figure(value: Any) -> str:
     return f"{value:g}"
 
 
+def _quantile(row: dict[str, Any], name: str) -> str:
+    return _figure([row[name], None] if name in row.get(ABOVE, ()) else row[name])
+
+
 def _latency(verdict: Verdict) -> Table:
     names = fault_names(verdict)
 
@@ -194,13 +199,13 @@ def _latency(verdict: Verdict) -> Table:
         return f"{'after' if when == 'recovery' else when} {names[fault]}" if fault in names else text
 
     table_rows = [
-        (row["what"], phase(row["phase"]), f"{row['count']:,}", *(_figure(row[name]) for name in LATENCY_COLUMNS),
+        (row["what"], phase(row["phase"]), f"{row['count']:,}", *(_quantile(row, name) for name in LATENCY_COLUMNS),
          str(row["censored"]) if row["censored"] else "–")
         for row in _details(verdict, CheckCode.LATENCY).get("quantiles ms", ())
     ]  # fmt: skip
     head = ("latency, ms", "phase", "count", *LATENCY_COLUMNS, "never arrived")
     if not verdict.has_messages:
-        of_writes = tuple(("write" if row[0] == "send" else row[0], *row[1:-1]) for row in table_rows)
+        of_writes = tuple((row[0].replace("send", "write"), *row[1:-1]) for row in table_rows)
         return Table("Latency", head[:-1], of_writes, (2, 3, 4, 5, 6, 7))
     return Table("Latency", head, tuple(table_rows), (2, 3, 4, 5, 6, 7, 8))
 

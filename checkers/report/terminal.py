@@ -77,7 +77,7 @@ def count_label(name: str, words: Words) -> str:
     """Return the label of a check's count. Programs read some counts by names that have RocketMQ's SEND_OK."""
     answer = words.acknowledgement or "acknowledged"
     labels = {"SEND_OK": answer, "lost SEND_OK": f"lost {answer}", "undecided SEND_OK": f"undecided {answer}"}
-    return labels.get(name, name)
+    return labels.get(name, name.removesuffix(", left out"))  # latency has come to include those sends
 
 
 def own_nodes_text(verdict: Verdict) -> str:

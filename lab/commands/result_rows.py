@@ -3,6 +3,7 @@
 from collections import Counter
 from typing import Final
 
+from checkers.latency_names import LAB_WAIT, LONG_WAIT_MS, UNDISTURBED_SEND, quantile_ms
 from checkers.report.terminal import (
     JUDGED_NOTHING,
     count_label,
@@ -11,6 +12,7 @@ from checkers.summary import Summary, outage_text, time_away
 from checkers.text.formatting import many
 from checkers.verdict import ALLOWED, MEASURED, Validity, Verdict
 from lab.commands.output_device import COLUMNS, NAME_COLUMNS
+from lab.finished_runs.formatting import cell
 
 LATE_ROUTE_S: Final = 5.0
 
@@ -94,13 +96,16 @@ def _answers_text(verdict: Verdict) -> str | None:
 
 
 def _latency_text(verdict: Verdict) -> str | None:
-    """Render the latency of sends; None if it was not measured."""
+    """Render the latency of undisturbed sends, and a long wait for the lab's clients; None without such sends."""
     record = verdict.record("latency")
-    rows = record.details.get("quantiles ms", ()) if record is not None else ()
-    row = next((row for row in rows if row["what"] == "send" and row["phase"] == "all"), None)
-    if row is None or not all(isinstance(row[name], float) for name in ("p50", "p99")):
+    metrics = record.metrics if record is not None else {}
+    median, tail = (quantile_ms(metrics, UNDISTURBED_SEND, name) for name in ("p50", "p99"))
+    if median is None or tail is None:
         return None
-    return f"median {row['p50']:.1f} ms, 99th percentile {row['p99']:.1f} ms"
+    text = f"median {cell(median, ' ms')}, 99th percentile {cell(tail, ' ms')}"
+    text += ", before the first fault" if verdict.fault_rows else ""
+    wait = quantile_ms(metrics, LAB_WAIT, "p50")
+    return f"{text}; median {LAB_WAIT} {cell(wait, ' ms')}" if wait and wait[0] >= LONG_WAIT_MS else text
 
 
 def _alerts_text(verdict: Verdict) -> str | None:

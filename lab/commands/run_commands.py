@@ -98,7 +98,11 @@ def _check_plan(plan: Path | None, **asked: Any) -> None:
 )
 @click.option("--client", help="Library of the clients: python (ours), java or grpc (RocketMQ's own).")
 @click.option("--client-version", metavar="VERSION|DIR", help="Release of client java (5.3.3 by default).")
-@click.option("--route-poll", metavar="TIME", help="How often clients ask for routes (30s by default).")
+@click.option(
+    "--route-poll",
+    metavar="TIME",
+    help="How often clients ask for routes (30s by default); ours also ask after a failure, unless they route as-java.",
+)
 @click.option("--latency", metavar="TIME", help="Round-trip time between the plan's zones.")
 @click.option(
     "--workload",

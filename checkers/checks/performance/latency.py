@@ -1,10 +1,8 @@
 """C17, latency: how long did sends and deliveries take? The check only measures; a bound in the plan turns a value into
 a violation.
 
-The time of a send counts from when it was meant to be issued, or every stall would hide the sends that were not issued
-during it. Where that is not recorded it counts from the invocation, and the result is called closed loop. Only sends
-that were answered with a promise count. Those with a weaker answer or without any have rows of their own. A bound holds
-for them, too, since they waited in vain.
+A send takes from its invocation to its answer, and without an answer at least its timeout. Its wait for one of the
+lab's clients is measured apart. Only a bound counts from when a send was due, so that no stall hides from it.
 
 A message that was never delivered is censored: where too many are, a quantile is only known to be larger than a value.
 A message belongs to the phase in which it was sent, whenever it was delivered. Takes O(n log n) time.
@@ -13,27 +11,29 @@ A message belongs to the phase in which it was sent, whenever it was delivered. 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 import numpy as np
 
 from checkers.check_names import CheckCode
 from checkers.checks.declaration import Checker
+from checkers.checks.performance.quantiles import QUANTILES, lower_bound_row, quantile_row
 from checkers.checks.service.outage_scopes import send_scope
 from checkers.facts.client_absences import disturbed
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
 from checkers.facts.machine import BoundDoubts
 from checkers.facts.outages import STABLE_SERVICE_NS, Outage, fault_periods, outages, outages_of
-from checkers.facts.send_answers import PROMISED, UNANSWERED, WEAKER, send_answers
+from checkers.facts.send_answers import PROMISED, REFUSED, UNANSWERED, WEAKER, send_answers
 from checkers.history.columns import DRAIN, NEVER, OK, Int, Mask
+from checkers.latency_names import ABOVE, LAB_WAIT, SEND, UNDISTURBED_SEND
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
 NAME: Final = CheckCode.LATENCY
 TITLE: Final = "latency"
 
-QUANTILES: Final[Mapping[str, float]] = {"p50": 0.5, "p90": 0.9, "p95": 0.95, "p99": 0.99, "p999": 0.999, "max": 1.0}
+MIN_UNDISTURBED_SENDS: Final = 10
 BIN: Final = 1.01
 """Each bin of the histogram ends at this many times its beginning, which makes a relative error of one per cent."""
 
@@ -43,16 +43,30 @@ _NO_ANSWER: Final = "no answer"
 
 @dataclass(frozen=True, slots=True, eq=False)
 class _TimedSends:
-    """For each send: when it was due, how long it took from then, whether it belongs to the load and has returned, and
+    """For each send: when it began, how long it took from then, whether it belongs to the load and has returned, and
     the answer of those that belong to the load."""
 
-    due: Int
+    began: Int
     took: Int
     is_part_of_load: Mask
     has_returned: Mask
     acknowledged: Mask
     weakly_acknowledged: Mask
     outcome_unknown: Mask
+    unanswered: Mask  # of unknown outcome, or given up after the timeout
+    at_least: Int  # like `took`, but no less than the timeout for those
+
+    @property
+    def is_measured(self) -> Mask:
+        """Mark the sends of the load that were not refused."""
+        return self.acknowledged | self.weakly_acknowledged | self.unanswered
+
+    def quantiles(self, phase: str, send_rows: Int | Mask | slice) -> dict[str, Any]:
+        """Return the table row for the time until the answer to these sends."""
+        is_measured = self.is_measured[send_rows]
+        return lower_bound_row(
+            SEND, phase, self.at_least[send_rows][is_measured], self.unanswered[send_rows][is_measured]
+        )
 
 
 def check_latency(facts: Facts) -> Record:
@@ -60,9 +74,12 @@ def check_latency(facts: Facts) -> Record:
     findings = Findings(NAME, TITLE)
     sends = _timed_sends(facts)
     findings.mode = _load_mode(facts, sends)
-    delivery_quantiles = _record_measurements(facts, findings, sends)
+    _record_measurements(facts, findings, sends)
+    due = facts.history.intended_times()
+    scheduled = replace(sends, began=due, took=sends.began + sends.took - due)
     bounds = facts.history.meta.bounds
-    _check_bounds(facts, findings, "send", bounds.send_ms, _acknowledgement_quantiles(sends))
+    _check_bounds(facts, findings, "send", bounds.send_ms, _acknowledgement_quantiles(scheduled))
+    delivery_quantiles = next(iter(_delivery_rows(facts, scheduled, [])), None) if bounds.delivery_ms else None
     _check_bounds(facts, findings, "delivery", bounds.delivery_ms, delivery_quantiles)
     return findings.record()
 
@@ -74,22 +91,24 @@ def _load_mode(facts: Facts, sends: _TimedSends) -> str:
     return "closed loop: stalls hide the sends that were not issued" if is_unscheduled.any() else "open loop"
 
 
-def _record_measurements(facts: Facts, findings: Findings, sends: _TimedSends) -> dict[str, Any] | None:
-    """Store the latency tables and counts in `findings`. Return the table row with the delivery latency of the whole
-    run, or None if no delivery was expected."""
+def _record_measurements(facts: Facts, findings: Findings, sends: _TimedSends) -> None:
+    """Store the latency tables and counts in `findings`."""
     phases = _sends_by_phase(facts)
     delivery_rows = _delivery_rows(facts, sends, phases)
-    _record_quantiles(findings, _send_rows(sends, phases) + delivery_rows)
-    findings.details["queues ms"] = _quantiles_by_queue(facts, sends.acknowledged, sends.took)
-    findings.details["histogram ms"] = _histogram(sends.took[sends.acknowledged])
+    waits_ns = (sends.began - facts.history.intended_times())[
+        sends.is_part_of_load & (facts.history.sends.intended >= 0)
+    ]
+    send_rows = [*_send_rows(sends, phases), *_undisturbed_rows(facts, sends), quantile_row(LAB_WAIT, "all", waits_ns)]
+    _record_quantiles(findings, send_rows + delivery_rows)
+    findings.details["queues ms"] = _quantiles_by_queue(facts, sends)
+    findings.details["histogram ms"] = _histogram(sends.at_least[sends.is_measured])
     # A row's "censored" is its number of undelivered messages.
     whole_run_row = next((row for row in delivery_rows if row["phase"] == "all"), None)
     _record_counts(facts, findings, sends, never_delivered=whole_run_row["censored"] if whole_run_row else 0)
-    return whole_run_row
 
 
 def _timed_sends(facts: Facts) -> _TimedSends:
-    """Return each send's outcome, and its latency (`took`) counted from its scheduled time (`due`).
+    """Return each send's outcome, and its latency (`took`) counted from its invocation.
 
     Three kinds of sends are not part of the measured load: the lab's end-of-queue markers, sends after the load ended,
     and sends of clients that a fault hit.
@@ -99,14 +118,20 @@ def _timed_sends(facts: Facts) -> _TimedSends:
     due = history.intended_times()
     returned_at = history.events.time[sends.returned]  # meaningless for a send that never returned
     is_end_marker = sends.is_end_marker
-    began_under_load = history.events.time[sends.invoked] <= facts.span.load_end
+    began = history.events.time[sends.invoked]
+    began_under_load = began <= facts.span.load_end
     is_client_faulty = disturbed(history, facts.windows, sends.process, due, returned_at)
     is_part_of_load = began_under_load & ~is_end_marker & ~is_client_faulty
     has_returned = sends.returned >= 0
     answer = send_answers(facts)
+    took = np.where(has_returned, returned_at - began, 0)
+    timeout_ns = history.meta.operation_timeout_ns
+    unanswered = is_part_of_load & ((answer == UNANSWERED) | ((answer == REFUSED) & (took >= timeout_ns)))
     return _TimedSends(
-        due=due,
-        took=returned_at - due,
+        began=began,
+        took=took,
+        unanswered=unanswered,
+        at_least=np.where(unanswered, np.maximum(took, timeout_ns), took),
         is_part_of_load=is_part_of_load,
         has_returned=has_returned,
         acknowledged=is_part_of_load & (answer == PROMISED) & has_returned,
@@ -129,14 +154,28 @@ def _indices_by_number(numbers: Int, count: int) -> list[Int]:
 
 
 def _send_rows(sends: _TimedSends, phases: list[tuple[str, Int]]) -> list[dict[str, Any]]:
-    """Return the quantiles of the acknowledged sends, overall and by phase, and then those of the other sends."""
-    table = [_quantile_row("send", "all", sends.took[sends.acknowledged])]
-    for phase, rows in phases:
-        durations, is_acknowledged = sends.took[rows], sends.acknowledged[rows]
-        table.append(_quantile_row("send", phase, durations[is_acknowledged]))
+    """Return the quantiles of the sends, overall and by phase, and then of those without an acknowledgement alone."""
+    table = [sends.quantiles("all", slice(None)), *(sends.quantiles(phase, rows) for phase, rows in phases)]
     for label, has_outcome in ((_WEAKER_ANSWER, sends.weakly_acknowledged), (_NO_ANSWER, sends.outcome_unknown)):
-        table.append(_quantile_row(label, "all", sends.took[has_outcome & sends.has_returned]))
+        table.append(quantile_row(label, "all", sends.took[has_outcome & sends.has_returned]))
     return table
+
+
+def _undisturbed_rows(facts: Facts, sends: _TimedSends) -> list[dict[str, Any]]:
+    """Return the quantiles of the sends that ended before the first fault; none if those are too few.
+
+    Later sends are left out, since a fault may leave other roles, fewer replicas or a backlog behind. A send that the
+    fault met counts up to then if it had already waited longer than all others.
+    """
+    fault_at = min((fault.disturbs_from for fault in facts.windows if fault.may_disturb_service()), default=int(NEVER))
+    waited = fault_at - sends.began
+    has_ended = sends.is_measured & (np.where(sends.has_returned, sends.took, sends.at_least) < waited)
+    if np.count_nonzero(has_ended) < MIN_UNDISTURBED_SENDS:
+        return []
+    is_overdue = sends.is_measured & ~has_ended & (waited > sends.at_least[has_ended].max())
+    is_counted = has_ended | is_overdue
+    took = np.where(is_overdue, waited, sends.at_least)
+    return [lower_bound_row(UNDISTURBED_SEND, "all", took[is_counted], (sends.unanswered | is_overdue)[is_counted])]
 
 
 def _delivery_rows(facts: Facts, sends: _TimedSends, phases: list[tuple[str, Int]]) -> list[dict[str, Any]]:
@@ -154,25 +193,25 @@ class _TimedDeliveries:
     """How long each send's message took to its first delivery."""
 
     def __init__(self, facts: Facts, sends: _TimedSends, is_expected: Mask) -> None:
-        """Compute for each send the time from its scheduled start (`due`) to the first delivery of its message.
+        """Compute for each send the time from its beginning to the first delivery of its message.
         `is_expected` marks the sends whose message should have been delivered."""
         delivered_at_by_send = _first_delivery_by_value(facts)[facts.history.sends.value]
         self._is_delivered = is_expected & (delivered_at_by_send < NEVER)
         self._is_missing = is_expected & ~self._is_delivered
-        self._until_delivery_ns = delivered_at_by_send - sends.due  # valid only where delivered
+        self._until_delivery_ns = delivered_at_by_send - sends.began  # valid only where delivered
         self._until_answer_ns = sends.took
 
     def quantiles(self, phase: str, send_rows: Int | slice) -> dict[str, Any]:
-        """Return the table row for the time from when these sends were due until their delivery."""
+        """Return the table row for the time from when these sends began until their delivery."""
         durations, is_delivered = self._until_delivery_ns[send_rows], self._is_delivered[send_rows]
         missing_count = int(self._is_missing[send_rows].sum())
-        return _quantile_row("delivery", phase, durations[is_delivered], censored=missing_count)
+        return quantile_row("delivery", phase, durations[is_delivered], censored=missing_count)
 
     def quantiles_after_answer(self) -> dict[str, Any]:
         """Return the table row for the time from the acknowledgement until the delivery, over all sends."""
         durations = np.maximum(self._until_delivery_ns - self._until_answer_ns, 0)
         missing_count = int(self._is_missing.sum())
-        return _quantile_row("from answer to delivery", "all", durations[self._is_delivered], censored=missing_count)
+        return quantile_row("from answer to delivery", "all", durations[self._is_delivered], censored=missing_count)
 
 
 def _record_quantiles(findings: Findings, table: list[dict[str, Any]]) -> None:
@@ -184,10 +223,12 @@ def _record_quantiles(findings: Findings, table: list[dict[str, Any]]) -> None:
         if row["phase"] == "all" and row["what"] not in (_WEAKER_ANSWER, _NO_ANSWER):
             for name in ("p50", "p99", "max"):
                 findings.metrics[f"{row['what']} {name} ms"] = _quantile_as_metric(row[name])
+                if name in row.get(ABOVE, ()):
+                    findings.metrics[f"{row['what']} {name} {ABOVE} ms"] = row[name]
 
 
 def _record_counts(facts: Facts, findings: Findings, sends: _TimedSends, never_delivered: int) -> None:
-    """Store how many sends were measured and left out. Some counts apply only to a workload with messages."""
+    """Store how many sends were acknowledged, and how many not. Some counts apply only to a workload with messages."""
     has_messages = facts.history.meta.traits.sends_messages
     findings.counts[f"{facts.history.meta.send_word}s measured"] = int(sends.acknowledged.sum())
     if has_messages:
@@ -271,27 +312,6 @@ def _is_sent_to_read_queue(facts: Facts) -> Mask:
     return marked & (facts.send_queue >= 0)
 
 
-def _quantile_row(quantity: str, phase: str, took: Int, censored: int = 0) -> dict[str, Any]:
-    """Return a table row with the quantiles of the durations `took`, in milliseconds.
-
-    `censored` counts further operations that never finished. A quantile that falls among those is `[x, None]`, which
-    means above x. Without any operation it is None.
-    """
-    ordered = np.sort(took) / 1e6
-    total = len(ordered) + censored
-    row: dict[str, Any] = {"what": quantity, "phase": phase, "count": len(ordered), "censored": censored}
-    for name, share in QUANTILES.items():
-        rank = max(0, int(np.ceil(share * total)) - 1)
-        if rank < len(ordered):
-            row[name] = round(float(ordered[rank]), 3)
-        elif total:
-            longest_ms = round(float(ordered[-1]), 3) if len(ordered) else 0.0
-            row[name] = [longest_ms, None]
-        else:
-            row[name] = None
-    return row
-
-
 def _acknowledgement_quantiles(sends: _TimedSends) -> dict[str, Any] | None:
     """Return a table row with the quantiles of the time until a full acknowledgement; None if no send was measured.
 
@@ -302,8 +322,8 @@ def _acknowledgement_quantiles(sends: _TimedSends) -> dict[str, Any] | None:
     waited_in_vain_ns = sends.took[(sends.weakly_acknowledged | sends.outcome_unknown) & sends.has_returned]
     if not len(acknowledged_ns) + len(waited_in_vain_ns):
         return None
-    row = _quantile_row("send", phase="all", took=acknowledged_ns, censored=len(waited_in_vain_ns))
-    quantiles_of_waits = _quantile_row("send", phase="all", took=np.concatenate([acknowledged_ns, waited_in_vain_ns]))
+    row = quantile_row("send", phase="all", took=acknowledged_ns, censored=len(waited_in_vain_ns))
+    quantiles_of_waits = quantile_row("send", phase="all", took=np.concatenate([acknowledged_ns, waited_in_vain_ns]))
     return row | {name: _with_lower_bound(row[name], quantiles_of_waits[name]) for name in QUANTILES}
 
 
@@ -317,14 +337,15 @@ def _quantile_as_metric(value: Any) -> Any:
     return (value[0], float("inf")) if isinstance(value, list) else value
 
 
-def _quantiles_by_queue(facts: Facts, is_acknowledged: Mask, took: Int) -> list[dict[str, Any]]:
-    """Return a table row for each queue, with the quantiles of the durations of its acknowledged sends. Both arrays
-    have an element for each send."""
+def _quantiles_by_queue(facts: Facts, sends: _TimedSends) -> list[dict[str, Any]]:
+    """Return a table row for each queue, with the quantiles of the durations of its sends."""
     rows = []
-    for queue in np.unique(facts.send_queue[is_acknowledged]).tolist():
+    for queue in np.unique(facts.send_queue[sends.is_measured]).tolist():
         if queue >= 0:
-            row = _quantile_row("send", "all", took[is_acknowledged & (facts.send_queue == queue)])
-            rows.append({"queue": facts.history.queues[queue], **{key: row[key] for key in ("count", *QUANTILES)}})
+            row = sends.quantiles("all", facts.send_queue == queue)
+            rows.append(
+                {"queue": facts.history.queues[queue], **{key: row[key] for key in ("count", *QUANTILES, ABOVE)}}
+            )
     return rows
 
 

@@ -38,6 +38,7 @@ from checkers.facts.fault_groups import has_independent_groups
 from checkers.facts.fault_windows import Window
 from checkers.facts.group_outages import GroupOutage, group_outages
 from checkers.facts.idle_time import IdleTime
+from checkers.facts.load_shortfall import skipped_operations
 from checkers.facts.machine import BoundDoubts, is_mostly_stalled
 from checkers.facts.new_clients import new_clients
 from checkers.facts.outages import (
@@ -51,7 +52,9 @@ from checkers.facts.send_answers import (
     groups_without_promises,
     has_slave,
 )
+from checkers.fault_row import Proof
 from checkers.history.columns import NEVER, Int, Mask
+from checkers.latency_names import SKIPPED
 from checkers.summary import RECOVERY_VERSION, outage_text
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
@@ -91,10 +94,32 @@ def check_recovery_time(facts: Facts) -> Record:
     if started := new_clients(facts.history):  # clients that started during the load
         findings.details["new clients"] = msgspec.to_builtins(started)
     _report_recoveries(facts, operation_sets, recovery_times, findings)
+    _drop_figures_of_failed_injections(facts, findings)
+    if skipped := skipped_operations(facts.history):
+        findings.counts[SKIPPED] = skipped
     allowed_s = facts.history.meta.bounds.consumer_rto_s
     if allowed_s is not None and findings.record().valid:  # otherwise a fault's downtime would be reported twice
         report_long_waits(facts, consumer_waits, allowed_s, findings)
     return replace(findings.record(), version=RECOVERY_VERSION)
+
+
+def _drop_figures_of_failed_injections(facts: Facts, findings: Findings) -> None:
+    """Remove the downtimes of the faults that were not injected. One that has partly worked keeps its own outage."""
+    details = findings.details
+    failed: set[str] = set()
+    for fault in (fault for fault in facts.windows if fault.injected in (Proof.FALSE, Proof.UNSUPPORTED)):
+        outage = details["service"].get(fault.id)
+        is_only_cause = outage and outage["rto"][0] and failed.issuperset(outage["shared_with"])
+        if not (fault.has_hit and fault.injected is Proof.FALSE and is_only_cause):
+            failed.add(fault.id)
+    for name in failed:
+        details["service"].pop(name, None)
+        details.get("queues", {}).pop(name, None)
+        findings.metrics.pop(f"RTO {name} s", None)
+        findings.metrics.pop(f"consumer RTO {name} s", None)
+    details["recoveries"] = [row for row in details["recoveries"] if row["fault"] not in failed]
+    for outage in details["service"].values():
+        outage["shared_with"] = [name for name in outage["shared_with"] if name not in failed]
 
 
 def _measure_outages(

@@ -229,9 +229,8 @@ class Charts {
   // --- latency of each answer
 
   latencyPlot() {
-    // Measured from the scheduled time of the send, as in the tables; `late` counts tenths of a millisecond.
-    const { operation: operations, late } = this.run.sends;
-    const took = operations.map((operation, row) => this.run.took[operation] + (this.run.took[operation] < 0 ? 0 : late[row] / 1e4));
+    const operations = this.run.sends.operation;
+    const took = operations.map((operation) => this.run.took[operation]);
     let [low, high] = [Infinity, 0];
     for (const latency of took) {
       if (latency > 0) [low, high] = [Math.min(low, latency), Math.max(high, latency)];

@@ -31,6 +31,7 @@ async def drain_run(load: LoadPhase, *, has_hit_stores: bool, before_end: Callab
     outcome = await _read_back(load)  # first ends the load and heals all faults
     await load.observers.stop()
     await _record_evidence(load, outcome, has_hit_stores=has_hit_stores)
+    load.recording.record.skipped_load(sum(worker.skipped for worker in load.pool.progress.values()))
     before_end()
     load.recording.record.phase("drain-end")
 

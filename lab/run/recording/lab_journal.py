@@ -80,6 +80,11 @@ class LabJournal:
         """Write the beginning of a phase: load-begin, load-end, drain-begin, drain-end or interrupted."""
         self._write("phase", name)
 
+    def skipped_load(self, count: int) -> None:
+        """Record how many scheduled operations the clients have dropped because they were late, if any."""
+        if count:
+            self._write("skipped-load", count)
+
     def differences(self, sentences: Sequence[str]) -> None:
         """Record how the tested cluster differs from the user's deployment, if it does. This is a separate event, since
         a setup job may fail after the first event was written."""

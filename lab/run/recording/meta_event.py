@@ -10,13 +10,14 @@ import msgspec
 from checkers.claims import Claims
 from checkers.history.meta import with_declared
 from checkers.workload_traits import Traits
+from lab.cluster.storage.memory_folders import is_in_memory
 from lab.generator.faults import fault_schedule
 from lab.generator.threads import Kind, routes_with_members, threads_of
 from lab.plan_checks.demands import waived_by_load
 from lab.plan_checks.simulation import NOT_JUDGED
 from lab.plans.duration import NS_PER_S
 from lab.plans.plan import FAST_HEAL, Plan
-from lab.plans.topology import NAMESRV, Topology, site_latencies
+from lab.plans.topology import NAMESRV, Topology, disk_of, site_latencies
 from lab.recording.event import FORMAT
 from lab.run.cluster.testcluster import TestCluster
 from lab.settings.restart_hazards import possible_hazards
@@ -47,6 +48,7 @@ def meta_value(cluster: TestCluster, run: str, seed: int, threads: int) -> dict[
         "seed": seed,
     }
     header.update(_setting_fields(cluster))
+    header.update(_latency_fields(cluster))
     header.update(_host_fields(cluster))
     header.update(_placement_fields(plan, cluster.topology, threads))
     header.update(_load_fields(plan))
@@ -88,6 +90,18 @@ def _setting_fields(cluster: TestCluster) -> _Fields:
     yield "started", {"settings": [setting.to_json() for setting in shown_settings(cluster.settings)]}
     if cluster.plan.cluster.tcp != FAST_HEAL:
         yield "tcp", cluster.plan.cluster.tcp
+
+
+def _latency_fields(cluster: TestCluster) -> _Fields:
+    """Yield what makes real nodes faster or slower than elsewhere. The lab's own disks and the stores of containers
+    are always in memory."""
+    plan = cluster.plan
+    if plan.simulated:
+        return
+    if disk_of(plan) != "folder" or plan.cluster.names_compose_file or is_in_memory(cluster.folder.path):
+        yield "stores_in_memory", True
+    if plan.cluster.timer_slack is not None:
+        yield "timer_slack_ns", plan.cluster.timer_slack.ns
 
 
 def _host_fields(cluster: TestCluster) -> _Fields:

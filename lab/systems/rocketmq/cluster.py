@@ -25,7 +25,7 @@ from lab.systems.rocketmq.apache_differences import apache_claims
 from lab.systems.rocketmq.calls import ReadsStores
 from lab.systems.rocketmq.changes import NodeChanges, weakest_plan
 from lab.systems.rocketmq.claims import claims_of
-from lab.systems.rocketmq.clients.departures import client_departures
+from lab.systems.rocketmq.clients.departures import client_departures, stale_route_s
 from lab.systems.rocketmq.consumer_group_state import ConsumerGroupState
 from lab.systems.rocketmq.description import description
 from lab.systems.rocketmq.dump import ReplicaLogs
@@ -177,7 +177,8 @@ class RocketMQ:
     def description(self, replicas: Mapping[str, Sequence[str]]) -> dict[str, Any]:
         """See `System`. Every node of a group is a replica."""
         departures = departures_json(client_departures(self._plan))
-        return description(self._promising, self._topology, self.nodes) | {"client_departures": departures}
+        of_clients = {"client_departures": departures, "route_poll_s": stale_route_s(self._plan)}
+        return description(self._promising, self._topology, self.nodes) | of_clients
 
     def clients(self, say: Callable[[str], None]) -> ClientsFactory:
         """See `System`."""

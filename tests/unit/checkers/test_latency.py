@@ -10,7 +10,8 @@ import pytest
 from checkers.checks.performance.latency import BIN, check_latency, phases_of
 from checkers.facts.facts import gather
 from checkers.judgement import judge
-from checkers.report.operations import LATE_NS, operations
+from checkers.latency_names import LAB_WAIT, UNDISTURBED_SEND, quantile_ms
+from checkers.report.operations import operations
 from checkers.report.series import read_series
 from checkers.verdict import Record, Severity, Validity
 from tests.unit.checkers.raft import A, RaftStory, SimulatedRaftRun, simulate_raft_run
@@ -41,21 +42,31 @@ def row(record: Record, quantity: str = "send", phase: str = "all") -> dict[str,
     )
 
 
-def test_quantiles_are_exact_and_count_from_when_a_send_was_meant() -> None:
+def test_quantiles_are_exact_and_count_from_the_invocation() -> None:
     record = c17(sent(list(range(1, 101))))
     assert record.valid is Validity.VALID
     assert record.mode == "open loop"
     assert [row(record)[name] for name in ("p50", "p90", "p99", "p999", "max")] == [50, 90, 99, 100, 100]
-    late = row(c17(sent([10] * 10, late_ms=500)))
-    assert late["p50"] == 510
+    late = c17(sent([10] * 10, late_ms=500, bounds={"send_ms": {"p50": 100}}))
+    assert (row(late)["p50"], row(late, LAB_WAIT)["p50"], late.valid) == (10, 500, Validity.INVALID)
 
 
 def test_tables_and_charts_count_alike() -> None:
-    """A chart that counted from the invocation would hide the stall that the table shows."""
     facts = gather(sent([10] * 10, late_ms=500).history())
-    columns = operations(facts)
-    assert max(worst_ms for worst_ms in read_series(facts.history).worst if worst_ms is not None) == 510
-    assert max(columns["sends"]["late"]) * LATE_NS + max(columns["took"]) * 1000 == 510 * MS
+    assert max(worst_ms for worst_ms in read_series(facts.history).worst if worst_ms is not None) == 10
+    assert max(operations(facts)["took"]) * 1000 == 10 * MS
+
+
+@pytest.mark.parametrize(
+    ("count", "before_fault", "slowest"),
+    [(20, "", (5, 5)), (20, "98>s(x) 98?s(x)", (3000, None)), (20, "98>s(x) 98xs(x)", (5, 5)), (2, "", None)],
+)
+def test_the_price_covers_only_the_sends_before_a_fault(count, before_fault, slowest) -> None:
+    story = sent([5] * count, operation_timeout_ns=3000 * MS).tell(before_fault)
+    story.at(30).fault("k", "pause", targets=[A]).tell("99>s(y)").at(39).tell("99<s(y)@50")
+    metrics = c17(story).metrics
+    assert quantile_ms(metrics, UNDISTURBED_SEND, "p99") == slowest
+    assert metrics["send p99 ms"] > 8000
 
 
 def test_without_intended_times_it_says_that_stalls_are_hidden() -> None:
@@ -63,7 +74,7 @@ def test_without_intended_times_it_says_that_stalls_are_hidden() -> None:
     assert record.mode.startswith("closed loop")
 
 
-def test_unknown_outcomes_are_left_out_and_counted() -> None:
+def test_unknown_outcomes_are_counted() -> None:
     record = c17(sent([5, 5]).tell("8>s(x) 8?s(x) 9>s(y) 9xs(y)"))
     assert record.counts["sends measured"] == 2
     assert record.counts["unknown outcome, left out"] == 1
@@ -93,7 +104,7 @@ def test_deliveries_count_from_the_send_and_the_undelivered_are_censored() -> No
 def test_nobody_reads_so_nothing_is_censored() -> None:
     record = c17(sent([2, 2]))
     assert record.counts["never delivered"] == 0
-    assert {quantiles["what"] for quantiles in record.details["quantiles ms"]} == {"send"}
+    assert {quantiles["what"] for quantiles in record.details["quantiles ms"]} == {"send", LAB_WAIT}
 
 
 @pytest.mark.parametrize(
@@ -157,7 +168,7 @@ def test_an_empty_history_is_no_trouble() -> None:
 
 @pytest.mark.parametrize("answer", ["?s(w{0})", "<s(w{0})@{1}!FLUSH_SLAVE_TIMEOUT"])
 def test_sends_that_waited_in_vain_are_no_quick_sends(answer: str) -> None:
-    """They are in no quantile, and a bound that they passed is broken."""
+    """They are in the quantiles, and a bound that they passed is broken."""
     story = sent([2] * 8, bounds={"send_ms": {"p50": 100, "p99": 100}})
     for number in range(2):
         story.tell(f"{50 + number}>s(w{number})")
@@ -165,7 +176,7 @@ def test_sends_that_waited_in_vain_are_no_quick_sends(answer: str) -> None:
     for number in range(2):
         story.tell(f"{50 + number}{answer.format(number, 8 + number)}")
     record = c17(story)
-    assert row(record, "send")["max"] < 10
+    assert row(record, "send")["max"] > 900
     assert record.counts["weaker answer, left out"] + record.counts["unknown outcome, left out"] == 2
     assert [anomaly.text for anomaly in record.anomalies if anomaly.severity is Severity.VIOLATION] == [
         "p99 of send is above 902 ms, allowed are 100 ms"

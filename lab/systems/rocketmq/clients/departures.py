@@ -6,7 +6,7 @@ from typing import Final
 
 from checkers.client_departures import ClientDeparture, departures_among
 from checkers.text.passwords import masked_tables
-from lab.plans.plan import GRPC, Plan
+from lab.plans.plan import AS_JAVA, GRPC, Plan
 from lab.settings.declared import Scope
 from lab.systems.rocketmq.clients.configs import client_config, producer_config, push_config
 from lab.systems.rocketmq.producer_settings import DEFAULT_RETRIES, java_client_version
@@ -20,6 +20,14 @@ Options = dict[str, tuple[object, object]]
 DEFAULTS: Final = ClientConfig(name_servers=("namesrv:9876",))
 API_TIMEOUT_SINCE: Final = (4, 9, 2)
 NO_VIP_CHANNEL_SINCE: Final = (4, 5, 1)
+
+
+def stale_route_s(plan: Plan) -> float | None:
+    """Return how long the plan's producers may keep a route that has failed; None if a proxy routes for them."""
+    load = plan.load
+    if load.client == GRPC:
+        return None
+    return load.route_poll.s if load.client == "java" or load.routing == AS_JAVA else 0.0
 
 
 def client_departures(plan: Plan) -> list[ClientDeparture]:

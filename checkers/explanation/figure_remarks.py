@@ -1,0 +1,106 @@
+"""The remarks that say what a run's downtime, latency and rate depend on, and whether it has tested a failover."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from checkers.check_names import CheckCode
+from checkers.facts.facts import Facts
+from checkers.facts.fault_effects import Effect
+from checkers.facts.leaderships import leaderships
+from checkers.facts.load_shortfall import skipped_operations
+from checkers.fault_row import FaultRow
+from checkers.latency_names import LAB_WAIT, LONG_WAIT_MS, quantile_ms
+from checkers.remarks import Figure, Remark, RemarkKind
+from checkers.summary import RecoveryState
+from checkers.text.formatting import joined
+from checkers.verdict import Verdict
+
+NO_FAILOVER: Final = Remark(
+    RemarkKind.NO_FAILOVER, "No failover took place, so this does not show what one would lose."
+)
+
+
+def missing_failover(facts: Facts, _verdict: Verdict) -> Iterator[Remark]:
+    """Yield a remark if every replicated group has kept its leader through all faults."""
+    faults = [fault for fault in facts.windows if fault.may_disturb_service()]
+    if not faults:
+        return
+    leader_counts = []
+    first_fault_at = min(fault.inject_begin for fault in faults)
+    for name, group in facts.history.meta.groups.items():
+        periods = leaderships(facts, name) if len(group.nodes) > 1 else []
+        earlier_count = sum(period.first <= first_fault_at for period in periods)
+        leader_counts.append(len({period.node for period in periods[max(0, earlier_count - 1) :]}))
+    if max(leader_counts, default=0) == 1:
+        yield NO_FAILOVER
+
+
+def downtime_conditions(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
+    """Yield what decided the downtimes besides the cluster: the clients' routing, a fault's length, the operator."""
+    rows = verdict.fault_rows
+    outages = [row for row in rows if row.rto and row.rto["rto"][0]]
+    if any(row.rto and row.failover_s is not None for row in rows):
+        yield from _routing(facts)
+    if waited := list(dict.fromkeys(row.title for row in outages if _needed_healing(facts, row, rows))):
+        template = "Sends resumed only after the lab had ended {}, so the downtime includes the fault's length."
+        yield Remark(
+            RemarkKind.FAULT_LENGTH, template.format(joined(waited)), (Figure.DOWNTIME,), template.format("a fault")
+        )
+    promotions_s = [fault.inject_begin / 1e9 for fault in facts.windows if fault.has(Effect.PROMOTES)]
+    spans_s = [(row.rto["certain"][0], row.rto["possible"][1] or math.inf) for row in outages if row.rto]
+    if any(begin_s < at_s <= end_s for begin_s, end_s in spans_s for at_s in promotions_s):
+        text = "The downtime includes the plan's delay before the promotion; an operator may need minutes."
+        yield Remark(RemarkKind.OPERATOR, text, (Figure.DOWNTIME,))
+
+
+def _routing(facts: Facts) -> Iterator[Remark]:
+    meta = facts.history.meta
+    if meta.route_poll_s is None or meta.traits.from_programs:
+        return
+    if meta.route_poll_s:
+        text = f"The downtime includes up to {meta.route_poll_s:g} s until the producers next ask for routes."
+        yield Remark(RemarkKind.ROUTE_POLL, text, (Figure.DOWNTIME,))
+    else:
+        text = (
+            "These producers ask for routes after each failure; Java's may be down for 30 s longer "
+            "(--set load.routing=as-java)."
+        )
+        yield Remark(RemarkKind.QUICK_ROUTING, text, (Figure.DOWNTIME,))
+
+
+def _needed_healing(facts: Facts, row: FaultRow, rows: Sequence[FaultRow]) -> bool:
+    """Tell whether an outage outlasted its fault because no other node took over, or could acknowledge alone."""
+    if not row.rto or row.rto["state"] != RecoveryState.AFTER_HEAL:
+        return False
+    claims = facts.history.meta.claims
+    same_outage = (row.id, *row.rto.get("shared_with", ()))
+    if all(other.failover_s is None for other in rows if other.id in same_outage):
+        return True
+    if row.failover_s is None:
+        return False
+    was_replaced_in_time = row.injection.end_s + row.failover_s < row.healing.begin_s
+    has_majority = 2 * len(row.targets) < claims.replicas or not claims.fails_over
+    lacked_replicas = claims.replicas - len(row.targets) < claims.copies or not has_majority
+    return lacked_replicas or (was_replaced_in_time and not facts.history.meta.route_poll_s)
+
+
+def latency_conditions(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
+    """Yield how the lab's disks and timers change the latency, and whether its clients kept up with their schedule."""
+    meta = facts.history.meta
+    if meta.stores_in_memory:
+        text = "The nodes' disks were in memory, so the latency lacks the time of a real fsync."
+        yield Remark(RemarkKind.DISKS_IN_MEMORY, text, (Figure.LATENCY,))
+    if meta.timer_slack_ns:
+        slack_ms = meta.timer_slack_ns / 1e6
+        text = f"The nodes' timers fired up to {slack_ms:g} ms late (cluster.timer_slack), which may add latency."
+        yield Remark(RemarkKind.TIMER_SLACK, text, (Figure.LATENCY,))
+    record = verdict.record(CheckCode.LATENCY)
+    wait_ms, _ = quantile_ms(record.metrics if record else {}, LAB_WAIT, "p50") or (0.0, None)
+    skipped = skipped_operations(facts.history)
+    if skipped or wait_ms >= LONG_WAIT_MS:
+        template = "The lab {} " + f"{meta.send_word}s because its clients were busy; load.clients sets their number."
+        text = template.format(f"skipped {skipped:,}" if skipped else "delayed")
+        yield Remark(RemarkKind.LOAD, text, (Figure.RATE,), template.format("delayed or skipped"))
