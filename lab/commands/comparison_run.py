@@ -2,18 +2,21 @@
 
 import hashlib
 import shutil
+import sys
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from checkers.text.escaping import visible_line
 from checkers.text.formatting import many
+from checkers.text.passwords import masked_command
 from lab.batch.attempts import plan_digest
 from lab.batch.comparison.combinations import Combination
 from lab.batch.comparison.data import render_csv, render_json
 from lab.batch.comparison.equal_faults import refuse_unequal_faults
 from lab.batch.comparison.figures import CellResult, Comparison, Run
 from lab.batch.comparison.fitting import Draft
+from lab.batch.comparison.notes import footnotes
 from lab.batch.comparison.page import write_files
 from lab.batch.comparison.table import render_text, title
 from lab.batch.executors import cores
@@ -22,18 +25,21 @@ from lab.batch.suite import Execution, TableRuns
 from lab.batch.suite_cells import Cell
 from lab.batch.suite_table import render_outcome
 from lab.batch.termination import sigterm_as_interrupt
+from lab.cluster.privileges.sudo_user import lab_command
 from lab.commands.comparison_cells import cell_drafts, errors_of
 from lab.commands.comparison_options import ComparisonOptions
 from lab.commands.console import enter_namespace
 from lab.commands.run_and_judge import carry_out
 from lab.errors import ExitCode, NotSurveyedError, PlanError, SetupError
 from lab.finished_runs.outcome import Outcome
-from lab.plan_checks.checked_plan import check_tables, plan_to_show
+from lab.finished_runs.stored_comparisons import COMPARED
+from lab.plan_checks.checked_plan import CheckedPlan, check_tables, plan_to_show
 from lab.plan_checks.machine import refuse_lacking
 from lab.plan_checks.options import RunOptions
 from lab.plans.plan import Plan
 from lab.plans.system_names import release_text
 from lab.run.foreign_programs import render_foreign_programs
+from lab.settings.sentences import shown_settings
 from lab.show import progress_display
 
 
@@ -46,6 +52,7 @@ class _CheckedCell:
     fingerprint: str
     remarks: Sequence[str]
     notices: Sequence[str]  # about the programs that the plan runs
+    settings: dict[str, str] = field(default_factory=dict)
 
     @property
     def first_plan(self) -> Plan:
@@ -55,7 +62,10 @@ class _CheckedCell:
         cluster = self.first_plan.cluster
         system = release_text(cluster.system, cluster.version or "")
         system += " (simulated)" if self.first_plan.simulated else ""
-        return CellResult(self.combination.shown_values, system, tuple(sorted(runs, key=lambda run: run.seed)))
+        by_seed = tuple(sorted(runs, key=lambda run: run.seed))
+        return CellResult(
+            self.combination.shown_values, system, by_seed, self.remarks, max(cluster.nodes, default=None)
+        )
 
 
 def run_comparison(
@@ -73,13 +83,19 @@ def run_comparison(
     if runs_here and not is_simulated:
         enter_namespace()
     cells = _checked_cells(drafts, asked.seed_count, runs_here=runs_here)
-    remarks = [*about_left_out, *dict.fromkeys(remark for cell in cells for remark in cell.remarks)]
-    comparison = Comparison(cells[0].first_plan.name, list(cells[0].plans), [cell.result() for cell in cells], remarks)
+    comparison = Comparison(
+        plan=cells[0].first_plan.name,
+        seeds=list(cells[0].plans),
+        cells=[cell.result() for cell in cells],
+        remarks=about_left_out,
+        command=masked_command(lab_command(*sys.argv[1:])),
+        fixed_settings=_fixed_settings(cells),
+    )
     if dry_run:
         labels = [cell.combination.label for cell in cells]
         lines = [*_announcement(comparison, cells), *(f"  {label}" for label in labels if label)]
         return ExitCode.VALID, render_json(comparison) if as_json else "\n".join(map(visible_line, lines))
-    page = out / f"{comparison.plan}-compared-{_digest(cells)}.html"
+    page = out / f"{comparison.plan}{COMPARED}{_digest(cells)}.html"
     comparison = _with_runs(comparison, cells, execution, page.with_suffix(".jsonl"))
     write_files(comparison, page)
     code = batch_code([run.outcome.verdict for run in comparison.runs] + ["unknown"] * comparison.missing_runs)
@@ -121,7 +137,29 @@ def _checked_cell(draft: Draft, seeds: Sequence[int], *, runs_here: bool) -> _Ch
     if runs_here:
         refuse_lacking(checked.plan)
     notices += checked.about_services
-    return _CheckedCell(combination, plans, plan_digest(checked.plan), (*draft.notes, *checked.remarks), notices)
+    return _CheckedCell(
+        combination, plans, plan_digest(checked.plan), (*draft.notes, *checked.remarks), notices, _settings(checked)
+    )
+
+
+def _settings(checked: CheckedPlan) -> dict[str, str]:
+    """Return the shape and the load of a cell, and the settings that a run's result lists, without secrets."""
+    cluster, load = checked.plan.cluster, checked.plan.load
+    values = {f"cluster.{key}": getattr(cluster, key) for key in ("mode", "groups", "replicas")}
+    values |= {
+        f"load.{key}": getattr(load, key) for key in ("workload", "client", "rate", "clients", "operation_timeout")
+    }
+    values |= {f"{one.role}.{one.name}".removeprefix("."): one.value for one in shown_settings(checked.settings)}
+    return {key: str(value) for key, value in values.items() if value}
+
+
+def _fixed_settings(cells: Sequence[_CheckedCell]) -> list[str]:
+    """Return the settings on which all cells that have them agree."""
+    values_of: dict[str, set[str]] = {key: {""} for key in cells[0].combination.values}  # masked values look equal
+    for cell in cells:
+        for key, value in cell.settings.items():
+            values_of.setdefault(key, set()).add(value)
+    return [f"{key}={value}" for key, (value, *others) in values_of.items() if value and not others]
 
 
 def _digest(cells: Sequence[_CheckedCell]) -> str:
@@ -132,7 +170,7 @@ def _digest(cells: Sequence[_CheckedCell]) -> str:
 
 def _announcement(comparison: Comparison, cells: Sequence[_CheckedCell]) -> Iterator[str]:
     yield from dict.fromkeys(notice for cell in cells for notice in cell.notices)
-    yield from comparison.remarks
+    yield from footnotes(comparison).lines(None)
     yield f"{title(comparison)}: {many(comparison.missing_runs, 'run')}"
 
 
@@ -168,7 +206,8 @@ def _with_runs(comparison: Comparison, cells: Sequence[_CheckedCell], execution:
         if all(run.outcome.ran for run in runs.ended):  # otherwise the next call tries only the others again
             runs.finish()
     results = [
-        checked.result([Run(run.seed, run.outcome) for run in runs.of(cell)]) for cell, checked in checked_of.items()
+        checked.result([Run(run.seed, run.outcome, runs.is_earlier(run)) for run in runs.of(cell)])
+        for cell, checked in checked_of.items()
     ]
     return replace(comparison, cells=results)
 

@@ -24,7 +24,7 @@ SHOWN = 20
 )
 @click.option("--json", "as_json", is_flag=True, help="All runs as JSON on stdout.")
 def runs(out: Path, every: bool, as_json: bool) -> None:
-    """List the assessments and the runs, newest first, with verdict, lost messages and changed settings.
+    """List assessments, comparisons and runs, newest first, with verdict, lost messages and changed settings.
 
     Other commands take a run by the name that is printed here, by its plan's name (the newest run of the plan), or as
     latest or previous. The folder's index.html shows the same with links to the reports.
@@ -32,7 +32,8 @@ def runs(out: Path, every: bool, as_json: bool) -> None:
     from lab.finished_runs.assessments import runs_to_list, stored_assessments
     from lab.finished_runs.index_page import write_index
     from lab.finished_runs.run_folders import folders_without_run
-    from lab.finished_runs.text_tables import assessments_text, runs_json, runs_text
+    from lab.finished_runs.stored_comparisons import stored_comparisons
+    from lab.finished_runs.text_tables import assessments_text, comparisons_text, runs_json, runs_text
 
     stored_runs = write_index(out)
     if other_folders := folders_without_run(out):
@@ -50,6 +51,8 @@ def runs(out: Path, every: bool, as_json: bool) -> None:
     shown = runs_to_list(stored_runs, assessments, with_all=every)
     shortens = width is None and not every  # in a pipe, each row stays one line
     parts = [assessments_text(assessments, name_prefix=prefix, width=width, shortens=shortens)] if assessments else []
+    if comparisons := stored_comparisons(out):
+        parts.append(comparisons_text(comparisons, name_prefix=prefix, width=width, shortens=shortens))
     if shown or not assessments:
         limit = SHOWN if sys.stdout.isatty() and not every else None
         parts.append(runs_text(shown, out, name_prefix=prefix, width=width, limit=limit, shortens=shortens))
@@ -85,21 +88,26 @@ def compare(first: str, second: str, page: Path | None, as_json: bool) -> None:
 
 
 @click.command("open")
-@click.argument("name", metavar="[RUN|ASSESSMENT]", required=False)
+@click.argument("name", metavar="[RUN|ASSESSMENT|COMPARISON]", required=False)
 def open_(name: str | None) -> None:
-    """Show a run's report or an assessment's page in the browser; without a browser, print its path.
+    """Show the page of a run, an assessment or a comparison in the browser; without a browser, print its path.
 
-    By default it is the latest run, or the assessment that this run belongs to.
+    By default it is the latest run, or the assessment or comparison that this run belongs to.
     """
     from lab.commands.older_run import print_newer_work
     from lab.finished_runs.assessments import assessment_page
-    from lab.finished_runs.browser import show_assessment, show_report
+    from lab.finished_runs.browser import show_assessment, show_page, show_report
     from lab.finished_runs.run_folders import require_run
+    from lab.finished_runs.stored_comparisons import comparison_page
 
     if (page := assessment_page(name, RUNS)) is not None:
         if name is None:
             print_newer_work(page, RUNS)
         end(ExitCode.VALID, show_assessment(page))
+    if (page := comparison_page(name, RUNS)) is not None:
+        if name is None:
+            print_newer_work(page, RUNS)
+        end(ExitCode.VALID, show_page(page.resolve()))
     folder = require_run(name or "latest", RUNS)
     if name in (None, "latest"):
         print_newer_work(folder.history, RUNS)

@@ -34,17 +34,18 @@ def show_report(folder: RunDir) -> str:
         if owner is not None and owner.alive():
             raise PlanError(f"{folder.path} still runs; its report is written at the end")
         raise PlanError(f"{folder.path} has no report; create one with: lab report {shlex.quote(str(folder.path))}")
-    return _show_page(folder.report)
+    return show_page(folder.report)
 
 
 def show_assessment(page: Path) -> str:
     """Do the same for the page of an assessment."""
     if not page.is_file():
         raise PlanError(f"{page.parent} has no page yet; `lab assess` writes it at the end")
-    return _show_page(page.resolve())
+    return show_page(page.resolve())
 
 
-def _show_page(page: Path) -> str:
+def show_page(page: Path) -> str:
+    """Do the same for the absolute path of any page."""
     reason = _reason_against_browser(os.geteuid(), os.environ)
     if not reason and webbrowser.open(page.as_uri()):
         return f"{page}"

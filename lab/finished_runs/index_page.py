@@ -8,6 +8,7 @@ from checkers.safe_files import replace_file
 from lab.finished_runs.html_pages import can_replace, render_page
 from lab.finished_runs.listing import StoredRun, list_runs
 from lab.finished_runs.settings import settings_text
+from lab.finished_runs.stored_comparisons import stored_comparisons
 
 INDEX: Final = "index.html"
 TRIES: Final = 5
@@ -23,7 +24,10 @@ def write_index(runs: Path) -> list[StoredRun]:
     stored_runs = list_runs(runs)
     with contextlib.suppress(OSError):
         for _ in range(TRIES if stored_runs and can_replace(runs / INDEX) else 0):
-            replace_file(runs / INDEX, render_page("index.html.j2", runs=stored_runs, settings_text=settings_text))
+            page = render_page(
+                "index.html.j2", runs=stored_runs, comparisons=stored_comparisons(runs), settings_text=settings_text
+            )
+            replace_file(runs / INDEX, page)
             listed_runs = stored_runs
             stored_runs = list_runs(runs)
             if stored_runs == listed_runs:

@@ -17,6 +17,7 @@ from lab.finished_runs.formatting import NOTHING, ago, count, recovery
 from lab.finished_runs.index_page import INDEX
 from lab.finished_runs.listing import StoredRun
 from lab.finished_runs.settings import settings_text
+from lab.finished_runs.stored_comparisons import StoredComparison
 
 HEAD: Final = ("run", "when", "verdict", "lost", "RTO", "changed")
 ASSESSMENTS_HEAD: Final[tuple[str, ...]] = ("assessment", "when", "verdict", "runs", "result")
@@ -65,6 +66,19 @@ def assessments_text(
         verdict, text = (each.headline.verdict, each.headline.text) if each.headline else (NOTHING, "")
         rows.append((f"{name_prefix}{each.folder.name}", ago(each.changed, now), verdict, count(len(each.runs)), text))
     return "\n".join(_named_rows(_shortened(rows) if shortens else rows, (3,), width))
+
+
+def comparisons_text(
+    comparisons: Sequence[StoredComparison], *, name_prefix: str = "", width: int | None, shortens: bool = False
+) -> str:
+    """Render a line for each comparison, with its conclusion."""
+    now = datetime.now(UTC)
+    rows = [("comparison", "ended", "runs", "result")]
+    rows += [
+        (f"{name_prefix}{each.page.stem}", ago(each.changed, now), count(each.run_count), each.conclusion)
+        for each in comparisons
+    ]
+    return "\n".join(_named_rows(_shortened(rows) if shortens else rows, (2,), width))
 
 
 def _shortened(rows: Sequence[Sequence[str]]) -> list[Sequence[str]]:

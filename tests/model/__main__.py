@@ -10,12 +10,20 @@ import click
 from tests.model.commands import assessment_of, try_of
 from tests.model.excuses import MOST_UNKNOWN, has_failed, pair_of
 from tests.model.logs import logs_of
+from tests.model.timing import timing_of
 from tests.model.trial import trial_of
 from tests.model.truth import KEPT
 
 SHOWN_MESSAGES = 40
-COMMANDS = {"assess": assessment_of, "try": try_of, "excuses": pair_of, "logs": logs_of, "run": trial_of}
-EVERY = {"assess": 10, "try": 5, "excuses": 3, "logs": 4, "run": 1}
+COMMANDS = {
+    "assess": assessment_of,
+    "try": try_of,
+    "excuses": pair_of,
+    "logs": logs_of,
+    "timing": timing_of,
+    "run": trial_of,
+}
+EVERY = {"assess": 10, "try": 5, "excuses": 3, "logs": 4, "timing": 5, "run": 1}
 """A seed has the commands by whose numbers it can be divided."""
 VERDICTS = ("valid", "invalid", "unknown")
 
@@ -86,6 +94,8 @@ def lines_of_totals(totals):
     for command in ("assess", "try"):
         if any(totals[f"{command} {word}"] for word in VERDICTS):
             yield f"lab {command}: {verdicts(totals, command)}"
+    if any(totals[f"timing {word}"] for word in VERDICTS):
+        yield f"latencies and failed sends: {verdicts(totals, 'timing')}"
     if any(totals[f"logs {word}"] for word in VERDICTS):
         yield f"linearizability of logs: {verdicts(totals, 'logs')}"
     if totals["pairs"]:

@@ -28,7 +28,9 @@ def wrong_verdict(truth, answer):
         yield from (("false unknown", reason) for reason in truth.why_invalid())
     if answer.is_excused_by_search and HANG in truth.record.defects:
         yield "search passes", "the broker never served again"
-    yield from (("false overload", text) for text in answer.summary.why if text.startswith("Overloaded"))
+    yield from (
+        ("false overload", text) for text in answer.summary.why if text.startswith(("Overloaded", "The plan asked for"))
+    )
     yield from (("crash", text) for text in answer.crashes)
 
 

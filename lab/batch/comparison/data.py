@@ -7,7 +7,9 @@ from typing import Any, Final
 
 from checkers.linearizability_result import NO, YES
 from checkers.text.escaping import spreadsheet_cell
+from lab.batch.comparison.conclusion import conclusion, standing_of
 from lab.batch.comparison.figures import CellResult, Comparison, Run
+from lab.batch.comparison.notes import footnotes
 from lab.finished_runs.outcome import NOT_RUN
 
 _VERDICT_OF_KEY: Final = {"valid": "valid", "invalid": "invalid", "unknown": "unknown", "not_run": NOT_RUN}
@@ -18,6 +20,8 @@ def render_json(comparison: Comparison) -> str:
     cells = [
         {
             "values": cell.values,
+            "label": cell.label,
+            "standing": standing_of(comparison, cell),
             **_run_counts(cell),
             "figures": {figure.key: cell.range_of(figure) for figure in comparison.figures},
             "linearizable": {subject: cell.linearizable(subject) for subject in comparison.linearizable_subjects},
@@ -25,8 +29,17 @@ def render_json(comparison: Comparison) -> str:
         }
         for cell in comparison.cells
     ]
-    whole = {"plan": comparison.plan, "seeds": list(comparison.seeds), "missing_runs": comparison.missing_runs}
-    return json.dumps({**whole, "remarks": list(comparison.remarks), "cells": cells}, indent=1)
+    notes = footnotes(comparison)
+    whole = {
+        "plan": comparison.plan,
+        "seeds": list(comparison.seeds),
+        "missing_runs": comparison.missing_runs,
+        "conclusion": conclusion(comparison),
+        "command": comparison.command,
+        "fixed_settings": list(comparison.fixed_settings),
+        "remarks": [remark.render(None) for remark in notes.remarks],
+    }
+    return json.dumps({**whole, **notes.to_json(), "cells": cells}, indent=1)
 
 
 def _run_counts(cell: CellResult) -> dict[str, int | None]:
@@ -39,6 +52,8 @@ def _run_json(run: Run) -> dict[str, Any]:
         "seed": run.seed,
         "verdict": run.outcome.verdict,
         "reason": run.outcome.reason,
+        "cause": run.outcome.cause,
+        "earlier": run.is_earlier,
         "simulated": run.outcome.simulated,
         "figures": {figure.key: bounds for figure, bounds in run.figures.items()},
         "linearizable": run.linearizable,

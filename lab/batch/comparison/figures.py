@@ -8,30 +8,61 @@ from typing import Final
 
 from checkers.check_names import CheckCode
 from checkers.fault_row import Proof
+from checkers.latency_names import LAB_WAIT, SEND, SKIPPED, UNDISTURBED_SEND, quantile_ms
 from checkers.linearizability_result import NO, READS, SENDS, UNKNOWN, YES
+from checkers.remarks import Figure as Subject
+from checkers.remarks import Remark
 from checkers.summary import Interval
 from lab.batch.suite_cells import INVALID, VALID
-from lab.finished_runs.outcome import LATENCY, RECOVERY, Outcome
+from lab.finished_runs.formatting import NOTHING
+from lab.finished_runs.outcome import LATENCY, RECOVERY, SURVIVAL, Outcome
 
 
 @dataclass(frozen=True, slots=True)
 class Figure:
-    """Something that each run measures. `key` is its name in JSON and CSV, and `label` that for readers."""
+    """Something that each run measures. `key` is its name in JSON and CSV, and `label` that in the table, if any."""
 
     key: str
     label: str
     is_count: bool = False
     fault: str = ""  # the fault whose lost messages it counts
+    subject: Subject | None = None  # remarks name it so
+    shown_from: float = 0  # the table has its row only if some cell reaches this value
 
 
 LOST: Final = Figure("lost", "lost messages", is_count=True)
-NEVER_HANDLED: Final = Figure("never_handled", "never handled", is_count=True)
-DOWNTIME: Final = Figure("rto_s", "longest downtime, s")
-_METRIC_OF_FIGURE: Final = {
-    Figure("send_p50_ms", "median latency, ms"): (LATENCY, "send p50 ms"),
-    Figure("send_p99_ms", "p99 latency, ms"): (LATENCY, "send p99 ms"),
-    Figure("acknowledged_per_s", "acknowledged per s"): (RECOVERY, "acknowledged per s"),
+NEVER_HANDLED: Final = Figure("never_handled", "never handled", is_count=True, shown_from=1)
+DOWNTIME: Final = Figure("rto_s", "longest downtime, s", subject=Subject.DOWNTIME)
+MEDIAN: Final = Figure("undisturbed_p50_ms", "median latency, ms", subject=Subject.LATENCY)
+RATE: Final = Figure("acknowledged_per_s", "acknowledged per s", subject=Subject.RATE)
+_FAILOVER: Final = Figure("failover_s", "slowest failover, s")
+_FAILED_SENDS: Final = Figure("failed_sends", "failed sends", is_count=True)
+_SKIPPED_SENDS: Final = Figure("skipped_sends", SKIPPED, is_count=True, shown_from=1)
+_REDELIVERED: Final = Figure("redelivered", "redeliveries", is_count=True)
+_QUANTILE_OF_FIGURE: Final = {
+    MEDIAN: (UNDISTURBED_SEND, "p50"),
+    Figure("undisturbed_p99_ms", "p99 latency, ms", subject=Subject.LATENCY): (UNDISTURBED_SEND, "p99"),
+    Figure("lab_wait_p99_ms", f"p99 {LAB_WAIT}, ms", shown_from=100): (LAB_WAIT, "p99"),
+    Figure("send_p50_ms", ""): (SEND, "p50"),
+    Figure("send_p99_ms", ""): (SEND, "p99"),
 }
+_FAILED_ANSWERS: Final = ("weaker status", "failed", "unknown outcome")
+
+
+def range_text(figure: Figure, bounds: Interval | None) -> str:
+    """Return a text such as ``0–13``. A figure without an upper bound reads ``> 13``."""
+    if bounds is None:
+        return NOTHING
+    lower, upper = bounds
+    if upper is None:
+        return f"> {_number_text(figure, lower)}"
+    return "–".join(dict.fromkeys(_number_text(figure, value) for value in (lower, upper)))
+
+
+def _number_text(figure: Figure, value: float) -> str:
+    if figure.is_count or value >= 100:
+        return f"{value:,.0f}"
+    return f"{value:.1f}" if value >= 0.995 else f"{value:.2g}"
 
 
 @dataclass(frozen=True)
@@ -40,6 +71,7 @@ class Run:
 
     seed: int
     outcome: Outcome
+    is_earlier: bool = False  # an interrupted call has made it
 
     @property
     def is_decided(self) -> bool:
@@ -54,14 +86,22 @@ class Run:
         if outcome.lost is not None:
             figures[LOST] = (outcome.lost, outcome.lost + (outcome.undecided or 0))
             figures.update(_losses_of_faults(outcome))
-        if outcome.never_handled is not None:
-            figures[NEVER_HANDLED] = (outcome.never_handled, outcome.never_handled)
         if outcome.rto_s is not None:
             figures[DOWNTIME] = outcome.rto_s
-        for figure, (check, metric) in _METRIC_OF_FIGURE.items():
-            if isinstance(value := outcome.check(check).figure(metric), int | float):
-                figures[figure] = (value, value)
-        return figures
+        for figure, (quantity, quantile) in _QUANTILE_OF_FIGURE.items():
+            if bounds := quantile_ms(outcome.check(LATENCY).metrics, quantity, quantile):
+                figures[figure] = bounds
+        answers = outcome.check(SURVIVAL).counts
+        failovers_s = [fault.failover_s for fault in outcome.faults if fault.failover_s is not None]
+        exact = {
+            NEVER_HANDLED: outcome.never_handled,
+            _FAILOVER: max(failovers_s, default=None),
+            _FAILED_SENDS: sum(answers.get(name, 0) for name in _FAILED_ANSWERS) if answers.get("attempted") else None,
+            _SKIPPED_SENDS: outcome.check(RECOVERY).counts.get(SKIPPED, 0) if outcome.check(RECOVERY).checker else None,
+            _REDELIVERED: outcome.redelivered,
+            RATE: outcome.check(RECOVERY).figure("acknowledged per s"),
+        }
+        return figures | {figure: (value, value) for figure, value in exact.items() if value is not None}
 
     @property
     def linearizable(self) -> dict[str, str]:
@@ -99,11 +139,23 @@ class CellResult:
     values: dict[str, str]
     system: str
     runs: tuple[Run, ...]
+    notes: Sequence[str] = ()  # what is known before its runs, such as a setting that it leaves out
+    replicas: int | None = None
 
     @property
     def label(self) -> str:
-        """Its values without their keys."""
-        return ", ".join(filter(None, self.values.values()))
+        """Its values, with their keys where they say nothing alone: ``dledger rate=50``."""
+        words = [
+            value if value[0].isalpha() and len(value) > len("false") else f"{key}={value}"
+            for key, value in self.values.items()
+            if value
+        ]
+        return " ".join(words) or "the cluster"
+
+    @property
+    def remarks(self) -> list[Remark]:
+        """Those of all its runs."""
+        return [remark for run in self.runs for remark in run.outcome.remarks]
 
     @property
     def decided_runs(self) -> list[Run]:
@@ -141,6 +193,8 @@ class Comparison:
     seeds: Sequence[int]
     cells: Sequence[CellResult]
     remarks: Sequence[str] = ()
+    command: str = ""
+    fixed_settings: Sequence[str] = ()  # each is KEY=VALUE
 
     @property
     def runs(self) -> list[Run]:
@@ -156,7 +210,8 @@ class Comparison:
     def figures(self) -> list[Figure]:
         """All figures in the order of the table, with one for each fault of any decided run."""
         of_faults = (figure for run in self.runs if run.is_decided for figure in run.figures if figure.fault)
-        return [LOST, *dict.fromkeys(of_faults), NEVER_HANDLED, DOWNTIME, *_METRIC_OF_FIGURE]
+        of_service = (DOWNTIME, _FAILOVER, _FAILED_SENDS, _SKIPPED_SENDS, _REDELIVERED)
+        return [LOST, *dict.fromkeys(of_faults), NEVER_HANDLED, *of_service, *_QUANTILE_OF_FIGURE, RATE]
 
     @cached_property
     def linearizable_subjects(self) -> list[str]:

@@ -3,22 +3,29 @@
 import os
 from functools import partial
 from pathlib import Path
+from typing import Final
 
 from checkers.safe_files import replace_file
 from lab.batch.comparison import table
+from lab.batch.comparison.conclusion import Standing, conclusion, standing_of
 from lab.batch.comparison.data import render_csv, render_json
 from lab.batch.comparison.figures import Comparison, Figure
 from lab.errors import SetupError
 from lab.finished_runs.html_pages import render_page
+from lab.finished_runs.index_page import write_index
+
+_COLOURS: Final = {Standing.KEPT: "valid", Standing.LOST: "invalid", Standing.BROKEN: "invalid"}
 
 
 def write_files(comparison: Comparison, page: Path) -> None:
-    """Write the page, and the other two files under its name. Raises SetupError."""
+    """Write the page, and the other two files under its name, and list it in the index. Raises SetupError."""
     axis_ends = {figure: _axis_end(comparison, figure) for figure in table.shown_figures(comparison)}
     content = render_page(
         "batch/comparison/page.html.j2",
         comparison=comparison,
         table=table,
+        conclusion=conclusion(comparison),
+        colours=[_COLOURS.get(standing_of(comparison, cell), "unknown") for cell in comparison.cells],
         axis_ends={figure: end for figure, end in axis_ends.items() if end},
         relative=partial(os.path.relpath, start=page.parent),
         stem=page.stem,
@@ -29,6 +36,7 @@ def write_files(comparison: Comparison, page: Path) -> None:
         replace_file(page, content)
     except OSError as error:
         raise SetupError(f"cannot write the comparison to {page.parent}: {error.strerror}") from None
+    write_index(page.parent)
 
 
 def _axis_end(comparison: Comparison, figure: Figure) -> float:

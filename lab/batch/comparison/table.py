@@ -5,31 +5,37 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from checkers.reasons import SentenceKind
-from checkers.summary import Interval
-from checkers.text.escaping import clipped, visible_line
-from checkers.text.formatting import many
+from checkers.text.escaping import visible_line
 from checkers.text.tables import GAP, column_widths, render_columns
-from lab.batch.comparison.figures import NEVER_HANDLED, CellResult, Comparison, Figure
-from lab.batch.suite_cells import INVALID, VALID
+from lab.batch.comparison.conclusion import Standing, conclusion, standing_of
+from lab.batch.comparison.figures import CellResult, Comparison, Figure, range_text
+from lab.batch.comparison.notes import footnotes
 from lab.finished_runs.formatting import NOTHING
-from lab.finished_runs.outcome import NOT_RUN
 
 FAULTS_SHOWN: Final = 10
-REASONS_SHOWN: Final = 5
-REASON_CHARS: Final = 300
+_LIMIT_OF_VERDICT: Final = {Standing.NO_FAILOVER: ", no failover", Standing.NO_FAULT: ", no fault"}
 Row = tuple[str, ...]
 
 
 def render_text(comparison: Comparison, width: int) -> str:
     """Render the table for a terminal. Columns beyond `width` continue in a further table."""
     rows = [*head_rows(comparison), *result_rows(comparison)]
-    parts = [textwrap.fill(visible_line(title(comparison)), width)]
+    parts = [_wrapped(title(comparison), width), _wrapped(conclusion(comparison), width)]
     for columns in _column_groups(column_widths(rows), width):
         narrow_rows = [(row[0], *(row[column] for column in columns)) for row in rows]
         parts.append("\n".join(render_columns(narrow_rows)))
-    parts.append("\n".join(textwrap.fill(visible_line(note), width) for note in notes(comparison)))
+    notes = (footnotes(comparison).causes, numbered_remarks(comparison))
+    parts += ("\n".join(_wrapped(line, width, indent="    ") for line in lines) for lines in notes)
     return "\n\n".join(filter(None, parts))
+
+
+def _wrapped(text: str, width: int, indent: str = "") -> str:
+    return textwrap.fill(visible_line(text), width, subsequent_indent=indent, break_on_hyphens=False)
+
+
+def numbered_remarks(comparison: Comparison) -> list[str]:
+    """Return the remarks with the numbers by which the rows refer to them."""
+    return [f"[{number}] {remark.render(None)}" for number, remark in enumerate(footnotes(comparison).remarks, 1)]
 
 
 def _column_groups(widths: Sequence[int], width: int) -> list[list[int]]:
@@ -63,46 +69,34 @@ def head_rows(comparison: Comparison) -> list[Row]:
 def result_rows(comparison: Comparison) -> Iterator[Row]:
     """Yield the rows with results, each beginning with its name."""
     cells = comparison.cells
-    for verdict, name in ((VALID, "valid runs"), (INVALID, "invalid runs"), ("unknown", "unknown runs")):
-        yield name, *(str(cell.count(verdict)) for cell in cells)
-    if any(cell.count(NOT_RUN) for cell in cells):
-        yield NOT_RUN, *(str(cell.count(NOT_RUN)) for cell in cells)
-    if any(cell.runs_with_loss is not None for cell in cells):
-        yield "runs with a loss", *map(_losing_runs_text, cells)
-    for figure in shown_figures(comparison):
-        name = f"  {figure.fault}" if figure.fault else figure.label
+    yield "verdict", *(_verdict_text(comparison, cell) for cell in cells)
+    remarks = [shared.remark for shared in footnotes(comparison).remarks]
+    figures = list(shown_figures(comparison))
+    short_names = Counter(figure.fault.partition(",")[0] for figure in figures)
+    for figure in figures:
+        name = figure.label
+        if short_name := figure.fault.partition(",")[0]:  # without the fault's options
+            name = f"  {short_name if short_names[short_name] == 1 and '[' not in short_name else figure.fault}"
+        if numbers := [str(number) for number, remark in enumerate(remarks, 1) if figure.subject in remark.figures]:
+            name += f" [{','.join(numbers)}]"
         yield name, *(range_text(figure, cell.range_of(figure)) for cell in cells)
     for subject in comparison.linearizable_subjects:
         yield f"linearizable {subject}", *(_answers_text(cell.linearizable(subject)) for cell in cells)
 
 
 def shown_figures(comparison: Comparison) -> Iterator[Figure]:
-    """Yield the figures that some cell has. Of many faults only those with a loss are shown."""
+    """Yield the figures that some cell has. A fault without a loss is left out among many, or if some cells lack it."""
     has_many_faults = sum(bool(figure.fault) for figure in comparison.figures) > FAULTS_SHOWN
     for figure in comparison.figures:
-        ranges = {cell.range_of(figure) for cell in comparison.cells} - {None}
-        hides_zeros = figure == NEVER_HANDLED or (figure.fault and has_many_faults)
-        if ranges and not (hides_zeros and ranges == {(0, 0)}):
+        ranges = [cell.range_of(figure) for cell in comparison.cells]
+        least = 1 if figure.fault and (has_many_faults or None in ranges) else figure.shown_from
+        if figure.label and any(upper is None or upper >= least for _, upper in filter(None, ranges)):
             yield figure
 
 
-def range_text(figure: Figure, bounds: Interval | None) -> str:
-    """Return a text such as ``0–13``. An outage that outlasted the load ends with ∞."""
-    if bounds is None:
-        return NOTHING
-    return "–".join(dict.fromkeys(_number_text(figure, value) for value in bounds))
-
-
-def _number_text(figure: Figure, value: float | None) -> str:
-    if value is None:
-        return "∞"
-    if figure.is_count or value >= 100:
-        return f"{value:,.0f}"
-    return f"{value:.1f}" if value >= 0.995 else f"{value:.2g}"
-
-
-def _losing_runs_text(cell: CellResult) -> str:
-    return NOTHING if cell.runs_with_loss is None else f"{cell.runs_with_loss} of {len(cell.decided_runs)}"
+def _verdict_text(comparison: Comparison, cell: CellResult) -> str:
+    verdicts = _answers_text(Counter(run.outcome.verdict for run in cell.runs))
+    return verdicts + _LIMIT_OF_VERDICT.get(standing_of(comparison, cell), "")
 
 
 def _answers_text(answers: Counter[str]) -> str:
@@ -110,31 +104,3 @@ def _answers_text(answers: Counter[str]) -> str:
     if len(answers) <= 1:
         return next(iter(answers), NOTHING)
     return ", ".join(f"{count} {answer}" for answer, count in sorted(answers.items()))
-
-
-def notes(comparison: Comparison) -> Iterator[str]:
-    """Yield what a reader must know besides the table, with the reasons of the verdicts that no loss explains."""
-    runs = comparison.runs
-    if any(fault.rpo and fault.rpo.get("shared_with") for run in runs for fault in run.outcome.faults):
-        yield "A message that several faults have lost together counts for each of them."
-    if allowed := sum(run.outcome.linearizable.is_allowed for run in runs if run.outcome.linearizable):
-        yield f"In {many(allowed, 'run')}, the settings allow the reads that were not linearizable."
-    slowing = (SentenceKind.OVERLOAD, SentenceKind.CPU_WAIT)
-    if overloaded := sum(any(map(run.outcome.sentences_of, slowing)) for run in runs):
-        yield f"The machine was overloaded in {many(overloaded, 'run')}, which distorts their times and rates."
-    if any(run.outcome.simulated for run in runs):
-        yield "Simulated runs take place in virtual time, and measure no latency."
-    yield from comparison.remarks
-    if comparison.missing_runs:
-        yield f"Interrupted with {many(comparison.missing_runs, 'run')} to go; the same command continues from here."
-    if not all(run.is_decided for run in runs):
-        yield "The figures cover only valid and invalid runs."
-    reasons = [
-        f"{cell.label} seed {run.seed}: {run.outcome.verdict}: {' '.join(run.outcome.reason.split())}".lstrip()
-        for cell in comparison.cells
-        for run in cell.runs
-        if not run.is_decided or (run.outcome.verdict == INVALID and not run.outcome.lost)
-    ]
-    yield from (clipped(reason, REASON_CHARS) for reason in reasons[:REASONS_SHOWN])
-    if len(reasons) > REASONS_SHOWN:
-        yield f"The page has the reasons of {many(len(reasons) - REASONS_SHOWN, 'more run')}."

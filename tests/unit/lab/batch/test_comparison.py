@@ -68,7 +68,14 @@ def test_cells_take_turns_with_the_same_seeds_and_resume(executor, tmp_path):
     interrupted = lab_run(*arguments)
     assert (interrupted.exit_code, json.loads(interrupted.stdout)["missing_runs"]) == (ExitCode.UNKNOWN, 1)
     executor.outcomes = [VALID] * 9
-    assert lab_run(*arguments).exit_code == ExitCode.VALID
+    resumed = lab_run(*arguments)
+    assert resumed.exit_code == ExitCode.VALID
+    assert [run["earlier"] for cell in json.loads(resumed.stdout)["cells"] for run in cell["runs"]] == [
+        True,
+        True,
+        True,
+        False,
+    ]
     assert executor.started == [("ASYNC_FLUSH", 4), ("SYNC_FLUSH", 4), ("ASYNC_FLUSH", 5), ("SYNC_FLUSH", 5)]
 
 
@@ -172,7 +179,7 @@ def test_a_value_stays_text(tmp_path):
 def test_columns_that_do_not_fit_continue_below():
     cells = [comparison_of(VALID, value=f"value-{number}").cells[0] for number in range(20)]
     text = render_text(Comparison("plan", [0], cells), 80)
-    assert (text.count("value-"), max(map(len, text.splitlines())) <= 80) == (20, True)
+    assert (text[text.index("\nkey") :].count("value-"), max(map(len, text.splitlines())) <= 80) == (20, True)
 
 
 @pytest.mark.slow

@@ -1,0 +1,51 @@
+"""What a reader must know besides a comparison's table: why runs were not valid, and what limits the figures."""
+
+from collections.abc import Iterator
+
+from checkers.remarks import Figure as Subject
+from checkers.remarks import Remark, RemarkKind, shared_remarks
+from checkers.text.formatting import many
+from lab.batch.comparison.figures import MEDIAN, RATE, CellResult, Comparison
+from lab.finished_runs.footnotes import Footnotes, footnotes_of
+
+
+def footnotes(comparison: Comparison) -> Footnotes:
+    """Return a cause for each run that is not valid, and each remark of the cells and of their runs once."""
+    runs = [(cell.label, run) for cell in comparison.cells for run in cell.runs]
+    causes = footnotes_of((label, run.outcome) for label, run in runs).causes
+    refusals = (
+        f"{label}, seed {run.seed}: not run: {run.outcome.reason}" for label, run in runs if not run.outcome.ran
+    )
+    of_all = list(_remarks_of_table(comparison))
+    remarks = shared_remarks((cell.label, [*of_all, *_remarks_of_cell(cell)]) for cell in comparison.cells)
+    return Footnotes((*causes, *refusals), remarks)
+
+
+def _remarks_of_cell(cell: CellResult) -> Iterator[Remark]:
+    yield from cell.remarks
+    yield from (Remark(RemarkKind.CAVEAT, text) for text in cell.notes)
+    if seeds := [str(run.seed) for run in cell.runs if run.is_earlier]:
+        runs = f"The run with seed {seeds[0]} is" if len(seeds) == 1 else f"The runs with seeds {', '.join(seeds)} are"
+        yield Remark(RemarkKind.CAVEAT, f"{runs} from an earlier call; --fresh starts over.")
+    if any(run.outcome.linearizable and run.outcome.linearizable.is_allowed for run in cell.runs):
+        yield Remark(RemarkKind.CAVEAT, "The settings allow the reads that were not linearizable.")
+
+
+def _remarks_of_table(comparison: Comparison) -> Iterator[Remark]:
+    runs = comparison.runs
+    texts = list(comparison.remarks)
+    if any(fault.rpo and fault.rpo.get("shared_with") for run in runs for fault in run.outcome.faults):
+        texts.append("A message that several faults have lost together counts for each of them.")
+    if runs and comparison.missing_runs:
+        texts.append(
+            f"Interrupted with {many(comparison.missing_runs, 'run')} to go; the same command continues from here."
+        )
+    if not all(run.is_decided for run in runs):
+        texts.append("The figures cover only valid and invalid runs.")
+    yield from (Remark(RemarkKind.CAVEAT, text) for text in texts)
+    if any(run.outcome.faults and MEDIAN in run.figures for run in runs):
+        yield Remark(RemarkKind.CAVEAT, "The latency is that of the sends before the first fault.", (Subject.LATENCY,))
+    if any(cell.range_of(RATE) for cell in comparison.cells):
+        yield Remark(
+            RemarkKind.LOAD, "The rate follows from load.rate, and is not the broker's capacity.", (Subject.RATE,)
+        )

@@ -1,0 +1,82 @@
+"""What a comparison concludes, what it repeats of its runs, and how it is found again."""
+
+import json
+from dataclasses import replace
+
+import pytest
+from click.testing import CliRunner
+
+from checkers.explanation.figure_remarks import NO_FAILOVER
+from checkers.remarks import Figure, Remark, RemarkKind
+from lab.batch.comparison.conclusion import Standing, is_clearly_higher, standing_of
+from lab.batch.comparison.figures import DOWNTIME, CellResult, Comparison, Run
+from lab.batch.comparison.page import write_files
+from lab.batch.comparison.table import render_text
+from lab.commands.cli import main
+from lab.finished_runs.outcome import Fault, Outcome
+from lab.finished_runs.stored_comparisons import comparison_page
+
+VALID = Outcome(verdict="valid", lost=0, faults=(Fault(title="kill"),))
+BUSY = Remark(RemarkKind.MACHINE, "busy-machine", (Figure.DOWNTIME,))
+
+
+def cell(*outcomes, value="a"):
+    return CellResult({"key": value}, "nats", tuple(Run(seed, outcome) for seed, outcome in enumerate(outcomes)))
+
+
+@pytest.mark.parametrize(
+    ("second_run", "standing"),
+    [
+        ({}, Standing.KEPT),
+        ({"remarks": (NO_FAILOVER,)}, Standing.NO_FAILOVER),
+        ({"faults": ()}, Standing.NO_FAULT),
+        ({"lost": 3}, Standing.LOST),
+        ({"never_handled": 3}, Standing.LOST),
+        ({"verdict": "invalid"}, Standing.BROKEN),
+        ({"verdict": "unknown"}, Standing.UNDECIDED),
+        (None, Standing.UNDECIDED),
+    ],
+)
+def test_a_cell_is_safe_only_if_every_seed_shows_it(second_run, standing):
+    result = cell(VALID) if second_run is None else cell(VALID, replace(VALID, **second_run))
+    assert standing_of(Comparison("plan", [0, 1], [result]), result) is standing
+
+
+@pytest.mark.parametrize(
+    ("first_s", "second_s", "remarks", "is_higher"),
+    [
+        ((9, 10), (1, 2), (), True),
+        ((9,), (1,), (), False),
+        ((2, 10), (1, 3), (), False),
+        ((9.1, 9.1), (9, 9), (), False),
+        ((9, 10), (1, 2), (BUSY,), False),
+    ],
+)
+def test_a_difference_in_time_needs_separate_ranges(first_s, second_s, remarks, is_higher):
+    cells = (cell(*(replace(VALID, rto_s=(s, s), remarks=remarks) for s in times)) for times in (first_s, second_s))
+    assert is_clearly_higher(DOWNTIME, *cells) is is_higher
+
+
+def test_screen_page_and_json_have_each_remark_and_each_cause_once(tmp_path):
+    losing = [replace(VALID, verdict="invalid", lost=1, why=(f"cause-{n}",), remarks=(BUSY,)) for n in range(8)]
+    comparison = Comparison("plan", range(8), [cell(*losing), cell(VALID, value="b")])
+    write_files(comparison, tmp_path / "a.html")
+    data = json.loads((tmp_path / "a.json").read_text())
+    for text in (
+        render_text(comparison, 80),
+        (tmp_path / "a.html").read_text(),
+        str(data["remarks"] + data["not_valid"]),
+    ):
+        assert {text.count(words) for words in (f"key=a: {BUSY.text}", *(run.reason for run in losing))} == {1}
+
+
+def test_a_comparison_is_listed_and_opened_until_a_newer_run_begins(tmp_path):
+    page = tmp_path / "plan-compared-0.html"
+    write_files(Comparison("plan", [0], [cell(VALID)]), page)
+    assert {comparison_page(name, tmp_path) for name in (None, page.stem, str(page))} == {page}
+    newer_run = tmp_path / "plan" / "29990101T000000Z"
+    newer_run.mkdir(parents=True)
+    (newer_run / "plan.toml").touch()
+    assert comparison_page(None, tmp_path) is None
+    assert page.stem in CliRunner().invoke(main, ["runs", "--out", str(tmp_path)]).output
+    assert page.name in (tmp_path / "index.html").read_text()
