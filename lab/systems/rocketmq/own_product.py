@@ -7,12 +7,12 @@ from typing import Final
 from lab.plans.mistakes import SYSTEM, Mistake
 from lab.plans.plan import COPIED, Plan, names_folder
 from lab.plans.topology import has_effect
-from nemesis.effects import Effect
 from lab.settings.declared import Declarations
 from lab.systems.product import Review
 from lab.systems.rocketmq.own_releases import FORMER_VERSIONS, code_folder, running_version
 from lab.systems.rocketmq.own_settings import DECLARED
 from lab.systems.rocketmq.product import RocketMQProduct
+from nemesis.effects import Effect
 from nemesis.restarting import Change
 
 _NAME_FOLDER: Final = "to run an earlier release, give the folder of its checkout as the version"
