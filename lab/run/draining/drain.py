@@ -95,7 +95,7 @@ class DrainPhase:
     counts too, and a cluster that has not recovered is restarted and read again. ``record_vanished`` records what
     crashed nodes still lack at a time of the monotonic clock; it is called if all is healed and runs.
     A workload without messages has ``read_keys`` in place of the rules about messages; it takes a round and a deadline.
-    A drain that ``is_brief`` dumps the replicas of a group that is not Ready without waiting for the end markers.
+    A drain that ``is_brief`` does not even wait with its dumps for a replica that still catches up.
     """
 
     def __init__(
@@ -474,7 +474,8 @@ class DrainPhase:
 
     def _awaited_markers(self, group: Group, outcome: Outcome) -> list[str]:
         """Return the message ids of the end markers (sentinels) that a dump of the group's replicas must wait for."""
-        if self._is_brief and not outcome.ready.get(group.name):  # the run is invalid anyway, so save the time
+        is_worth_waiting = self._readiness.is_catching_up and not self._is_brief
+        if not outcome.ready.get(group.name) and not is_worth_waiting:  # it has had its time to recover
             return []
         return [sentinel.value for queue, sentinel in outcome.sentinels.items() if queue.group == group.name]
 

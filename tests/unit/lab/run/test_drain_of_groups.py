@@ -218,3 +218,10 @@ def test_the_lag_of_one_queue_is_recorded():
 @pytest.mark.parametrize(("recover_s", "limit_s"), [(5, 40), (70.2, 71)])
 def test_a_slow_system_gets_longer_than_the_plan_says(recover_s, limit_s):
     assert drain_bounds(PLAN.drain, mock.Mock(recover_s=recover_s)).recover_within.s == limit_s
+
+
+@pytest.mark.parametrize(("bytes_per_s", "awaited"), [(0, []), (1, [B])])
+def test_the_dumps_of_an_unready_group_await_its_marker_only_while_a_replica_catches_up(bytes_per_s, awaited):
+    drained = groups({FOLLOWER: lambda second: {"end": bytes_per_s * second}}).run()
+    assert [markers for _, _, markers in drained.dumps] == [[A], [A], awaited, awaited]
+    assert f"D4 {B}" in drained.broken()
