@@ -6,7 +6,7 @@ A result has one list of remarks (`checkers.explanation.run_remarks`). Whatever 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Any, Final
@@ -88,6 +88,14 @@ class SharedRemark:
     def to_json(self) -> dict[str, Any]:
         """Return the remark and its labels as plain JSON values."""
         return {"remark": self.remark.to_json(), "labels": list(self.labels), "concerns_all": self.concerns_all}
+
+
+def system_remarks(system: str, *, is_simulated: bool) -> Iterator[Remark]:
+    """Yield what was tested. `system` is its name and release, as a history has them."""
+    if system:
+        yield Remark(RemarkKind.SYSTEM, f"Tested on {OWN_NODES if system == 'python' else system}.")
+    if is_simulated:
+        yield Remark(RemarkKind.SIMULATED, "Simulated in virtual time, which measures no latency.", (Figure.LATENCY,))
 
 
 def shared_remarks(runs: Iterable[tuple[str, Iterable[Remark]]]) -> tuple[SharedRemark, ...]:

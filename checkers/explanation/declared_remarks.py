@@ -3,15 +3,12 @@
 from collections.abc import Iterator
 
 from checkers.history.meta import Meta
-from checkers.remarks import OWN_NODES, Figure, Remark, RemarkKind
+from checkers.remarks import Remark, RemarkKind, system_remarks
 
 
 def declared_remarks(meta: Meta) -> Iterator[Remark]:
     """Yield what was tested, where the vendor's servers promise less, and the caveats of the system and the plan."""
-    if meta.system:
-        yield Remark(RemarkKind.SYSTEM, f"Tested on {OWN_NODES if meta.system == 'python' else meta.system}.")
-    if meta.simulated:
-        yield Remark(RemarkKind.SIMULATED, "Simulated in virtual time, which measures no latency.", (Figure.LATENCY,))
+    yield from system_remarks(meta.system, is_simulated=meta.simulated)
     if meta.flaws:
         yield Remark(RemarkKind.PLANTED_FLAWS, planted_flaws_text(meta))
     elif (vendor := meta.claims.vendor) is not None:

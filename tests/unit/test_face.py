@@ -6,11 +6,13 @@ import subprocess
 import sys
 from importlib.machinery import SourceFileLoader
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 import brokerlab
 from brokerlab import Lost, pytest_plugin
+from checkers.remarks import Remark, RemarkKind
 from lab.cluster_server import cluster_pool
 from lab.errors import ProgramError
 
@@ -86,6 +88,7 @@ class StandIn:
     report = Path("report.html")
     failed = False
     is_under_load = False
+    reporter = SimpleNamespace(remarks=(Remark(RemarkKind.CAVEAT, "x was ignored"),))
 
     def __init__(self, plan, topics, out):
         self.topics = topics
@@ -139,6 +142,8 @@ def test_a_cluster_of_a_fixture_tells_its_story_when_a_test_fails(pytester, monk
     found.assert_outcomes(passed=1, failed=1)
     assert (pytester.path / "junit.xml").read_text().count('name="brokerlab report" value="report.html"') == 1
     assert str(found.stdout).count("f1 kill:leader, while orders were sent") == 1
+    assert str(found.stdout).count("brokerlab: x was ignored") == 1
+    assert (pytester.path / "junit.xml").read_text().count('name="brokerlab remark" value="x was ignored"') == 2
 
 
 @pytest.mark.slow
