@@ -15,6 +15,7 @@ from lab.plan_checks.adaptive import outside_envelope, with_adaptive_defaults
 from lab.plan_checks.checks import mistakes_of
 from lab.plan_checks.demands import idle_bounds
 from lab.plan_checks.far_clients import with_time_for_distance
+from lab.plan_checks.idle_polls import with_paced_polls
 from lab.plan_checks.rolls import roll_mistakes, roll_remarks
 from lab.plan_checks.seed_and_versions import resolve
 from lab.plans.mistakes import Mistake, Source, independent_mistakes, refusal
@@ -133,7 +134,7 @@ def _checked(
     if mistakes := review.mistakes or [*roll_mistakes(plan)]:
         raise refusal(mistakes, source, tables)
     plan = product.with_possible_load(resolve(plan))
-    plan, about_distance = with_time_for_distance(plan)
+    plan, about_distance = with_time_for_distance(with_paced_polls(plan))
     if plan.nemesis.adaptive:
         if outside := [*outside_envelope(plan)]:
             raise refusal(outside, source, tables)

@@ -165,9 +165,14 @@ class Load(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
         ),
     ] = PINNED
     hosts: Annotated[Small, key_doc("client hosts, with one process on each", 4)] = 2
-    poll_pause: Annotated[Duration, key_doc("how long a pull consumer waits after an empty answer", "100ms")] = (
-        Duration.seconds(0.02)
-    )
+    poll_pause: Annotated[
+        Duration,
+        key_doc(
+            "how long a pull consumer waits after an empty answer",
+            "100ms",
+            without="20ms; with over four queues of RocketMQ, 10ms for each up to 500ms, and a poll_batch to match",
+        ),
+    ] = Duration.seconds(0.02)
     poll_batch: Annotated[
         int,
         Meta(ge=1, le=10_000),

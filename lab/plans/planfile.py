@@ -20,6 +20,8 @@ _ROCKETMQ_KEYS: Final = ("namesrvs", "topic_on_slaves", "promote_as", "promote_b
 _FITTED_KEYS: Final = (
     ("load", "clients"),
     ("load", "operation_timeout"),
+    ("load", "poll_pause"),
+    ("load", "poll_batch"),
     ("drain", "consume_within"),
     ("drain", "recover_within"),
 )

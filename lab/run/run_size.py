@@ -7,6 +7,7 @@ from lab.plans.plan import Plan
 from lab.plans.system_names import is_compose_file
 from lab.plans.topology import Topology, disk_of, topology_of
 from lab.systems import product_of
+from lab.workloads.poll_pace import READ_PAUSE_S
 
 MB: Final = 10**6
 STORE_OVERHEAD_BYTES: Final = 250
@@ -15,6 +16,9 @@ JOURNAL_BYTES_PER_MESSAGE: Final = 1400
 """The events of one message at most: its send, its deliveries, and the two readings at the end."""
 SAMPLE_BYTES_PER_S: Final = 4000
 """The lab's samples of one node."""
+JOURNAL_BYTES_PER_POLL: Final = 380
+"""The two events of a poll without messages. Judging them takes about as much memory."""
+SHORTEST_POLL_S: Final = 0.0002
 JOURNAL_COMPRESSION_RATIO: Final = 8
 JUDGING_BYTES: Final = 120 * MB
 """The memory for judging the smallest run, and for writing its report."""
@@ -40,9 +44,11 @@ def run_size(plan: Plan) -> RunSize:
     nodes = len(topology.brokers) + len(topology.namesrvs) + sum(map(len, topology.others.values()))
     store_bytes = messages * stored_bytes_per_message(plan)
     sample_bytes = nodes * seconds * SAMPLE_BYTES_PER_S
-    journal_bytes = messages * JOURNAL_BYTES_PER_MESSAGE + sample_bytes
+    poll_bytes = seconds * _idle_polls_per_s(plan, topology) * JOURNAL_BYTES_PER_POLL
+    journal_bytes = messages * JOURNAL_BYTES_PER_MESSAGE + sample_bytes + poll_bytes
     kept_bytes = store_bytes + journal_bytes / JOURNAL_COMPRESSION_RATIO
     memory_bytes = JUDGING_BYTES + messages * JUDGING_BYTES_PER_MESSAGE + sample_bytes * JUDGING_BYTES_PER_JOURNAL_BYTE
+    memory_bytes += poll_bytes
     if has_stores_in_memory(plan):
         memory_bytes += store_bytes
     return RunSize(
@@ -51,6 +57,14 @@ def run_size(plan: Plan) -> RunSize:
         memory_mb=math.ceil(memory_bytes / MB),
         store_mb=math.ceil(store_bytes / storing_node_count(topology) / MB),
     )
+
+
+def _idle_polls_per_s(plan: Plan, topology: Topology) -> float:
+    """Return how often all consumers and readers together ask for messages while there are none."""
+    load = plan.load
+    polls = product_of(plan).polls_per_round(plan)
+    of_consumer = polls and polls / (load.poll_pause.s + polls * SHORTEST_POLL_S)
+    return load.consumers * of_consumer + load.readers * len(topology.queues) / READ_PAUSE_S
 
 
 def stored_bytes_per_message(plan: Plan) -> int:

@@ -235,6 +235,10 @@ class PlanChecking(Protocol):
         """Return the plan whose table [versions] has just what identifies the servers and their clients. Raises
         SetupError if one of them is missing."""
 
+    def polls_per_round(self, plan: Plan) -> int:
+        """Return how many requests a consumer makes between two pauses of `load.poll_pause`."""
+        return 1 if plan.load.consumes else 0
+
     def with_possible_load(self, plan: Plan) -> Plan:
         """Return the plan without the default clients that the system cannot have."""
         return plan

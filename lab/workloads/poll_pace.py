@@ -1,7 +1,11 @@
-"""How long a consumer waits between two rounds of requests."""
+"""How long a consumer or a reader waits between two rounds of requests."""
+
+from typing import Final
 
 from lab.plans.plan import Load
 from lab.workloads.load_clock import LoadClock
+
+READ_PAUSE_S: Final = 0.1
 
 
 async def rest_after_round(load: Load, clock: LoadClock, messages: int, began_ns: int) -> None:

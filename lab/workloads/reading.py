@@ -10,11 +10,11 @@ from lab.recording.randomness import random_stream
 from lab.workloads.client_process import Batch, ClientProcess
 from lab.workloads.load_clock import LoadClock
 from lab.workloads.outcomes import Completion
+from lab.workloads.poll_pace import READ_PAUSE_S
 from lab.workloads.values import value_in, whole_body
 
 Result = TypeVar("Result")
 
-READ_PAUSE_S: Final = 0.1
 LAST_SENDS_S: Final = 0.25  # for the sends that are under way when the load ends
 REREAD_SHARE: Final = 0.1
 """The share of a reader's reads that go back to a message which it has read before."""

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import math
 from typing import TYPE_CHECKING, Any, Final
 
 from msgspec.structs import replace
 
 from lab.plans.plan import CONTROLLER, DLEDGER, GRPC, JAVA_CLIENT, LIBRARY, MASTER_SLAVE, ROCKETMQ, names_folder
-from lab.plans.topology import has_effect
+from lab.plans.topology import has_effect, topology_of
 from lab.systems.interface.modes import Mode, mode_chosen_by
 from lab.systems.product import DEFAULT_FAULTS, Choices, Product
 from lab.systems.rocketmq.modes import BY_CONTROLLERS, BY_ELECTION, BY_OPERATOR
@@ -88,6 +89,13 @@ class RocketMQProduct(Product):
         from lab.systems.rocketmq.plan_checks.message_kinds import with_message_kind_needs
 
         return with_catch_up_time(with_grpc_needs(with_message_kind_needs(plan)))
+
+    def polls_per_round(self, plan: Plan) -> int:
+        """A pull consumer asks each of its queues."""
+        load = plan.load
+        if not load.consumes or load.pops or load.pushes:
+            return super().polls_per_round(plan)
+        return math.ceil(len(topology_of(plan).queues) / load.consumers)
 
     def mistakes(self, plan: Plan) -> Iterator[Mistake]:
         from lab.systems.rocketmq.plan_checks.checks import CHECKS

@@ -1,0 +1,40 @@
+"""Consumers of many queues poll less, unless the plan says how often, and the size of a run counts their polls."""
+
+import tomllib
+
+import pytest
+
+from lab.plan_checks.checked_plan import check_tables, plan_of_tables
+from lab.plans.mistakes import Source
+from lab.plans.planfile import write_plan
+from lab.run.run_size import run_size
+
+SOURCE = Source("test")
+
+
+def checked(**load):
+    """The plan goes through a file first, as that of a batch does."""
+    text = write_plan(plan_of_tables({"time_limit": "1h", "simulated": True, "load": {"rate": 20, **load}}, SOURCE))
+    return check_tables(tomllib.loads(text), SOURCE).plan
+
+
+@pytest.mark.parametrize(
+    ("load", "pause_s", "batch"),
+    [
+        ({}, 0.02, 1),
+        ({"queues": 40}, 0.2, 20),
+        ({"queues": 40, "consumers": 10}, 0.02, 1),
+        ({"queues": 40, "consume": "push"}, 0.02, 1),
+        ({"queues": 40, "poll_pause": "20ms"}, 0.02, 1),
+        ({"queues": 40, "poll_batch": 1}, 0.2, 1),
+    ],
+)
+def test_only_an_absent_pause_follows_the_queues(load, pause_s, batch):
+    plan = checked(**load)
+    assert (plan.load.poll_pause.s, plan.load.poll_batch) == (pause_s, batch)
+
+
+def test_the_size_counts_empty_polls():
+    recorded_mb = 6.7 * 360  # ten seconds of this plan write 6.7 MB
+    assert recorded_mb / 2 < run_size(checked(queues=40, poll_pause="20ms")).disk_mb < recorded_mb * 2
+    assert run_size(checked(queues=40)).disk_mb < recorded_mb / 3
