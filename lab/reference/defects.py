@@ -2,7 +2,7 @@
 
 import re
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from checkers.text.formatting import many
@@ -54,7 +54,7 @@ def parts() -> Iterator[Table | Section]:
     yield Table("Categories", ("category", "number", "meaning"), categories)
     rows: list[tuple[str, ...]] = []
     for system, defects in defects_by_system().items():
-        rows += [_row(system, defect) for defect in defects if not defect.same_as]
+        rows += [_row(system, defect, defects) for defect in defects if not defect.same_as]
     yield Table("Overview", ("id", "system", "releases", "loses messages", "category"), rows)
     yield Section("How to read an entry", _GUIDE)
     for system, defects in defects_by_system().items():
@@ -63,10 +63,12 @@ def parts() -> Iterator[Table | Section]:
                 yield Section(f"{code(system)}: {heading}", "\n\n".join(entries))
 
 
-def _row(system: str, defect: KnownLoss) -> tuple[str, ...]:
+def _row(system: str, defect: KnownLoss, defects: Sequence[KnownLoss]) -> tuple[str, ...]:
+    """Return a defect's row, which also links to the other plans for it."""
+    ids = [defect.id, *(other.id for other in defects if other.same_as == defect.id)]
     loses = "yes" if defect.loses_messages else "no"
     releases = f"{defect.library} {range_text(defect.affects)}".lstrip()
-    return _link_to(defect.id), system, releases, loses, defect.effective_category
+    return ", ".join(map(_link_to, ids)), system, releases, loses, defect.effective_category
 
 
 def _link_to(defect_id: str) -> str:

@@ -10,7 +10,10 @@ from tests.transcripts import BLOCK
 ROOT = Path(__file__).resolve().parents[4]
 WRITTEN_REFERENCE = [path for path in pages.FOLDER.glob("*.md") if path.name not in pages.PAGES]
 PAGES = [*ROOT.glob("README*.md"), *(ROOT / "docs").glob("*.md"), *WRITTEN_REFERENCE]
-TRANSLATIONS = {ROOT / f"{name}.zh-CN.md": ROOT / f"{name}.md" for name in ("README", "docs/tutorial", "docs/drills")}
+TRANSLATIONS = {
+    ROOT / f"{name}.zh-CN.md": ROOT / f"{name}.md"
+    for name in ("README", "docs/tutorial", "docs/drills", "docs/which-mode")
+}
 """The English original of each Chinese page."""
 TYPED = re.compile(r"(?:^|;) *(?:\$ )?(lab (?:'[^'\n]*'|[^;|\n])+)", re.MULTILINE)
 
