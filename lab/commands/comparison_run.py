@@ -132,7 +132,7 @@ def _checked_cell(draft: Draft, seeds: Sequence[int], *, runs_here: bool) -> _Ch
     except (SetupError, NotSurveyedError) as error:
         if runs_here:
             raise
-        notices.append(f"not checked in full on this machine: {error}")
+        notices += f"not checked in full on this machine: {error}".splitlines()
         return _CheckedCell(combination, plans, plan_digest(first_plan), draft.notes, notices)
     if runs_here:
         refuse_lacking(checked.plan)

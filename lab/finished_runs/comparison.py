@@ -8,6 +8,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from checkers.check_names import name_of
+from checkers.latency_names import SEND, UNDISTURBED_SEND, quantile_ms
 from checkers.summary import worst_recovery
 from lab.finished_runs.footnotes import Footnotes, footnotes_of
 from lab.finished_runs.formatting import cell
@@ -27,6 +28,8 @@ CHECK_FIGURES: Final = (
     ("unanswered", "never answered", SURVIVAL, "unknown outcome"),
     ("send_p50_ms", "time to acknowledge, median", LATENCY, "send p50 ms"),
     ("send_p99_ms", "time to acknowledge, 99th percentile", LATENCY, "send p99 ms"),
+    ("undisturbed_p50_ms", "  before the first fault, median", LATENCY, f"{UNDISTURBED_SEND} p50 ms"),
+    ("undisturbed_p99_ms", "  before it, 99th percentile", LATENCY, f"{UNDISTURBED_SEND} p99 ms"),
     ("delivery_p99_ms", "time to delivery, 99th percentile", LATENCY, "delivery p99 ms"),
 )
 """Figures from checks: key in JSON, label, code of the check, and the figure's name in the check's record."""
@@ -90,6 +93,8 @@ def compare(first: Path, second: Path) -> RunComparison:
             plans.append(read_tables(folder))
         except (OSError, ValueError, RecursionError):
             notes.append(f"{run.name} has no readable plan, so the settings cannot be compared")
+        if (tail := quantile_ms(run.outcome.check(LATENCY).metrics, SEND, "p99")) and tail[1] is None:
+            notes.append(f"{run.name} has sends without an answer, so its times to acknowledge are lower bounds")
         if not run.outcome.ran:
             notes.append(f"{run.name} has no readable verdict: {run.state}")
     settings = differences(*plans) if len(plans) == len(folders) else {}

@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
+from checkers.latency_names import UNDISTURBED_SEND
 from lab.batch.suite import TableRuns
 from lab.batch.suite_cells import Cell
 from lab.finished_runs.outcome import LATENCY, Outcome
@@ -82,7 +83,7 @@ def latency_before_faults(verdict: Mapping[str, Any]) -> list[float]:
         (record["details"] for record in verdict["records"] if record["checker"] == LATENCY), {}
     )
     for quantiles in details.get("quantiles ms", ()):
-        if (quantiles["what"], quantiles["phase"]) == ("send", "before") and quantiles["count"] >= ENOUGH_SENDS:
+        if quantiles["what"] == UNDISTURBED_SEND and quantiles["count"] >= ENOUGH_SENDS:
             return [quantiles["p50"], quantiles["p99"]]
     return []
 

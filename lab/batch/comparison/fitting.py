@@ -15,6 +15,7 @@ from lab.plans.plan import Plan
 from lab.plans.plan_from_tables import VARY, plan_from_tables
 from lab.plans.planfile import with_located_system
 from lab.settings.assignments import assignments_in
+from lab.settings.declared import ByVersion
 from lab.systems.registry import product_of
 
 
@@ -49,15 +50,17 @@ class Draft:
         """Those that have no effect in its mode, or that its servers refuse and have no default for."""
         product = product_of(self.plan)
         given = assignments_in(self.tables)
-        lacking: set[str] = set()
         try:
             values = product.resolved_settings(self.plan)
-            lacking |= {one.key for one in given if not values.applies(one.key)}
-            reviews = (product.settings_review(self.plan), product.installed_review(self.plan))
         except LabError:  # the checks of the cell report it
-            return lacking
-        refused = {mistake.at for review in reviews for mistake in review.mistakes}
-        return lacking | {one.key for one in given if one.slot in refused and values.default(one.key) is None}
+            return set()
+        try:
+            reviews = (product.settings_review(self.plan), product.installed_review(self.plan))
+            places = {mistake.at for review in reviews for mistake in review.mistakes}
+            refused = {one.key for one in given if one.slot in places}
+        except LabError:  # without the release on this machine, only the declarations tell
+            refused = {key for key in self.keys if isinstance(values.declared[key].default, ByVersion)}
+        return {key for key in self.keys if not values.applies(key) or (key in refused and values.default(key) is None)}
 
     @cached_property
     def elects(self) -> bool:

@@ -75,6 +75,12 @@ def test_only_controllers_get_their_settings_and_only_pairs_an_operator():
         assert len(cell.plan.fault) == (7 if mode == "master-slave" else 4)
 
 
+def test_a_release_runs_without_a_setting_that_came_later():
+    options = RunOptions(system="rocketmq", settings=("inSyncReplicas=2",))
+    cells, _ = cell_drafts(Path("cut-destroy-promote"), options, ["version=4.9.7,5.5.1"])
+    assert [("inSyncReplicas" in cell.keys, bool(cell.notes)) for cell in cells] == [(False, True), (True, False)]
+
+
 def test_a_fault_after_a_promotion_keeps_its_id_and_time():
     faults = [
         {"kind": "kill", "at": "5s", "for": "9s"},
