@@ -229,6 +229,8 @@ def test_each_queue_has_a_verdict_on_linearizability_that_opens_its_history(inva
     expect(page.locator(".queue .chip")).to_have_text(["lost write"] * 4)
     page.locator(".queue summary").first.press("Enter")
     expect(page.locator(".queue[open] .reason")).to_contain_text(re.compile(r"broker-a-0 .* offset 77.* broker-a-1 "))
+    expect(page.locator(".queue[open] .panel")).to_contain_text("part of the counter-example")
+    page.get_by_role("button", name="First violation").click()
     expect(page.locator(".queue[open] .panel")).to_contain_text("it found nothing at offset 77, but the log has 121")
     expect(page.locator(".queue[open] .lanes .fault").first).to_be_visible()
     assert page.evaluate("document.documentElement.scrollWidth") == 400
