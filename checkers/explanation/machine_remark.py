@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from checkers.facts.facts import Facts
 from checkers.facts.machine import cpu_shortage, killed_nodes, recorded_stalls, stalled_spans
 from checkers.facts.machine_pauses import clip_spans, total_seconds
+from checkers.facts.serving_conditions import Span
 from checkers.history.machine_events import StallKind
 from checkers.remarks import Figure, Remark, RemarkKind
 from checkers.text.formatting import at
@@ -27,11 +28,19 @@ def machine_remark(facts: Facts) -> Remark:
     under_load = clip_spans(stalled_spans(facts), facts.span.load_begin, facts.span.load_end)
     if not lasting and not under_load:
         return Remark(RemarkKind.MACHINE, text, general_text=GENERAL_TEXT)
-    if any(lasting or fault.inject_begin < under_load[-1][1] for fault in facts.windows):
+    if _may_prolong_downtimes(facts, under_load):
         return Remark(
             RemarkKind.MACHINE, f"{text} Downtimes and latencies may be too high.", tuple(Figure), GENERAL_TEXT
         )
     return Remark(RemarkKind.MACHINE, f"{text} Latencies may be too high.", (Figure.LATENCY, Figure.RATE), GENERAL_TEXT)
+
+
+def _may_prolong_downtimes(facts: Facts, stalls: Sequence[Span]) -> bool:
+    """Tell whether the trouble has met a fault. Busy CPUs alone do not count, since an outage mostly waits for timers;
+    C14 reports a node that waited for a CPU during one."""
+    if any(_kill_clauses(facts)) or cpu_shortage(facts, facts.span.load_begin, facts.span.load_end).is_throttled:
+        return bool(facts.windows)
+    return bool(stalls) and any(fault.inject_begin < stalls[-1][1] for fault in facts.windows)
 
 
 def machine_sentence(facts: Facts) -> str:

@@ -1,6 +1,7 @@
 """The terminal or pipe to which a result is printed."""
 
 import shutil
+import sys
 import textwrap
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -24,11 +25,12 @@ class Screen:
 
     columns: int = COLUMNS
     colour: bool = False
+    is_terminal: bool = True
 
     @classmethod
     def of_stdout(cls) -> "Screen":
         """Describe stdout. If it is no terminal, it has 80 columns."""
-        return cls(min(max(shutil.get_terminal_size().columns, COLUMNS), MOST_COLUMNS), colours())
+        return cls(min(max(shutil.get_terminal_size().columns, COLUMNS), MOST_COLUMNS), colours(), sys.stdout.isatty())
 
     def styled(self, text: str, **style: Any) -> str:
         """Return the text in a style, or unchanged if the device has no colours."""

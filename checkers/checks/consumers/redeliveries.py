@@ -11,12 +11,13 @@ from typing import Any, Final
 
 import numpy as np
 
+from checkers.checks.counted_bounds import judged_excess
 from checkers.facts.facts import Facts
 from checkers.facts.group_deliveries import deliveries_to, occurrences
 from checkers.facts.outages import disruptions
 from checkers.facts.text import value_text
 from checkers.history.columns import FAIL, HANDLE, Int, Mask
-from checkers.verdict import Anomaly, Findings, Severity
+from checkers.verdict import Anomaly, Findings
 
 REDELIVERED: Final = "redelivered"
 """The name of the count of redeliveries, and of their bound."""
@@ -59,7 +60,7 @@ def _over_limit_anomaly(
     value = value_text(facts.history, value_number)
     count = "1 redelivery" if total == 1 else f"{total:,} redeliveries"
     text = f"{count}, allowed are {bound:,}; the first was {value} at {facts.history.time_of(event) / 1e9:.3f} s"
-    return Anomaly(EXCEEDED, Severity.VIOLATION, text, values=(value,), ops=(event,), core=(event,), fault=fault)
+    return Anomaly(EXCEEDED, *judged_excess(facts, text), values=(value,), ops=(event,), core=(event,), fault=fault)
 
 
 def _rows_by_fault(facts: Facts, group: str, values: Int, times: Int) -> list[dict[str, Any]]:

@@ -16,6 +16,8 @@ from checkers.history.columns import Int
 CPU_WAITS_PER_ANSWER: Final = 10
 """A node may have to wait for a CPU this many times before it has answered. A delay up to that length is not its own
 fault, unless its operations became dearer (`DEARER`)."""
+STARVED_SHARE: Final = 0.7
+"""A client that waits for a CPU for this share of the time cannot keep up with its answers."""
 DEARER: Final = 1.5
 """An operation is dearer if it takes this many times the CPU time that it took before, or that it takes on the peers
 of the node."""
@@ -39,16 +41,21 @@ class CpuTimes:
             self._samples_by_node.setdefault(process.node, []).append(process)
         self._operation_ends = done
 
-    def explains_growth(self, times: ResponseTimes, asked: Int, grown_ms: float) -> bool:
+    def explains_growth(
+        self, times: ResponseTimes, asked: Int, grown_ms: float, *, is_machine_short: bool = False
+    ) -> bool:
         """Tell whether a shortage of CPUs explains why a node's response `times` grew by `grown_ms`.
 
         It does if the added waits for a CPU cover the growth, and the node does not compute more than before. `asked`
-        has the start times of the requests.
+        has the start times of the requests. If the machine is recorded as short of CPUs, starved clients explain any
+        growth, since the answers queue up in them.
         """
         added_wait_ms = self._added_cpu_wait_ms(times, request_times=asked)
-        waits_per_answer = CPU_WAITS_PER_ANSWER
+        _, second_half = _spans_of_halves(asked)
+        waiting_shares = [samples.rate("delayed_ns", *second_half) for samples in self._samples_of_requesters(times)]
+        are_clients_starved = is_machine_short and max(waiting_shares, default=0.0) >= STARVED_SHARE
         has_more_work = self._computes_more(times.node, request_times=asked, grown_ms=grown_ms)
-        return grown_ms <= waits_per_answer * added_wait_ms and not has_more_work
+        return (are_clients_starved or grown_ms <= CPU_WAITS_PER_ANSWER * added_wait_ms) and not has_more_work
 
     def _added_cpu_wait_ms(self, times: ResponseTimes, request_times: Int) -> float:
         """Return how much longer a node and its clients waited for a CPU in the second half of the requests."""

@@ -11,8 +11,8 @@ from typing import Final
 
 import msgspec
 
-from checkers.bounds import Bounds
 from checkers.check_names import CheckCode
+from checkers.checks.counted_bounds import judged_excess
 from checkers.checks.declaration import Checker
 from checkers.facts.facts import Facts
 from checkers.history.meta import PROGRAM_FINDING, PROGRAM_HANDLING
@@ -23,10 +23,12 @@ from checkers.programs.recording import Recording, parse_observation
 from checkers.programs.result import (
     ACKNOWLEDGED_KEYS,
     FAILED_SEND_COUNT,
+    FAILED_SENDS,
     LOST,
     LOST_KEYS,
     UNPROVEN,
     FlowFigures,
+    ProgramFinding,
     ProgramsResult,
 )
 from checkers.programs.shared_topic import has_foreign_value, shared_topic_text
@@ -70,12 +72,13 @@ def check_programs(facts: Facts) -> Record:
     _add_message_counts(findings, result, is_beside_load=_has_lab_load(facts))
     _add_findings_stored_in_old_history(findings, facts)
     if not _has_lab_load(facts):
-        _check_bounds(facts.history.meta.bounds, findings)
+        _check_bounds(facts, findings)
     return findings.record()
 
 
-def _check_bounds(bounds: Bounds, findings: Findings) -> None:
+def _check_bounds(facts: Facts, findings: Findings) -> None:
     """Compare the figures of the user's consumers with the plan's bounds. One without a figure is undecided."""
+    bounds = facts.history.meta.bounds
     if bounds.never_handled is not None and "never handled" not in findings.counts:
         findings.doubt("the plan has the bound never_handled, and no program reported handled keys")
     if bounds.redelivered is None:
@@ -84,7 +87,7 @@ def _check_bounds(bounds: Bounds, findings: Findings) -> None:
         findings.doubt("the plan has the bound redelivered, and no program's redeliveries were counted")
     elif count > bounds.redelivered:
         text = f"redeliveries to the programs: {count:,}, allowed are {bounds.redelivered:,}"
-        findings.found(Anomaly("redelivered-exceeded", Severity.VIOLATION, text))
+        findings.found(Anomaly("redelivered-exceeded", *judged_excess(facts, text)))
 
 
 def _has_lab_load(facts: Facts) -> bool:
@@ -123,6 +126,9 @@ def _judge_recorded_programs(facts: Facts) -> ProgramsResult:
     meta = facts.history.meta
     recording = _recording_of(facts)
     result = judge_programs(recording, faults_with_risk=meta.gates.get("faults_with_risk", 1))
+    result = msgspec.structs.replace(
+        result, findings=tuple(_allowing_for_stalls(facts, one) for one in result.findings)
+    )
     if not _has_lab_load(facts):
         return result
     interference_text = shared_topic_text(
@@ -133,6 +139,13 @@ def _judge_recorded_programs(facts: Facts) -> ProgramsResult:
         has_commands=_ran_user_command(facts),
     )
     return msgspec.structs.replace(result, shared_topic=interference_text)
+
+
+def _allowing_for_stalls(facts: Facts, finding: ProgramFinding) -> ProgramFinding:
+    """Return a finding as it is, unless it is about too many failed sends on a machine that has stalled."""
+    if finding.kind != FAILED_SENDS or finding.severity is not Severity.VIOLATION:
+        return finding
+    return ProgramFinding(FAILED_SENDS, *judged_excess(facts, finding.text))
 
 
 def _recording_of(facts: Facts) -> Recording:

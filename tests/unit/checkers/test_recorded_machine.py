@@ -2,6 +2,7 @@
 
 import pytest
 
+from checkers.checks.counted_bounds import judged_excess
 from checkers.checks.service.progress_with_quorum import check_progress
 from checkers.checks.soundness.disturbed_runs import disturbed_faults, lack_of_load_text
 from checkers.checks.soundness.processes_healthy import check_process_health
@@ -13,7 +14,7 @@ from checkers.facts.machine import BoundDoubts
 from checkers.facts.observations import sampling_gaps
 from checkers.machine_excuse import judge_with_stalls
 from checkers.remarks import Figure
-from checkers.verdict import Validity
+from checkers.verdict import Severity, Validity
 from tests.unit.checkers.raft import A, B, RaftStory
 
 SECOND = 10**9
@@ -110,6 +111,11 @@ def test_a_kill_for_lack_of_memory_is_undecided_unless_the_node_has_grown(killed
     facts = run.until(20).facts()
     assert check_process_health(facts).valid is valid
     assert bool(machine_remark(facts).text) is (last_mb == 35)
+
+
+@pytest.mark.parametrize(("until", "severity"), [(6.8, Severity.VIOLATION), (9, Severity.UNDECIDED)])
+def test_a_long_stall_may_explain_too_many_failures(until, severity):
+    assert judged_excess(Run().until(6).stalled(until).until(12).facts(), "")[0] is severity
 
 
 def test_a_pause_is_no_overload():

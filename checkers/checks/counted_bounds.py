@@ -1,0 +1,20 @@
+"""Judges a count of failed sends or of redeliveries that exceeds the user's bound."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from checkers.facts.facts import Facts
+from checkers.facts.machine import recorded_stalls
+from checkers.verdict import Severity
+
+SHORTEST_TIMEOUT_NS: Final = 1_000_000_000
+
+
+def judged_excess(facts: Facts, text: str) -> tuple[Severity, str]:
+    """Return the severity and the text of the finding. It is undecided if the machine stalled under load for long
+    enough to make requests time out."""
+    stalls = (stall for stall in recorded_stalls(facts) if stall.begin < facts.span.load_end)
+    if any(stall.end - stall.begin >= SHORTEST_TIMEOUT_NS for stall in stalls):
+        return Severity.UNDECIDED, f"{text} (a stall of this machine may be the reason)"
+    return Severity.VIOLATION, text
