@@ -19,7 +19,7 @@ from collections.abc import Iterator, Sequence
 from math import inf
 from typing import Any, NamedTuple
 
-from checkers.history.columns import ALIAS_TOPICS, DRAIN, FAIL, OK, History
+from checkers.history.columns import ALIAS_TOPICS, DRAIN, FAIL, HANDLE, OK, History
 
 
 class Send(NamedTuple):
@@ -41,6 +41,7 @@ class Read(NamedTuple):
     queue: int
     entries: list[tuple[int, int]]  # offset and message
     is_by_consumer: bool
+    has_consumed: bool  # a handler succeeded, or the consumers have none
     is_final: bool
     is_complete: bool
     began_at: int
@@ -68,6 +69,7 @@ class Recount:
         self.removable_until = _last_removing_commands(history)
         self.ever_read: set[int] = set()
         self.received: set[int] = set()
+        self.consumed: set[int] = set()
         self.read_back: set[int] = set()
         self.last_content: dict[int, set[int]] = {}  # of each queue that was read to its end
         self.highest_offset = {send.message: send.offset for send in self.sends}
@@ -94,9 +96,10 @@ class Recount:
         message = send.message
         if message in self.read_back:
             yield "read back"
-            return
+            if message in self.last_content.get(send.queue, self.read_back):
+                return
         yield from self._allowed_removals(send)
-        if self.claims.consuming_removes and message in self.received:
+        if self.claims.consuming_removes and message in self.consumed:
             yield "consumed"
         elif send.outcome != OK and message not in self.ever_read:
             yield "never seen"
@@ -117,8 +120,8 @@ class Recount:
         scopes = ("all", "consumed") if was_received else ("all",)
         if any(send.sent_at <= self.removable_until.get(scope, -inf) for scope in scopes):
             yield "removed by command"
-        has_auto_ack = self.claims.consuming_removes and self.claims.to_acknowledge_late
-        if has_auto_ack and self.history.nemesis and not was_received:
+        may_be_delivered = was_received or (self.claims.to_acknowledge_late and self.history.nemesis)
+        if self.claims.consuming_removes and may_be_delivered and send.message not in self.consumed:
             yield "removed in delivery"
 
     def _add(self, read: Read) -> None:
@@ -127,6 +130,8 @@ class Recount:
         self.ever_read |= messages
         if read.is_by_consumer:
             self.received |= messages
+            if read.has_consumed:
+                self.consumed |= messages
         if self.claims.limits:
             for offset, message in read.entries:
                 if self.queue_of.get(message) == read.queue:
@@ -187,6 +192,7 @@ def _sends(history: History) -> Iterator[Send]:
 def _reads(history: History) -> Iterator[Read]:
     """Yield the reads that returned something or are final. Rounds 1 and 2 are final, or 3 and 4 after a restart."""
     last_round = max((number for kind, number in _rows(history.reads, "kind round") if kind == DRAIN), default=0)
+    has_handlers = history.meta.handling_ns is not None or HANDLE in history.reads.kind
     offsets, messages = history.entries.offset, history.entries.value
     rows = _rows(history.reads, "queue start stop group kind round complete type invoked")
     for queue, start, stop, group, kind, number, complete, outcome, invoked in rows:
@@ -195,7 +201,8 @@ def _reads(history: History) -> Iterator[Read]:
         if is_final or stop > start:
             is_complete = bool(complete) and outcome == OK
             entries = list(zip(offsets[start:stop].tolist(), messages[start:stop].tolist(), strict=True))
-            yield Read(queue, entries, group >= 0, is_final, is_complete, history.time_of(invoked))
+            has_consumed = (kind, outcome) == (HANDLE, OK) or not has_handlers
+            yield Read(queue, entries, group >= 0, has_consumed, is_final, is_complete, history.time_of(invoked))
 
 
 def _last_removing_commands(history: History) -> dict[str, int]:

@@ -29,7 +29,8 @@ class RiskGap(StrEnum):
     NO_REPLICA = "no-replica"
     """The fault hit only brokers without a replica of the topic."""
     EMPTY_QUEUE = "empty-queue"
-    """Consuming removes messages, and none had waited for 0.1 s."""
+    """Consuming removes messages, and none had waited for 0.1 s. A crash during `idle` still counts if later sends go
+    on from the queue's position, and so does any fault after which positions are used again."""
     REMOVED_BY_DELIVERY = "removed-by-delivery"
     """A delivery removes the message, so a backlog may be in the client library and not in the queue."""
     IDLE_WINDOW = "idle-window"

@@ -12,6 +12,7 @@ import numpy as np
 from checkers.checks.consumers.delivery_to_consumer_groups import never_handled
 from checkers.checks.consumers.redeliveries import BY_FAULT, REDELIVERED
 from checkers.checks.consumers.unhandled_messages import (
+    DEAD_LETTER,
     EXPIRED,
     EXPIRED_OR_SKIPPED,
     KILLED,
@@ -25,16 +26,17 @@ from checkers.checks.consumers.unhandled_messages import (
 from checkers.drain_rules import DrainRule
 from checkers.explanation.limit_explanations import larger_limits
 from checkers.explanation.message_causes import MessageCause
-from checkers.explanation.responsible_settings import missing_settings
+from checkers.explanation.responsible_settings import missing_settings, responsible_settings
 from checkers.facts.deliveries_under_way import hits_consumer, under_way
 from checkers.facts.deployments import disputed_labels
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
-from checkers.facts.fault_effects import Effect
+from checkers.facts.fault_effects import LOSES_DATA, Effect
 from checkers.facts.fault_windows import Window
 from checkers.facts.group_deliveries import reads_of
 from checkers.facts.message_order import passed_by_consumers, receipts
 from checkers.facts.queue_logs import rerouted
+from checkers.facts.queue_positions import positions_across
 from checkers.history.columns import NEVER, Int
 from checkers.history.meta import Meta
 from checkers.remedy import Remedy
@@ -48,6 +50,7 @@ EXPLAINED_FINDINGS: Final = ("skipped", "unfinished", STUCK)
 ON_THE_WAY: Final = "on-the-way"
 SKIPPED: Final = "skipped"
 POSITION_REUSED: Final = "position-reused"
+POSITION_LOST: Final = "position-lost"
 NOT_IN_FINAL_READ: Final = "not-in-final-read"
 DIFFERING_FILTERS: Final = "differing-filters"
 _NAMES: Final = {KILLED: "consumer-killed", NOT_RECEIVED: SKIPPED, EXPIRED_OR_SKIPPED: "expired-or-skipped"}
@@ -75,6 +78,7 @@ def causes_of_unhandled(facts: Facts) -> list[MessageCause]:
     progress_change = missing_settings(meta, meta.claims.to_keep_progress.remedy)[1]
     causes = []
     limit_changes = larger_limits(facts)
+    resets = _faults_that_reset_positions(facts)
     for group, messages in never_handled(facts).items():
         rows = np.array([message.row for message in messages], dtype=np.int64)
         catching = _catching_faults(facts, group, rows) if early_change else [None] * len(rows)
@@ -92,6 +96,10 @@ def causes_of_unhandled(facts: Facts) -> list[MessageCause]:
             elif message.cause in (NOT_RECEIVED, RECEIVED) and message.row in disputed:
                 name = DIFFERING_FILTERS
                 change = {}
+            elif message.cause == NOT_RECEIVED and message.row in resets:
+                name = POSITION_LOST
+                faults = [resets[message.row]]
+                change = _settings_to_keep_position(facts, message.row, resets[message.row])
             elif message.cause == NOT_RECEIVED:
                 change = progress_change if may_reset else {}
                 if fault is not None:
@@ -110,6 +118,31 @@ def causes_of_unhandled(facts: Facts) -> list[MessageCause]:
         # What a killed consumer held was not acknowledged, so only the group's new position has passed it.
         return [replace(one, settings=progress_change) if one.name == _NAMES[KILLED] else one for one in causes]
     return causes
+
+
+def _faults_that_reset_positions(facts: Facts) -> dict[int, Window]:
+    """Return for each send to a work queue that got a used position the crash that took the queue's position. Of
+    several without a send in between, that is the last one that loses data, or else the last one."""
+    if not facts.history.meta.claims.consuming_removes:
+        return {}
+    crashes = [fault for fault in facts.cluster_windows if fault.has(Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS)]
+    return {
+        row: crash
+        for crash in sorted(crashes, key=lambda fault: fault.has(*LOSES_DATA))
+        for position in positions_across(facts, crash)
+        for row in position.reusing_sends.tolist()
+    }
+
+
+def _settings_to_keep_position(facts: Facts, send_row: int, crash: Window) -> dict[str, str]:
+    """Return the settings with which the queue of a send would have had its position on disk at a crash."""
+    meta = facts.history.meta
+    group = meta.groups.get(facts.group_of(int(facts.send_queue[send_row])))
+    if group is None or crash.has(Effect.LOSES_STORE):
+        return {}
+    weaknesses = responsible_settings(meta, group)
+    weakness = weaknesses.to_sync if crash.has(Effect.LOSES_UNSYNCED) else weaknesses.to_write
+    return dict(weakness.change.settings) if weakness else {}
 
 
 def _is_missing_on_leader(facts: Facts, message: Unhandled) -> bool:
@@ -225,10 +258,19 @@ def _unhandled_text(facts: Facts, alike: Sequence[MessageCause]) -> str:
     name = alike[0].name
     messages = many(len(alike), "message")
     them = "it" if len(alike) == 1 else "them"
+    ids = {fault for message in alike for fault in message.faults}
+    faults = joined([_fault_text(facts, window.id) for window in facts.windows if window.id in ids], 3)
     if name == _NAMES[KILLED]:
-        faults = {fault for message in alike for fault in message.faults}
-        kills = joined([_fault_text(facts, window.id) for window in facts.windows if window.id in faults], 3)
-        return f"A consumer held {messages} unhandled when it was killed ({kills}), and no consumer got {them} again."
+        return f"A consumer held {messages} unhandled when it was killed ({faults}), and no consumer got {them} again."
+    if name == POSITION_LOST:
+        positions = f"{facts.history.meta.words.position}s"
+        reason, _ = _responsible(facts.history.meta, Remedy(dict(alike[0].settings)))
+        return (
+            f"The queue lost its position ({faults}){reason}, and the consumer group skipped {messages} with "
+            f"{positions} that it had already passed."
+        )
+    if name == DEAD_LETTER:
+        return f"The broker moved {messages} to the dead letters without a retry."
     limits = joined(facts.retention.settings(facts.history, facts.history.sends.value[[one.row for one in alike]]))
     if name == _NAMES[EXPIRED_OR_SKIPPED]:
         return f"No consumer received {messages}: {limits} removed {them} first, or the group went past {them}."

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from checkers.checks.soundness.history_sound import last_change, recovers_while_idle
+from checkers.facts.backlogs import backlogs_at
 from checkers.facts.facts import Facts
 from checkers.facts.fault_risks import fault_risks
 from checkers.facts.fault_windows import Window
@@ -33,7 +34,11 @@ def idle_texts(facts: Facts, valid: Validity) -> Iterator[str]:
     elif before_load:
         yield f"{_faults_subject(before_load)} came before the first message."
     if while_idle and valid is Validity.VALID:
-        yield f"{_faults_subject(while_idle)} came while the load was idle, and so tested the stored messages."
+        was_empty = facts.history.meta.claims.consuming_removes and not any(
+            backlogs_at(facts, [fault.inject_begin for fault in while_idle])
+        )
+        tested = "only the position of the empty queue" if was_empty else "the stored messages"
+        yield f"{_faults_subject(while_idle)} came while the load was idle, and so tested {tested}."
     if valid is Validity.VALID and recovers_while_idle(facts) and not _sends_show_recovery(facts):
         yield "The load was idle after the last fault, so only the final read shows that the cluster has recovered."
 

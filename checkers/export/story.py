@@ -27,7 +27,7 @@ FATE_TEXTS: Final = {
     Fate.CONSUMED: "kept: a consumer took it from its queue",
     Fate.REMOVED_BY_LIMIT: "removed by a limit of the topic",
     Fate.REMOVED_BY_COMMAND: "removed by a command that was allowed to",
-    Fate.REMOVED_IN_DELIVERY: "removed on its way to a consumer that a fault hit",
+    Fate.REMOVED_IN_DELIVERY: "removed during its delivery, and never handled",
     Fate.LOST: "lost: nobody ever read it",
     Fate.VANISHED: "lost: it was read, and is gone at the end",
     Fate.NEVER_SEEN: "never seen by a reader",

@@ -94,6 +94,15 @@ def expected_in_final_read(history: History, drain: Drain, queue_of_send: Int) -
     return is_expected & ~_answered_after_end_marker(history.sends, drain, queue_of_send)
 
 
+def gone_between_final_reads(history: History, drain: Drain, queue_of_send: Int) -> Mask:
+    """Mark the sends that a queue's first final read returned and its second did not, if all else was in order."""
+    is_gone = np.zeros(len(history.sends), dtype=bool)
+    for unstable in drain.unstable:
+        if drain.broken_rules(unstable.queue) == {DrainRule.READ_BACK}:
+            is_gone |= (queue_of_send == unstable.queue) & np.isin(history.sends.value, unstable.vanished)
+    return is_gone
+
+
 def _is_queue_conclusive(drain: Drain, queue_of_send: Int) -> Mask:
     """Mark the sends whose queue had a conclusive final read. If the queue is unknown (-1), all must have had one."""
     has_queue = queue_of_send >= 0

@@ -11,7 +11,7 @@ import numpy as np
 
 from checkers.facts.facts import Facts
 from checkers.facts.message_order import receipts
-from checkers.history.columns import NEVER, History, Int
+from checkers.history.columns import FAIL, NEVER, History, Int
 from checkers.risk import UNDER_WAY_NS
 
 
@@ -22,7 +22,8 @@ def backlogs(facts: Facts) -> dict[str, int]:
 
 
 def backlogs_at(facts: Facts, instants: Sequence[int]) -> Int:
-    """Return for each instant how many acknowledged messages no consumer had received."""
+    """Return for each instant how many acknowledged messages no consumer had received, or were to come again after a
+    rejection."""
     history = facts.history
     is_acknowledged = facts.is_acknowledged_by_send
     acknowledged_at = history.events.time[history.sends.returned[is_acknowledged]]
@@ -34,9 +35,13 @@ def backlogs_at(facts: Facts, instants: Sequence[int]) -> Int:
 
 
 def _first_receipt_times(history: History) -> Int:
-    """Return for each send when a consumer first received its message; NEVER if none did."""
+    """Return for each send when a consumer first received its message after its last rejection; NEVER if none did."""
     send_rows, read_rows = receipts(history)
     received_at = history.events.time[history.reads.returned[read_rows]]
     first_received_at = np.full(len(history.sends), NEVER, dtype=np.int64)
-    np.minimum.at(first_received_at, send_rows, received_at)
+    is_rejection = history.reads.type[read_rows] == FAIL
+    rejected_at = np.full(len(history.sends), -1, dtype=np.int64)
+    np.maximum.at(rejected_at, send_rows[is_rejection], received_at[is_rejection])
+    is_later = received_at > rejected_at[send_rows]
+    np.minimum.at(first_received_at, send_rows[is_later], received_at[is_later])
     return first_received_at

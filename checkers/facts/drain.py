@@ -81,6 +81,7 @@ class Unstable:
     offset: int
     values: tuple[int, ...]
     ops: tuple[int, ...]
+    vanished: tuple[int, ...] = ()  # all values that only the first reading has
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -480,7 +481,9 @@ def _describe_difference(
 ) -> Unstable:
     """Return the record of readings that differ at these offsets and values. It keeps 8 values as examples."""
     read_events = tuple(int(history.reads.returned[row]) for reading in readings for row in reading.attempt_rows)
-    return Unstable(queue, offset=int(offsets[0]), values=tuple(map(int, values[:8])), ops=read_events)
+    read_last = history.entries.value[_entry_rows(history.reads, readings[-1].attempt_rows)]
+    vanished = tuple(np.setdiff1d(values, read_last).tolist())
+    return Unstable(queue, int(offsets[0]), values=tuple(map(int, values[:8])), ops=read_events, vanished=vanished)
 
 
 def _differing_entries(history: History, first: _QueueReading, second: _QueueReading) -> tuple[Int, Int]:

@@ -11,14 +11,14 @@ from typing import Final
 
 import numpy as np
 
-from checkers.facts.absence_proofs import decided_by_dumps, expected_in_final_read
-from checkers.facts.deliveries_under_way import caught_by_fault_of_consumer
+from checkers.facts.absence_proofs import decided_by_dumps, expected_in_final_read, gone_between_final_reads
+from checkers.facts.consumption import taken_by_consumers
 from checkers.facts.drain import Drain
 from checkers.facts.fault_windows import Window
 from checkers.facts.queue_logs import QueueLogs
 from checkers.facts.replica_dumps import Replicas
 from checkers.facts.retention import Retention
-from checkers.history.columns import OK, History, Int, Mask
+from checkers.history.columns import OK, History, Int
 
 
 class Fate(IntEnum):
@@ -27,10 +27,10 @@ class Fate(IntEnum):
     UNDECIDED = 0
     READ_BACK = auto()  # the final read returned it
     IN_DUMP = auto()  # the final read proves nothing, but the log of a replica has it
-    CONSUMED = auto()  # a consumer got it from a queue that deletes consumed messages
+    CONSUMED = auto()  # a consumer handled it, and its queue deletes consumed messages
     REMOVED_BY_LIMIT = auto()
     REMOVED_BY_COMMAND = auto()
-    REMOVED_IN_DELIVERY = auto()  # with auto-ack, a fault hit its consumer; "delivery" counts it as never handled
+    REMOVED_IN_DELIVERY = auto()  # as with auto-ack and a killed consumer; "delivery" counts it as never handled
     LOST = auto()  # proven gone, and no reader ever got it
     VANISHED = auto()  # proven gone after a reader got it
     NEVER_SEEN = auto()  # its send failed or got no answer, and no reader ever got it
@@ -69,12 +69,13 @@ def fates_of(
         return np.full(len(history.sends), Fate.NO_MESSAGE, dtype=np.int8)
     messages = history.sends.value
     was_read = logs.was_read_by_value[messages]
-    is_consumed, is_removed_in_delivery = _taken_by_consumers(history, faults, queue_of_send)
+    is_consumed, is_removed_in_delivery = taken_by_consumers(history, faults, retention, queue_of_send)
     is_decided_by_read = expected_in_final_read(history, drain, queue_of_send)
     is_decided_by_dumps, is_in_no_dump = decided_by_dumps(history, drain, replicas, queue_of_send)
-    is_proven_gone = is_decided_by_read | is_in_no_dump
+    is_gone_at_second_read = gone_between_final_reads(history, drain, queue_of_send)
+    is_proven_gone = is_decided_by_read | is_in_no_dump | is_gone_at_second_read
     evidence = {
-        Fate.READ_BACK: logs.in_final_read_by_value[messages],
+        Fate.READ_BACK: logs.in_final_read_by_value[messages] & ~is_gone_at_second_read,
         Fate.REMOVED_BY_COMMAND: retention.by_commands.excused[messages],
         Fate.REMOVED_BY_LIMIT: retention.removed[messages],
         Fate.CONSUMED: is_consumed,
@@ -97,31 +98,3 @@ def counts_by_column(fates: Int) -> dict[str, int]:
     """Count fates for the columns of a table, such as {"kept": 2, "removed": 5, …}. Each message is in one column."""
     counts = counts_by_fate(fates)
     return {column: sum(counts[fate] for fate in members) for column, members in _FATES_BY_COLUMN.items()}
-
-
-def _taken_by_consumers(history: History, faults: Sequence[Window], queue_of_send: Int) -> tuple[Mask, Mask]:
-    """Return two masks of the sends that consuming may have removed from their queue: those that a consumer received,
-    and those that were on their way to one. Both are empty for a log, which keeps consumed messages."""
-    if not history.meta.claims.consuming_removes:
-        none = np.zeros(len(history.sends), dtype=bool)
-        return none, none
-    is_received = _received_by_consumers(history)
-    return is_received, _dropped_in_delivery(history, faults, queue_of_send, is_received)
-
-
-def _received_by_consumers(history: History) -> Mask:
-    """Mark the sends whose messages a member of a consumer group received."""
-    entries = history.entries  # a row for each message that a read returned
-    is_read_of_member = history.reads.group >= 0
-    return np.isin(history.sends.value, entries.value[is_read_of_member[entries.read]])
-
-
-def _dropped_in_delivery(history: History, faults: Sequence[Window], queue_of_send: Int, is_received: Mask) -> Mask:
-    """With auto-ack, mark the unreceived sends that may have been on their way to a consumer when a fault hit it."""
-    sends = history.sends
-    has_auto_ack = bool(history.meta.claims.to_acknowledge_late)  # settings to turn auto-ack off; empty if it is off
-    unreceived = np.flatnonzero((sends.type == OK) & sends.is_from_workload & ~is_received)
-    is_dropped = np.zeros(len(sends), dtype=bool)
-    if has_auto_ack and len(unreceived):
-        is_dropped[unreceived] = caught_by_fault_of_consumer(history, faults, queue_of_send, unreceived)
-    return is_dropped

@@ -18,6 +18,7 @@ from checkers.facts.fault_sends import fault_sends, untested_windows
 from checkers.facts.fault_windows import Window
 from checkers.facts.group_deliveries import occurrences
 from checkers.facts.outages import MIN_OUTAGE_NS
+from checkers.facts.queue_positions import positions_across
 from checkers.facts.subscriptions import unsubscribed_values
 from checkers.history.columns import HANDLE, NEVER, History, Int
 from checkers.history.meta import Meta
@@ -179,7 +180,18 @@ class _RiskAssessor:
             # The queue is empty, but a message that was never handled may have been lost on its way to a consumer.
             may_have_lost_delivery = _disturbs_nodes(fault) and self._has_unhandled_message()
             return None if may_have_lost_delivery else RiskGap.REMOVED_BY_DELIVERY
-        return RiskGap.EMPTY_QUEUE if self._backlog_by_fault[fault.id] == 0 else None
+        return None if self._backlog_by_fault[fault.id] or self._has_tested_position(fault) else RiskGap.EMPTY_QUEUE
+
+    def _has_tested_position(self, fault: Window) -> bool:
+        """Tell whether a fault cost an empty queue its position, or the position outlasted a crash in idle time.
+
+        Under load, a kept position does not suffice: such a plan asks whether messages survive.
+        """
+        is_idle_crash = fault.has(Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS) and self._facts.idle.covers(
+            fault.inject_end
+        )
+        positions = positions_across(self._facts, fault) if _disturbs_nodes(fault) else ()
+        return any(len(one.reusing_sends) or (is_idle_crash and one.has_continued) for one in positions)
 
     def _prefetch_empties_queue(self) -> bool:
         """Tell whether a backlog leaves the queue for the consumers' buffers, since they prefetch with auto-ack."""

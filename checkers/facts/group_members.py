@@ -16,6 +16,9 @@ takes longer, the member waits for the broker."""
 MAX_POLL_BACKOFF_NS: Final = 500_000_000
 """A member that got nothing, and asks again within this time, counts as asking all the while."""
 
+FETCH_ROUND_NS: Final = 1_000_000_000
+"""A client that fetches from one of its queues also asks for the others within this time."""
+
 
 class Receipts(NamedTuple):
     """The messages that one member has polled, in that order."""
@@ -41,15 +44,28 @@ class Members:
             newest.append(int(sent_at[(begin < received_at) & (received_at < end)].max(initial=0)))
         return newest or [0]
 
-    def alternated_between_queues(self, begin: int, end: int, sent_after: int) -> list[bool]:
-        """Tell for each consumer whether it returned to a queue after another one within a span. Only the messages
-        count that were `sent_after` a time."""
-        alternated = []
-        for received_at, sent_at, queue in self.received:
-            queues = queue[(sent_after < sent_at) & (begin < received_at) & (received_at < end)]
-            changes = int(np.count_nonzero(np.diff(queues)))
-            alternated.append(changes >= len(np.unique(queues)) > 1)
-        return alternated or [False]
+    def fetched_newer(self, begin: int, end: int, sent_after: int) -> list[bool]:
+        """Tell for each consumer whether it went on fetching messages that were `sent_after` a time within a span.
+
+        One large fetch does not count, since a client may hand out its queues one after the other. So the consumer must
+        return to a queue after another one, or get a message that was sent well after it had begun with that queue.
+        """
+        have_fetched = []
+        for receipts in self.received:
+            is_inside = (begin < receipts.received_at) & (receipts.received_at < end)
+            received_at, sent_at, queue = (column[is_inside] for column in receipts)
+            is_newer = sent_at > sent_after
+            has_alternated = np.count_nonzero(np.diff(queue[is_newer])) >= len(np.unique(queue[is_newer])) > 1
+            _, first_rows, queue_numbers = np.unique(queue, return_index=True, return_inverse=True)
+            is_of_later_fetch = sent_at > received_at[first_rows][queue_numbers] + FETCH_ROUND_NS
+            have_fetched.append(bool(has_alternated or (is_newer & is_of_later_fetch).any()))
+        return have_fetched or [False]
+
+    def passed_over(self, begin: int, end: int, due_since: int, allowed_ns: int) -> bool:
+        """Tell whether no backlog explains that a message waited during a span: each consumer either asked in vain for
+        over `allowed_ns`, or went on fetching messages that are so much newer than it."""
+        by_member = zip(self.asking_ns(begin, end), self.fetched_newer(begin, end, due_since + allowed_ns), strict=True)
+        return all(asking_ns > allowed_ns or has_fetched for asking_ns, has_fetched in by_member)
 
     def in_vain_ns(self, begin: int, end: int) -> list[int]:
         """Return for each consumer the time from its first to its last fruitless poll in a span; [0] without consumers.
@@ -91,6 +107,11 @@ def members_of(history: History, threads: frozenset[int] | None = None) -> Membe
         in_vain=tuple(history.events.time[consumer.polls_without_backlog] for consumer in consumers),
         received=tuple(_receipts(history, consumer.polls) for consumer in consumers),
     )
+
+
+def empty_poll_times(history: History, thread: int) -> Int:
+    """Return when a consumer began each poll that succeeded and returned nothing, in order."""
+    return history.events.time[_consumer_operations(history, frozenset({thread})).empty_polls]
 
 
 def handlings_during(history: History, begin: int, end: int) -> tuple[int, ...]:

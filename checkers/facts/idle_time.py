@@ -20,7 +20,7 @@ docs/reference/verdicts.md publishes what follows from that:
 * The gate `recovered_send_ok` does not apply if less than a second of load follows the last fault. Only the final read
   then shows the recovery, as the verdict says.
 * The other gates stay, so a run still needs acknowledged sends and its final read.
-* A fault in idle time puts the stored messages at risk, or nothing if the consumers have emptied the queue. A fault
+* A fault in idle time puts the stored messages at risk; in an empty work queue, a crash risks its position. A fault
   before the first message tests whether the cluster takes and keeps the later ones.
 """
 

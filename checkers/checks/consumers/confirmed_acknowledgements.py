@@ -1,26 +1,31 @@
 """Did a group get a message again after the server had confirmed its acknowledgement? A part of C11.
 
 Each such delivery is a finding, and the consumers themselves may give two excuses. It may have waited in a client
-library since before the acknowledgement, unless that client began later, or had already got a message of that queue
-that was sent later. And a group that commits positions may move its progress back, by acknowledging an older message.
+library since before the acknowledgement, unless that client began later, had found its buffer empty since, or had
+already got a message of that queue that was sent later. And a group that commits positions may move its progress back,
+by acknowledging an older message.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Iterator
+from functools import cache, partial
 from typing import Final, NamedTuple
 
 import numpy as np
 
-from checkers.checks.consumers.progress_excuses import ProgressExcuses, Redelivery
+from checkers.checks.consumers.progress_excuses import ProgressExcuses, Redelivery, may_isolate_node
 from checkers.checks.noted_excuses import merged_excuses
 from checkers.excuses import Excuse
+from checkers.facts.deliveries_under_way import UNDER_WAY_NS
 from checkers.facts.facts import Facts
 from checkers.facts.group_deliveries import reads_of
+from checkers.facts.group_members import empty_poll_times
+from checkers.facts.rivals import end_of
 from checkers.facts.text import seconds_text
 from checkers.history.builder import FIRST_POLL
-from checkers.history.columns import OK, POLL, History
+from checkers.history.columns import OK, POLL, History, Int
 from checkers.history.rare_operations import Operation, operations_of
 from checkers.verdict import Anomaly, Findings, Severity
 
@@ -37,6 +42,7 @@ class _Delivery(NamedTuple):
     asked: int  # the invocation of the poll
     received: int
     after_event: int
+    thread: int
 
 
 def has_confirmed_acknowledgements(history: History) -> bool:
@@ -77,22 +83,26 @@ def _forgotten_acks(
     ack_table = _AckTable(history, acks, offsets_by_message)
     excuses = ProgressExcuses(facts, queue)
     ack_by_value = _first_confirmed_by_value(acks)
+    empty_buffer_times = cache(partial(_empty_buffer_times, facts))
     first_receipt_by_value: dict[str, int] = {}
     for delivery in _without_duplicated_messages(deliveries, offsets_by_message):
         first_receipt = first_receipt_by_value.setdefault(delivery.value, delivery.received)
         ack = ack_by_value.get(delivery.value)
         if ack is None or max(delivery.asked, delivery.after_event) < ack.ops[-1]:
             continue
+        empty_at = empty_buffer_times(delivery.thread)
+        earlier = int(np.searchsorted(empty_at, history.time_of(delivery.asked)))
+        dispatched_after_ns = int(empty_at[earlier - 1]) - UNDER_WAY_NS if earlier else 0
         redelivery = Redelivery(
             first_received_ns=history.time_of(first_receipt),
             ack_sent_ns=ack.invoked.time,
             ack_confirmed_ns=history.time_of(ack.ops[-1]),
-            delivered_after_ns=history.time_of(delivery.after_event),
+            delivered_after_ns=max(history.time_of(delivery.after_event), dispatched_after_ns),
             received_ns=history.time_of(delivery.received),
         )
         severity, reason = excuses.judge(redelivery)
         excuse = None
-        if delivery.after_event <= ack.ops[-1]:
+        if delivery.after_event <= ack.ops[-1] and dispatched_after_ns <= redelivery.ack_confirmed_ns:
             excuse = excuses.by_prefetch(redelivery, FORGOTTEN, evidence=(delivery.after_event, *ack.ops))
         elif older_ack := ack_table.older_ack_before(delivery.position, redelivery):
             excuse = excuses.by_older_commit(redelivery, FORGOTTEN, evidence=older_ack.ops)
@@ -106,6 +116,15 @@ def _forgotten_acks(
         )
         ops = (*ack.ops, delivery.received)
         yield Anomaly(FORGOTTEN, severity, text, scope=queue, values=(delivery.value,), ops=ops, core=ops), excuse
+
+
+def _empty_buffer_times(facts: Facts, thread: int) -> Int:
+    """Return the times at which a consumer's client had no message for it, and no fault can have held one up."""
+    times = empty_poll_times(facts.history, thread)
+    for fault in filter(may_isolate_node, facts.windows):
+        resent_by = 2 * end_of(fault) - fault.disturbs_from + UNDER_WAY_NS  # TCP doubles its pauses
+        times = times[(times < fault.disturbs_from) | (times > resent_by)]
+    return times
 
 
 class _AckTable:
@@ -197,6 +216,7 @@ def _delivery_of(history: History, entry: int, after_event: int) -> _Delivery:
         asked=int(history.reads.invoked[entries.read[entry]]),
         received=int(history.reads.returned[entries.read[entry]]),
         after_event=after_event,
+        thread=_thread_of(history, int(history.reads.process[entries.read[entry]])),
     )
 
 

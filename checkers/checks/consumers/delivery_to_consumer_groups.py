@@ -1,20 +1,23 @@
 """The check "delivery": after the drain, had every consumer group handled every message that was promised?
 
-A message counts as handled when a handler of the group has ended with success, or when it is in the group's retry or
-dead-letter topic. Messages that are gone from the log itself are findings of C1 and not counted here. Several
+A message counts as handled when a handler of the group has ended with success, or when it became a dead letter
+after a retry. Messages that are gone from the log itself are findings of C1 and not counted here. Several
 deliveries of one message are legal and counted.
 """
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any, Final
 
 import numpy as np
 
 from checkers.check_names import CheckCode
+from checkers.checks.consumers.dead_letters import dead_after_retry, listed_messages, may_have_missed_retry_by_fault
 from checkers.checks.consumers.redeliveries import count_redeliveries
 from checkers.checks.consumers.stuck_retries import stuck_retries
 from checkers.checks.consumers.unhandled_messages import (
+    DEAD_LETTER,
     NEVER_HANDLED,
     STUCK,
     Unhandled,
@@ -132,14 +135,9 @@ def _handling_kind(history: History, group: str) -> int:
 
 
 def _is_handled_by_message(history: History, group: str, final_state: dict[str, Any] | None) -> Mask:
-    """Return a mask by message number: the group handled the message, or its retry or dead-letter topic has it."""
+    """Return a mask by message number: the group handled the message, or gave it up after a retry."""
     handlings = occurrences(history, group, _handling_kind(history, group))
-    is_handled = handlings.mask(history)
-    for value in _retried_or_dead(final_state):
-        number = history.value_numbers.get(value, -1)
-        if number >= 0:
-            is_handled[number] = True
-    return is_handled
+    return handlings.mask(history) | dead_after_retry(history, group, final_state)
 
 
 def _subscribed_topics(history: History, group: str, final_state: dict[str, Any] | None) -> set[str]:
@@ -206,7 +204,7 @@ def _count_and_find_unhandled(
     """Return the indices of the sends that a consumer group had to handle (`is_required`) and did not.
 
     The group's counts go to `findings`, as do the messages whose handling has an unknown outcome. `final_state` lists
-    the group's retries and dead letters at the end of the run, which count as handled.
+    the group's dead letters at the end of the run.
     """
     handled = _is_handled_by_message(facts.history, group, final_state)  # this mask and the next: by message number
     perhaps_handled = unknown_outcomes(facts, group, _handling_kind(facts.history, group))
@@ -224,11 +222,19 @@ def _report_undecided_and_keep_proven(
     redelivery was overdue, also report that the run was too short.
     """
     waited_until = _waited_until_ns(facts, group)
-    never_coming, undecided = _proven_and_undecided(facts, group, send_rows, waited_until, has_caught_up=has_caught_up)
+    values = facts.history.sends.value[send_rows]
+    is_dead = listed_messages(facts.history, final, "dead")[values]
+    awaits_retry = listed_messages(facts.history, final, "retry")[values] & ~is_dead
+    others = send_rows[~is_dead & ~awaits_retry]
+    never_coming, undecided = _proven_and_undecided(facts, group, others, waited_until, has_caught_up=has_caught_up)
     if not is_broken(facts.history) and (stuck := stuck_retries(facts, group, final, undecided, waited_until)):
         never_coming += stuck
         stuck_rows = {message.row for message in stuck}
         undecided = [message for message in undecided if message.row not in stuck_rows]
+    undecided += with_causes(facts, group, send_rows[awaits_retry])
+    for message in with_causes(facts, group, send_rows[is_dead]):
+        is_proven = has_caught_up and not may_have_missed_retry_by_fault(facts, message)
+        (never_coming if is_proven else undecided).append(replace(message, cause=DEAD_LETTER, kill=None))
     report_unhandled(facts, findings, group, undecided, Severity.UNDECIDED)
     if has_caught_up and not all(is_overdue(facts, message, waited_until) for message in undecided):
         findings.doubt(f"group {group}: the run ended before the time for a redelivery (redelivery_s) had passed")
@@ -474,7 +480,7 @@ CHECKER: Final = Checker(
     required_if=lambda meta: bool(meta.consumer_groups),
     after_restart=AfterRestart.IF_NOTHING_REMOVED,
     findings={
-        "skipped": "The group caught up, and the message was neither handled nor is it a retry or dead letter. "
+        "skipped": "The group caught up, and the message was neither handled nor a dead letter after a retry. "
         "It may have expired by a limit of the topic; the finding then names that limit.",
         "unfinished": "A consumer had received the message and was killed before it had handled it; the message "
         "was never redelivered. Up to the bound `never_handled`, this and `skipped` are notes.",

@@ -128,7 +128,7 @@ class ProgressExcuses:
         Such a leader misses the consumer's acknowledgement and delivers until it steps down. So the fault must begin
         before the acknowledgement, and the redelivery must be possible before the leader has to step down.
         """
-        if not _may_isolate_node(fault) or self._meta.claims.replicas == 1:
+        if not may_isolate_node(fault) or self._meta.claims.replicas == 1:
             return False
         began_before_ack = fault.disturbs_from <= redelivery.ack_confirmed_ns
         earliest_delivery_ns = redelivery.delivered_after_ns
@@ -160,7 +160,7 @@ def _has_lost_messages(facts: Facts, queue: str) -> bool:
     return facts.history.queue_numbers.get(queue) in queues_with_loss
 
 
-def _may_isolate_node(fault: Window) -> bool:
+def may_isolate_node(fault: Window) -> bool:
     """Tell whether a fault can keep a running node from hearing its peers: by packet loss, a pause or a slowdown."""
     return fault.loses_packets or fault.has(Effect.FREEZES_PROCESS, *DEGRADES)
 

@@ -23,6 +23,7 @@ NEVER_HANDLED: Final = "never handled"
 KILLED: Final = "consumer killed"
 REFUSED: Final = "refused"
 STUCK: Final = "stuck"  # refused, and its retry is overdue; also the name of that finding
+DEAD_LETTER: Final = "dead-letter"  # without a retry
 RECEIVED: Final = "received"
 NOT_RECEIVED: Final = "not received"
 EXPIRED: Final = "expired"
@@ -193,6 +194,8 @@ def _unhandled_anomaly(facts: Facts, kind: str, severity: Severity, group: str, 
         fault_id = message.kill.id
         events += (message.last_seen, *message.kill.ops)  # the events of the receipt and of the kill
         text += f"a consumer had received it before {message.kill.kind} ({fault_id}); "
+    elif message.cause == DEAD_LETTER:
+        text += "it became a dead letter without a retry; "
     elif message.cause == EXPIRED:
         # `settings` names the retention setting for each of an array of messages.
         retention_setting = facts.retention.settings(history, sends.value[[row]])[0]

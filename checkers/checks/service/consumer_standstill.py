@@ -220,10 +220,10 @@ class Standstills:
         """Return the consumer outages in a `scope`, such as one queue, that no fault caused and in which all consumers
         were polling."""
         stalls = self.of(scope)
-        explained = self._caused_by_faults(stalls)
+        explained = self.caused_by_faults(stalls)
         return [stall for stall in stalls if stall not in explained and self._have_all_polled_long_enough(stall)]
 
-    def _caused_by_faults(self, stalls: list[Outage]) -> set[Outage]:
+    def caused_by_faults(self, stalls: list[Outage]) -> set[Outage]:
         """Return the consumer outages (`stalls`) that are blamed on a fault: they began during it or soon after."""
         caused: set[Outage] = set()
         for fault, period in zip(self._facts.windows, self._fault_periods, strict=True):
@@ -401,7 +401,7 @@ class _Consumption(NamedTuple):
     group: str
     ready_at: Int  # from when the message could be delivered
     taken_at: Int  # when the group first accepted or rejected it, or NEVER
-    is_stored: Mask  # the group or the final read has got it
+    is_stored: Mask  # the group or the final read has got it, or nothing suggests that it is gone
     is_expired: Mask
 
     def wait_ends(self, is_in_scope: Mask) -> Int:
@@ -420,6 +420,10 @@ def _consumption_of_group(facts: Facts, group: str, deliverable_at: Int) -> _Con
     taken_at = _first_taken_times(facts, group)[message_id_by_send]
     # A message was provably stored if a consumer or the lab's final read got it.
     is_stored = (taken_at < NEVER) | facts.logs.in_final_read_by_value[message_id_by_send]
+    unread = facts.lost.undecided  # of these, no fault can have lost those that were sent after all faults
+    healed_at = max((fault.heal_end for fault in facts.cluster_windows), default=-1)
+    sent_at = facts.history.events.time[facts.history.sends.invoked[unread]]
+    is_stored[unread] |= (sent_at > healed_at) & ~facts.retention.doubtful[message_id_by_send[unread]]
     is_past_retention = facts.retention.too_late[message_id_by_send]
     return _Consumption(group, deliverable_at, taken_at, is_stored, is_expired=is_past_retention & ~is_stored)
 

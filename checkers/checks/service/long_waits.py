@@ -40,10 +40,13 @@ def passed_over_waits(facts: Facts, waits: Sequence[ScopeOperations], standstill
             continue
         of_scope = standstills.for_scope(scope)
         for wait in outages(scope, facts.windows, (facts.span.load_begin, facts.span.load_end)):
-            if wait.certain_end - wait.certain_begin <= allowed_ns or not of_scope.are_all_busy(scope, wait):
+            if wait.certain_end - wait.certain_begin <= allowed_ns:
                 continue
+            if not of_scope.are_all_busy(scope, wait) and of_scope.caused_by_faults([wait]):
+                continue  # it is that fault's downtime
             oldest_due_ns = int(scope.due[scope.end > wait.certain_begin].min())
-            if all(of_scope.members.alternated_between_queues(*wait.certain_span, oldest_due_ns + allowed_ns)):
+            got_newer = any(of_scope.members.fetched_newer(*wait.certain_span, oldest_due_ns + allowed_ns))
+            if got_newer and of_scope.members.passed_over(*wait.certain_span, oldest_due_ns, allowed_ns):
                 yield wait
 
 

@@ -91,11 +91,8 @@ class Readers:
         return max(begin, int(self.acked[self.first >= end].min(initial=end)))
 
     def were_passed_over(self, begin: int, end: int, allowed_ns: int) -> bool:
-        """Tell whether no backlog explains that messages waited during a span: each member either asked in vain, or
-        alternated between other queues for messages that are over `allowed_ns` newer than the oldest waiting one."""
-        have_alternated = self._members.alternated_between_queues(begin, end, self.due_since(0, end) + allowed_ns)
-        by_member = zip(self._members.asking_ns(begin, end), have_alternated, strict=True)
-        return all(asking_ns > allowed_ns or has_alternated for asking_ns, has_alternated in by_member)
+        """Tell whether no backlog explains that messages waited during a span."""
+        return self._members.passed_over(begin, end, self.due_since(0, end), allowed_ns)
 
     def _waiting_since(self, is_undelivered: Mask, begin: int, end: int, allowed_ns: int) -> int:
         """Return when readers began an overlong wait for the undelivered messages; `end` if there was no such wait.

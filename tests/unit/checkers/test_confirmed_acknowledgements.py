@@ -25,7 +25,8 @@ def judged(steps, **claims):
         story.now += MS
         story.add(int(process), "invoke", f, None if f == "poll" else value, **extras)
         story.now += MS
-        result = {QUEUE: [[int(position), value]]} if f == "poll" else value
+        polled = {} if value == "-" else {QUEUE: [[int(position), value]]}
+        result = polled if f == "poll" else value
         story.add(int(process), "ok" if f == name else "info", f, result, **extras)
     findings = Findings("C11", "")
     judge_acknowledgements(gather(story.history()), findings)
@@ -116,6 +117,10 @@ OLDER_ACK = "3 poll a 0, 1 poll b 1, 1 ack b 1, 3 ack a 0"
         ([ACK, "0 send c 2, 1 poll c 2", KILL, "1 lost-ack c 2, 11 poll b 1"], "invalid", 1, []),
         ([AT_WORK, "1 poll a 0 old"], "valid", 0, ["prefetch"]),
         (["1 poll b 1, wait 6, 1 ack b 1", KILL, "1 poll b 1"], "valid", 0, ["prefetch"]),
+        (["2 poll - -", ACK, KILL, "wait 2, 2 poll - -", AGAIN], "invalid", 1, []),
+        (["2 poll - -", ACK, "wait 2, 2 poll - -", AGAIN], "invalid", 1, []),
+        (["2 poll - -", ACK, "2 poll - -, wait 2", AGAIN], "valid", 0, ["prefetch"]),
+        (["2 poll - -", ACK, "inject cuts-network x, wait 2, 2 poll - -", AGAIN], "unknown", 0, ["prefetch"]),
         ([OLDER_ACK, AGAIN], "valid", 0, ["older-commit"]),
         ([OLDER_ACK, KILL, AGAIN], "unknown", 0, ["older-commit"]),
         ([OLDER_ACK, "1 poll c 2, 1 ack c 2", KILL, AGAIN], "invalid", 1, []),

@@ -85,11 +85,17 @@ def test_a_partition_that_the_group_never_gets_again_is_a_stall_without_an_end()
     assert (groups, record.counts["stalls without an end"]) == (["partition-1"], 1)
 
 
-def test_a_member_that_is_busy_with_another_partition_is_no_stall():
-    story = consumed(lambda second, partition: True, handling_ns=110 * MS)
+def test_a_member_that_is_busy_with_old_messages_of_another_partition_is_no_stall():
+    story = consumed(lambda second, partition: True, handling_ns=2500 * MS)
     groups, record = stalls(story)
-    assert (groups, [excuse.kind for excuse in record.excuses]) == ([], ["backlog"])
+    assert (groups, {excuse.kind for excuse in record.excuses}) == ([], {"backlog"})
     assert judge(story.events, only=["C14"]).summary.consumer_standstill_s is None
+
+
+def test_a_dead_partition_beside_a_backlog_is_undecided_and_has_its_whole_length():
+    story = consumed(lambda second, partition: partition == 0, handling_ns=120 * MS)
+    assert [(one.scope, one.severity) for one in stalls(story)[1].anomalies] == [("partition-1", "undecided")]
+    assert judge(story.events, only=["C14"]).summary.consumer_standstill_s[0] >= 19.9
 
 
 def test_a_busy_member_that_alternates_between_other_partitions_leaves_the_stall_undecided():

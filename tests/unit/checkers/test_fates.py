@@ -64,6 +64,9 @@ def with_fate(facts, fate, send=0):
         (f"{limit('messages', 3)}; {SENT}; {WITHOUT_A}", Fate.REMOVED_BY_LIMIT, "removed", "removed"),
         (f"{SENT}; {purge('all')}; {WITHOUT_A}", Fate.REMOVED_BY_COMMAND, "removed", "removed"),
         (f"{SENT}; {WITHOUT_A}", Fate.LOST, "lost", "lost"),
+        (f"{WORK_QUEUE}; {SENT}; c5 handles a@0: failed; {WITHOUT_A}", Fate.VANISHED, "lost", "lost"),
+        (f"{WORK_QUEUE}; {SENT}; c5 handles a@0: unknown; {WITHOUT_A}", Fate.REMOVED_IN_DELIVERY, "removed", "removed"),
+        (f"{SENT}; {ALL_READ} then b@1 c@2", Fate.VANISHED, "lost", "lost"),
         (f"{SENT}; c1 polls: a@0; {WITHOUT_A}", Fate.VANISHED, "lost", "lost"),
         (f"{SENT}; drain D2=false: b@1 c@2", Fate.UNDECIDED, "undecided", "undecided"),
         (f"{UNANSWERED}; {WITHOUT_A}", Fate.NEVER_SEEN, "never seen", "missing"),
@@ -111,6 +114,7 @@ def test_the_recount_allows_only_one_fate_in_a_plain_run(drain, tmp_path, monkey
 
 WRONG_FATES = {
     "a log keeps consumed messages": (f"{SENT}; {HANDLED}; {WITHOUT_A}", 0, Fate.CONSUMED),
+    "a rejected job must stay": (f"{WORK_QUEUE}; {SENT}; c5 handles a@0: failed; {WITHOUT_A}", 0, Fate.CONSUMED),
     "a reader is no consumer": (f"{WORK_QUEUE}; {SENT}; c1 polls: a@0; {WITHOUT_A}", 0, Fate.CONSUMED),
     "an earlier read is not final": (f"{SENT}; c1 polls: a@0; {WITHOUT_A}", 0, Fate.READ_BACK),
     "a sound read outranks a dump": (f"{SENT}; dump all: t1:a t1:b t1:c; {WITHOUT_A}", 0, Fate.IN_DUMP),
