@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from checkers.check_names import CheckCode, name_of
-from checkers.explanation.crash_reports import crash_findings, crash_report
+from checkers.explanation.crash_reports import crash_findings, crash_report, first_reports
 from checkers.explanation.damage_traces import damage_traces, damaged_sends
 from checkers.explanation.fork_traces import fork_traces
 from checkers.explanation.harm_onsets import Onset, onsets_of
@@ -27,6 +27,7 @@ from checkers.explanation.loss_traces import (
     trace_of_unindexed_copies,
 )
 from checkers.explanation.message_causes import causes_of_lost, totals
+from checkers.explanation.named_harms import other_failures
 from checkers.explanation.regression_traces import regression_traces
 from checkers.explanation.service_traces import redelivery_traces, stall_traces
 from checkers.explanation.term_traces import shared_term_traces, term_traces
@@ -64,9 +65,12 @@ def with_server_evidence(
 ) -> Verdict:
     """Return the verdict with the unusual lines of the affected nodes in `folder`, and with the defects that
     `recognize` finds. Its result stays the same, also if this crashes. `repeat_by_code` runs each check again."""
-    if verdict.valid is Validity.VALID or not verdict.told:
+    if verdict.valid is Validity.VALID or (verdict.valid is Validity.UNKNOWN and not verdict.told):
         return verdict
     try:
+        complete = _with_all_findings(verdict, repeat_by_code or {})
+        if not verdict.told:
+            return replace(verdict, other_failures=other_failures(facts, complete, []))
         read_logs = _log_reader(facts, folder)
         if verdict.valid is Validity.UNKNOWN:
             return _with_refusals(verdict, facts, folder, recognize, read_logs)
@@ -83,9 +87,7 @@ def with_server_evidence(
         matches = [(trace, recognize(trace) if recognize else ()) for trace in (*traces, *damage_traces(facts))]
         if recognize:
             matches += [(trace, recognize(trace)) for trace in _traces_beside_shifts(matches)]
-        complete = verdict
         if recognize and any(matched for _, matched in matches):
-            complete = _with_all_findings(verdict, repeat_by_code or {})
             traced = {(trace.cause, trace.regression) for trace in traces}
             regressions = regression_traces(facts, complete, read_logs)
             matches += [(one, recognize(one)) for one in regressions if (one.cause, one.regression) not in traced]
@@ -95,6 +97,7 @@ def with_server_evidence(
         settled_courses = _settled_courses(facts, matches)
         causes = _with_defects_as_causes(verdict.causes, facts, matches)
         unexplained = unexplained_checks(facts, complete, matches) if defects else ()
+        left_by_name = other_failures(facts, complete, matches)
     except Exception as error:
         crash = Sentence(SentenceKind.CRASH, f"the servers' logs could not be evaluated: {crash_text(error)}")
         return _with_sentences(verdict, (*verdict.sentences, crash))
@@ -115,8 +118,9 @@ def with_server_evidence(
         logged=tuple(lines),
         known_losses=tuple(dict.fromkeys(defect.id for defect in defects)),
         unexplained_checks=unexplained,
+        other_failures=left_by_name,
         causes=causes,
-        crashes=tuple(trace.crash for trace in of_crashes if trace.crash is not None),
+        crashes=first_reports(trace.crash for trace in of_crashes if trace.crash is not None),
     )
 
 
@@ -145,7 +149,7 @@ def _onset_sentences(onsets: Sequence[Onset]) -> list[Sentence]:
 
 
 def _with_all_findings(verdict: Verdict, repeat_by_code: _Checks) -> Verdict:
-    """Return the verdict with the violations that its checks have only counted, since a defect must explain each."""
+    """Return the verdict with the violations that its checks have only counted, since each needs an explanation."""
     records = []
     for record in verdict.records:
         repeated = record

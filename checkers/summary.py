@@ -281,6 +281,9 @@ class Summary:
     remarks: tuple[Remark, ...] = ()
     """What limits the result. Each has a `kind`, such as `system`, `vendor-differs`, `no-fault`, `caveat` or `machine`,
     a `text`, and the `figures` that depend on it: `downtime`, `latency` or `rate`."""
+    other_failures: dict[str, tuple[str, ...]] = field(default_factory=dict, hash=False)
+    """For each finding, failed check and known defect of an invalid run: the names of the checks that report more than
+    that harm and its proven consequences."""
 
     def __post_init__(self) -> None:
         """Keep `sentences` in step with `why`, which a caller may give or replace alone."""
@@ -322,6 +325,7 @@ class Summary:
 
     def consumers_json(self) -> dict[str, Any]:
         """Return what only the run of a cluster has, as plain JSON values."""
+        others = self.other_failures.items()
         return {
             "never_handled": self.never_handled,
             "redelivered": self.redelivered,
@@ -332,6 +336,7 @@ class Summary:
             **({"causes": [cause.to_json() for cause in self.causes]} if self.causes else {}),
             **({"known_losses": list(self.known_losses)} if self.known_losses else {}),
             **({"unexplained_checks": list(self.unexplained_checks)} if self.unexplained_checks else {}),
+            **({"other_failures": {name: list(left) for name, left in others}} if others else {}),
             **({"logged": [asdict(line) for line in self.logged]} if self.logged else {}),
             **({"crashes": [asdict(report) for report in self.crashes]} if self.crashes else {}),
             **({"ways": [asdict(way) for way in self.ways]} if self.ways else {}),

@@ -400,6 +400,7 @@ class Verdict:
     vendor_differences: VendorDifferences | None = None  # of nodes that imitate a vendor's servers
     linearizable: Linearizability | None = None  # None unless the lab's load has sent messages to logs
     remarks: tuple[Remark, ...] = ()  # what limits the result
+    other_failures: Mapping[str, tuple[str, ...]] = field(default_factory=dict)  # by harm: the checks that report more
 
     def __bool__(self) -> bool:
         """Tell whether the run is valid, so that `assert run("demo")` fails for an invalid or unknown run."""
@@ -476,6 +477,7 @@ class Verdict:
             undecided_checks=self.undecided_checks,
             sentences=self.sentences,
             remarks=self.remarks,
+            other_failures=dict(self.other_failures),
             seed=self.seed,
             never_handled=self._total("never handled"),
             lost_undelivered=None if self._total("lost keys") else self._total("lost and never delivered"),

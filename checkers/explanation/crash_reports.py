@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
 from checkers.check_names import CheckCode
@@ -21,18 +21,19 @@ LAST_LINES: Final = 5
 
 
 def crash_findings(facts: Facts, verdict: Verdict) -> list[CrashOutcome]:
-    """Return the failed starts and vanished topics or consumer groups that the verdict counts as violations.
-
-    Only the first of each kind per node is kept, and at most `REPORTS_MAX` in all.
-    """
+    """Return the failed starts and vanished topics or consumer groups that the verdict counts as violations."""
     record = verdict.record(CheckCode.PROCESSES_HEALTHY)
     violations = [anomaly for anomaly in record.anomalies if anomaly.severity is Severity.VIOLATION] if record else []
     events = {index for anomaly in violations for index in anomaly.ops}
-    first: dict[tuple[str, str], CrashOutcome] = {}
-    for outcome in crash_outcomes(facts):
-        if outcome.index in events:
-            first.setdefault((outcome.crash.node, outcome.finding), outcome)
-    return list(first.values())[:REPORTS_MAX]
+    return [outcome for outcome in crash_outcomes(facts) if outcome.index in events]
+
+
+def first_reports(reports: Iterable[CrashReport]) -> tuple[CrashReport, ...]:
+    """Return the first report of each kind for each node, and at most `REPORTS_MAX` in all."""
+    first: dict[tuple[str, str], CrashReport] = {}
+    for report in reports:
+        first.setdefault((report.node, report.finding), report)
+    return tuple(first.values())[:REPORTS_MAX]
 
 
 def crash_report(outcome: CrashOutcome, log: Sequence[LogEntry], shown: Callable[[str], str]) -> CrashReport:

@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Iterator
-from typing import NamedTuple
+from typing import Final, NamedTuple
+
+import numpy as np
 
 from checkers.check_names import CheckCode
 from checkers.checks.service.progress_with_quorum import NEVER_RECOVERED, PROVEN_STALLS
 from checkers.facts.facts import Facts
-from checkers.node_logs.traces import STALLED, UNREACHABLE, LossTrace, Matches
+from checkers.facts.restarts import FAILED_START
+from checkers.history.columns import NEVER
+from checkers.node_logs.traces import AFTER_CRASH, STALLED, UNREACHABLE, LossTrace, Matches
 from checkers.verdict import Anomaly, Record, Severity
+
+VANISHED_TOPIC: Final = "vanished-topic"
 
 
 class _Span(NamedTuple):
@@ -30,12 +35,13 @@ class ExplainedOutages:
 
     def __init__(self, facts: Facts, matches: Matches) -> None:
         self._event_times = facts.history.events.time
-        self._spans = [span for trace, defects in matches if defects and (span := _outage_of(trace))]
-        self._topic_gone_since = {
-            trace.group: trace.last_served
-            for trace, defects in matches
-            if trace.outcome == UNREACHABLE and any(defect.removes_topic for defect in defects)
-        }
+        self._spans: list[_Span] = []
+        self._without_topic: list[_Span] = []
+        for trace, defects in matches:
+            spans = list(_outages_of(facts, trace)) if defects else []
+            self._spans += spans
+            if trace.is_topic_gone or trace.cause == VANISHED_TOPIC or any(one.removes_topic for one in defects):
+                self._without_topic += spans
         self._unmatched = [trace for trace, defects in matches if not defects]
 
     def explain(self, record: Record) -> bool:
@@ -43,32 +49,63 @@ class ExplainedOutages:
         if record.checker == CheckCode.PROGRESS_WITH_QUORUM:
             outages = list(_stalls_and_hangs(record))
         else:  # a bound may be exceeded because of any stall
-            outages = [*_long_downtimes(record), *self._unmatched_outages()]
+            outages = [*long_downtimes(record), *self._unmatched_outages()]
         return bool(self._spans) and all(any(map(outage.overlaps, self._spans)) for outage in outages)
 
     def explain_missing_route(self, violation: Anomaly) -> bool:
         """Return whether a violation is about the route of a topic that a defect had removed by then."""
         if violation.type != "missing-topic" or not violation.ops:
             return False
-        return bool(self._event_times[max(violation.ops)] >= self._topic_gone_since.get(violation.scope, math.inf))
+        time = int(self._event_times[max(violation.ops)])
+        return any(map(_Span(violation.scope, time, time).overlaps, self._without_topic))
 
     def _unmatched_outages(self) -> Iterator[_Span]:
         for trace in self._unmatched:
             if trace.outcome == STALLED:
                 yield _middle(trace.group, trace.first_sent, trace.last_ack)
             elif trace.outcome == UNREACHABLE:
-                yield _Span(trace.group, math.inf, math.inf)
+                yield _Span(trace.group, NEVER, NEVER)
 
 
-def _outage_of(trace: LossTrace) -> _Span | None:
-    """Return the outage that follows from a recognized trace; None if it shows none."""
+def silence_around(facts: Facts, group: str, time: int) -> tuple[int, int]:
+    """Return when a group's last acknowledged send before a time began, and its first after it (NEVER: none).
+    The lab's restart of a cluster that hung ends no silence."""
+    facts = facts.before_restart or facts
+    queues = [queue for queue in range(len(facts.history.queues)) if group in ("", facts.group_of(queue))]
+    is_served = facts.is_acknowledged_by_send & np.isin(facts.send_queue, queues)
+    sent_at = facts.history.events.time[facts.history.sends.invoked[is_served]]
+    return int(sent_at[sent_at <= time].max(initial=0)), int(sent_at[sent_at > time].min(initial=NEVER))
+
+
+def down_until(facts: Facts, failed_start: LossTrace) -> int:
+    """Return when a node answered again after it had failed to start; NEVER if not before its cluster hung."""
+    answers = (facts.before_restart or facts).answers.statuses(failed_start.nodes[0], failed_start.last_ack, NEVER)
+    return answers[0].asked_at if answers else NEVER
+
+
+def _outages_of(facts: Facts, trace: LossTrace) -> Iterator[_Span]:
+    """Yield the outages that follow from a recognized trace."""
     if trace.outcome == STALLED:
-        return _Span(trace.group, trace.first_sent, trace.last_ack)
-    if trace.outcome == UNREACHABLE:
-        return _Span(trace.group, min(trace.first_sent, trace.last_served), math.inf)
-    if trace.crash is not None or trace.is_topic_gone:
-        return _Span("", trace.first_sent, math.inf)
-    return None
+        yield _Span(trace.group, trace.first_sent, trace.last_ack)
+    elif trace.outcome == UNREACHABLE:
+        yield _Span(trace.group, min(trace.first_sent, trace.last_served), NEVER)
+    elif trace.outcome == AFTER_CRASH or trace.is_topic_gone:
+        groups = facts.history.meta.groups
+        of_nodes = [name for name, group in groups.items() if not set(trace.nodes).isdisjoint(group.nodes)]
+        for group in of_nodes or [""]:  # every group may depend on a name server or a controller
+            yield from _outages_after_damage(facts, trace, group)
+
+
+def _outages_after_damage(facts: Facts, trace: LossTrace, group: str) -> Iterator[_Span]:
+    """Yield the outage of a group whose node did not start, or lacked a topic or a consumer group. It ends when that
+    node is back and the group has served."""
+    damaged_from = trace.last_ack if trace.is_topic_gone else trace.first_sent
+    damaged_until = down_until(facts, trace) if trace.cause == FAILED_START else trace.last_ack
+    begin, _ = silence_around(facts, group, damaged_from)
+    _, end = silence_around(facts, group, damaged_until)
+    yield _Span(group, damaged_from if trace.is_topic_gone else begin, end)
+    if trace.cause == VANISHED_TOPIC and group and len(facts.history.meta.groups[group].nodes) > 1:
+        yield _Span(group, NEVER, NEVER)  # the others serve, but the group is not ready without this replica
 
 
 def _middle(group: str, begin: int, end: int) -> _Span:
@@ -81,13 +118,13 @@ def _stalls_and_hangs(record: Record) -> Iterator[_Span]:
         yield _middle(group, begin, end)
     for anomaly in record.anomalies:
         if anomaly.type == NEVER_RECOVERED and anomaly.severity is Severity.VIOLATION:
-            yield _Span(anomaly.scope, math.inf, math.inf)
+            yield _Span(anomaly.scope, NEVER, NEVER)
 
 
-def _long_downtimes(record: Record) -> Iterator[_Span]:
+def long_downtimes(record: Record) -> Iterator[_Span]:
     """Yield each downtime that exceeds its bound."""
     exceeded = {(one.fault, one.scope) for one in record.anomalies if one.severity is Severity.VIOLATION}
     for recovery in record.details.get("recoveries", ()):
         if (recovery["fault"], recovery["scope"]) in exceeded:
             begin_s, end_s = recovery["possible"]
-            yield _Span("", (begin_s or 0) * 1e9, math.inf if end_s is None else end_s * 1e9)
+            yield _Span("", (begin_s or 0) * 1e9, NEVER if end_s is None else end_s * 1e9)

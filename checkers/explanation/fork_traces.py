@@ -7,7 +7,7 @@ from typing import Final
 
 import numpy as np
 
-from checkers.explanation.loss_traces import members_and_faults, traced_fault
+from checkers.explanation.loss_traces import TRACES_MAX, members_and_faults, traced_fault
 from checkers.facts.facts import Facts
 from checkers.facts.replica_dumps import Dump
 from checkers.node_logs.reading import LogEntry
@@ -24,9 +24,11 @@ FORK_FINDINGS: Final = (
 
 
 def fork_traces(facts: Facts, read_logs: Callable[[str], Sequence[LogEntry]]) -> Iterator[LossTrace]:
-    """Yield the evidence for each such group of two replicas. `read_logs` takes a node's name."""
-    for group, dumps in facts.replicas.final.items():
-        if len(dumps) != 2 or not (copies := _first_different_messages(facts, *dumps)):
+    """Yield the evidence for each such place in a group of two replicas. `read_logs` takes a node's name."""
+    pairs = {group: dumps for group, dumps in facts.replicas.final.items() if len(dumps) == 2}
+    places = [(group, offset) for group, dumps in pairs.items() for offset in differences(facts, *dumps)[:TRACES_MAX]]
+    for group, offset in places:
+        if not (copies := _messages_at(facts, pairs[group], offset)):
             continue
         _, faults = members_and_faults(facts, group)
         sent_at = [copy.sent for (copy,) in copies.values()]
@@ -43,19 +45,30 @@ def fork_traces(facts: Facts, read_logs: Callable[[str], Sequence[LogEntry]]) ->
         )
 
 
-def _first_different_messages(facts: Facts, left: Dump, right: Dump) -> dict[str, list[StoredCopy]]:
-    """Return by node the first record in which two logs differ; empty unless both are messages at the same offset."""
-    count = min(len(left.offset), len(right.offset))
-    differing = np.flatnonzero(left.digest[:count] != right.digest[:count])
-    if not len(differing) or left.offset[differing[0]] != right.offset[differing[0]]:
-        return {}
-    row = differing[0]
+def differences(facts: Facts, left: Dump, right: Dump) -> list[int]:
+    """Return the offset at which each difference between two logs begins. It ends at their next equal record.
+    Records at the end of only one log count if they include an acknowledged message."""
+    shared, in_left, in_right = np.intersect1d(left.offset, right.offset, return_indices=True)
+    if not len(shared):
+        return []
+    offsets = np.union1d(left.offset, right.offset)
+    offsets = offsets[offsets >= max(left.offset[0], right.offset[0])]
+    is_equal = np.isin(offsets, shared[left.digest[in_left] == right.digest[in_right]])
+    beginnings = offsets[~is_equal & np.concatenate([[True], is_equal[:-1]])]
+    acknowledged = facts.history.sends.value[facts.is_acknowledged_by_send]
+    last = max(dump.offset[np.isin(dump.value, acknowledged)].max(initial=shared[-1]) for dump in (left, right))
+    return [int(offset) for offset in beginnings if offset <= last]
+
+
+def _messages_at(facts: Facts, dumps: Sequence[Dump], offset: int) -> dict[str, list[StoredCopy]]:
+    """Return by node the record at an offset; empty unless each log has a message there."""
     sends = facts.history.sends
     copies = {}
-    for dump in (left, right):
-        invocations = sends.invoked[sends.value == dump.value[row]]
+    for dump in dumps:
+        rows = np.flatnonzero(dump.offset == offset)
+        invocations = sends.invoked[np.isin(sends.value, dump.value[rows])]
         if not len(invocations):
             return {}
         sent_at = facts.history.time_of(int(invocations[0]))
-        copies[dump.node] = [StoredCopy(int(dump.offset[row]), bool(dump.indexed[row]), sent_at)]
+        copies[dump.node] = [StoredCopy(offset, bool(dump.indexed[rows[0]]), sent_at)]
     return copies

@@ -210,13 +210,14 @@ def _unhandled(facts: Facts) -> Iterator[_Messages]:
 
 
 def _not_indexed(facts: Facts) -> Iterator[_Messages]:
+    """Yield the messages that each replica's index lacks, since a defect of one replica does not explain another's."""
     for group, dumps in facts.replicas.final.items():
-        values = [dump.value[(dump.indexed == 0) & (dump.queue >= 0)] for dump in dumps]
-        is_missed = facts.is_acknowledged_by_send & np.isin(
-            facts.history.sends.value, np.concatenate(values) if values else []
-        )
-        if is_missed.any():
-            yield _Messages(NOT_INDEXED, INDEX_MISMATCH, group, np.flatnonzero(is_missed))
+        is_open = facts.is_acknowledged_by_send.copy()
+        for dump in dumps:
+            unindexed = dump.value[(dump.indexed == 0) & (dump.queue >= 0)]
+            if len(rows := np.flatnonzero(is_open & np.isin(facts.history.sends.value, unindexed))):
+                is_open[rows] = False
+                yield _Messages(NOT_INDEXED, INDEX_MISMATCH, group, rows)
 
 
 def _trace(facts: Facts, loss: _Messages, read_logs: Callable[[str], Sequence[LogEntry]]) -> LossTrace:

@@ -7,7 +7,7 @@ from typing import Final
 
 import numpy as np
 
-from checkers.check_names import CheckCode, name_of
+from checkers.check_names import CheckCode, code_of, name_of
 from checkers.checks.soundness.faults_proven import has_effective_fault
 from checkers.drain_rules import DrainRule
 from checkers.explanation.unmet_gates import unmet_gate_reasons
@@ -65,6 +65,9 @@ def unknown_reasons(facts: Facts, records: Sequence[Record], missing: Sequence[s
         sentences.append(
             f"{joined([name_of(name) for name in missing])} did not run, and a valid run needs all required checks."
         )
+    for check, reason in facts.history.meta.not_applicable.items():
+        if code_of(check) in missing:
+            sentences.append(f"The plan demands {name_of(check)}, by judge.add or a bound, but {reason}.")
     return sentences
 
 

@@ -3,42 +3,35 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final
-
-import numpy as np
 
 from checkers.check_names import CheckCode
 from checkers.checks.consumers.redeliveries import EXCEEDED
+from checkers.explanation.affected_servers import AffectedServers, groups_of_sends
 from checkers.explanation.consumer_explanations import EXPLAINED_FINDINGS
 from checkers.explanation.damage_traces import damaged_name, damaged_sends
 from checkers.explanation.explained_outages import ExplainedOutages
-from checkers.explanation.fork_traces import FORK_FINDINGS
 from checkers.explanation.loss_consequences import LostMessages, places_of_sends, skips_only
 from checkers.explanation.regression_traces import REGRESSION_FINDINGS
-from checkers.explanation.term_traces import TABLES_DIFFER, TERM_FINDINGS, TWO_LEADERS
 from checkers.facts.facts import Facts
-from checkers.history.columns import Int, Mask
 from checkers.node_logs import traces
 from checkers.node_logs.traces import LossTrace, Matches
 from checkers.reasons import ReasonKind
 from checkers.verdict import Anomaly, Record, Severity, Validity, Verdict
 
 _AVAILABILITY_CHECKS: Final = (CheckCode.PROGRESS_WITH_QUORUM, CheckCode.RECOVERY_TIME, CheckCode.LATENCY)
-_REPLICA_CHECKS: Final = (CheckCode.REPLICAS_AGREE, CheckCode.POSITIONS_GO_FORWARD)
 _CHECK_OF_OUTCOME: Final = {
     traces.LOST: CheckCode.ACKNOWLEDGED_SURVIVE,
     traces.DAMAGED: CheckCode.ACKNOWLEDGED_SURVIVE,
     traces.NEVER_HANDLED: CheckCode.DELIVERY,
     traces.REDELIVERED: CheckCode.DELIVERY,
     traces.NOT_INDEXED: CheckCode.REPLICAS_AGREE,
-    traces.AFTER_CRASH: CheckCode.PROCESSES_HEALTHY,
 }
 _FINDINGS_OF_OUTCOME: Final[Mapping[str, tuple[str, ...]]] = {
     traces.LOST: ("lost", "vanished", "stranded"),
     traces.NEVER_HANDLED: EXPLAINED_FINDINGS,
     traces.REDELIVERED: (EXCEEDED,),
-    traces.NOT_INDEXED: ("index-mismatch",),
 }
 _POSITION_FINDINGS_BY_CHECK: Final[Mapping[str, tuple[str, ...]]] = {
     CheckCode.LOG_FOLLOWS_TIME: ("order",),
@@ -56,20 +49,34 @@ _POSITION_FINDINGS_BY_CHECK: Final[Mapping[str, tuple[str, ...]]] = {
 _LISTED_BY_PAIR_OF_LOGS: Final = "prefix-violation"
 """Its count is that of records, for all of which one listed finding stands."""
 
+Finding = tuple[str, str]
+"""The code of a check, and a type of its violations."""
 
-def unexplained_checks(facts: Facts, verdict: Verdict, matches: Matches) -> tuple[str, ...]:
+
+def unexplained_checks(
+    facts: Facts, verdict: Verdict, matches: Matches, named: Collection[Finding] = ()
+) -> tuple[str, ...]:
     """Return the names of the failed checks that report more than known defects of the broker explain.
 
-    `matches` pairs the evidence of each loss, crash and stall with the known defects that it shows.
+    `matches` pairs the evidence of each loss, crash and stall with the known defects that it shows. The `named`
+    findings need no explanation.
     """
     consequences = _consequences_of_defects(facts, verdict, matches)
+    for record in verdict.records:
+        of_name = (one for one in violations_of(record) if (record.checker, one.type) in named)
+        consequences.harmed_values.update(value for violation in of_name for value in violation.values)
     failed = (record for record in verdict.records if record.valid is Validity.INVALID)
-    return tuple(record.name for record in failed if not consequences.explain(record))
+    return tuple(record.name for record in failed if not consequences.explain(record, named))
+
+
+def violations_of(record: Record) -> list[Anomaly]:
+    """Return the listed findings that make a check fail."""
+    return [anomaly for anomaly in record.anomalies if anomaly.severity is Severity.VIOLATION]
 
 
 def unlisted_findings(record: Record) -> set[str]:
     """Return the types of violations of which a check has counted more than it lists."""
-    listed = Counter(anomaly.type for anomaly in record.anomalies if anomaly.severity is Severity.VIOLATION)
+    listed = Counter(anomaly.type for anomaly in violations_of(record))
     found = {reason.finding for reason in record.typed_reasons if reason.kind is ReasonKind.VIOLATION}
     return {finding for finding in found - {_LISTED_BY_PAIR_OF_LOGS} if record.counts.get(finding, 0) > listed[finding]}
 
@@ -80,6 +87,7 @@ def _consequences_of_defects(facts: Facts, verdict: Verdict, matches: Matches) -
     `matches` pairs the evidence of each incident (trace) with the defects that fit it. A kind of harm (outcome), such
     as "lost", stays unexplained if an incident fits no defect, or if it hit more messages than the defects account for.
     """
+    matches = _with_skips_after_losses(facts, matches)
     explained_traces = [trace for trace, defects in matches if defects]
     unexplained = {trace.outcome for trace, defects in matches if not defects}
     partly_explained = _partly_unexplained_outcomes(facts, verdict, explained_traces)
@@ -90,6 +98,21 @@ def _consequences_of_defects(facts: Facts, verdict: Verdict, matches: Matches) -
         _OffsetShifts(facts, matches),
         ExplainedOutages(facts, matches),
     )
+
+
+def _with_skips_after_losses(facts: Facts, matches: Matches) -> Matches:
+    """Give the defects of a loss also to unhandled messages that got the positions of the lost ones, which their
+    consumers had passed already."""
+    losses = [(trace, defects) for trace, defects in matches if defects and trace.outcome == traces.LOST]
+    if not losses or not facts.history.meta.abilities.has_positions:
+        return matches
+    rows = [row for trace, _ in losses for row in trace.rows]
+    lost_places = places_of_sends(facts, [*rows, *facts.lost.weak.tolist()])
+
+    def follows(trace: LossTrace) -> bool:
+        return trace.outcome == traces.NEVER_HANDLED and places_of_sends(facts, trace.rows) <= lost_places
+
+    return [(trace, defects or (losses[0][1] if follows(trace) else ())) for trace, defects in matches]
 
 
 def _partly_unexplained_outcomes(facts: Facts, verdict: Verdict, recognized: Sequence[LossTrace]) -> set[str]:
@@ -117,13 +140,8 @@ def _offset_shift_times(facts: Facts, matches: Matches) -> Iterator[tuple[str, i
         shifts_offsets = trace.outcome == traces.LOST and any(defect.shifts_positions for defect in defects)
         later_fault_times = [fault.begin for fault in trace.faults if fault.begin >= trace.first_sent]
         if shifts_offsets and later_fault_times:
-            for group in _groups_of_sends(facts, list(trace.rows)):
+            for group in groups_of_sends(facts, list(trace.rows)):
                 yield group, min(later_fault_times)
-
-
-def _groups_of_sends(facts: Facts, sends: list[int] | Mask) -> set[str]:
-    """Return the broker groups to which some sends went. They are given as rows or as a mask."""
-    return {facts.group_of(queue) for queue in np.unique(facts.send_queue[sends]).tolist()}
 
 
 class _OffsetShifts:
@@ -160,37 +178,6 @@ def _finding_types(recognized: Sequence[LossTrace]) -> set[str]:
     return {finding for trace in recognized for finding in _FINDINGS_OF_OUTCOME.get(trace.outcome, ())}
 
 
-def _findings_of_group(trace: LossTrace) -> tuple[str, ...]:
-    """Return the types of finding that a trace explains in its whole group."""
-    if trace.outcome == traces.TERMS_DIFFER:  # that explains no missing records
-        return (TABLES_DIFFER,) if trace.lagging else TERM_FINDINGS
-    if trace.outcome == traces.SHARED_TERMS:
-        return (TWO_LEADERS,)
-    return FORK_FINDINGS if trace.outcome == traces.FORKED else ()
-
-
-class _AffectedServers:
-    """The nodes and replica groups that known defects have affected."""
-
-    def __init__(self, facts: Facts, recognized: Sequence[LossTrace]) -> None:
-        """Collect the nodes that known defects crashed, and the groups whose replicas they made differ.
-
-        `recognized` has the evidence (traces) of the incidents that match a defect.
-        """
-        self._crashed_nodes = {trace.crash.node for trace in recognized if trace.crash is not None}
-        self._diverged_groups = _groups_diverged_only_by_defects(facts, recognized)
-        self._group_findings = {(trace.group, name) for trace in recognized for name in _findings_of_group(trace)}
-
-    def explain(self, check: str, violation: Anomaly) -> bool:
-        """Tell whether a known defect explains a violation by its scope, which names a node or a replica group."""
-        if (violation.scope, violation.type) in self._group_findings:
-            return True
-        if check == CheckCode.PROCESSES_HEALTHY:
-            return violation.scope in self._crashed_nodes
-        group, _, _ = violation.scope.partition("/")
-        return check in _REPLICA_CHECKS and group in self._diverged_groups
-
-
 def _damaged_rows(recognized: Sequence[LossTrace]) -> set[int]:
     """Return the rows of the sends whose damaged bodies a known defect explains."""
     return set[int]().union(*(trace.rows for trace in recognized if trace.outcome == traces.DAMAGED))
@@ -214,27 +201,32 @@ class _DefectConsequences:
         harm, such as "lost", that defects do not fully explain.
         """
         self._offset_shift_times = shifts  # where and when defects moved messages to new offsets
-        self._lost = LostMessages(facts)
+        self._lost = LostMessages(facts) if recognized and traces.LOST not in unexplained_outcomes else None
         unindexed_rows = [row for trace in recognized if trace.outcome == traces.NOT_INDEXED for row in trace.rows]
         self._unindexed_places = places_of_sends(facts, unindexed_rows)
-        self._damaged_values = {damaged_name(facts, row) for row in _damaged_rows(recognized)}
-        self._affected_servers = _AffectedServers(facts, recognized)
+        # Several checks may report the same messages.
+        self.harmed_values = {damaged_name(facts, row) for row in _damaged_rows(recognized)}
+        self._affected_servers = AffectedServers(facts, recognized)
         self._explained_findings = _finding_types(recognized)
         self._outages = outages
         # (type of finding, event indices) for each time that a node went back on a commit, a term or a vote.
         self._regressions = {(trace.cause, trace.regression.events) for trace in recognized if trace.regression}
         self._unexplained_checks = {_CHECK_OF_OUTCOME.get(outcome) for outcome in unexplained_outcomes}
 
-    def explain(self, record: Record) -> bool:
-        """Return whether known defects explain all violations of a failed check."""
-        if record.checker in _AVAILABILITY_CHECKS:
+    def explain(self, record: Record, named: Collection[Finding]) -> bool:
+        """Return whether each violation of a failed check is `named`, or explained by known defects."""
+        check = record.checker
+        violations = [one for one in violations_of(record) if (check, one.type) not in named]
+        unlisted = [finding for finding in unlisted_findings(record) if (check, finding) not in named]
+        if violations_of(record) and not violations and not unlisted:
+            return True
+        if check in _AVAILABILITY_CHECKS:
             return self._outages.explain(record)
-        violations = [anomaly for anomaly in record.anomalies if anomaly.severity is Severity.VIOLATION]
-        if record.checker in self._unexplained_checks or not violations:
+        if check in self._unexplained_checks or not violations:
             return False
-        if not all(self._explains_all_of(record.checker, finding) for finding in unlisted_findings(record)):
+        if not all(self._explains_all_of(check, finding) for finding in unlisted):
             return False
-        return all(self._is_explained(record.checker, violation) for violation in violations)
+        return all(self._is_explained(check, violation) for violation in violations)
 
     def _explains_all_of(self, check: str, finding: str) -> bool:
         """Tell whether the recognized traces account for all messages with this type of finding."""
@@ -247,40 +239,9 @@ class _DefectConsequences:
         return (
             self._explains_all_of(check, violation.type)
             or self._outages.explain_missing_route(violation)
-            or self._lost.covers(violation)
+            or (self._lost is not None and self._lost.covers(violation))
             or skips_only(violation, self._unindexed_places)
-            or (bool(violation.values) and self._damaged_values.issuperset(violation.values))
+            or (bool(violation.values) and self.harmed_values.issuperset(violation.values))
             or self._offset_shift_times.explain(check, violation)
             or self._affected_servers.explain(check, violation)
         )
-
-
-def _groups_diverged_only_by_defects(facts: Facts, recognized: Sequence[LossTrace]) -> set[str]:
-    """Return the replica groups whose logs differ at most in the acknowledged messages that known defects affected.
-
-    `recognized` has the evidence of the incidents that match a defect. Unaffected groups are left out.
-    """
-    # The logs are compared here, since a finding names only their first difference.
-    is_affected = _sends_that_replicas_may_lack(facts, recognized)
-    unaffected_messages = facts.history.sends.value[facts.is_acknowledged_by_send & ~is_affected]
-    return {
-        group for group in _groups_of_sends(facts, is_affected) if _replicas_agree_on(facts, group, unaffected_messages)
-    }
-
-
-def _sends_that_replicas_may_lack(facts: Facts, recognized: Sequence[LossTrace]) -> Mask:
-    """Mark the sends that known defects have affected, unless they only changed the message's body."""
-    is_affected = np.zeros_like(facts.is_acknowledged_by_send)
-    for trace in recognized:
-        if trace.outcome != traces.DAMAGED:
-            is_affected[list(trace.rows)] = True
-    return is_affected
-
-
-def _replicas_agree_on(facts: Facts, group: str, values: Int) -> bool:
-    """Tell whether a group's final logs are equal when reduced to the messages in `values`, without duplicates."""
-    distinct_orders = set()
-    for replica in facts.replicas.final.get(group, ()):
-        stored = replica.value[np.isin(replica.value, values)].tolist()
-        distinct_orders.add(tuple(dict.fromkeys(stored)))
-    return len(distinct_orders) <= 1

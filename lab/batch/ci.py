@@ -12,7 +12,7 @@ from checkers.text.tables import render_markdown
 from lab.batch.junit import JUNIT, Case, Problem, render_junit
 from lab.batch.repeated_runs import render_rate, run_series
 from lab.errors import ExitCode, PlanError, SetupError
-from lab.finished_runs.expectation import are_expected, is_expected
+from lab.finished_runs.expectation import are_expected, is_expected, unmet_text
 from lab.finished_runs.footnotes import Footnotes, footnotes_of
 from lab.finished_runs.outcome import Outcome
 from lab.plans.judge_table import expectation_text, expected_verdict
@@ -47,10 +47,11 @@ class Result:
 
     @property
     def unexpected(self) -> list[Outcome]:
-        """The runs because of which the plan has not passed."""
+        """The runs because of which the plan has not passed, the invalid ones first."""
         if self.passed:
             return []
-        return [one for one in self.outcomes if one.verdict == "unknown" or not is_expected(one, self.expected)]
+        runs = [one for one in self.outcomes if one.verdict == "unknown" or not is_expected(one, self.expected)]
+        return sorted(runs, key=lambda run: run.verdict != "invalid")
 
     @property
     def shown(self) -> Outcome:
@@ -75,7 +76,8 @@ class Result:
             return ""
         unexpected = self.unexpected[0]
         verdict_text = render_rate(self.outcomes) if len(self.outcomes) > 1 else unexpected.verdict
-        return visible(f"{verdict_text}, expected {expectation_text(self.expected)}: {unexpected.reason}")
+        expected = expectation_text(self.expected) + unmet_text(unexpected, self.expected)
+        return visible(f"{verdict_text}, expected {expected}: {unexpected.reason}")
 
 
 def run_ci(

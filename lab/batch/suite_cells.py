@@ -13,7 +13,7 @@ from checkers.verdict import Validity
 from lab.batch.admission import Demand
 from lab.finished_runs.expectation import are_expected
 from lab.finished_runs.outcome import Outcome
-from lab.plans.judge_table import LOST
+from lab.plans.judge_table import WITH_LOSS
 from lab.recording.phases import Phase
 
 VALID: Final = Validity.VALID.word
@@ -50,7 +50,7 @@ class Cell:
     is_alone: bool = False
     """No other run goes on beside its runs, up to the end of the phase `alone_through`."""
     alone_through: Phase = Phase.RECOVERY
-    finding: str = LOST
+    finding: str = WITH_LOSS
     """Why a run must be invalid, if that is expected; a value of judge.expect."""
 
     @property

@@ -30,7 +30,8 @@ from checkers.verdict import Validity, Verdict
 from lab.commands.output_device import NAME_COLUMNS, Screen, cut
 from lab.commands.result_faults import fault_lines
 from lab.commands.result_rows import Rows, further_rows, limiting_rows, measured_rows
-from lab.finished_runs.expectation import is_expected_verdict
+from lab.finished_runs.expectation import is_expected, unmet_text
+from lab.finished_runs.outcome import decode_outcome
 from lab.plans.judge_table import expectation_text
 from lab.recording.rundir import RunDir
 from lab.run.verdict.judging import summary_of
@@ -189,8 +190,9 @@ class _Result:
         rows: Rows = {"try it": verdict.vendor_differences.command if verdict.vendor_differences else None}
         rows["assumed"] = None if is_brief and not verdict.valid else claims_text(verdict)
         if self.expected:
-            is_met = is_expected_verdict(verdict, self.expected)
-            rows["expect"] = "as expected" if is_met else f"{expectation_text(self.expected)} was expected"
+            outcome = decode_outcome(verdict.encode())
+            unmet = f"{expectation_text(self.expected)} was expected{unmet_text(outcome, self.expected)}"
+            rows["expect"] = "as expected" if is_expected(outcome, self.expected) else unmet
         rows |= limiting_rows(verdict) | more_rows
         rows |= {"folder": summary.folder} if summary.report is None else {"report": summary.report}
         for name, text in rows.items():

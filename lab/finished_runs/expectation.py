@@ -2,20 +2,38 @@
 
 from collections.abc import Sequence
 
-from checkers.check_names import code_of
+from checkers.check_names import code_of, name_of
+from checkers.text.formatting import joined
 from checkers.verdict import Verdict
 from lab.finished_runs.outcome import Outcome, decode_outcome
-from lab.plans.judge_table import LOST, VERDICTS
+from lab.plans.judge_table import LOST, VERDICTS, WITH_LOSS
 
 
 def is_expected(outcome: Outcome, expect: str) -> bool:
-    """Return whether a run has what a value of judge.expect names: a verdict, or the reason of an invalid one."""
+    """Return whether a run has what a value of judge.expect names: a verdict, or a harm and no other violation."""
     if expect in VERDICTS:
         return outcome.verdict == expect
+    return _has_harm(outcome, expect) and not further_failures(outcome, expect)
+
+
+def further_failures(outcome: Outcome, expect: str) -> tuple[str, ...]:
+    """Return the checks and defects that fail a run although it has the expected harm."""
+    if expect == WITH_LOSS or not _has_harm(outcome, expect):
+        return ()
+    return outcome.failures_beside({name_of(expect)})
+
+
+def unmet_text(outcome: Outcome, expect: str) -> str:
+    """Return the end of a sentence about an expectation, if the run has that harm and fails for more."""
+    further = further_failures(outcome, expect)
+    return f", but no failure of {joined(further, len(further))}" if further else ""
+
+
+def _has_harm(outcome: Outcome, expect: str) -> bool:
     if outcome.verdict != "invalid":
         return False
-    if expect == LOST:  # under whichever finding: whether a reader had seen a lost message is chance
-        return bool(outcome.lost)
+    if expect in (LOST, WITH_LOSS):  # under whichever finding: whether a reader had seen a lost message is chance
+        return bool(outcome.lost or (outcome.operations and outcome.operations.lost_keys))
     failed_checks = [check for check in outcome.records if check.valid is False]
     has_finding = any(check.checker == code_of(expect) or check.counts.get(expect) for check in failed_checks)
     return has_finding or expect in outcome.known_losses
@@ -27,7 +45,9 @@ def is_expected_verdict(verdict: Verdict, expect: str) -> bool:
 
 
 def are_expected(outcomes: Sequence[Outcome], expect: str) -> bool:
-    """Return whether all runs of a plan have the expected verdict, or one has the expected finding. One is enough,
-    since a fault does not meet a message at risk in every run."""
-    matches = [is_expected(outcome, expect) for outcome in outcomes]
-    return all(matches) if expect in VERDICTS else any(matches)
+    """Return whether all runs of a plan have the expected verdict, or one has the expected harm and none another
+    violation. One is enough, since a fault does not meet a message at risk in every run."""
+    if expect in VERDICTS:
+        return all(is_expected(outcome, expect) for outcome in outcomes)
+    of_invalid = [is_expected(outcome, expect) for outcome in outcomes if outcome.verdict == "invalid"]
+    return any(of_invalid) and (expect == WITH_LOSS or all(of_invalid))

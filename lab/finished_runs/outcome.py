@@ -135,12 +135,21 @@ class Outcome(Summary):
             *([f"* [The report of this run]({quote(report)})"] if report else []),
         ]
 
-    def failures_beside(self, accepted: Collection[str]) -> tuple[str, ...]:
-        """Return what is left of the run's failures if the known defects with these ids are accepted: the ids of its
-        other defects, and the names of the checks with a violation that no defect explains."""
-        if not self.known_losses:
-            return tuple(name_of(record.checker) for record in self.records if record.valid is False)
-        return (*(defect for defect in self.known_losses if defect not in accepted), *self.unexplained_checks)
+    def failures_beside(self, tolerated: Collection[str]) -> tuple[str, ...]:
+        """Return what is left of the run's failures if these findings, checks and known defects are tolerated with
+        their proven consequences: the ids of its other defects, and the names of the checks that report more.
+
+        This is the rule of judge.expect, --accept and `lab defects`.
+        """
+        failed = [name_of(record.checker) for record in self.records if record.valid is False]
+        other_defects = [defect for defect in self.known_losses if defect not in tolerated]
+        left_by_harm = [self.other_failures[name] for name in sorted(tolerated) if name in self.other_failures]
+        if any(not left for left in left_by_harm):
+            return ()
+        if self.known_losses and (len(self.known_losses) > 1 or not left_by_harm):  # all defects together
+            left_by_harm.append(self.unexplained_checks)
+        first, *others = left_by_harm or [tuple(check for check in failed if check not in tolerated)]
+        return (*other_defects, *(check for check in first if all(check in left for left in others)))
 
     def check(self, code: str) -> Check:
         """Return the figures of a check; they are empty if the check did not run."""

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from operator import attrgetter
 from typing import Any, Final
 
 from checkers.api import Decision, Minimal, Operation, minimal, witness_operations
@@ -51,6 +53,8 @@ def counter_example(checked: CheckedHistory, small: Minimal | None = None) -> Co
     if (example := _of_witness(checked, small)) is None:
         return None
     history = checked.interpreted[0].operations
+    if example.anomaly == "disagreement" and (skip := _as_skip(example, history)) is not None:
+        return skip
     if (refused := last_refusal(checked.model_name, example.operations, history)) is not None:
         return _with_refusal(example, refused)
     finding = read_of_failed_write(checked.model_name, example.finding, history)
@@ -58,6 +62,28 @@ def counter_example(checked: CheckedHistory, small: Minimal | None = None) -> Co
         return example
     operations = sorted((*finding.cited, finding.culprit), key=lambda op: op.invoked)
     return CounterExample(tuple(operations), finding, example.anomaly, example.key)
+
+
+def _as_skip(example: CounterExample, history: Sequence[Operation]) -> CounterExample | None:
+    """Return the example as a skip if one of its reads stands for one: the same call had already got that message at
+    a later offset (see `lab_history`). Otherwise return None."""
+    invoked = attrgetter("invoked")
+    for read in (op for op in example.operations if op.f == "read"):
+        offset, value = read.result
+        places = range(
+            bisect_left(history, read.invoked, key=invoked), bisect_right(history, read.invoked, key=invoked)
+        )
+        of_call = (history[place] for place in places)
+        first = next(
+            (op for op in of_call if op.f == "read" and op.key == read.key and op.result and op.result[1] == value),
+            read,
+        )
+        if first.invoked == read.invoked and first.result[0] > offset:
+            sentence = (
+                f"{who(read, capital=True)} had to get offset {offset}, and went on with {first.result[0]}{at(read)}."
+            )
+            return replace(example, finding=replace(example.finding, name="skipped message", sentence=sentence))
+    return None
 
 
 def _with_refusal(example: CounterExample, refused: Operation) -> CounterExample:

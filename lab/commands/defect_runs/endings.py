@@ -4,13 +4,13 @@ from collections.abc import Collection
 from typing import Final
 
 from checkers.check_names import CheckCode, name_of
-from checkers.explanation.loss_consequences import FOLLOWS
 from checkers.explanation.loss_explanations import KNOWN_DEFECT
 from lab.batch.bisection.release_runs import omission_of
 from lab.batch.same_failure import Ending
 from lab.batch.suite_cells import INVALID, VALID
 from lab.finished_runs.outcome import SURVIVAL, Outcome
 from lab.finished_runs.symptoms import bounds_of_figure, has_symptom, is_logged
+from lab.plans.judge_table import LOST
 from lab.systems.interface.known_losses import KnownLoss
 from lab.systems.interface.reproductions import ControlKind, Symptom
 
@@ -50,18 +50,18 @@ def ending_on_build(defect: KnownLoss, outcome: Outcome) -> Ending:
 def other_failures(defect: KnownLoss, outcome: Outcome, accepted: Collection[str]) -> list[str]:
     """Return the other defects and the failed checks of a run that neither `defect` nor the `accepted` ids explain.
 
-    No verdict names a defect that has only a symptom. Such a defect explains the check of that symptom, but a loss only
+    No verdict names a defect that has only a symptom. Such a defect explains that symptom, but a loss only
     if all of it has the symptom's cause: any other bug could have lost the messages as well.
     """
-    left = outcome.failures_beside({defect.id, defect.same_as, *accepted})
+    tolerated = {defect.id, defect.same_as, *accepted}
     symptom = defect.symptom
-    explained: Collection[str] = ()
     if defect.evidence is None and symptom is not None and symptom.fails_check and has_symptom(outcome, symptom):
         if symptom.check != SURVIVAL:
-            explained = [name_of(symptom.check)]
+            finding = symptom.after_crash or symptom.figure
+            tolerated.add(finding if finding in outcome.other_failures else name_of(symptom.check))
         elif {cause.name for cause in outcome.causes} == {symptom.cause}:
-            explained = [name_of(check) for check in FOLLOWS]
-    return [failure for failure in left if failure not in explained]
+            tolerated.add(LOST if LOST in outcome.other_failures else name_of(SURVIVAL))
+    return list(outcome.failures_beside(tolerated))
 
 
 def ending_of_control(defect: KnownLoss, outcome: Outcome) -> Ending:

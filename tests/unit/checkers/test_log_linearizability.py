@@ -8,6 +8,7 @@ from checkers.history.builder import load_history
 from checkers.judgement import judge
 from checkers.report.html import render_html
 from checkers.report.terminal import render_text
+from lab.commands.check_model import CheckOptions, check_model
 from lab.finished_runs.outcome import decode_outcome
 from tests.unit.checkers.story import QUEUE, Story
 
@@ -120,6 +121,13 @@ def test_each_anomaly_has_its_kind_and_an_example(judged, events):
 def test_a_read_that_skips_a_message_is_not_linearizable(judged, events):
     result = judged(Story().tell(f"{SENT} {events}"))
     assert (result.reads, [one.kind for one in result.anomalies], result.is_allowed) == ("no", ["skipped"], False)
+
+
+def test_a_skip_is_not_called_a_lost_write(tmp_path):
+    story = Story().tell(f"{SENT} 0>s(b) 0<s(b)@1 0>s(c) 0<s(c)@2 1>poll 1<poll=[0:a,2:c]")
+    (path := tmp_path / "history.jsonl").write_bytes(msgspec.json.Encoder().encode_lines(story.events))
+    _, text = check_model(path, CheckOptions(model="append-log"), as_json=True)
+    assert msgspec.json.decode(text)["example"]["name"] == "skipped message"
 
 
 def test_an_allowed_rollback_is_neither_red_nor_a_pass(pytestconfig):

@@ -14,7 +14,7 @@ from checkers.explanation.unexplained_checks import unexplained_checks
 from checkers.facts.facts import gather
 from checkers.facts.replica_dumps import Replicas
 from checkers.judgement import judge
-from checkers.node_logs.traces import LOST, NOT_INDEXED, LossTrace, Recognized, TracedFault
+from checkers.node_logs.traces import AFTER_CRASH, LOST, NOT_INDEXED, LossTrace, Recognized, TracedFault
 from checkers.server_evidence import with_server_evidence
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity, Validity
 from tests.unit.checkers.partitioned import failover
@@ -118,19 +118,69 @@ def test_a_gap_in_an_index_explains_a_reader_that_skips_only_that_gap(skipped, u
 
 @pytest.mark.parametrize(
     ("rows", "finding", "is_explained"),
-    [([0, 2], "matching-violation", True), ([0, 2], "hole", False), ([0], "unreconciled-tail", False)],
+    [
+        ([0, 4, 2, 3], "matching-violation", True),
+        ([0, 4, 2, 3], "hole", False),
+        ([0], "unreconciled-tail", False),
+        ([0, 4, 2, 5], "matching-violation", False),  # they differ again later
+        ([0, 4, 2], "unreconciled-tail", False),
+    ],
 )
 def test_a_defect_that_forks_two_logs_explains_only_their_difference(rows, finding, is_explained):
     facts = gather(failover().end().history())
     (group,) = facts.history.meta.groups
-    logs = {"a": facts.history.sends.value[[0, 1]], "b": facts.history.sends.value[rows]}
+    logs = {"a": facts.history.sends.value[[0, 1, 2, 3]], "b": facts.history.sends.value[rows]}
     dumps = tuple(
-        SimpleNamespace(node=node, value=values, digest=values, offset=np.arange(len(values)), indexed=[1, 1])
+        SimpleNamespace(node=node, value=values, digest=values, offset=np.arange(len(values)), indexed=[1] * 4)
         for node, values in logs.items()
     )
     facts = replace(facts, replicas=Replicas(dumps, {group: dumps}, ()))
     violation = Anomaly(finding, Severity.VIOLATION, "", scope=group)
     record = Record(CheckCode.REPLICAS_AGREE, "", Validity.INVALID, anomalies=(violation,))
-    matches = [(trace, [Recognized("fork", ())]) for trace in fork_traces(facts, lambda _: ())]
+    matches = [(trace, [Recognized("fork", ())]) for trace in fork_traces(facts, lambda _: ())][:1]
     unexplained = unexplained_checks(facts, SimpleNamespace(causes=(), records=(record,)), matches)
     assert unexplained == (() if is_explained else ("replicas-agree",))
+
+
+@pytest.mark.parametrize(("offset", "is_explained"), [(0, True), (1, False), (2, False)])
+def test_an_index_defect_explains_only_the_entries_of_its_own_messages(offset, is_explained):
+    facts = gather(failover().end().history())
+    (group,) = facts.history.meta.groups
+    values = facts.history.sends.value[:3]
+    dump = SimpleNamespace(value=values, queue=facts.send_queue[:3], offset=np.arange(3), indexed=np.array([0, 0, 1]))
+    facts = replace(facts, replicas=Replicas((dump,), {group: (dump,)}, ()))
+    mismatch = Anomaly("index-mismatch", Severity.VIOLATION, "", scope=f"{group}/a", offsets=(offset,))
+    record = Record(CheckCode.REPLICAS_AGREE, "", Validity.INVALID, anomalies=(mismatch,))
+    matches = [(LossTrace(outcome=NOT_INDEXED, cause="", first_sent=0, last_ack=0, rows=[0]), [Recognized("gap", ())])]
+    assert (not unexplained_checks(facts, SimpleNamespace(causes=(), records=(record,)), matches)) is is_explained
+
+
+@pytest.mark.parametrize(
+    ("finding", "is_back", "unexplained"),
+    [
+        ("failed-start", False, ()),
+        ("failed-start", True, ("processes-healthy", "progress-with-quorum")),
+        ("vanished-topic", True, ("processes-healthy", "progress-with-quorum")),
+    ],
+)
+def test_a_known_crash_explains_no_exit_or_stall_after_its_node_is_back(finding, is_back, unexplained):
+    facts = gather(failover().end().history())
+    ((group, members),) = facts.history.meta.groups.items()
+    node = members.nodes[0]
+    statuses = [SimpleNamespace(node=node, answered=True, asked_at=2)] * is_back
+    facts = replace(facts, observed=replace(facts.observed, statuses=statuses, appointed=()))
+    later_exit = Anomaly("unexpected-exit", Severity.VIOLATION, "", scope=node, ops=(len(facts.history) - 1,))
+    later_stall = {PROVEN_STALLS: [[group, facts.span.end - 2, facts.span.end]]}
+    records = (
+        Record(CheckCode.PROCESSES_HEALTHY, "", Validity.INVALID, anomalies=(later_exit,)),
+        Record(CheckCode.PROGRESS_WITH_QUORUM, "", Validity.INVALID, details=later_stall),
+    )
+    crash = LossTrace(outcome=AFTER_CRASH, cause=finding, first_sent=0, last_ack=1, nodes=(node,))
+    verdict = SimpleNamespace(causes=(), records=records)
+    assert unexplained_checks(facts, verdict, [(crash, [Recognized("known", ())])]) == unexplained
+
+
+def test_a_named_loss_covers_its_consequences_and_no_consequence_covers_the_loss():
+    left = judge(failover().end().history()).other_failures
+    assert left["lost"] == ()
+    assert "acknowledged-survive" in left["inconsistent-offsets"]

@@ -17,6 +17,13 @@ VALID = Outcome(verdict="valid")
 LOSS = Outcome(verdict="invalid", lost=3, records=(Check(CheckCode.ACKNOWLEDGED_SURVIVE, False, {"vanished": 3}),))
 SKIPPED_FAULT = Check(CheckCode.FAULTS_PROVEN, True, {"skipped": 1})
 SLOW = Outcome(verdict="invalid", records=(Check(CheckCode.RECOVERY_TIME, False, {"rto-exceeded": 1}), SKIPPED_FAULT))
+LOSS = replace(LOSS, other_failures={"lost": ()})
+SLOW = replace(SLOW, other_failures={"rto-exceeded": (), "recovery-time": ()})
+BOTH = replace(
+    LOSS,
+    records=(*LOSS.records, *SLOW.records),
+    other_failures={"lost": ("recovery-time",), "rto-exceeded": ("acknowledged-survive",)},
+)
 
 
 @pytest.mark.parametrize(
@@ -28,7 +35,12 @@ SLOW = Outcome(verdict="invalid", records=(Check(CheckCode.RECOVERY_TIME, False,
         ("lost", [replace(LOSS, verdict="unknown")], False),
         ("rto-exceeded", [SLOW], True),
         ("rto-exceeded", [LOSS], False),
+        ("rto-exceeded", [BOTH], False),
+        ("rto-exceeded", [SLOW, LOSS], False),
+        ("lost", [BOTH], False),
+        ("invalid", [BOTH], True),
         ("recovery-time", [SLOW], True),
+        ("C14", [SLOW], True),
         ("faults-proven", [SLOW], False),
         ("skipped", [SLOW], False),
         ("nats-catch-up", [replace(LOSS, known_losses=("nats-catch-up",))], True),

@@ -58,7 +58,7 @@ def test_a_loss_that_did_not_come_is_looked_for_with_more_load_and_never_taken_f
 def test_a_single_run_of_a_scenario_is_held_to_the_same():
     """`lab scenario run` in a pipeline: a broken promise of another kind does not stand for the loss that must come."""
     survival = Record("C1", "", Validity.INVALID, counts={"attempted": 9, "SEND_OK": 9, "lost": 3})
-    lost = Verdict(Validity.INVALID, (), (survival,), "", (), 7, "", "invalid")
+    lost = Verdict(Validity.INVALID, (), (survival,), "", (), 7, "", "invalid", other_failures={"lost": ()})
     assert match(lost, "lost") is ExitCode.VALID
     assert match(replace(lost, records=()), "lost") is ExitCode.INVALID
     assert match(replace(lost, valid=Validity.UNKNOWN), "lost") is ExitCode.UNKNOWN

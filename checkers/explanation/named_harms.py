@@ -1,0 +1,131 @@
+"""Finds what else is wrong with an invalid run if one of its harms is tolerated, as by `judge.expect`.
+
+A named harm has the same consequences as a known defect that causes it, so `unexplained_checks` decides for both.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from checkers.check_names import CheckCode, is_check_file, name_of
+from checkers.explanation.damage_traces import damaged_sends
+from checkers.explanation.explained_outages import VANISHED_TOPIC, long_downtimes, silence_around
+from checkers.explanation.fork_traces import FORK_FINDINGS
+from checkers.explanation.term_traces import TABLES_DIFFER
+from checkers.explanation.unexplained_checks import Finding, unexplained_checks, violations_of
+from checkers.facts.facts import Facts
+from checkers.facts.restarts import FAILED_START
+from checkers.history.columns import NEVER
+from checkers.node_logs import traces
+from checkers.node_logs.traces import LossTrace, Matches, Recognized
+from checkers.verdict import Record, Validity, Verdict
+
+_LOSS_FINDINGS: Final = frozenset(
+    {
+        (CheckCode.ACKNOWLEDGED_SURVIVE, "lost"),
+        (CheckCode.ACKNOWLEDGED_SURVIVE, "vanished"),
+        (CheckCode.ACKNOWLEDGEMENT_LEVELS_HOLD, "lost-promised"),
+        (CheckCode.READ_AS_WRITTEN, "lost-write"),
+        (CheckCode.REPLICAS_AGREE, "stranded"),
+        (CheckCode.TRANSACTIONS_HOLD, "committed-lost"),
+        (CheckCode.PROGRAMS_GO_ON, "lost"),
+    }
+)
+"""The findings that say that acknowledged messages are lost."""
+_HARMS_MESSAGES: Final = (traces.LOST, traces.NEVER_HANDLED, traces.DAMAGED)
+_NAMED: Final = Recognized("", (), removes_topic=True)
+"""Takes the place of a defect. A route that is missing during a named outage belongs to it."""
+
+
+def other_failures(facts: Facts, verdict: Verdict, matches: Matches) -> dict[str, tuple[str, ...]]:
+    """Return for each finding, failed check and known defect of a run the checks that report more than that harm and
+    its consequences. A check that the plan demands and that could not run is always among them."""
+    not_run = [one.name for one in verdict.records if is_check_file(one.checker) and one.valid is Validity.UNKNOWN]
+    not_run += [name_of(code) for code in verdict.required if code in verdict.not_applicable]
+    left = {}
+    for name, findings in _findings_by_name(verdict).items():
+        tolerated = _tolerated_traces(facts, verdict, matches, findings)
+        left[name] = unexplained_checks(facts, verdict, tolerated, findings)
+    for name in sorted({defect.id for _, defects in matches for defect in defects}):
+        tolerated = [(trace, found if any(one.id == name for one in found) else ()) for trace, found in matches]
+        left[name] = unexplained_checks(facts, verdict, tolerated)
+    return {name: (*checks, *not_run) for name, checks in left.items()}
+
+
+def _findings_by_name(verdict: Verdict) -> dict[str, set[Finding]]:
+    """Return the findings of a run for which each name stands. `lost` stands for a loss under any finding."""
+    by_name: dict[str, set[Finding]] = {}
+    for record in verdict.records:
+        for kind in dict.fromkeys(violation.type for violation in violations_of(record)):
+            is_loss = (record.checker, kind) in _LOSS_FINDINGS or record.details.get("only lost writes")
+            for name in (record.name, kind, *([traces.LOST] if is_loss else [])):
+                by_name.setdefault(name, set()).add((record.checker, kind))
+    return by_name
+
+
+def _tolerated_traces(facts: Facts, verdict: Verdict, matches: Matches, findings: set[Finding]) -> Matches:
+    """Return `matches` with defects only for the incidents that some findings report.
+
+    If a known defect has caused one, its other incidents count, too, unless they cost messages.
+    """
+    named_ids = {id(trace) for trace, _ in matches if _is_reported_by(facts, trace, findings)}
+    causes = {defect.id for trace, defects in matches if id(trace) in named_ids for defect in defects}
+    tolerated: list[tuple[LossTrace, Sequence[Recognized]]] = []
+    for trace, defects in matches:
+        if id(trace) in named_ids:
+            tolerated.append((trace, [*defects, _NAMED]))
+        else:
+            is_consequence = trace.outcome not in _HARMS_MESSAGES and any(one.id in causes for one in defects)
+            tolerated.append((trace, defects if is_consequence else ()))
+    further = [trace for record in verdict.records for trace in _outages_of_findings(facts, record, findings)]
+    if _names_loss(facts, findings):  # only the largest losses have a trace
+        rows = [*facts.lost.never_read_sends.tolist(), *facts.lost.read_then_lost_sends.tolist()]
+        further.append(
+            LossTrace(outcome=traces.LOST, cause="", first_sent=0, last_ack=0, messages=len(rows), rows=rows)
+        )
+    return [*tolerated, *((trace, [_NAMED]) for trace in further)]
+
+
+def _names_loss(facts: Facts, findings: set[Finding]) -> bool:
+    bounds = facts.history.meta.bounds
+    is_bounded = bounds.rpo_count is not None or bounds.rpo_s is not None  # `lost_weak` is about other messages
+    return bool(findings & _LOSS_FINDINGS) or (is_bounded and (CheckCode.LOSS_PER_FAULT, "rpo-exceeded") in findings)
+
+
+def _is_reported_by(facts: Facts, trace: LossTrace, findings: set[Finding]) -> bool:
+    """Tell whether an incident is the harm that some findings report."""
+    kinds = {kind for _, kind in findings}
+    match trace.outcome:
+        case traces.LOST:
+            is_named_damage = traces.DAMAGED in kinds and set(trace.rows) <= set(damaged_sends(facts))
+            return _names_loss(facts, findings) or is_named_damage or (trace.is_topic_gone and VANISHED_TOPIC in kinds)
+        case traces.DAMAGED:
+            return traces.DAMAGED in kinds
+        case traces.FORKED:
+            return not kinds.isdisjoint(FORK_FINDINGS)
+        case traces.TERMS_DIFFER:
+            return TABLES_DIFFER in kinds
+    return trace.outcome != traces.NEVER_HANDLED and trace.cause in kinds
+
+
+def _outages_of_findings(facts: Facts, record: Record, findings: set[Finding]) -> Iterator[LossTrace]:
+    """Yield a trace for each failed start, missing route and long downtime of a check that is among the findings."""
+    if (record.checker, "rto-exceeded") in findings:
+        for span in long_downtimes(record):
+            yield _outage("", int(span.begin), int(min(span.end, NEVER)))
+    for violation in violations_of(record):
+        if (record.checker, violation.type) not in findings or violation.type not in (FAILED_START, "missing-topic"):
+            continue
+        time = facts.history.time_of(max(violation.ops))
+        if violation.type == FAILED_START:
+            node = violation.scope
+            yield LossTrace(
+                outcome=traces.AFTER_CRASH, cause=FAILED_START, first_sent=time, last_ack=time, nodes=(node,)
+            )
+        else:
+            yield _outage(violation.scope, *silence_around(facts, violation.scope, time))
+
+
+def _outage(group: str, begin: int, end: int) -> LossTrace:
+    return LossTrace(outcome=traces.STALLED, cause="", first_sent=begin, last_ack=end, group=group)
