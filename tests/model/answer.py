@@ -8,7 +8,6 @@ from unittest import mock
 from checkers.explanation.message_causes import causes_of_lost
 from checkers.facts.facts import gather
 from checkers.history.builder import load_history
-from checkers.judgement import judge
 from checkers.reasons import ReasonKind, SentenceKind, texts_of
 from checkers.summary import ExitCode, Summary
 from checkers.verdict import Severity, Validity
@@ -17,7 +16,9 @@ from lab.batch.real_search.examined_run import ExaminedRun, examine
 from lab.batch.real_search.findings import group_of
 from lab.batch.real_search.result import Subject, result_of
 from lab.batch.real_search.search_runs import SearchRun
+from lab.finished_runs.judging import judge_run
 from lab.finished_runs.outcome import read_outcome
+from lab.finished_runs.trusted_code import code_of_plan
 from lab.recording.merge import merge_journals
 from tests.released.findings import assert_no_release_overlooks
 
@@ -69,7 +70,7 @@ def answer_about(run):
     history = load_history(folder.history, folder=folder.path)
     facts = gather(history, folder.path)
     with mock.patch("checkers.judgement.gather", return_value=facts):  # they are needed below, too
-        verdict = judge(history, folder.path)
+        verdict = judge_run(folder.path, code_of_plan(run.plan), history=history)
     assert_no_release_overlooks(verdict.records, history.meta.features)
     folder.verdict.write_bytes(verdict.encode())
     delivery = verdict.record("delivery")

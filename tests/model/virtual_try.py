@@ -90,6 +90,7 @@ class _Background:
             "lab.cluster_server.trial.Cluster": self._cluster,
             "lab.cluster_server.background_process.start_cluster": self._start,
             "lab.cluster_server.background_process.ask": typed_ask(self._ask),
+            "lab.cluster_server.single_fault.ask": typed_ask(self._ask),
             "lab.programs.program.ask": typed_ask(self._ask),
             "lab.cluster_server.spawning.Program": self._program,
             "lab.cluster_server.clients_of_test.ClientThread": mock.Mock(),

@@ -1,0 +1,101 @@
+"""Each demand of a plan means the same to every command and function that judges as it does to `lab run`."""
+
+import functools
+import inspect
+import json
+
+import pytest
+
+import brokerlab
+from lab.commands.cli import main
+from tests.model.judging_commands import ROWS, Case, recorded_case
+
+OWN_CHECK = {"add": ["never.py"]}
+BOUND = {"bounds": {"rto_s": 0.05}}
+COLUMNS = {  # the table [judge], and the verdict of `lab run`
+    "own check": (OWN_CHECK, "invalid"),
+    "removed check": ({"remove": ["loss-per-fault"]}, "unknown"),
+    "bound": (BOUND, "invalid"),
+    "expectation": ({**OWN_CHECK, **BOUND, "expect": "rto-exceeded"}, "invalid"),  # the user's check fails, too
+    "remark": ({}, "valid"),
+}
+DOCUMENTED = {
+    ("check", "own check"): "unknown",  # the files of a stored run are not executed
+    ("checkers.judgement.judge", "own check"): "unknown",
+    ("try", "bound"): "unknown",  # a program's output gives only an upper bound of the downtime
+    ("brokerlab.cluster", "bound"): "unknown",
+    ("shrink", "removed check"): "refused",  # it needs an invalid run
+    ("shrink", "remark"): "refused",
+    **{("bisect", column): "refused" for column in COLUMNS},  # a simulation has no releases
+    **{("defects", column): "refused" for column in COLUMNS},  # it runs only shipped plans
+}
+WITH_MANY_RUNS = ("shrink",)
+JUDGE_NO_PLAN = {
+    *("admin", "audit", "audit-log", "clean", "docs", "doctor", "drills", "exec", "export", "faults", "fetch", "heal"),
+    *("inject", "logs", "monitor", "new", "open", "promote", "runs", "serve", "status", "try-system", "up"),
+    *("hurt", "brokerlab.check"),
+}
+
+
+@pytest.fixture(scope="module")
+def case_of(tmp_path_factory):
+    @functools.cache
+    def recorded(column):
+        demands, verdict = COLUMNS[column]
+        folder = tmp_path_factory.mktemp("case")
+        (check := folder / "never.py").write_text("def check(rows, faults):\n    yield 'this rejects every run'\n")
+        case, answer = recorded_case(demands | ({"add": [str(check)]} if "add" in demands else {}), folder)
+        assert answer.word == verdict, answer.text
+        return case
+
+    return recorded
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("column", COLUMNS)
+@pytest.mark.parametrize(
+    "row", [pytest.param(row, marks=[pytest.mark.thorough] * (row in WITH_MANY_RUNS)) for row in ROWS]
+)
+def test_a_cell_agrees_with_lab_run(row, column, case_of, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    case = case_of(column)
+    answer = ROWS[row](case)
+    assert answer.word == DOCUMENTED.get((row, column), case.stored["verdict"]), answer.text
+    if (row, column) == ("assess", "remark"):  # it names the system in its own words
+        assert "plan: Model, 3 brokers" in answer.text
+    elif column == "remark" and answer.word != "refused":
+        own_verdict = next(tmp_path.rglob("verdict.json"), None)  # some rows test the model broker
+        remarks = (json.loads(own_verdict.read_text()) if own_verdict else case.stored)["remarks"]
+        assert remarks
+        printed = " ".join(answer.text.split())
+        for remark in remarks:
+            assert remark["text"] in printed or (remark["general_text"] or remark["text"]) in printed, answer.text
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("row", ["ci", "scenario"])
+def test_the_expected_harm_alone_passes(row, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    case, of_run = recorded_case({**BOUND, "expect": "rto-exceeded"}, tmp_path)
+    assert (of_run.word, ROWS[row](case).word) == ("invalid", "valid")
+
+
+@pytest.mark.parametrize(
+    "demands",
+    [
+        {"add": ["replicas-agree"]},
+        {"bounds": {"repairs": 0}},
+        {"bounds": {"redelivered": 0}},  # no program consumes
+        {"gates": {"send_ok": 10_000}},
+        {"gates": {"warm_send_ok": 10_000}},
+    ],
+)
+def test_a_demand_that_programs_do_not_show_leaves_their_trial_unknown(demands, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    assert ROWS["try"](Case(demands, tmp_path, tmp_path)).word == "unknown"
+
+
+def test_every_command_and_function_has_a_row_or_judges_no_plan():
+    functions = {f"brokerlab.{name}" for name in brokerlab.__all__ if inspect.isfunction(getattr(brokerlab, name))}
+    with_row = {row.split()[0] for row in ROWS} | {"brokerlab.assess"}  # which the row of that command calls
+    assert {*main.commands, *functions} - with_row == JUDGE_NO_PLAN
