@@ -42,7 +42,7 @@ def downtime_conditions(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
     """Yield what decided the downtimes besides the cluster: the clients' routing, a fault's length, the operator."""
     rows = verdict.fault_rows
     outages = [row for row in rows if row.rto and row.rto["rto"][0]]
-    if any(row.rto and row.failover_s is not None for row in rows):
+    if outages or any(row.rto and row.failover_s is not None for row in rows):
         yield from _routing(facts)
     if waited := list(dict.fromkeys(row.title for row in outages if _needed_healing(facts, row, rows))):
         template = "Sends resumed only after the lab had ended {}, so the downtime includes the fault's length."

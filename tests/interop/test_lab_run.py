@@ -51,7 +51,8 @@ def test_4_9_with_a_slave_is_judged_and_its_replicas_agree(tmp_path: Path) -> No
 def test_5_3_names_the_promise_of_a_stock_sync_master(tmp_path: Path) -> None:
     """It waits for nobody, and the verdict says so."""
     release_or_skip("5.3.3", "server")
-    judged = lab(tmp_path, *BASE, "--version", "5.3.3", "--replicas", "1", "--set", "brokerRole=SYNC_MASTER")
+    (plan := tmp_path / "without-faults.toml").write_text('name = "run"')
+    judged = lab(tmp_path, *BASE, str(plan), "--version", "5.3.3", "--replicas", "1", "--set", "brokerRole=SYNC_MASTER")
     assert judged.code == 0, str(judged)
     assert "inSyncReplicas is 1" in " ".join(judged.out.split())
     assert judged.record("C7")["counts"]["records"] >= judged.record("C1")["counts"]["SEND_OK"] > 0

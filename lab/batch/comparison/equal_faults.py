@@ -40,7 +40,7 @@ def _is_promotion(text: str) -> bool:
     return effects_of(text).has(Need.PROMOTION)
 
 
-def _detached(table: dict[str, Any], promotions: Mapping[str, FaultStep]) -> dict[str, Any]:
+def _detached(table: dict[str, Any], promotions: dict[str, FaultStep]) -> dict[str, Any]:
     """Return a fault that counts from what its promotion counted from, and that ends with an election in its place."""
     for name, promotion in reversed(promotions.items()):
         if name in (table.get("after"), table.get("during")):

@@ -193,6 +193,8 @@ def test_a_power_cut_separates_the_flush_modes_also_in_python(tmp_path):
     lossy, safe = json.loads(done.stdout)["cells"]
     assert (lossy["linearizable"]["sends"], safe["linearizable"]["sends"]) == ({"no": 1}, {"yes": 1})
     assert 20 < safe["figures"]["acknowledged_per_s"][0] < SMALL["load"]["rate"]
+    kinds = {shared["remark"]["kind"] for shared in json.loads(done.stdout)["typed_remarks"]}
+    assert {"quick-routing", "fault-length"} <= kinds
     (advice,) = read_outcome(Path(lossy["runs"][0]["folder"], "verdict.json")).advice
     assert "--vary" not in advice
     (page,) = tmp_path.glob("runs/*-compared-*.html")
