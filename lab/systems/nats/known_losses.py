@@ -13,7 +13,7 @@ from checkers.node_logs.unusual import RESOLUTION_NS
 from checkers.remedy import Remedy
 from lab.systems.interface.known_losses import BY_DESIGN, UNBOUNDED, Category, KnownLoss, Promise, Versions
 from lab.systems.interface.reproductions import Control, ControlKind, Frequency, Symptom
-from lab.systems.nats.reported_defects import REPORTED_DEFECTS
+from lab.systems.nats.reported_defects import REPORTED_DEFECTS, lines_of_enough_nodes
 
 _CHECKSUM_DIFFERS: Final = re.compile(r"Stream metafile .*checksums do not match")
 _ORPHANED: Final = re.compile(r"Detected orphaned stream '\S+ > (?!brokerlab-other-)")  # the lab deletes those itself
@@ -77,12 +77,12 @@ def _update_hid_creation(trace: LossTrace) -> Sequence[LogEntry] | None:
     for node in trace.logs:
         if (crashed := _first_early_crash(trace, node, min(changes))) is not None:
             deletions += [entry for time, _, entry in trace.logged(node, _ORPHANED) if time > crashed]
-    return deletions or None
+    return lines_of_enough_nodes(trace, deletions)
 
 
 def _orphaned_after_kills(trace: LossTrace) -> Sequence[LogEntry] | None:
-    """Killed servers deleted the stream as an orphan: the one that lacks it, or most of a cluster that does. No fault
-    has changed the stream or harmed files, and no kill waited for a file operation, as the later defects need."""
+    """Killed servers deleted the stream as an orphan. No fault has changed
+    the stream or harmed files, and no kill waited for a file operation, as the later defects need."""
     lacks_stream = trace.is_topic_gone or trace.cause == Missing.TOPIC or trace.outcome == UNREACHABLE
     is_changed = any(fault.effects & {Effect.ALTERS_TOPIC, Effect.ADDS_MEMBER} for fault in trace.faults)
     is_aimed = any(crash.operation for crash in trace.crashes)
@@ -90,7 +90,7 @@ def _orphaned_after_kills(trace: LossTrace) -> Sequence[LogEntry] | None:
     if not lacks_stream or not kills or is_changed or is_aimed or _may_have_harmed_files(trace):
         return None
     deletions = [entry for node in trace.logs for time, _, entry in trace.logged(node, _ORPHANED) if time > min(kills)]
-    return deletions if 2 * len({entry.node for entry in deletions}) > len(trace.logs) else None
+    return lines_of_enough_nodes(trace, deletions)
 
 
 def _first_early_crash(trace: LossTrace, node: str, since: int) -> int | None:

@@ -27,6 +27,13 @@ _NEW_MESSAGE_FOLDER: Final = re.compile(r"create \S+/streams/[^/]+/msgs")
 _TEMPORARY_SNAPSHOT: Final = re.compile(r"/_meta_/snapshots/snap\.\d+\.\d+\.tmp$")
 
 
+def lines_of_enough_nodes(trace: LossTrace, lines: Sequence[LogEntry]) -> Sequence[LogEntry] | None:
+    """Return the lines in which servers gave up their copy of a stream, or None if that cannot explain the harm. One
+    server keeps its group from becoming ready, but it takes a majority to lose the stream."""
+    needed = min(len(trace.logs), trace.claims.replicas) // 2 + 1 if trace.outcome == LOST else 1
+    return lines if len({line.node for line in lines}) >= needed else None
+
+
 def _key_replaced_after_crash(trace: LossTrace) -> Sequence[LogEntry] | None:
     """Return the log lines that show that a server replaced the key of an encrypted stream; None if the run does not
     show that.
@@ -36,14 +43,14 @@ def _key_replaced_after_crash(trace: LossTrace) -> Sequence[LogEntry] | None:
     """
     if not _may_lack_stream(trace) or any(Effect.CORRUPTS_STORE in fault.effects for fault in trace.faults):
         return None
+    refusals: list[LogEntry] = []
     for node in trace.logs:
         stops = [time for time, _, _ in trace.logged(node, _STOPPED_IN_ORDER)]
         restorations = [time for time, _, _ in trace.logged(node, _RESTORED)]
         if not stops or not restorations or restorations[0] > stops[0]:
             continue
-        if refusals := _logged_since(trace, node, _UNDECRYPTABLE, stops[0]):
-            return refusals
-    return None
+        refusals += _logged_since(trace, node, _UNDECRYPTABLE, stops[0])
+    return lines_of_enough_nodes(trace, refusals)
 
 
 def _purge_reset_numbers(trace: LossTrace) -> Sequence[LogEntry] | None:
@@ -73,13 +80,14 @@ def _temporary_snapshot_chosen(trace: LossTrace) -> Sequence[LogEntry] | None:
     """
     if not _may_lack_stream(trace):
         return None
+    lines: list[LogEntry] = []
     for crash in trace.crashes:
         if any(size == 0 and _TEMPORARY_SNAPSHOT.search(path) for path, size in crash.file_sizes.items()):
             refusals = _logged_since(trace, crash.node, _EMPTY_SNAPSHOT, crash.time)
             deletions = _logged_since(trace, crash.node, _ORPHANED, crash.time)
             if refusals and deletions:
-                return [*refusals, *deletions]
-    return None
+                lines += [*refusals, *deletions]
+    return lines_of_enough_nodes(trace, lines)
 
 
 def _removed_for_other_consumer(trace: LossTrace) -> Sequence[LogEntry] | None:

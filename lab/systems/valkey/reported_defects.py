@@ -30,7 +30,9 @@ def _transaction_left_open(trace: LossTrace) -> Sequence[LogEntry] | None:
             entry for time, _, entry in trace.logged(node, _REVERTED) if time >= trace.last_ack - RESOLUTION_NS
         ]
         for (time, first, entry), (later, second, later_entry) in itertools.pairwise(truncations):
-            is_around_sends = time < trace.last_ack <= later + RESOLUTION_NS
+            is_around_sends = (
+                time - RESOLUTION_NS <= trace.first_sent and time < trace.last_ack <= later + RESOLUTION_NS
+            )
             if reversals and is_around_sends and first[1] == second[1] and int(second[2]) < int(first[2]):
                 return [entry, reversals[0], later_entry]
     return repair_cut_at_open_transaction(trace)

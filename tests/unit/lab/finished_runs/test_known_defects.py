@@ -384,6 +384,9 @@ def test_typed_topics_explain_only_the_outage_of_the_slave_that_lost_them(change
 def test_kills_explain_only_a_whole_stream_that_most_servers_deleted(deleting, effects, is_topic_gone, is_named):
     lines = {node: ["33 [WRN] Detected orphaned stream '$G > lab'"] * (node in deleting) for node in "abc"}
     trace = loss(
-        is_topic_gone=is_topic_gone, faults=(fault(effects, "abc", 30, 31),), logs=logs(**lines), claims=Claims()
+        is_topic_gone=is_topic_gone,
+        faults=(fault(effects, "abc", 30, 31),),
+        logs=logs(**lines),
+        claims=Claims(replicas=3),
     )
     assert [defect.id for defect in recognizer_for(Meta(system="NATS 2.9.17"))(trace)] == ["nats-kills"] * is_named

@@ -102,6 +102,7 @@ def reverted(second):
 )
 def test_a_transaction_that_a_start_has_left_open(lines, is_named):
     assert named(loss(logs=logs(a=lines)), "valkey 9.1.0", "") == ["valkey-torn-transaction"] * is_named
+    assert named(replace(loss(logs=logs(a=lines)), first_sent=2 * S), "valkey 9.1.0", "") == []  # before the damage
 
 
 AOF = "appendonly.aof.1.incr.aof"
