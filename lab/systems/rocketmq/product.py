@@ -69,6 +69,8 @@ class RocketMQProduct(Product):
         tables: dict[str, Any] = {"cluster": {"mode": mode}}
         if mode in (DLEDGER, CONTROLLER):
             tables["cluster"]["namesrvs"] = 3
+        elif {"nemesis.adaptive", "nemesis.faults"}.intersection(choices.settings):  # --set chooses the faults
+            return tables
         if not choices.faults:
             tables["nemesis"] = {"faults": list(DEFAULT_FAULTS), "count": len(DEFAULT_FAULTS)}
         return tables

@@ -290,6 +290,7 @@ def test_the_topology_names_everything_once() -> None:
         (RunOptions(settings=("flushDiskType=ASYNC_FLUSH",)), "dledger", ("partition:isolate-leader", "kill:leader")),
         (RunOptions(mode="master-slave"), "master-slave", ("partition:isolate-leader", "kill:leader")),
         (RunOptions(settings=("brokerRole=SYNC_MASTER",), nemesis=("kill:master",)), "master-slave", ("kill:master",)),
+        (RunOptions(mode="master-slave", settings=("nemesis.adaptive=true",)), "master-slave", ()),
         (RunOptions(nemesis=("promote:slave",)), "master-slave", ("promote:slave",)),
     ],
 )
