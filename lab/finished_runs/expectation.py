@@ -26,7 +26,7 @@ def further_failures(outcome: Outcome, expect: str) -> tuple[str, ...]:
 def unmet_text(outcome: Outcome, expect: str) -> str:
     """Return the end of a sentence about an expectation, if the run has that harm and fails for more."""
     further = further_failures(outcome, expect)
-    return f", but no failure of {joined(further, len(further))}" if further else ""
+    return f", but the run also fails for {joined(further, len(further))}" if further else ""
 
 
 def _has_harm(outcome: Outcome, expect: str) -> bool:

@@ -7,8 +7,11 @@ import json
 import pytest
 
 import brokerlab
+from checkers.history.meta import PROGRAM_HANDLING
+from checkers.judgement import judge
 from lab.commands.cli import main
 from tests.model.judging_commands import ROWS, Case, recorded_case
+from tests.unit.checkers.story import Story
 
 OWN_CHECK = {"add": ["never.py"]}
 BOUND = {"bounds": {"rto_s": 0.05}}
@@ -93,6 +96,13 @@ def test_the_expected_harm_alone_passes(row, tmp_path, monkeypatch):
 def test_a_demand_that_programs_do_not_show_leaves_their_trial_unknown(demands, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     assert ROWS["try"](Case(demands, tmp_path, tmp_path)).word == "unknown"
+
+
+@pytest.mark.parametrize(("bound", "verdict"), [(2, "invalid"), (3, "valid")])
+def test_the_bound_on_redeliveries_holds_for_programs(bound, verdict):
+    story = Story(bounds={"redelivered": bound}, traits={"from_programs": True})
+    story.add("lab", "info", PROGRAM_HANDLING, {"never_handled": 0, "redelivered": 3})
+    assert judge(story.events).record("programs-go-on").valid.word == verdict
 
 
 def test_every_command_and_function_has_a_row_or_judges_no_plan():

@@ -9,6 +9,7 @@ import pytest
 from checkers.check_names import CheckCode
 from checkers.checks.service.progress_with_quorum import PROVEN_STALLS
 from checkers.explanation.fork_traces import fork_traces
+from checkers.explanation.named_harms import other_failures
 from checkers.explanation.regression_traces import regression_traces
 from checkers.explanation.unexplained_checks import unexplained_checks
 from checkers.facts.facts import gather
@@ -178,6 +179,24 @@ def test_a_known_crash_explains_no_exit_or_stall_after_its_node_is_back(finding,
     crash = LossTrace(outcome=AFTER_CRASH, cause=finding, first_sent=0, last_ack=1, nodes=(node,))
     verdict = SimpleNamespace(causes=(), records=records)
     assert unexplained_checks(facts, verdict, [(crash, [Recognized("known", ())])]) == unexplained
+
+
+@pytest.mark.parametrize(("is_same_group", "left"), [(True, ()), (False, ("progress-with-quorum",))])
+@pytest.mark.parametrize(
+    ("check", "name"),
+    [(CheckCode.PROCESSES_HEALTHY, "failed-start"), (CheckCode.ROUTES_LEAD_TO_LEADERS, "missing-topic")],
+)
+def test_a_named_harm_that_lasts_covers_that_its_own_group_never_recovers(check, name, is_same_group, left):
+    history = failover().end().history()
+    ((group, members),) = history.meta.groups.items()
+    scope = members.nodes[0] if name == "failed-start" else group
+    harm = Anomaly(name, Severity.VIOLATION, "", scope, ops=(len(history) - 1,))
+    hang = Anomaly("never-recovered", Severity.VIOLATION, "", group if is_same_group else "another")
+    records = (
+        Record(check, "", Validity.INVALID, anomalies=(harm,)),
+        Record(CheckCode.PROGRESS_WITH_QUORUM, "", Validity.INVALID, anomalies=(hang,)),
+    )
+    assert other_failures(gather(history), replace(judge(history), records=records), [])[name] == left
 
 
 def test_a_named_loss_covers_its_consequences_and_no_consequence_covers_the_loss():
