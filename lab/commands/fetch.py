@@ -36,7 +36,7 @@ Download a server and its client library: lab fetch nats 2.12.1. Without SYSTEM,
 \b
 {ORIGINS}
 
-Without VERSION it is the system's default release, and for RocketMQ that of the default Java client. The cache is
+Without VERSION it is the system's default release, and for RocketMQ also that of the default Java client. The cache is
 $XDG_CACHE_HOME/brokerlab; deleting a folder there removes a server. The client library is installed into the lab's own
 Python environment. Java, Maven and Go come from conda-forge if the machine lacks them. `lab assess` and `lab run` fetch
 what they need by themselves.
@@ -86,12 +86,17 @@ def fetch(system: str | None, version: str, parts: tuple[str, ...], as_json: boo
 
 
 def _downloaded(system: str, version: str, parts: tuple[str, ...]) -> Path:
-    """Download what is missing, with progress, and return the version's folder."""
+    """Download what is missing, with progress, and return the version's folder. Without a version, that includes the
+    release that runs use by default."""
     show = progress_display()
     try:
         with sigterm_as_interrupt(), reporting_to(show), only_download():
             show.line(f"fetching {system} {version}".strip())
-            return DOWNLOADS[system].fetch(version, parts)
+            download = DOWNLOADS[system]
+            folder = download.fetch(version, parts)
+            if not version and (for_runs := download.version_for_runs) != download.default_version:
+                show.line(f"{system} {for_runs}, which runs use by default, is in {download.fetch(for_runs, parts)}")
+            return folder
     finally:
         show.close()
 

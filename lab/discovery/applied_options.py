@@ -152,7 +152,7 @@ def _fill_in_version(tables: dict[str, Any], *, is_plan: bool) -> list[str]:
     """Write a default version into the plan data ``tables`` if it names none. Return a sentence that tells the user
     this version, as a list; empty if nothing was written.
 
-    A plan file (``is_plan``) gets the version that `lab run` would give it, and anything else a current release.
+    A plan file (``is_plan``) gets the system's default version, and anything else a current release.
     """
     cluster = tables.get("cluster")
     if not isinstance(cluster, dict) or cluster.get("version"):

@@ -70,6 +70,11 @@ class Download(Protocol):
     parts: tuple[str, ...]
     """What can be downloaded separately; empty if all comes together."""
 
+    @property
+    def version_for_runs(self) -> str:
+        """The release that `lab run --system` starts, and that a new plan names."""
+        return self.default_version
+
     def fetch(self, version: str, parts: Sequence[str]) -> Path:
         """Download what is missing, and return the version's folder. An empty version or no parts mean the default
         ones. Raises PlanError and SetupError."""

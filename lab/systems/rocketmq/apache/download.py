@@ -4,7 +4,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from lab.errors import PlanError, SetupError
-from lab.plans.plan import names_folder
+from lab.plans.plan import ROCKETMQ, names_folder
+from lab.plans.system_names import ENTRIES
 from lab.systems.downloads.downloading import VERSION, Download, releases_among, scratch_folder
 from lab.systems.rocketmq.apache import release
 from lab.systems.rocketmq.settings import DEFAULT_VERSION
@@ -18,6 +19,10 @@ class ReleaseDownload(Download):
     default_version = DEFAULT_VERSION
     origin = "from Maven Central"
     parts = tuple(release.PARTS)
+
+    @property
+    def version_for_runs(self) -> str:
+        return ENTRIES[ROCKETMQ].newest_tested
 
     def fetch(self, version: str, parts: Sequence[str]) -> Path:
         version = version or self.default_version

@@ -10,9 +10,11 @@ import pytest
 from click.testing import CliRunner
 
 from lab.commands.cli import main
+from lab.commands.fetch import DOWNLOADS
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import refuse_mistakes
-from lab.plans.planfile import build_plan
+from lab.plans.other_system import with_default_release
+from lab.plans.planfile import build_plan, read_plan
 from lab.plans.system_names import ENTRIES, OWN_NODES, SHIPPED_SYSTEMS
 from lab.systems.registry import product_named
 
@@ -148,6 +150,16 @@ def test_other_products_refuse_the_keys_of_rocketmq(system, tables):
 def test_a_product_refuses_the_mode_of_another(system):
     with pytest.raises(PlanError, match=r"cluster\.mode"):
         refuse_mistakes(build_plan({"cluster": {"system": system, "mode": "controller"}}, "plan"))
+
+
+def test_fetch_brings_the_release_of_a_default_run_and_of_a_new_plan(tmp_path, monkeypatch):
+    fetched = []
+    monkeypatch.setattr(DOWNLOADS["rocketmq"], "fetch", lambda version, parts: fetched.append(version) or tmp_path)
+    plan = tmp_path / "mine.toml"
+    for words in (["fetch", "rocketmq"], ["fetch", "rocketmq", "4.9.7"], ["new", str(plan), "--system", "rocketmq"]):
+        assert CliRunner().invoke(main, words).exit_code == 0
+    release = with_default_release({}, "rocketmq")["cluster"]["version"]
+    assert (fetched, read_plan(plan)["cluster"]["version"]) == (["", release, "4.9.7"], release)
 
 
 def test_a_part_is_refused_for_a_product_that_comes_whole():
