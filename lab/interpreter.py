@@ -11,11 +11,13 @@ import sys  # nothing else: these two are there before the path of imports matte
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 """The folder that holds the lab's packages."""
+UTF8_OPTIONS = ("-X", "utf8") if sys.flags.utf8_mode else ()
+"""With these, another Python encodes paths as this one does."""
 
 
 def python_command(module: str, *arguments: str) -> list[str]:
     """Return the command line that runs one of the lab's modules as a program, as ``python -m`` would."""
-    return [sys.executable, "-P", os.path.abspath(__file__), module, *arguments]
+    return [sys.executable, "-P", *UTF8_OPTIONS, os.path.abspath(__file__), module, *arguments]
 
 
 def import_path(path: list[str], python_path: str) -> list[str]:

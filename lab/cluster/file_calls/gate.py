@@ -27,7 +27,7 @@ from lab.cluster.file_calls.system_calls import ARCHITECTURES, Architecture, Sys
 from lab.cluster.kernel.death_signal import with_death_signal
 from lab.cluster.kernel.parent_thread import ParentThread
 from lab.infrastructure import NodeSpec
-from lab.interpreter import python_command
+from lab.interpreter import UTF8_OPTIONS, python_command
 from nemesis.file_moments import WRITES, FileMoment, FileOperation
 from nemesis.world import LeverError
 
@@ -55,7 +55,7 @@ def launcher_command(
     variables = {f"{name}": f"{value}" for name, value in env.items()}  # marshal takes no subclass of str
     fields = {"seccomp": architecture.seccomp, "program": program, "node": json.dumps(node).encode(), "env": variables}
     request = base64.b64encode(marshal.dumps(fields)).decode()
-    isolated_python = [sys.executable, "-I", "-S"]  # it needs only Python's own modules, and starts sooner so
+    isolated_python = [sys.executable, "-I", *UTF8_OPTIONS, "-S"]  # it starts sooner without other modules
     return [*isolated_python, launcher.__file__, str(descriptor), *argv], {**os.environ, launcher.REQUEST: request}
 
 

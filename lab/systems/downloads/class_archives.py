@@ -17,6 +17,7 @@ from typing import Final
 
 from lab.cluster.privileges.permissions import OTHERS_WRITE, make_folders
 from lab.systems.downloads.downloading import cache_root, scratch_folder
+from lab.systems.downloads.jvm_locale import locale_prefix
 
 DUMP_TIMEOUT_S: Final = 180.0
 DUMP_OPTIONS: Final = ("-XX:+UnlockDiagnosticVMOptions", "-Xshare:dump", "-XX:+UseSerialGC", "-Xmx512m")
@@ -67,7 +68,7 @@ class ClassArchive:
             archive = scratch / "archive"
             listed.write_text("".join(f"{line}\n" for line in classes))
             files = (f"-XX:SharedClassListFile={listed}", f"-XX:SharedArchiveFile={archive}")
-            command = [self._java, *DUMP_OPTIONS, *files, "-cp", f"{self._lib}/*"]
+            command = [*locale_prefix(), self._java, *DUMP_OPTIONS, *files, "-cp", f"{self._lib}/*"]
             done = subprocess.run(
                 command, cwd=scratch, capture_output=True, timeout=DUMP_TIMEOUT_S, check=False, umask=OTHERS_WRITE
             )

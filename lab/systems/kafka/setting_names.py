@@ -9,6 +9,7 @@ from decimal import Decimal
 
 from lab.settings.declared import Declarations, Scope
 from lab.systems.downloads.class_archives import ClassArchive
+from lab.systems.downloads.jvm_locale import locale_prefix
 from lab.systems.interface.versions import version_numbers
 from lab.systems.kafka.java import settings as java_settings
 from lab.systems.kafka.settings import DECLARED
@@ -71,12 +72,12 @@ def parsed(value: str) -> object:
 
 
 def jvm() -> list[str]:
-    return [java_program() or "java", *JVM]
+    return [*locale_prefix(), java_program() or "java", *JVM]
 
 
 def class_archive(version: str) -> ClassArchive:
     """Return the archive for the command of `java`."""
-    return ClassArchive(jvm()[0], server_folder("kafka", version))
+    return ClassArchive(java_program() or "java", server_folder("kafka", version))
 
 
 def java(version: str) -> list[str]:

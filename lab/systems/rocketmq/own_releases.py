@@ -4,7 +4,7 @@ import sys
 from pathlib import Path
 from typing import Final
 
-from lab.interpreter import ROOT, python_command
+from lab.interpreter import ROOT, UTF8_OPTIONS, python_command
 from lab.version import VERSION
 
 CODE_FILE: Final = "code"
@@ -31,4 +31,4 @@ def node_command(version: str, folder: Path, *arguments: str) -> tuple[str, ...]
         return tuple(python_command("nodes", *arguments))
     (file := folder.resolve() / CODE_FILE).unlink(missing_ok=True)
     launcher = Path(__file__).with_name("release_launcher.py")
-    return (sys.executable, "-P", str(launcher), str(code_folder(version)), str(file), *arguments)
+    return (sys.executable, "-P", *UTF8_OPTIONS, str(launcher), str(code_folder(version)), str(file), *arguments)

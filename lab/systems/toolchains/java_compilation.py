@@ -10,6 +10,7 @@ from typing import Final
 
 from lab.cluster.privileges.permissions import OTHERS_WRITE, make_folders
 from lab.systems.downloads.downloading import cache_root
+from lab.systems.downloads.jvm_locale import locale_prefix
 from lab.systems.toolchains.java_releases import Release, ReleaseMissing, javac
 
 COMPILE_TIMEOUT_S: Final = 300.0
@@ -32,7 +33,7 @@ def compiled(release: Release, program: Path, *parts: Path, product: str = "Rock
         argv = [javac(), "-nowarn", "-encoding", "UTF-8", "-cp", release.classpath, "-d", f"{scratch}/classes"]
         try:
             done = subprocess.run(
-                [*argv, *map(str, sources)],
+                [*locale_prefix(), *argv, *map(str, sources)],
                 capture_output=True,
                 text=True,
                 timeout=COMPILE_TIMEOUT_S,

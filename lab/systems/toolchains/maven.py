@@ -11,6 +11,7 @@ from xml.sax.saxutils import escape
 
 from lab.errors import SetupError
 from lab.systems.downloads.downloading import ToolFailed, run_tool, tool_output
+from lab.systems.downloads.jvm_locale import locale_variables
 from lab.systems.toolchains.conda import conda_settings, network_variables, tool_folder
 from lab.systems.toolchains.jdk import HOME, fetched_jdk, machines_program
 
@@ -62,7 +63,7 @@ def _run_maven(project: str, arguments: Sequence[str], scratch: Path) -> None:
     if (proxy := proxy_settings()) and not (has_maven and has_users_settings):  # no file of the user is replaced
         (scratch / "proxy.xml").write_text(proxy, encoding="utf-8")
         maven += ["--settings" if has_maven else "--global-settings", "proxy.xml"]
-    tool_output([*maven, "-B", "-U", *arguments], scratch, variables)
+    tool_output([*maven, "-B", "-U", *arguments], scratch, {**variables, **locale_variables()})
 
 
 def proxy_settings() -> str:
@@ -100,7 +101,8 @@ def _fetched_maven(scratch: Path) -> tuple[list[str], dict[str, str]]:
     options = []
     named_bundle = network_variables(conda_settings()).get("SSL_CERT_FILE", "")
     if bundles := [*filter(os.path.isfile, (named_bundle, *SYSTEM_BUNDLES))]:
-        run_tool([str(folder / HOME / "bin/java"), str(TRUST_STORE_WRITER), "trusted.jks", *bundles], "Java", scratch)
+        command = [str(folder / HOME / "bin/java"), str(TRUST_STORE_WRITER), "trusted.jks", *bundles]
+        run_tool(command, "Java", scratch, locale_variables())
         options.append("-Djavax.net.ssl.trustStore=trusted.jks")
     variables = {"JAVA_HOME": str(folder / HOME), **_jvm_variables(*options)}
     return [str(folder / "bin/mvn"), f"-Dmaven.repo.local={tool_folder('maven-repository')}"], variables

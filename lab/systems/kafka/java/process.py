@@ -13,6 +13,7 @@ from typing import Final
 
 from lab.errors import SetupError
 from lab.systems.downloads.class_archives import ClassArchive
+from lab.systems.downloads.jvm_locale import locale_prefix
 from lab.systems.servers import server_folder
 from lab.systems.toolchains.java_compilation import compiled
 from lab.systems.toolchains.java_releases import Release, ReleaseMissing
@@ -54,7 +55,8 @@ def java_command(java: Sequence[str], version: str) -> list[str]:
             classes = compiled(release, PROGRAM, product="Kafka")
     except ReleaseMissing as missing:
         raise SetupError(f"Kafka's Java client cannot run: {missing}") from None
-    archive = ClassArchive(java[0], jars).reading_options()
+    program = next(word for word in java if word not in locale_prefix())
+    archive = ClassArchive(program, jars).reading_options()
     return [*java, *archive, QUIET, "-cp", f"{release.classpath}{os.pathsep}{classes}", PROGRAM.stem]
 
 

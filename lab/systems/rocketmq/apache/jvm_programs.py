@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from lab.systems.downloads.jvm_locale import locale_prefix, locale_variables
 from lab.systems.rocketmq.apache.log_configuration import write_log_configuration
 from lab.systems.rocketmq.apache.release import UNVERIFIED, Release, java
 from lab.systems.rocketmq.setting_values import with_defaults
@@ -88,7 +89,7 @@ def java_program(release: Release, kind: str, folder: Path, options: Sequence[st
         MAIN[kind],
         *(("-pc", str(folder / "proxy.json")) if kind == "proxy" else ("-c", str(folder / f"{kind}.conf"))),
     )
-    return JavaProgram(argv, {"ROCKETMQ_HOME": str(home), "JDK_JAVA_OPTIONS": " ".join(OPENED)})
+    return JavaProgram(argv, {"ROCKETMQ_HOME": str(home), "JDK_JAVA_OPTIONS": " ".join(OPENED), **locale_variables()})
 
 
 def admin_command(release: Release, folder: Path) -> list[str]:
@@ -98,4 +99,4 @@ def admin_command(release: Release, folder: Path) -> list[str]:
     """
     home = folder.absolute() / "home"
     options = ("-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", f"-Duser.home={home}")
-    return ["env", f"ROCKETMQ_HOME={home}", java(), *options, "-cp", release.classpath, ADMIN]
+    return ["env", f"ROCKETMQ_HOME={home}", *locale_prefix(), java(), *options, "-cp", release.classpath, ADMIN]

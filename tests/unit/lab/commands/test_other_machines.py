@@ -91,11 +91,17 @@ def test_the_repository_has_no_links_which_git_for_windows_would_break():
         ({"LANG": "C.UTF-8"}, ""),
     ],
 )
-def test_child_processes_get_a_locale_that_can_name_the_current_folder(variables, chosen, tmp_path):
+def test_only_the_labs_jvms_get_a_locale_that_can_name_the_current_folder(variables, chosen, tmp_path):
     (folder := tmp_path / "测试").mkdir()
-    program = f"{SET_UP}; os.system('locale charmap; echo $LC_ALL'); print(os.getcwd())"
+    program = f"""{SET_UP}
+import subprocess
+from lab.systems.downloads.jvm_locale import locale_prefix
+subprocess.run([*locale_prefix(), "sh", "-c", "locale charmap; echo $LC_ALL"])
+os.system("echo $LC_ALL")
+print(os.getcwd())
+"""
     output = subprocess.check_output([sys.executable, "-c", program], cwd=folder, env=variables, text=True)
-    assert output.splitlines() == ["UTF-8", chosen, str(folder)]
+    assert output.splitlines() == ["UTF-8", chosen, variables.get("LC_ALL", ""), str(folder)]
 
 
 def test_the_soft_limit_of_open_files_is_raised():

@@ -14,6 +14,7 @@ import msgspec
 
 from lab.cluster.kernel.parent_thread import die_with_parent
 from lab.errors import SetupError
+from lab.systems.downloads.jvm_locale import locale_variables
 from lab.systems.rocketmq.clients.java.answers import Answer
 
 LINE_MAX: Final = 8 * 1024 * 1024
@@ -53,7 +54,7 @@ class JavaConnection:
                 stdout=asyncio.subprocess.PIPE,
                 stderr=sink,
                 cwd=folder,
-                env={**os.environ, "JDK_JAVA_OPTIONS": ""},
+                env={**os.environ, "JDK_JAVA_OPTIONS": "", **locale_variables()},
                 limit=LINE_MAX,
                 start_new_session=True,  # Ctrl-C must reach only the lab
                 preexec_fn=partial(die_with_parent, os.getpid()),  # a paused JVM would not see its stdin close
