@@ -37,6 +37,9 @@ class ExcuseKind(StrEnum):
     exit of a node, or the deletion of the topic. An effect that another fault may have had does not count."""
     GRACE_PERIOD = "grace-period"
     """A group serves nobody during the grace period after the start of the load, a fault or a healing."""
+    DEGRADED_NODE = "degraded-node"
+    """A group stalls while a node that it needs has a bad link, a bad disk, a resource limit or a user's fault. The
+    fault's size, unanswered status requests, or a stall that begins and ends with the fault must show the cause."""
     IDLE_TIME = "idle-time"
     """No acknowledgement is owed during a proven step `idle`, in which no send began."""
     NO_CONSUMER = "no-consumer"
@@ -50,8 +53,8 @@ class ExcuseKind(StrEnum):
     """A node does not start, or a topic or a group has vanished, in one of the cases of the next table. A failed start
     still leaves the run unknown."""
     NODE_EXIT = "node-exit"
-    """A node exits during a fault of its machine, or a supervised node during or shortly after a fault that may
-    have disturbed it."""
+    """A node exits while its disk fails or its memory is limited, or a user's fault ends it. A supervised node may exit
+    during or shortly after any fault that may have disturbed it."""
     NO_PROMISE = "no-promise"
     """What the system never promised to keep is gone: a message without an acknowledgement, its position, or after a
     fault a consumer offset that is not durable."""
@@ -85,7 +88,8 @@ class ExcuseKind(StrEnum):
     """A route is wrong while a fault hits the name server, the leader or the link between them, or for the time of a
     registration afterwards. Routes also differ for that long after queues were added, or a replaced master returned."""
     DISTURBED_NODES = "disturbed-nodes"
-    """A node grows or is slow in a run with a fault that can change its work. An idle phase or a clock cannot."""
+    """A node is slow after a fault that can change its work, or grows only during such faults and the warm-up after
+    them."""
     MACHINE_STALL = "machine-stall"
     """A silence, a timeout, a stale route or a gap between polls lies in a recorded pause of the lab or stall of its
     disk, or in an election that began with it. The rest of a silence must be within the window."""
@@ -96,6 +100,7 @@ class ExcuseKind(StrEnum):
 _REMEDY_BY_KIND: Final = {
     ExcuseKind.MAY_REMOVE: "Run again without that command.",
     ExcuseKind.RETENTION: "Run again without that limit.",
+    ExcuseKind.DEGRADED_NODE: "Run again without that fault, or with `pause` in its place.",
     ExcuseKind.CLOCK: "Run again without that step.",
     ExcuseKind.PREFETCH: "Run again with a shorter load.handling.",
     ExcuseKind.OLDER_COMMIT: "Run again with one consumer.",

@@ -5,6 +5,9 @@ It is proven if the user's probe sees no effect before the injection, sees one a
 
 from __future__ import annotations
 
+import asyncio
+from collections.abc import Sequence
+
 from nemesis.effects import Effect, Effects, Need
 from nemesis.fault import UnsupportedError
 from nemesis.kind import Kind
@@ -12,9 +15,10 @@ from nemesis.process import TargetNode, await_port
 from nemesis.resource_fault import ResourceFault
 from nemesis.user_fault_lever import FaultCode
 from nemesis.waiting import RepeatUntilTimeout
-from nemesis.world import LeverError, PortState, World
+from nemesis.world import LeverError, NodeState, PortState, World
 
 ONLY_IN_PLANS = "a fault of your own works only in the run of a plan, as in `lab run --nemesis FILE.py`"
+FREEZE_WAIT_S = 0.1
 
 
 class UserFault(ResourceFault):
@@ -46,7 +50,15 @@ class UserFault(ResourceFault):
 
     async def _check_injected(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
         reason = self._failed_injections.get(target.node) or await self._why_unseen(world, target.node, active=True)
-        return (False, {"reason": reason}) if reason else (True, {"active": True})
+        if reason:
+            return False, {"reason": reason}
+        return True, {"active": True, "stopped": await _is_frozen(world, target.node)}
+
+    async def _restart_if_needed(self, world: World, target: TargetNode, gave_up: Sequence[str]) -> str:
+        """Record the crash of a target that has exited, so that its recovery is watched as after `kill`."""
+        if world.restarts is not None and world.processes.state(target.node) is NodeState.DEAD:
+            world.restarts.report_crash(target.node, self._fault_id, may_read_disk=True)
+        return await super()._restart_if_needed(world, target, gave_up)
 
     async def _check_healed(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
         node = target.node
@@ -71,6 +83,15 @@ class UserFault(ResourceFault):
         except LeverError as error:
             return str(error)
         return f"is_active() was still {not active} on {node} {timeout_s:g} s after {'inject' if active else 'heal'}()"
+
+
+async def _is_frozen(world: World, node: str) -> bool:
+    """Tell whether all threads of a node are stopped. Most faults never stop them, so the wait is short."""
+    try:
+        async with asyncio.timeout(FREEZE_WAIT_S):
+            return await world.processes.stopped(node)
+    except TimeoutError:
+        return False
 
 
 def kind_of_file(file_name: str) -> Kind:

@@ -1,6 +1,7 @@
 """Finds what went wrong after crashes: nodes that did not start, and topics and consumer groups that vanished.
 
-Each has an `Excuse` if the plan or the system's claims account for it. A run without events ``crash`` has none.
+Each has an `Excuse` if the plan or the system's claims account for it. Every exit counts as a crash for topics and
+groups, whoever ended the process.
 
 A start has failed if the node exits; under a supervisor, if it does so three times in a row while all others run. A
 topic has vanished if the node still denies it when the healed cluster has had its time to recover, or if a send has
@@ -32,6 +33,7 @@ from checkers.facts.fault_windows import Window
 from checkers.facts.group_deliveries import reads_of
 from checkers.facts.observations import as_strings
 from checkers.facts.restarts import FAILED_START, FailedStart, failed_starts
+from checkers.facts.rivals import faults_during
 from checkers.facts.run_facts import Facts
 from checkers.history.columns import OK, POLL
 
@@ -53,6 +55,9 @@ class Excuse(StrEnum):
     TOLERATED_FAULT = "tolerated-fault"
     """A topic or a group has vanished also from a node with a sound disk, after such faults of a minority or of
     another group's nodes. Either the crash has removed it or the damage has spread, so the run is unknown."""
+    HEALED_DISK = "healed-disk"
+    """A topic or a group has vanished in a crash, after a failing disk that the node had survived was healed. Either
+    may be the cause, so the run is unknown."""
     REPAIR = "repair"
     """A node does not start, and the vendor documents a repair, as Valkey does for its append-only file after a power
     cut."""
@@ -65,6 +70,9 @@ class Excuse(StrEnum):
     COMMAND = "command"
     """A group has vanished after a command, or a topic after one with `may_remove`. The run is unknown unless the
     command is recorded to have deleted the topic."""
+
+
+DOUBTFUL_EXCUSES: Final = (Excuse.LATER_FAULT, Excuse.TOLERATED_FAULT, Excuse.HEALED_DISK)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -89,14 +97,41 @@ class CrashOutcome:
 def crash_outcomes(facts: Facts) -> list[CrashOutcome]:
     """Return the failed starts and the vanished topics and consumer groups that followed crashes, in the order of
     time."""
-    if not (crashes := recorded_crashes(facts.history)):
-        return []
+    recorded = recorded_crashes(facts.history)
+    crashes = sorted([*recorded, *_other_exits(facts, recorded)], key=lambda crash: crash.time)
     outcomes = [
-        *(_failed_start_outcome(facts, crashes, failure) for failure in failed_starts(facts.history)),
+        *(_failed_start_outcome(facts, recorded, failure) for failure in failed_starts(facts.history)),
         *(_lost_metadata_outcome(facts, crashes, vanished) for vanished in recorded_vanishings(facts.history)),
         *_recreated_groups(facts, crashes),
     ]
     return sorted(filter(None, outcomes), key=lambda outcome: outcome.index)
+
+
+def _other_exits(facts: Facts, recorded: Sequence[Crash]) -> Iterator[Crash]:
+    """Yield the exits without an event ``crash``, such as those of a restart, each with the node's fault, if any."""
+    known = {(crash.node, crash.fault) for crash in recorded}
+    for event in facts.history.lab("node-exit"):
+        fields = event.value if isinstance(event.value, dict) else {}
+        node = str(fields.get("node"))
+        active = [fault.id for fault in faults_during(facts.windows, event.time, event.time) if node in fault.targets]
+        fault_id = str(fields.get("fault") or (active[-1] if active else ""))
+        if (node, fault_id) not in known:
+            yield Crash(node=node, fault=fault_id, index=event.index, time=event.time)
+
+
+def groups_lost_without_crash(facts: Facts, outcomes: Sequence[CrashOutcome]) -> list[GroupCreation]:
+    """Return for each consumer group that no outcome names its first creation under load after it had existed, unless
+    the plan or the settings allow its loss."""
+    creations = group_creations(facts.history)
+    named = {outcome.name for outcome in outcomes}
+    lost: dict[str, GroupCreation] = {}
+    for creation in creations:
+        if creation.group in named or _last_known_to_exist(facts, creation, creations) <= facts.span.load_begin:
+            continue
+        excuse = _excuse_for_lost_metadata(facts, Missing.GROUP, (), creation.time, creation.time)
+        if excuse is None or excuse in DOUBTFUL_EXCUSES:
+            lost.setdefault(creation.group, creation)
+    return list(lost.values())
 
 
 def _failed_start_outcome(facts: Facts, crashes: Sequence[Crash], failure: FailedStart) -> CrashOutcome | None:
@@ -306,7 +341,8 @@ def _crashes_since_group_existed(
     if last_existed_at < 0:  # this is the group's first creation
         return []
     earlier_fault_ids = {fault.id for fault in _faults_begun_by(facts, creation.time)}
-    return [crash for crash in crashes if crash.time > last_existed_at and crash.fault in earlier_fault_ids]
+    later = [crash for crash in crashes if crash.time > last_existed_at]
+    return [crash for crash in later if crash.time <= creation.time or crash.fault in earlier_fault_ids]
 
 
 def _last_known_to_exist(facts: Facts, creation: GroupCreation, creations: Sequence[GroupCreation]) -> int:
@@ -346,7 +382,8 @@ def _excuse_for_lost_metadata(
     faults = _faults_begun_by(facts, noticed_at)
     damaging = [fault for fault in faults if fault.has(*DAMAGES_STORE, *MOVES_TOPICS)]
     earlier = [fault for fault in damaging if fault.inject_begin <= missing_since]
-    if _may_remove_metadata(facts, earlier, node):
+    unhealed = [fault for fault in earlier if not _is_survived_disk_failure(facts, fault, crashes)]
+    if _may_remove_metadata(facts, unhealed, node):
         return Excuse.PLAN
     if _is_topic_volatile(claims) or (lost_kind is Missing.GROUP and claims.groups_expire):
         return Excuse.NOT_DURABLE
@@ -355,8 +392,15 @@ def _excuse_for_lost_metadata(
     if _may_command_have_deleted(lost_kind, faults):
         return Excuse.COMMAND
     if earlier:
-        return Excuse.TOLERATED_FAULT
+        return Excuse.TOLERATED_FAULT if unhealed else Excuse.HEALED_DISK
     return Excuse.LATER_FAULT if damaging else None
+
+
+def _is_survived_disk_failure(facts: Facts, fault: Window, crashes: Sequence[Crash]) -> bool:
+    """Tell whether a fault only made a disk fail for a time, and none of these crashes hit its node meanwhile."""
+    overlapping_ids = {other.id for other in facts.windows if _faults_overlap(fault, other)}
+    has_crashed = any(crash.node in fault.targets and crash.fault in overlapping_ids for crash in crashes)
+    return fault.has_only(Effect.FAILS_DISK) and not has_crashed
 
 
 def _may_remove_metadata(facts: Facts, faults: Sequence[Window], node: str | None) -> bool:

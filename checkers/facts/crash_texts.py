@@ -19,10 +19,11 @@ def vanished_text(outcomes: Sequence[CrashOutcome], words: Words) -> str:
     first = outcomes[0]
     what = f"The {words.topic if first.finding == Missing.TOPIC else 'consumer group'} {first.name}"
     nodes = joined(list(dict.fromkeys(outcome.crash.node for outcome in outcomes)))
+    fault = f" ({first.crash.fault})" if first.crash.fault else ""
     if first.is_cluster_wide:
-        text = f"{what} vanished from the cluster after the crash of {first.crash.node} ({first.crash.fault})"
+        text = f"{what} vanished from the cluster after the crash of {first.crash.node}{fault}"
     else:
-        text = f"{what} vanished from {nodes} after a crash ({first.crash.fault})"
+        text = f"{what} vanished from {nodes} after a crash{fault}"
     return f"{text}, and a client created it again." if first.is_recreated else f"{text}."
 
 
@@ -41,6 +42,8 @@ def excuse_text(outcome: CrashOutcome) -> str:
         reason = "a later fault of the plan may have kept the node from getting it back"
     elif outcome.excuse is Excuse.TOLERATED_FAULT:
         reason = "the loss may have spread from a node that the plan had damaged"
+    elif outcome.excuse is Excuse.HEALED_DISK:
+        reason = "an earlier failure of a disk may have damaged it"
     elif outcome.finding == FAILED_START:
         reason = "the plan had damaged, filled or emptied its disk"
     else:

@@ -29,6 +29,7 @@ from checkers.facts.run_facts import lost_sends
 from checkers.facts.send_terms import send_terms
 from checkers.facts.subscriptions import named_queues
 from checkers.facts.topic_readings import judge_readings
+from checkers.facts.user_faults import with_observed_effects
 from checkers.history.columns import OK, History, Int, Mask
 
 
@@ -140,14 +141,14 @@ def _derive_facts(history: History, dumps: Path | None, model: Any) -> Facts:
     """Derive what all checks need from a history: its faults, the final read of the queues (drain), the replicas' logs,
     what retention has removed, and from those the fate of each message."""
     span = phases(history)
-    faults = windows(history, span)
+    observed = observe(history)
+    faults = with_observed_effects(history, observed, windows(history, span))
     raw_drain, logs, retention = _judge_final_read(history, faults, span)
     replicas = load_replicas(history, dumps)
     sends = history.sends
     is_acknowledged = promises(history)
     is_missing = is_acknowledged & ~logs.in_final_read_by_value[sends.value]
     queue_of_send = storing_queues(history, named_queues(history))
-    observed = observe(history)
     # A queue that lacks its oldest messages proves no loss, unless declared limits explain the gap or the brokers
     # cannot have deleted anything. Settle that before counting the losses.
     drain = _trust_queues_trimmed_by_limits(raw_drain, queue_of_send, is_missing, retention.removed[sends.value])

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from checkers.facts.earlier_faults import PERMANENT_KINDS, RELEASED_SETS, effects_by_name, family
 from checkers.facts.fault_effects import HARMLESS_EFFECTS, NEEDS_HEALING, Effect
+from checkers.facts.fault_sizes import FaultSize, fault_size
 from checkers.facts.risk_windows import RiskWindow, risk_window_in
 from checkers.facts.run_phases import Phases as Phases
 from checkers.facts.run_phases import phases as phases
@@ -54,6 +55,7 @@ class Window:
     evidence: Mapping[str, Any]
     cut: frozenset[tuple[str, str]] | None = frozenset()
     recorded_effects: frozenset[Effect] | None = None  # None in recordings of earlier releases
+    size: FaultSize = FaultSize.HEAVY
 
     # The names of release 0.1.0, for checks that other programs bring along.
     a1 = property(lambda self: self.inject_begin)
@@ -184,8 +186,9 @@ class Window:
         return self.healed.holds
 
     def may_disturb_service(self, ignoring: Sequence[Effect] = ()) -> bool:
-        """Tell whether the effects of the fault are unknown, or one of them is neither harmless nor in `ignoring`."""
-        return not self.has_only(*ignoring, *HARMLESS_EFFECTS)
+        """Tell whether the effects of the fault are unknown, or one of them is neither harmless nor in `ignoring`.
+        A mild fault disturbs nothing."""
+        return self.size is not FaultSize.MILD and not self.has_only(*ignoring, *HARMLESS_EFFECTS)
 
 
 def _parse_proof(value: Any) -> Proof:
@@ -452,7 +455,8 @@ class _EventPairing:
         has_record_of_request = request is not None and name in self._latest_id_by_name
         window_id = self._latest_id_by_name[name] if has_record_of_request else self._register_id(name)
         window = _injected_window(window_id, first_event=request or event, event=event, span=self._span)
-        self._window_by_id[window_id] = window
+        size = fault_size(self._history.meta, window.effects, window.asked, window.evidence["inject"])
+        self._window_by_id[window_id] = replace(window, size=size)
         self._track_ambiguous_cut(window, event)
 
     def _register_id(self, name: str) -> str:

@@ -18,7 +18,7 @@ import numpy as np
 import numpy.typing as npt
 
 from checkers.facts.drain import Drain, promises, split_queue
-from checkers.facts.fault_effects import TAKES_COPIES, Effect
+from checkers.facts.fault_effects import CHANGES_ROLES, TAKES_COPIES, Effect
 from checkers.facts.fault_windows import Window
 from checkers.facts.recreations import Recreation, find_recreations
 from checkers.history.columns import ALIAS_TOPICS, FAIL, NEVER, OK, History, Int, Mask, mask_of
@@ -190,12 +190,16 @@ def _truncatable_groups(history: History, faults: tuple[Window, ...], queue_grou
 
 
 def _may_have_changed_leader(history: History, faults: tuple[Window, ...], group: str) -> bool:
-    """Tell whether a fault may have disturbed the cluster, or two nodes have reported that they lead a group. If no
+    """Tell whether two nodes have reported that they lead a group, or a fault may have disturbed its only leader. If no
     node reports that, even a step such as `clock` may have changed the leader unseen."""
-    if any(fault.may_disturb_service() for fault in faults):
-        return True
     leaders = _reported_leaders(history, group)
-    return len(leaders) > 1 if leaders else bool(faults)
+    if len(leaders) != 1:
+        return bool(leaders or faults)
+    names = {group, *leaders, *map(history.meta.host_of, leaders)}
+    return any(
+        fault.may_disturb_service() and (fault.touches(names) or fault.loses_packets or fault.has(*CHANGES_ROLES))
+        for fault in faults
+    )
 
 
 def _has_fault_replaced_log(history: History, faults: tuple[Window, ...], group: str) -> bool:

@@ -131,6 +131,7 @@ class FaultState:
     """What may be broken during one span of time: nodes that may be down, and ordered pairs of hosts that may be cut.
 
     `degraded` are nodes that may work badly: nobody can rely on them, and while one of them leads, nothing replaces it.
+    A stall that only they explain needs an excuse (`checkers.checks.service.degradation_excuses`).
     `unclear` has the ids of faults whose effect is not known, such as a cut that is not recorded: while they last,
     nothing can be demanded of a group.
     """
@@ -200,7 +201,7 @@ def restarts(facts: Facts) -> list[tuple[str, int, int]]:
 def _nodes_started_by_healing(fault: Window) -> Sequence[str]:
     """Return the nodes whose processes were started when a fault was healed: those that the fault had stopped, or that
     had given up, as over a failed disk. A frozen process is only resumed."""
-    if not fault.heal_seen or fault.has_only(Effect.FREEZES_PROCESS):
+    if not fault.heal_seen or fault.has(Effect.FREEZES_PROCESS):
         return ()
     return fault.targets if is_process_fault(fault) else _nodes_that_gave_up(fault)
 
@@ -271,7 +272,7 @@ def fault_states(facts: Facts, names: Sequence[str], begin: int, end: int) -> li
     absences = _node_absences(facts, wanted)  # (node, exited at, ready again at)
     states = []
     for since, until in pairwise(_instants_of_change(faults, absences, begin, end)):
-        active = [fault for fault in faults if fault.inject_begin < until and last_effect(fault) > since]
+        active = [fault for fault in faults if _may_act_between(fault, since, until)]
         exited_nodes = {node for node, exited_at, ready_at in absences if exited_at < until and ready_at > since}
         down = _stopped_nodes(active) | exited_nodes
         degraded = _degraded_names(facts, active, wanted) - down
@@ -279,6 +280,12 @@ def fault_states(facts: Facts, names: Sequence[str], begin: int, end: int) -> li
             FaultState(since, until, down, _cut_pairs(active), _faults_with_unknown_targets(active), degraded)
         )
     return states
+
+
+def _may_act_between(fault: Window, since: int, until: int) -> bool:
+    """Tell whether a fault may have an effect in a span. A new member has one only while it joins or leaves."""
+    has_joined = fault.has_only(Effect.ADDS_MEMBER) and fault.inject_end <= since and until <= fault.heal_begin
+    return fault.inject_begin < until and last_effect(fault) > since and not has_joined
 
 
 def _node_absences(facts: Facts, nodes: set[str]) -> list[tuple[str, int, int]]:
@@ -511,6 +518,24 @@ def leadership_spans(facts: Facts, group: str, nodes: Iterable[str]) -> list[Spa
     return merge_spans(
         _proven_leadership_span(streak, term_begins) for streak in _leading_streaks(answers, frozenset(nodes))
     )
+
+
+def spans_without_leader(facts: Facts, group: str, nodes: frozenset[str]) -> list[Span]:
+    """Return when each of these nodes answered every status poll, and none of them said that it led its group."""
+    spans = []
+    following_since: dict[str, int] = {}
+    last_asked_at: dict[str, int] = {}
+    for status in facts.observed.statuses:
+        if status.group != group or status.node not in nodes:
+            continue
+        last_asked_at[status.node] = status.asked_at
+        if status.answered and status.role != "leader":
+            following_since.setdefault(status.node, status.time)
+        else:
+            following_since.pop(status.node, None)
+        if len(following_since) == len(nodes):
+            spans.append((max(following_since.values()), min(last_asked_at.values())))
+    return merge_spans(spans)
 
 
 def _proven_leadership_span(streak: Sequence[Status], term_begins: dict[int, int]) -> Span:

@@ -1,12 +1,61 @@
-"""Why a user's own fault is not proven, as its events record it."""
+"""What a user's own fault was seen to do, or why it is not proven."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from dataclasses import replace
 
 from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_windows import Window
+from checkers.facts.node_answers import NodeAnswers
+from checkers.facts.observations import Observed
+from checkers.history.columns import History
 from checkers.text.escaping import clipped, visible_line
+
+
+def with_observed_effects(history: History, observed: Observed, faults: Iterable[Window]) -> tuple[Window, ...]:
+    """Give each user's fault that kept all its targets dead, or all frozen, the effect of `kill` or `pause`, so that
+    the checks demand the same as after these."""
+    answers = NodeAnswers(history, observed)
+    return tuple(_as_observed(history, answers, fault) for fault in faults)
+
+
+def _as_observed(history: History, answers: NodeAnswers, fault: Window) -> Window:
+    if not (fault.has(Effect.USER_DEFINED) and fault.is_injection_proven and fault.targets):
+        return fault
+    proven_at = injection_proven_at(history, fault)
+    if _nodes_exited_between(history, fault.inject_begin, proven_at).issuperset(fault.targets):
+        effect = Effect.ENDS_PROCESS
+    elif all(_was_seen_frozen(fault, node) for node in fault.targets):
+        effect = Effect.FREEZES_PROCESS
+    else:
+        return fault
+    if any(_has_answered(answers, node, proven_at, fault.heal_begin) for node in fault.targets):
+        return fault
+    return replace(fault, recorded_effects=fault.effects | {effect}, inject_end=proven_at)
+
+
+def injection_proven_at(history: History, fault: Window) -> int:
+    """Return when the user's probe had seen a fault's effect, which may come later than the return of `inject`."""
+    return min((time for time in map(history.time_of, fault.ops) if time >= fault.inject_end), default=fault.inject_end)
+
+
+def _nodes_exited_between(history: History, begin: int, end: int) -> set[str]:
+    """Return the nodes that exited in a span although the lab had not stopped them."""
+    exits = (event.value for event in history.lab("node-exit") if begin <= event.time <= end)
+    return {str(fields.get("node")) for fields in exits if isinstance(fields, Mapping) and not fields.get("expected")}
+
+
+def _was_seen_frozen(fault: Window, node: str) -> bool:
+    proof_by_node = fault.evidence.get("inject")
+    proof = proof_by_node.get(node) if isinstance(proof_by_node, Mapping) else None
+    return isinstance(proof, Mapping) and proof.get("stopped") is True
+
+
+def _has_answered(answers: NodeAnswers, node: str, begin: int, end: int) -> bool:
+    """Tell whether a node answered the lab or a client within a span."""
+    has_answered_lab = any(status.time < end for status in answers.statuses(node, begin, end))
+    return has_answered_lab or bool(answers.operations(node, begin, end))
 
 
 def user_fault_failure(fault: Window) -> str:

@@ -6,6 +6,9 @@ import sys
 
 import pytest
 
+from checkers.facts.facts import gather
+from checkers.facts.fault_effects import Effect
+from checkers.history import load_history
 from tests.live.judged import lab
 from tests.transcripts import save_files
 from tests.unit.lab.reference.documents import ROOT
@@ -45,6 +48,8 @@ def test_the_manuals_check_notices_the_manuals_fault(tmp_path):
     assert judged.record("steady.py")["valid"] is False
     counts = judged.record("C19")["counts"]
     assert (counts["injections proven"], counts["heals proven"]) == (1, 1)
+    (fault,) = gather(load_history(tmp_path / "runs/latest/history.jsonl.zst")).windows
+    assert fault.has(Effect.FREEZES_PROCESS)
 
 
 def test_a_fault_is_healed_even_after_two_interrupts_during_its_injection(tmp_path):

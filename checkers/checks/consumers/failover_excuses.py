@@ -62,7 +62,8 @@ def _may_disturb_master(facts: Facts, fault: Window) -> bool:
 
 def _stops_spare_follower(facts: Facts, fault: Window) -> bool:
     """Tell whether a fault stops one follower that its master does not need, while no other fault is active."""
-    if not fault.has_only(*SILENCES) or len(fault.targets) != 1 or not hits_only_bystanders(facts, fault):
+    only_silences = fault.has(*SILENCES) and fault.has_only(*SILENCES, Effect.USER_DEFINED)
+    if not only_silences or len(fault.targets) != 1 or not hits_only_bystanders(facts, fault):
         return False
     meta = facts.history.meta
     groups = [group for group in meta.groups.values() if fault.touches(group.nodes)]

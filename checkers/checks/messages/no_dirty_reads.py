@@ -4,7 +4,7 @@ The check needs a decidable drain. The loss of a promised message is a finding o
 saw it. If a promotion by hand took back a message without SEND_OK, that is a note, since nothing was promised. Without
 a promotion, and without a fault that takes a store away, it is a violation: somebody acted on a message that never
 existed. Where reads are committed, as in a Raft group, an election excuses nothing. Where a system file does not claim
-that, any fault may take back an unacknowledged message.
+that, a fault or a change of the leader may take back an unacknowledged message.
 """
 
 from __future__ import annotations
@@ -203,7 +203,7 @@ CHECKER: Final = Checker(
         "dirty-read": "The final log has another message at the {position} that a reader saw.",
         "vanished-read": "The final log has no message at the {position} that a reader saw.",
         "unacked-dirty-read": "A reader saw an unacknowledged message that was replaced; a note after a promotion "
-        "or a lost store, and after any fault if a system file does not claim `reads_committed`.",
+        "or a lost store. Without the claim `reads_committed`, also after a fault or a change of the leader.",
         "unacked-vanished-read": "A reader saw an unacknowledged message that is gone; a note in the same cases.",
     },
 )

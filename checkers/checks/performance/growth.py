@@ -16,6 +16,7 @@ from typing import Final
 import numpy as np
 
 from checkers.facts.node_samples import Float
+from checkers.history.columns import Mask
 
 POINTS: Final = 16
 """With fewer points nothing is judged."""
@@ -167,3 +168,12 @@ def later_trend(done: Float, value: Float) -> Trend | None:
     if later_half is None:
         return None
     return replace(later_half, before=float(np.nanmedian(value[~is_late])))
+
+
+def without_disturbed_changes(value: Float, is_undisturbed: Mask) -> Float:
+    """Return the undisturbed values, without what they gained or lost across the disturbed ones. If 5 is disturbed,
+    1, 2, 5, 8, 9 becomes 1, 2, 2, 3."""
+    kept = np.flatnonzero(is_undisturbed)
+    jumps = np.where(np.diff(kept, prepend=kept[:1]) > 1, np.diff(value[kept], prepend=0), 0)
+    joined: Float = value[kept] - np.nancumsum(jumps)
+    return joined

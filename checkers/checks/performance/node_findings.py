@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from checkers.checks.bystander_faults import hits_only_bystanders
 from checkers.checks.fault_excuses import excuse_by_faults
 from checkers.excuses import LISTED, Excuse, ExcuseKind
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
+from checkers.facts.fault_sizes import FaultSize
+from checkers.facts.fault_windows import Window
 from checkers.facts.node_samples import NodeSamples
 from checkers.verdict import Anomaly, Findings, Severity
 
@@ -20,14 +23,26 @@ class NodeFindings:
         self._samples = samples
         self._is_promised = facts.history.meta.abilities.steady_without_faults
         # A fault of one node, or of a client, also changes the work of the others.
-        self._faults = [step for step in facts.windows if not step.has_only(Effect.STOPS_LOAD, Effect.SHIFTS_CLOCK)]
+        self.faults = [step for step in facts.windows if not step.has_only(Effect.STOPS_LOAD, Effect.SHIFTS_CLOCK)]
+        self._is_local = {fault.id: hits_only_bystanders(facts, fault) for fault in self.faults}
+        self._host_of = facts.history.meta.host_of
+
+    def lasting_faults(self, node: str) -> list[Window]:
+        """Return the faults that may change a node's work beyond their end: all but the mild ones, and those of another
+        follower or name server."""
+        names = (node, self._host_of(node))
+        return [
+            fault
+            for fault in self.faults
+            if fault.size is not FaultSize.MILD and (fault.touches(names) or not self._is_local[fault.id])
+        ]
 
     @property
     def why_only_notes(self) -> str:
-        """Return why no finding is a violation in this run; "" if the nodes must be steady."""
-        if self._faults:
-            return "it only takes notes in a run with faults"
-        return "" if self._is_promised else "it only takes notes on this system"
+        """Return why a pass proves little in this run; "" if the nodes must be steady."""
+        if not self._is_promised:
+            return "it only takes notes on this system"
+        return "it judges only what the faults cannot explain" if self.faults else ""
 
     def report(
         self,
@@ -38,11 +53,16 @@ class NodeFindings:
         lacked_cpu: bool = False,
         event: int | None = None,
         is_rare: bool = False,
+        causes: Sequence[Window] | None = None,
     ) -> None:
-        """Add a finding with an `event` as evidence. One that `is_rare` may be an accident, and is a note."""
+        """Add a finding with an `event` as evidence. One that `is_rare` may be an accident, and is a note.
+
+        `causes` are the faults that can explain it; by default the node's `lasting_faults`.
+        """
         severity = Severity.NOTE
         if self._is_promised and not is_rare:
-            excuse = self._excuse(f"{kind} of {node}", node, lacked_cpu)
+            faults = self.lasting_faults(node) if causes is None else causes
+            excuse = self._excuse(f"{kind} of {node}", node, faults, lacked_cpu)
             if excuse is None:
                 severity = Severity.VIOLATION
             elif excuse not in self.findings.excuses:
@@ -52,10 +72,10 @@ class NodeFindings:
         events = () if event is None else (event,)
         self.findings.found(Anomaly(kind, severity, text, scope=node, ops=events, core=events))
 
-    def _excuse(self, harm: str, node: str, lacked_cpu: bool) -> Excuse | None:
-        """Return the excuse that a shortage of CPUs or the run's faults give a node, if any."""
+    def _excuse(self, harm: str, node: str, faults: Sequence[Window], lacked_cpu: bool) -> Excuse | None:
+        """Return the excuse that a shortage of CPUs or these faults give a node, if any."""
         if not lacked_cpu:
-            return excuse_by_faults(ExcuseKind.DISTURBED_NODES, harm, self._faults)
+            return excuse_by_faults(ExcuseKind.DISTURBED_NODES, harm, faults)
         own_first = sorted(self._samples, key=lambda samples: samples.node != node)
         evidence = tuple(samples.index for samples in own_first[:LISTED])
         return Excuse(kind=ExcuseKind.CPU_SHORTAGE, source="a shortage of CPUs", harm=harm, evidence=evidence)

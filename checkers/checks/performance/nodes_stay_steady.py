@@ -3,7 +3,7 @@ peers?
 
 Memory, open files, threads, waiting requests and latency must not grow with the number of operations (`growth.py`). No
 request may end by its timeout while the node that has its answer serves others (`response_times.py`). No node may be
-much slower than those that do the same. In a run with faults all of these are notes. So is what a shortage of CPUs
+much slower than those that do the same. What a fault can explain is a note. So is what a shortage of CPUs
 explains (`cpu_shortage.py`), and what other systems than the lab's own nodes do, such as RocketMQ releases, whose pools
 grow until they are full.
 """
@@ -20,7 +20,17 @@ from checkers.check_names import CheckCode
 from checkers.checks.declaration import Checker, has_events
 from checkers.checks.performance.cpu_shortage import DEARER, CpuTimes
 from checkers.checks.performance.delivery_delay import deliveries, held_back_messages
-from checkers.checks.performance.growth import FIGURES, POINTS, Figure, Limit, Trend, growth, later_trend, trend
+from checkers.checks.performance.growth import (
+    FIGURES,
+    POINTS,
+    Figure,
+    Limit,
+    Trend,
+    growth,
+    later_trend,
+    trend,
+    without_disturbed_changes,
+)
 from checkers.checks.performance.node_findings import NodeFindings
 from checkers.checks.performance.partial_slowdown import Course, courses
 from checkers.checks.performance.replication_lag import replication_lags
@@ -38,9 +48,11 @@ from checkers.checks.performance.response_times import (
     unanswered_requests,
 )
 from checkers.facts.facts import Facts
+from checkers.facts.fault_sizes import FaultSize
 from checkers.facts.machine import excused_spans
 from checkers.facts.node_samples import EVENT as SAMPLES
 from checkers.facts.node_samples import Float, NodeSamples, all_samples
+from checkers.facts.rivals import end_of, faults_in_reach
 from checkers.facts.text import names_text, seconds_text
 from checkers.history.columns import OK, Int, Mask
 from checkers.verdict import Findings, Record
@@ -113,7 +125,7 @@ class _JudgedTrend(NamedTuple):
 
 def check_nodes_steady(facts: Facts) -> Record:
     """Check that nodes keep their resource use and speed, keep up with their peers, and answer every request. Findings
-    are only notes in a run with faults, or on a system that does not promise this."""
+    are only notes if a fault explains them, or on a system that does not promise this."""
     findings = Findings(NAME, TITLE)
     run = _measure_run(facts, findings)
     findings.counts["operations"] = len(run.operation_ends)
@@ -218,24 +230,49 @@ def operations(facts: Facts) -> Int:
 
 def _report_resource_growth(run: _Run, reporter: NodeFindings) -> list[_JudgedTrend]:
     """Report nodes whose memory, files, threads or CPU time per operation grow. Return all trends, growing or not."""
-    trends = [(samples, judged) for samples in run.nodes for judged in _resource_trends(run, samples)]
-    trends += [(samples, judged) for samples in run.nodes for judged in _cpu_cost_trend(run, samples)]
-    for samples, judged in trends:
+    resources = [(samples, judged) for samples in run.nodes for judged in _resource_trends(run, samples)]
+    for samples, judged in resources:
+        if judged.is_growing:
+            undisturbed = _resource_trends(run, samples, is_disturbed=_disturbed_samples(run, reporter, samples))
+            grows_anyway = any(other.is_growing and other.figure == judged.figure for other in undisturbed)
+            causes = [] if grows_anyway else reporter.faults
+            reporter.report(
+                judged.figure.finding, judged.node, _growth_text(judged), event=samples.index, causes=causes
+            )
+    costs = [(samples, judged) for samples in run.nodes for judged in _cpu_cost_trend(run, samples)]
+    for samples, judged in costs:
         if judged.is_growing:
             reporter.report(judged.figure.finding, judged.node, _growth_text(judged), event=samples.index)
-    return [judged for _, judged in trends]
+    return [judged for _, judged in (*resources, *costs)]
 
 
-def _resource_trends(run: _Run, samples: NodeSamples) -> Iterator[_JudgedTrend]:
+def _disturbed_samples(run: _Run, reporter: NodeFindings, samples: NodeSamples) -> Mask:
+    """Mark a node's samples during faults, and in a new warm-up after each that may have changed its work for good."""
+    progress = run.progress_at(samples.time)
+    timeout_ns = run.facts.history.meta.operation_timeout_ns
+    is_disturbed = np.zeros(len(progress), dtype=bool)
+    for fault in reporter.faults:
+        if fault.size is not FaultSize.MILD:
+            is_disturbed |= (samples.time >= fault.disturbs_from) & (samples.time <= end_of(fault) + timeout_ns)
+    for fault in reporter.lasting_faults(samples.node):
+        since_fault = progress - run.progress_at(np.array([end_of(fault)]))
+        is_disturbed |= (since_fault >= 0) & ~run.is_after_warm_up(since_fault)
+    return is_disturbed
+
+
+def _resource_trends(run: _Run, samples: NodeSamples, is_disturbed: Mask | None = None) -> Iterator[_JudgedTrend]:
     """Fit a line to each resource of a node, such as its memory, and yield it with whether it grows beyond its limit.
-    Only samples under load and after the warm-up count."""
+    Only samples under load and after the warm-up count, and no change across those marked in `is_disturbed`."""
     progress = run.progress_at(samples.time)  # thousands of operations completed at each sample
     is_under_load = ~run.facts.idle.is_idle_at(samples.time) & (samples.time <= run.facts.span.load_end)
     is_measured = is_under_load & run.is_after_warm_up(progress)
+    is_kept = (is_measured if is_disturbed is None else ~is_disturbed)[is_measured]
+    kept_progress = without_disturbed_changes(progress[is_measured], is_kept)
     for name, resource in _resources_with_limits(run.facts).items():
         values = samples.figures.get(name)
         if values is not None:
-            yield from _fit_and_judge(samples.node, resource, progress[is_measured], values[is_measured])
+            kept_values = without_disturbed_changes(values[is_measured], is_kept)
+            yield from _fit_and_judge(samples.node, resource, kept_progress, kept_values)
 
 
 def _resources_with_limits(facts: Facts) -> dict[str, Figure]:
@@ -540,7 +577,11 @@ def _report_unanswered(reporter: NodeFindings, finding_type: str, requests: Sequ
     """Report requests that got no timely answer while their node served others; only as notes if they are few."""
     are_few = len(requests) < MIN_UNANSWERED_FOR_VIOLATION
     for request in requests:
-        reporter.report(finding_type, request.node, _unanswered_text(request), event=request.index, is_rare=are_few)
+        earlier = [fault for fault in reporter.lasting_faults(request.node) if fault.disturbs_from <= request.ended]
+        recent = faults_in_reach(reporter.faults, request.asked_at, request.ended)  # a follower may be catching up
+        causes = earlier or [fault for fault in recent if fault.size is not FaultSize.MILD]
+        text = _unanswered_text(request)
+        reporter.report(finding_type, request.node, text, event=request.index, is_rare=are_few, causes=causes)
 
 
 def _unanswered_text(request: UnansweredRequest) -> str:
@@ -556,7 +597,7 @@ CHECKER: Final = Checker(
     title=TITLE,
     check=check_nodes_steady,
     question="Do nodes keep their size and speed, and are they as fast as their peers?",
-    runs="if nodes were sampled; findings are notes on other nodes than ours, and with faults but `idle` and `clock`",
+    runs="if nodes were sampled; findings are notes on other nodes than ours, and where a fault explains them",
     applies=has_events(SAMPLES),
     findings={
         "memory-growth": "The memory of a node grows with the number of operations.",

@@ -21,6 +21,7 @@ from checkers.facts.serving_conditions import (
     merge_spans,
     must_serve,
     restarts,
+    spans_without_leader,
     stuck_voters,
 )
 from checkers.history.meta import Meta
@@ -231,13 +232,15 @@ def _spans_with_healthy_leader(
     """Return the parts of a period with unchanged faults in which the replica group's leader was able to serve.
 
     Some faults disable a voter without causing an election (`stuck`). Then only the times count in which another voter
-    is known to have led.
+    is known to have led. Where a majority elects, it is enough that the disabled voters are known not to have led.
     """
-    if not (stuck := stuck_voters(facts, period, members, facts.history.meta.elects(group))):
+    elects = facts.history.meta.elects(group)
+    if not (stuck := stuck_voters(facts, period, members, elects)):
         return [(period.begin, period.end)]
-    healthy = [node for node in members.voters if node not in stuck]
-    spans = [(max(begin, period.begin), min(end, period.end)) for begin, end in leadership_spans(facts, group, healthy)]
-    return [(begin, end) for begin, end in spans if begin < end]
+    spans = leadership_spans(facts, group, [node for node in members.voters if node not in stuck])
+    if elects == "majority":
+        spans += spans_without_leader(facts, group, stuck)
+    return merge_spans((max(begin, period.begin), min(end, period.end)) for begin, end in merge_spans(spans))
 
 
 def promotions(facts: Facts, group: str) -> list[Window]:

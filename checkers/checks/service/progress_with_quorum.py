@@ -17,6 +17,7 @@ from typing import Any, Final
 from checkers.check_names import CheckCode
 from checkers.checks.declaration import Checker
 from checkers.checks.service.changed_consumers import rebalance_text, vacancy_excuse
+from checkers.checks.service.degradation_excuses import degradation_excuses
 from checkers.checks.service.excused_silences import idle_excuses
 from checkers.checks.service.far_clients import distance_text
 from checkers.checks.service.follower_catch_up import catch_up_text
@@ -305,6 +306,7 @@ def _report_group_stalls(facts: Facts, group: str, findings: Findings) -> tuple[
     stalls = [stall for stall in stalls if not is_machines_stall(facts, stall, sends.allowed_silence_ns)]
     with_requests = [stall for stall in stalls if stall.what != "idle"]  # "idle": clients requested nothing
     _report_longest_first(facts, with_requests, findings)
+    findings.excuses += degradation_excuses(facts, group, reported=with_requests)
     return sends.long_obligations(), stalls
 
 

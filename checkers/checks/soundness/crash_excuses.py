@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from checkers.excuses import Excuse, ExcuseKind, span_s
 from checkers.facts.command_effects import command_effects
-from checkers.facts.crash_outcomes import CrashOutcome
+from checkers.facts.crash_outcomes import DOUBTFUL_EXCUSES, CrashOutcome
 from checkers.facts.crash_outcomes import Excuse as Ground
 from checkers.facts.facts import Facts
 
@@ -16,6 +16,7 @@ _PHRASE_BY_GROUND: Final = {
     Ground.PLAN: "an earlier fault of the plan",
     Ground.LATER_FAULT: "a later fault of the plan",
     Ground.TOLERATED_FAULT: "damage that the cluster should tolerate",
+    Ground.HEALED_DISK: "an earlier failure of a disk",
     Ground.REPAIR: "the vendor's documented repair",
     Ground.NO_SYNC: "a power cut without a promised sync",
     Ground.NOT_DURABLE: "a topic that is not durable",
@@ -36,9 +37,15 @@ def crash_excuse(facts: Facts, outcome: CrashOutcome, ground: Ground) -> Excuse:
         harm=f"the finding {outcome.finding} of {crash.node}",
         evidence=(crash.index, outcome.index),
         span_s=span_s(crash.time, outcome.time),
-        rivals=(crash.fault,) if ground in (Ground.LATER_FAULT, Ground.TOLERATED_FAULT) else (),
     )
+    if ground in DOUBTFUL_EXCUSES:
+        return _contested(excuse, outcome)
     return _blamed_on_command(facts, outcome, excuse) if ground is Ground.COMMAND else excuse
+
+
+def _contested(excuse: Excuse, outcome: CrashOutcome) -> Excuse:
+    """Return a copy of `excuse` that does not hold, since the crash may be the cause as well."""
+    return replace(excuse, rivals=(outcome.crash.fault,)) if outcome.crash.fault else replace(excuse, evidence=())
 
 
 def _blamed_on_command(facts: Facts, outcome: CrashOutcome, excuse: Excuse) -> Excuse:
@@ -49,7 +56,5 @@ def _blamed_on_command(facts: Facts, outcome: CrashOutcome, excuse: Excuse) -> E
     """
     deletion_events = [effect.evidence for effect in command_effects(facts) if effect.is_deletion]
     earlier_deletions = [index for index in deletion_events if index < outcome.index]
-    other_possible_causes = () if earlier_deletions else (outcome.crash.fault,)
-    return replace(
-        excuse, kind=ExcuseKind.COMMAND, evidence=(*earlier_deletions, *excuse.evidence), rivals=other_possible_causes
-    )
+    blamed = replace(excuse, kind=ExcuseKind.COMMAND, evidence=(*earlier_deletions, *excuse.evidence))
+    return blamed if earlier_deletions else _contested(blamed, outcome)

@@ -11,16 +11,19 @@ from checkers.checks.declaration import Checker
 from checkers.checks.soundness.crash_excuses import crash_excuse
 from checkers.excuses import Excuse
 from checkers.facts.commands import MAX_EFFECT_DELAY_NS
-from checkers.facts.crash_outcomes import CrashOutcome, crash_outcomes, is_repaired
+from checkers.facts.crash_outcomes import CrashOutcome, crash_outcomes, groups_lost_without_crash, is_repaired
 from checkers.facts.crash_texts import excuse_text, vanished_text
+from checkers.facts.crashes import Missing
 from checkers.facts.early_ends import LAST_MOMENT_NS
 from checkers.facts.facts import Facts
-from checkers.facts.fault_effects import HARMS_MACHINE, Effect
+from checkers.facts.fault_effects import HARMS_MACHINE, SILENCES, Effect
+from checkers.facts.fault_sizes import FaultSize, limits_memory
 from checkers.facts.fault_windows import Window
 from checkers.facts.machine import excused_ns, killed_nodes
 from checkers.facts.restarts import CLEAN_EXITS, FAILED_START, FailedStart, failed_starts
 from checkers.facts.serving_conditions import restarts
 from checkers.facts.text import seconds_text
+from checkers.facts.user_faults import injection_proven_at
 from checkers.history.event import Event
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
@@ -29,6 +32,9 @@ TITLE: Final = "processes stay healthy"
 
 EFFECTS_THAT_STOP_NODES: Final = (Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS, Effect.REMOVES_MEMBER, Effect.PROMOTES)
 """The effects of faults during which their targets may exit."""
+
+ENDING_SIGNALS: Final = ("SIGKILL", "SIGTERM", "SIGINT")
+"""The signals that come from another process, and not from an error of the node."""
 
 LOG_PATTERN_SEVERITIES: Final[Mapping[str, Severity]] = {
     "violation": Severity.VIOLATION,
@@ -63,6 +69,10 @@ def _report_crash_damage(facts: Facts, start_failures: Sequence[FailedStart], fi
     for damage in damages:
         if damage.finding != FAILED_START:  # those were reported above
             findings.found(_vanished_metadata_anomaly(facts, damage))
+    for creation in groups_lost_without_crash(facts, damages):
+        text = f"A client created the consumer group {creation.group} again at {seconds_text(creation.time)}."
+        events = (creation.index,)
+        findings.found(Anomaly(Missing.GROUP.value, Severity.UNDECIDED, text, ops=events, core=events))
     findings.excuses.extend(_accepted_excuses(facts, damages, excuse_by_start_event))
 
 
@@ -93,7 +103,8 @@ def _report_exits(facts: Facts, findings: Findings) -> list[FailedStart]:
     failed_start_by_process = {(failure.node, str(failure.pid)): failure for failure in failed_starts(facts.history)}
     for node, event in _unintended_exits(facts):
         process = (node, str(_fields(event).get("pid")))
-        has_disk_or_resource_fault = _had_fault_at(facts, node, event.time, effects=HARMS_MACHINE)
+        machine_faults = _faults_at(facts, node, event.time, effects=HARMS_MACHINE)
+        has_disk_or_resource_fault = any(_explains_exit(facts, fault, event) for fault in machine_faults)
         is_out_of_memory = any(killed.kill.pid == _fields(event).get("pid") for killed in killed_nodes(facts))
         if has_disk_or_resource_fault or is_out_of_memory or _fields(event).get("signal") == "SIGKILL":
             failed_start_by_process.pop(process, None)
@@ -102,6 +113,15 @@ def _report_exits(facts: Facts, findings: Findings) -> list[FailedStart]:
         if not is_reported_as_failed_start:
             findings.found(_exit_anomaly(facts, node, event, has_disk_or_resource_fault))
     return list(failed_start_by_process.values())
+
+
+def _explains_exit(facts: Facts, fault: Window, exit_event: Event) -> bool:
+    """Tell whether a fault of a node's machine is shown to be able to end the node in this way."""
+    if not fault.has(Effect.USER_DEFINED):
+        return fault.size is FaultSize.HEAVY or limits_memory(fault.asked)
+    fields = _fields(exit_event)
+    was_told_to_end = fields.get("signal") in ENDING_SIGNALS or fields.get("code") in CLEAN_EXITS
+    return was_told_to_end or exit_event.time <= injection_proven_at(facts.history, fault)
 
 
 def _unintended_exits(facts: Facts) -> Iterator[tuple[str, Event]]:
@@ -119,7 +139,7 @@ def _was_stopped_by_lab(facts: Facts, node: str, exit_event: Event) -> bool:
     """
     expected = _fields(exit_event).get("expected")
     if expected is None:
-        return _had_fault_at(facts, node, exit_event.time, EFFECTS_THAT_STOP_NODES)
+        return bool(_faults_at(facts, node, exit_event.time, EFFECTS_THAT_STOP_NODES))
     return expected is True
 
 
@@ -134,7 +154,7 @@ def _exit_anomaly(facts: Facts, node: str, event: Event, has_machine_fault: bool
 
 def _classify_exit(facts: Facts, node: str, event: Event, has_machine_fault: bool) -> tuple[str, Severity, str]:
     """Return the type of finding, the severity and the likely cause of an exit that the lab had not ordered.
-    `has_machine_fault` tells whether a fault was acting on the node's machine."""
+    `has_machine_fault` tells whether a fault of the node's machine explains it."""
     fields = _fields(event)
     for killed in killed_nodes(facts):
         if (killed.kill.node, killed.kill.pid) == (node, fields.get("pid")):
@@ -147,6 +167,9 @@ def _classify_exit(facts: Facts, node: str, event: Event, has_machine_fault: boo
         return "exit-after-command", Severity.NOTE, f"during or shortly after {command}"
     if has_machine_fault:
         return "exit-of-a-hurt-node", Severity.NOTE, "which a fault of its machine may explain"
+    for suspect in _faults_at(facts, node, event.time, effects=HARMS_MACHINE):
+        if suspect.size is FaultSize.UNKNOWN and not suspect.has(*SILENCES):
+            return "unexpected-exit", Severity.UNDECIDED, f"and nothing shows that {suspect.title} was the cause"
     is_unfinished = "load-begin" in facts.span.seen and not facts.span.drained
     if is_unfinished and event.time >= facts.span.end - LAST_MOMENT_NS:
         return "unexpected-exit", Severity.UNDECIDED, "perhaps for the same reason as the recording"
@@ -194,7 +217,7 @@ def _vanished_metadata_anomaly(facts: Facts, outcome: CrashOutcome) -> Anomaly:
         scope=outcome.crash.node,
         ops=cited_events,
         core=cited_events,
-        fault=outcome.crash.fault,
+        fault=outcome.crash.fault or None,
     )
 
 
@@ -228,7 +251,7 @@ def _recent_fault_title(facts: Facts, node: str, time: int) -> str:
     grace_ns = round(facts.history.meta.progress.grace_s * 1e9)
     node_starts = restarts(facts)
     for fault in reversed(facts.cluster_windows):
-        may_be_cause = fault.may_disturb_service() or fault.touches([node])
+        may_be_cause = fault.may_disturb_service() or (fault.size is not FaultSize.MILD and fault.touches([node]))
         if may_be_cause and fault.inject_begin <= time <= _recovered_at(fault, node_starts) + grace_ns:
             return f"{fault.title} ({fault.id})"
     return ""
@@ -251,16 +274,16 @@ def _recent_command_title(facts: Facts, time: int) -> str:
     return next((one.title for one in commands if one.inject_begin <= time <= one.inject_end + MAX_EFFECT_DELAY_NS), "")
 
 
-def _had_fault_at(facts: Facts, node: str, time: int, effects: tuple[Effect, ...]) -> bool:
-    """Tell whether a proven fault with one of these effects was acting on a node at `time`, and so explains its exit.
+def _faults_at(facts: Facts, node: str, time: int, effects: tuple[Effect, ...]) -> list[Window]:
+    """Return the proven faults with one of these effects that were acting on a node at `time`.
 
     A permanent fault, such as a promotion, counts only during its injection: it explains no exit an hour later.
     """
-    return any(
-        fault.has(*effects) and fault.is_injection_proven and node in fault.targets
+    return [
+        fault for fault in facts.windows
+        if fault.has(*effects) and fault.is_injection_proven and node in fault.targets
         and fault.inject_begin <= time <= (fault.inject_end if fault.permanent else fault.heal_end)
-        for fault in facts.windows
-    )  # fmt: skip
+    ]  # fmt: skip
 
 
 CHECKER: Final = Checker(
@@ -279,6 +302,6 @@ CHECKER: Final = Checker(
         "log-pattern": "A node logged a known line, such as a stack trace; the line decides the severity.",
         "supervised-exit": "Note: a node that a supervisor restarts exited during or shortly after a fault.",
         "exit-after-command": "Note: a node shut down in order during or shortly after an operator's command.",
-        "exit-of-a-hurt-node": "Note: a node exited while its disk failed, its log was damaged or it starved.",
+        "exit-of-a-hurt-node": "Note: a node exited through a bad disk, a memory limit or a user's fault.",
     },
 )

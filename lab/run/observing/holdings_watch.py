@@ -1,4 +1,4 @@
-"""Finds out whether crashed brokers still have the topic and the consumer group that they had before the load."""
+"""Finds out whether restarted brokers still have the topic and the consumer group that they had before the load."""
 
 import asyncio
 from collections.abc import Callable, Iterator
@@ -30,6 +30,7 @@ class HoldingsWatch:
         self._record = record
         self._waits = waits
         self._holdings_before_load: dict[tuple[str, str], Holdings] = {}  # by (node, topic)
+        self._incarnation_before_load: dict[str, int] = {}
 
     async def remember(self) -> None:
         """Ask each broker whether it has the topic and the consumer group. Only what it has now can vanish from it
@@ -37,9 +38,10 @@ class HoldingsWatch:
         for node, topic in product(self._cluster.topology.brokers, routes_of(self._cluster.plan.load).topic_names):
             if (holdings := await self._ask_holdings(node, topic)) is not None:
                 self._holdings_before_load[node, topic] = holdings
+                self._incarnation_before_load[node] = self._cluster.supervisor.incarnation(node)
 
     async def record_vanished(self, deadline_s: float) -> None:
-        """Record each topic and consumer group that a crashed broker no longer has.
+        """Record each topic and consumer group that a restarted broker no longer has.
 
         Other brokers may give it back, so this keeps asking until the deadline, which is a time of the monotonic clock.
         """
@@ -58,13 +60,14 @@ class HoldingsWatch:
             self._record(VANISHED, msgspec.to_builtins(absence))
 
     async def _find_vanished(self) -> list[Vanished]:
-        """Ask the brokers that have crashed, and return what they had before the load and lack now."""
+        """Ask the brokers that were restarted, and return what they had before the load and lack now."""
         cluster = self._cluster
         members = {node for group in cluster.roles.used_groups() for node in cluster.members(group)}
         vanished: list[Vanished] = []
         for (node, topic), before in self._holdings_before_load.items():
             has_own_store = not cluster.supervisor.was_emptied(node)  # else it may need minutes to copy the topic
-            is_at_risk = node in members and has_own_store and cluster.restarts.has_crashed(node)
+            was_restarted = cluster.supervisor.incarnation(node) > self._incarnation_before_load[node]
+            is_at_risk = node in members and has_own_store and was_restarted
             if not is_at_risk:
                 continue
             now = await self._ask_holdings(node, topic)

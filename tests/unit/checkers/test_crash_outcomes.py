@@ -209,7 +209,20 @@ def test_a_fault_of_a_disk_does_not_excuse_what_was_missing_before_it(lacks, val
     story = story_with()
     fault(story, "kill")
     story.add("lab", "info", "status", {"node": NODE, "answered": True, "ready": True, "lacks": lacks})
-    fault(story.at(5), "disk", OTHER)
+    fault(story.at(5), "corrupt", OTHER)
+    vanish(story, "vanished-group")
+    assert check_process_health(gather(story.history())).valid is validity
+
+
+@pytest.mark.parametrize(("exits_meanwhile", "validity"), [(True, Validity.VALID), (False, Validity.UNKNOWN)])
+def test_a_failing_disk_excuses_a_vanished_group_only_if_its_node_exited_meanwhile(exits_meanwhile, validity):
+    story = story_with()
+    story.fault("full", "disk", targets=[NODE])
+    story.events[-1].value["effects"] = EFFECTS["disk"]
+    if exits_meanwhile:
+        story.at(2).add("lab", "info", "node-exit", {"node": NODE, "pid": 5, "code": 1, "expected": False})
+    story.at(3).fault("full", "disk", action="heal", targets=[NODE])
+    fault(story.at(5), "kill")
     vanish(story, "vanished-group")
     assert check_process_health(gather(story.history())).valid is validity
 
@@ -225,27 +238,30 @@ def test_the_crash_after_which_a_node_began_to_deny_its_topic_is_blamed():
 
 
 @pytest.mark.parametrize(
-    ("steps", "is_found"),
+    ("steps", "severity"),
     [
-        ("create poll kill create", True),
-        ("create kill create", True),
-        ("kill create poll", False),
-        ("create poll kill poll create", False),
-        ("create poll pause create", False),
+        ("create poll kill create", Severity.VIOLATION),
+        ("create poll exit create", Severity.VIOLATION),
+        ("create kill create", Severity.VIOLATION),
+        ("kill create poll", None),
+        ("create poll kill poll create", Severity.UNDECIDED),
+        ("create poll pause create", Severity.UNDECIDED),
     ],
 )
-def test_a_group_has_vanished_if_it_existed_before_a_crash_and_had_to_be_created_after_it(steps, is_found):
+def test_a_group_has_vanished_if_it_existed_before_a_crash_and_had_to_be_created_after_it(steps, severity):
     story = story_with()
     for step in steps.split():
         story.at(story.now / 1e9 + 1)
         if step == "create":
             story.add("lab", "info", "group-created", {"group": "g", "t_asked": story.now})
+        elif step == "exit":
+            story.add("lab", "info", "node-exit", {"node": NODE, "pid": 5, "signal": "SIGTERM", "expected": True})
         elif step == "poll":
             story.add(5, "invoke", "poll", None, mode="subscribe", group="g")
             story.add(5, "ok", "poll", {story.queue: []}, mode="subscribe", group="g")
         else:
             fault(story, step)
-    assert findings(story) == ({"vanished-group": Severity.VIOLATION} if is_found else {})
+    assert findings(story) == ({"vanished-group": severity} if severity else {})
 
 
 def test_a_failed_start_names_the_crash_from_which_the_node_was_still_recovering():

@@ -76,6 +76,7 @@ def steady(
     took: Callable[[str, int], float] = lambda node, number: 1 + number % 3,
     wait_ms: float = 0.2,
     fault: str = "",
+    fault_s: tuple[int, int] = (1, 2),
     system: str = "python",
     beside: Sequence[Row] = (),
     apart: bool = False,
@@ -87,7 +88,7 @@ def steady(
     rows: list[Row] = [*beside, *sends(ops, took)]
     end = ops * S // RATE
     if fault:
-        for name, at in (("inject", S), ("heal", 2 * S)):
+        for name, at in (("inject", fault_s[0] * S), ("heal", fault_s[1] * S)):
             value = {"id": "f", "action": name, "kind": fault, "targets": [A], "t_done": at, "verified": True}
             rows.append((at, "nemesis", "info", fault, value, {}))
     times = list(range(0, end, S // 2))
@@ -172,11 +173,18 @@ def test_growth_with_the_operations_is_found_with_its_slope(name: str, grows: di
 def test_growth_is_held_against_our_nodes_alone_above_so_many_operations_and_where_no_fault_explains_it() -> None:
     leak: dict[str, Any] = {"unstored": lambda ops: 20 + ops // 500}
     assert types(steady(**leak, ops=OPERATIONS - 1000)) == set()
-    for more in ({"fault": "kill"}, {"system": "rocketmq"}):
+    for more in ({"fault": "kill", "fault_s": (1, 20)}, {"system": "rocketmq"}):
         record = steady(**leak, **more)
         assert (record.valid, record.counts["file-growth (note)"]) == (Validity.VALID, 1)
         assert [excuse.kind for excuse in record.excuses] == (["disturbed-nodes"] if "fault" in more else [])
     assert steady(**leak, fault="clock").valid is Validity.INVALID
+
+
+def test_a_fault_excuses_growth_until_the_node_has_warmed_up_again_and_no_longer() -> None:
+    leak = steady(unstored=lambda ops: 20 + ops // 500, fault="pause", fault_s=(10, 11))
+    assert types(leak) == {("file-growth", A)}
+    warm_up = steady(unstored=lambda ops: 20 + min(max(ops, 4500), 10_000) // 100, fault="pause", fault_s=(9, 15))
+    assert (warm_up.valid, warm_up.counts["file-growth (note)"]) == (Validity.VALID, 1)
 
 
 NO_GROWTH: dict[str, Callable[[float], float]] = {

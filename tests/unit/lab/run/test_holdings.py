@@ -73,13 +73,14 @@ def test_only_what_a_crashed_node_has_had_and_still_lacks_is_recorded(answers, p
     cluster = mock.Mock(plan=PLAN, clock=SimpleNamespace(monotonic=lambda: next(ticks)))
     cluster.topology.brokers = cluster.members.return_value = [NODE]
     cluster.roles.used_groups.return_value = ["broker-a"]
-    cluster.restarts.has_crashed.return_value = past != "ran on"
+    cluster.supervisor.incarnation.return_value = 1
     cluster.supervisor.was_emptied.return_value = past == "emptied"
     cluster.system.abilities.holdings = holdings
     watch = holdings_watch.HoldingsWatch(cluster, lambda f, value: events.append(value), mock.Mock())
 
     async def story():
         await watch.remember()
+        cluster.supervisor.incarnation.return_value += past != "ran on"
         await watch.record_vanished(10)
 
     asyncio.run(story())
@@ -101,7 +102,9 @@ def test_a_further_topic_that_has_vanished_is_named(monkeypatch):
     cluster.supervisor.was_emptied.return_value = False
     cluster.system.abilities.holdings = holdings
     watch = holdings_watch.HoldingsWatch(cluster, lambda f, value: events.append(value), mock.Mock())
+    cluster.supervisor.incarnation.return_value = 1
     asyncio.run(watch.remember())
+    cluster.supervisor.incarnation.return_value = 2
     gone.add("lab-rare")
     asyncio.run(watch.record_vanished(10))
     assert [event["name"] for event in events] == ["lab-rare"]

@@ -1,0 +1,132 @@
+"""Decides whether a fault that leaves its targets running, such as a slow link, excuses a stall. A part of C15.
+
+The stalls are searched as if there were no such fault. One that remains if all targets of these faults are taken to be
+unable to serve is a violation. Any other needs an excuse, which holds if the faults with evidence explain the stall.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from checkers.checks.service.changed_consumers import vacancy_excuse
+from checkers.checks.service.owed_progress import last_send
+from checkers.checks.service.stall_search import GroupSends, stalls_of_all_readers
+from checkers.checks.service.stalls import Stall, is_machines_stall
+from checkers.excuses import LISTED, Excuse, ExcuseKind, span_s
+from checkers.facts.facts import Facts
+from checkers.facts.fault_effects import DEGRADES, Effect
+from checkers.facts.fault_sizes import FaultSize
+from checkers.facts.fault_windows import Window
+from checkers.facts.rivals import faults_during
+from checkers.text.formatting import joined
+
+
+def degradation_excuses(facts: Facts, group: str, reported: Sequence[Stall]) -> Iterator[Excuse]:
+    """Yield an excuse for each stall of a group that is not among the `reported` ones because of such faults."""
+    faults = [fault for fault in facts.windows if _degrades(fault)]
+    if not faults:
+        return
+    stalls = [stall for stall in _stalls_despite(facts, group, ()) if not _is_among(stall, reported)]
+    remaining_by_causes: dict[tuple[str, ...], list[Stall]] = {}
+    for stall in _joined_by_onset(stalls):
+        suspects = _faults_near(facts, faults, stall)
+        causes = [cause for fault in suspects if (cause := _as_cause(facts, fault, stall))]
+        is_explained = _is_as_short_as_failover(facts, stall)
+        if not is_explained and causes:
+            cause_ids = tuple(cause.id for cause in causes)
+            if cause_ids not in remaining_by_causes:
+                remaining_by_causes[cause_ids] = _stalls_despite(facts, group, causes)
+            is_explained = not _is_among(stall, remaining_by_causes[cause_ids])
+        yield _excuse(stall, (causes or suspects) if is_explained else suspects, is_explained=is_explained)
+
+
+def _degrades(fault: Window) -> bool:
+    """Tell whether a fault leaves its targets running, and may keep them from serving."""
+    return fault.has_only(*DEGRADES) and fault.may_disturb_service()
+
+
+def _stalls_despite(facts: Facts, group: str, counted: Sequence[Window]) -> list[Stall]:
+    """Return the stalls of a group if, of the degrading faults, only the `counted` ones had an effect."""
+    faults = [*counted, *(fault for fault in facts.windows if not _degrades(fault))]
+    facts = replace(facts, windows=tuple(sorted(faults, key=lambda fault: fault.inject_begin)))
+    sends = GroupSends(facts, group)
+    stalls = [*sends.stalls(), *stalls_of_all_readers(facts, group, sends.allowed_silence_ns, [])]
+    return [
+        stall
+        for stall in stalls
+        if stall.what != "idle"
+        and not is_machines_stall(facts, stall, sends.allowed_silence_ns)
+        and not vacancy_excuse(facts, group, stall.consumer_group, (stall.begin, stall.end))
+    ]
+
+
+def _is_among(stall: Stall, others: Sequence[Stall]) -> bool:
+    """Tell whether a stall overlaps another one of the same clients."""
+    alike = (other for other in others if (other.what, other.consumer_group) == (stall.what, stall.consumer_group))
+    return any(other.begin < stall.end and stall.begin < other.end for other in alike)
+
+
+def _joined_by_onset(stalls: Sequence[Stall]) -> list[Stall]:
+    """Join the stalls that are parts of one outage, which the grace periods of other faults have divided."""
+    outages: dict[tuple[str, str, int], Stall] = {}
+    for stall in stalls:
+        key = (stall.what, stall.consumer_group, stall.onset)
+        outages[key] = replace(outages.get(key, stall), end=stall.end)
+    return list(outages.values())
+
+
+def _faults_near(facts: Facts, faults: Sequence[Window], stall: Stall) -> list[Window]:
+    """Return the faults that were active in a stall, or so shortly before that their targets may not have recovered."""
+    meta = facts.history.meta
+    recovery_s = meta.start_s + meta.progress.grace_s + (meta.claims.redelivery_s or 0)
+    since = stall.onset - round(recovery_s * 1e9)
+    return faults_during(faults, since, stall.end) or faults_during(faults, 0, stall.end)  # idle time delays a recovery
+
+
+def _is_as_short_as_failover(facts: Facts, stall: Stall) -> bool:
+    """Tell whether one election explains a whole outage. Every fault but a mild one can cause that."""
+    progress = facts.history.meta.progress
+    return facts.idle.non_idle_ns(stall.onset, stall.end) <= (progress.grace_s + progress.window_s) * 1e9
+
+
+def _as_cause(facts: Facts, fault: Window, stall: Stall) -> Window | None:
+    """Return a fault with the effect that its size or the observations show during a stall; None without evidence.
+
+    A user's fault counts as a pause, since nothing shows that the other nodes still heard a leader that it hit.
+    """
+    if fault.size is not FaultSize.UNKNOWN:
+        return fault if fault.size is FaultSize.HEAVY else None
+    if not (_coincides(facts, fault, stall) or all(_missed_polls(facts, fault, node) for node in fault.targets)):
+        return None
+    if fault.has(Effect.USER_DEFINED):
+        return replace(fault, recorded_effects=fault.effects | {Effect.FREEZES_PROCESS})
+    return fault
+
+
+def _coincides(facts: Facts, fault: Window, stall: Stall) -> bool:
+    """Tell whether an outage began while only this fault disturbed the cluster, and lasted until its healing."""
+    timeout_ns = facts.history.meta.operation_timeout_ns
+    active = faults_during(facts.cluster_windows, stall.onset, stall.onset + timeout_ns)
+    disturbing_ids = [other.id for other in active if other.may_disturb_service()]
+    return disturbing_ids == [fault.id] and stall.end + timeout_ns >= min(fault.heal_begin, last_send(facts))
+
+
+def _missed_polls(facts: Facts, fault: Window, node: str) -> bool:
+    """Tell whether a node left most status requests during a fault unanswered."""
+    polls = [poll for poll in facts.observed.all_statuses if poll.node == node and fault.covers(poll.asked_at)]
+    return 2 * sum(not poll.answered for poll in polls) > len(polls)
+
+
+def _excuse(stall: Stall, faults: Sequence[Window], *, is_explained: bool) -> Excuse:
+    """Return the excuse that these faults give a stall. Their proofs are its evidence only if they explain it."""
+    proofs = [index for fault in faults if fault.is_injection_proven for index in fault.ops]
+    missing = "an acknowledgement" if stall.what == "send" else "a delivery"
+    return Excuse(
+        kind=ExcuseKind.DEGRADED_NODE,
+        source=joined([f"{fault.title} ({fault.id})" for fault in faults], 3),
+        harm=f"{(stall.end - stall.onset) / 1e9:.1f} s without {missing} from {stall.group}",
+        evidence=tuple(proofs[:LISTED]) if is_explained else (),
+        steps=tuple(fault.id for fault in faults),
+        span_s=span_s(stall.onset, stall.end),
+    )
