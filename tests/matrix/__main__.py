@@ -13,7 +13,7 @@ import click
 from tests.matrix.cells import Cell, cells_of
 from tests.matrix.model_flaws import model_flaws
 from tests.matrix.simulated_flaws import simulated_flaws
-from tests.matrix.steps import harmless_steps
+from tests.matrix.steps import WITHOUT_MILD_FORM, harmless_steps
 
 NAMED_STEPS = 4
 
@@ -35,6 +35,8 @@ def main(flaw_patterns, step_patterns, out):
             steps_by_cell = process.submit(row_results, name, flaws[name], steps, out).result()
         totals.update({cell: len(its_steps) for cell, its_steps in steps_by_cell.items()})
         click.echo(f"{name}: {'; '.join(cells_text(*pair) for pair in steps_by_cell.items())}")
+    for kind, reason in WITHOUT_MILD_FORM.items():
+        click.echo(f"{kind} has no column: {reason}")
     click.echo(", ".join(f"{totals[cell]} {cell}" for cell in Cell))
     raise SystemExit(totals[Cell.HIDDEN] > 0)
 

@@ -6,11 +6,13 @@ A row has a method `run(seed, step, folder)`, which returns an `Outcome`; `step`
 from dataclasses import dataclass
 from enum import StrEnum
 
+from checkers.history.files import read_events
 from checkers.judgement import judge
 from checkers.verdict import Validity
 from lab.campaigns.flawtable import FIRST_SEED
 from lab.errors import PlanError
 from lab.recording.merge import merge_journals, remove_journals
+from tests.matrix.rewritten_faults import injected_step, rewritten
 
 SEEDS = range(FIRST_SEED, FIRST_SEED + 6)
 
@@ -38,13 +40,14 @@ class Outcome:
         return [check for check, result in self.by_check.items() if result is self.verdict is not Validity.VALID]
 
 
-def outcome_of(run):
+def outcome_of(run, step):
     """Judge a run that has ended, and store its verdict. A report would only cost time."""
     if run.interrupted:
         raise KeyboardInterrupt
     merge_journals(run.folder, run.recording.sizes)
     remove_journals(run.folder)
-    verdict = judge(run.folder.history, run.folder.path)
+    history = run.folder.history if injected_step(step) == step else rewritten(read_events(run.folder.history), step)
+    verdict = judge(history, run.folder.path)
     run.folder.verdict.write_bytes(verdict.encode())
     return Outcome(verdict.valid, {record.name: record.valid for record in verdict.records})
 

@@ -4,17 +4,21 @@ from copy import deepcopy
 from dataclasses import dataclass, replace
 from math import inf
 
+from lab.errors import PlanError
 from lab.plan_checks.checked_plan import NOWHERE, check_tables
+from nemesis.effects import Need
+from nemesis.vocabulary import effects_of
 from tests.matrix.cells import outcome_of
-from tests.matrix.steps import BEFORE_END_S, BUSY, BUSY_SHARE
+from tests.matrix.rewritten_faults import injected_step
+from tests.matrix.steps import BUSY, BUSY_SHARE, period_of
 from tests.model import scenario as model
-from tests.model.additions import FAULT_S, with_step
+from tests.model.additions import with_step
 from tests.model.kinds_system import ADDITIONS, HOLDER, Holder
 from tests.model.operations import FILE_ENDING
 from tests.model.power_cut import POWER_CUT
-from tests.model.record import Period
 from tests.model.routing_system import ROUTER, Router
 from tests.model.scenario import Defect, Fault, Scenario, Transactions
+from tests.model.step_kinds import why_unsupported
 from tests.model.transaction_truth import TransactionTruth
 from tests.model.truth import Truth
 from tests.model.virtual_run import recorded_plan, recorded_run, replaced, write_system_file
@@ -40,7 +44,7 @@ class ModelDefect:
         scenario = _extended(self.scenario, seed, step)
         run, record = recorded_run(scenario, folder)
         truth = (TransactionTruth if scenario.transactions else Truth)(scenario, record)
-        return replace(outcome_of(run), has_recorded_harm=bool(truth.why_not_valid()))
+        return replace(outcome_of(run, step), has_recorded_harm=bool(truth.why_not_valid()))
 
 
 @dataclass(frozen=True)
@@ -55,7 +59,7 @@ class RoutingFlaw:
         scenario = _extended(replace(WITHOUT_READERS, shape=shape, sends=200), seed, step)
         tables = _plan_tables(scenario, "routing_system import SystemWithFilters", "routing", folder)
         run, _ = recorded_plan(scenario, check_tables(tables, NOWHERE), folder)
-        return outcome_of(run)
+        return outcome_of(run, step)
 
 
 @dataclass(frozen=True)
@@ -76,7 +80,7 @@ class HoldingFlaw:
             tables["judge"] |= {"add": ["handled-in-order"]}
         with replaced(ADDITIONS):
             run, _ = recorded_plan(scenario, check_tables(tables, NOWHERE), folder)
-        return outcome_of(run)
+        return outcome_of(run, step)
 
 
 def model_flaws():
@@ -141,8 +145,12 @@ def _extended(scenario, seed, step):
     scenario = replace(scenario, seed=seed)
     if step == BUSY:
         return replace(scenario, behaviour=replace(scenario.behaviour, busy_share=BUSY_SHARE))
-    at_s = scenario.time_limit_s - BEFORE_END_S
-    return with_step(scenario, step, Period(at_s, at_s + FAULT_S)) if step else scenario
+    if not (step := injected_step(step)):
+        return scenario
+    # The model does not feel a slow link, which is right for a mild one.
+    if (reason := why_unsupported(step)) and not effects_of(step).has(Need.SLOW_LINKS):
+        raise PlanError(reason)
+    return with_step(scenario, step, period_of(step, scenario.time_limit_s))
 
 
 def _plan_tables(scenario, imported_system, workload, folder):

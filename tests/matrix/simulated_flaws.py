@@ -10,7 +10,8 @@ from lab.run.runner import record_plan
 from nemesis.effects import Need
 from nemesis.vocabulary import effects_of
 from tests.matrix.cells import SEEDS, outcome_of
-from tests.matrix.steps import BEFORE_END_S, BUSY, BUSY_SHARE
+from tests.matrix.rewritten_faults import injected_step
+from tests.matrix.steps import BEFORE_END_S, BUSY, BUSY_SHARE, period_of
 from tests.model.additions import FAULT_S
 from tests.model.scenario import Fault
 
@@ -37,8 +38,8 @@ class SimulatedFlaw:
     row: Row
 
     def run(self, seed, step, folder):
-        plan = replace(self.row, tables=self._tables(seed, step), simulated=True).plan(seed)
-        outcome = outcome_of(record_plan(check_plan(plan), folder, keeps_stores=False))
+        plan = replace(self.row, tables=self._tables(seed, injected_step(step)), simulated=True).plan(seed)
+        outcome = outcome_of(record_plan(check_plan(plan), folder, keeps_stores=False), step)
         invariants = outcome.by_check.pop("invariants-hold")
         return replace(outcome, has_recorded_harm=invariants is Validity.INVALID)
 
@@ -56,7 +57,8 @@ class SimulatedFlaw:
             load["handling"] = f"{round(1000 * BUSY_SHARE * load['consumers'] / load['rate'])}ms"
         elif step:
             effects = effects_of(step)
-            faults.append(Fault(step, limit_s - BEFORE_END_S, 0 if effects.permanent else FAULT_S).table())
+            period = period_of(step, limit_s)
+            faults.append(Fault(step, period.begin_s, 0 if effects.permanent else period.length_s).table())
             if effects.has(Need.SECOND_LINK):
                 cluster["lines"] = 2
         changed = {"time_limit": f"{limit_s}s", "load": load, "cluster": cluster, "fault": faults, "judge": judge}

@@ -3,10 +3,12 @@
 import pytest
 
 from checkers.verdict import Validity
+from nemesis.vocabulary import all_kinds
 from tests.matrix.cells import Cell, Outcome, cell_of, cells_of
 from tests.matrix.model_flaws import model_flaws
+from tests.matrix.rewritten_faults import BY_USER, MILD_LINK
 from tests.matrix.simulated_flaws import simulated_flaws
-from tests.matrix.steps import BUSY, CLOCK_SET_BACK, LATER_FILTER, harmless_steps
+from tests.matrix.steps import BUSY, CLOCK_SET_BACK, LATER_FILTER, WITHOUT_MILD_FORM, harmless_steps
 
 VALID, UNKNOWN, INVALID = Validity.VALID, Validity.UNKNOWN, Validity.INVALID
 
@@ -20,6 +22,8 @@ def flaws():
     ("name", "step"),
     [
         ("release-early", CLOCK_SET_BACK),
+        ("election-needs-one-more", MILD_LINK),
+        ("model:forget-group", BY_USER),
         ("model:ignore-filter", LATER_FILTER),
         ("model:forget-acknowledgements", BUSY),
         ("model:standstill-of-one-partition", BUSY),
@@ -27,6 +31,11 @@ def flaws():
 )
 def test_a_step_that_resembles_an_excuse_leaves_the_flaw_invalid(flaws, name, step, tmp_path):
     assert dict(cells_of(flaws[name], [step], tmp_path)) == {step: Cell.INVALID}
+
+
+def test_each_kind_of_fault_has_either_a_column_or_a_reason():
+    with_column = {step.partition(":")[0] for step in harmless_steps()}
+    assert {kind.word for kind in all_kinds()} - with_column == set(WITHOUT_MILD_FORM)
 
 
 @pytest.mark.slow
