@@ -196,6 +196,8 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     """Some nodes return from a planned restart with an empty store, as replaced pods do."""
     consuming_removes: bool = False
     """The consumer group takes messages out of the queue, so the final read finds only those that are left."""
+    escape_setting: str = ""
+    """The setting, with its value, by which a group without its leader releases held messages in another group."""
     pops_singly: bool = False
     """Each request of a consumer removes one message, and the server sends none ahead."""
     idle_limit: Limit | None = None
@@ -334,7 +336,7 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
         del stored["to_retry_safely"], stored["to_redeliver_sooner"], stored["consumers_can_reject"]
         del stored["rerouting_s"], stored["start_needs_last_node"]
         optional = ("ephemeral", "may_split", "followers_restart_empty", "idle_limit", "groups_expire", "repairs")
-        for name in (*optional, "cleanup", "periodic_copy", "needed_releases", "vendor"):
+        for name in (*optional, "cleanup", "periodic_copy", "needed_releases", "vendor", "escape_setting"):
             if not stored[name]:
                 del stored[name]
         if self.metadata_synced is None:

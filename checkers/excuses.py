@@ -63,15 +63,22 @@ class ExcuseKind(StrEnum):
     message with several attempts may also be stored after the next one of its producer."""
     REPEATED_RELEASE = "repeated-release"
     """A delayed or transactional message is stored twice. RocketMQ moves it into its topic at least once."""
+    REMOTE_ESCAPE = "remote-escape"
+    """A delayed or transactional message is in another broker group than it was sent to. A setting allows that, and a
+    fault hit its own group before the message was first read."""
+    LEASE = "lease"
+    """A lock that nobody released is granted again. Its stated lease had ended, no fault can have erased it, or a lock
+    that was no older expired without a fault."""
     CLOCK = "clock"
     """A delayed message comes too early. While it waited, the clock of a node that may have led its group was wrong by
     at least that much."""
     BACKLOG = "backlog"
-    """A queue waits while a consumer works off other messages, and does not alternate between other queues for newer
+    """A queue waits while a consumer works off other messages, and does not go on fetching much newer
     ones. Beyond `consumer_rto_s`, all consumers must be busy, and one of them must get no newer messages at all."""
     PREFETCH = "prefetch"
-    """A message comes again after its confirmed acknowledgement, from a client that may have held it since before. If a
-    fault came in between, the message must have been due for a redelivery before the confirmation."""
+    """A message comes again after its confirmed acknowledgement, from a client that may have held it since before: no
+    poll has found its buffer empty. If a fault came in between, the message must have been due for a redelivery before
+    the confirmation."""
     OLDER_COMMIT = "older-commit"
     """Such a message comes again after the group has acknowledged an older one, which may move a committed position
     back. No fault came in between."""
@@ -101,6 +108,7 @@ _REMEDY_BY_KIND: Final = {
     ExcuseKind.MAY_REMOVE: "Run again without that command.",
     ExcuseKind.RETENTION: "Run again without that limit.",
     ExcuseKind.DEGRADED_NODE: "Run again without that fault, or with `pause` in its place.",
+    ExcuseKind.LEASE: "Set locks_expire in the workload to the lease in seconds.",
     ExcuseKind.CLOCK: "Run again without that step.",
     ExcuseKind.PREFETCH: "Run again with a shorter load.handling.",
     ExcuseKind.OLDER_COMMIT: "Run again with one consumer.",

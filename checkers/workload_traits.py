@@ -22,6 +22,8 @@ class ModelTraits(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     """The workload says itself how the final state of a key is read."""
     locks_expire: bool | None = None
     """Whether a lock may become free without a release; None if the workload does not say."""
+    lease_s: float | None = None
+    """For how long a lock that nobody releases must stay held; None if the workload does not say."""
 
 
 class Traits(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):

@@ -159,6 +159,8 @@ def _drain(facts: Facts, records: Sequence[Record]) -> Iterator[Sentence | str]:
     trimmed = []
     short = []
     for queue, doubts in facts.drain.doubts.items():
+        if facts.logs.holds_duplicates_by_queue[queue] and queue not in facts.send_queue:
+            continue  # no check needs a final read of a retry queue
         group = split_queue(facts.queue_name(queue)).group
         rules = facts.drain.broken_rules(queue)
         if DrainRule.READY in rules:

@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 import numpy as np
 
-from checkers.history.columns import HANDLE, INFO, INVOKE, OK, History, Int
+from checkers.history.columns import FAIL, HANDLE, INFO, INVOKE, OK, History, Int
 
 ACK_ALLOWANCE_NS: Final = 100_000_000
 """So much of the time from a handling to the member's next operation counts as its own work. If the acknowledgement
@@ -15,6 +15,9 @@ takes longer, the member waits for the broker."""
 
 MAX_POLL_BACKOFF_NS: Final = 500_000_000
 """A member that got nothing, and asks again within this time, counts as asking all the while."""
+
+MIN_POLL_WAIT_NS: Final = 400_000_000
+"""A poll that fails after so long has waited for a message."""
 
 FETCH_ROUND_NS: Final = 1_000_000_000
 """A client that fetches from one of its queues also asks for the others within this time."""
@@ -110,8 +113,15 @@ def members_of(history: History, threads: frozenset[int] | None = None) -> Membe
 
 
 def empty_poll_times(history: History, thread: int) -> Int:
-    """Return when a consumer began each poll that succeeded and returned nothing, in order."""
-    return history.events.time[_consumer_operations(history, frozenset({thread})).empty_polls]
+    """Return when a consumer began each poll that returned nothing, in order. One that failed at once does not count,
+    since it need not have looked for a message."""
+    events = history.events
+    operations = _consumer_operations(history, frozenset({thread}))
+    polls = operations.polls
+    has_waited = _completion_times(history, polls) - events.time[polls] >= MIN_POLL_WAIT_NS
+    timed_out = polls[has_waited & (events.type[events.partner[polls]] == FAIL)]
+    times: Int = events.time[np.union1d(operations.empty_polls, timed_out)]
+    return times
 
 
 def handlings_during(history: History, begin: int, end: int) -> tuple[int, ...]:

@@ -156,6 +156,10 @@ FEATURES: Final = (
     ),
     # Rejected messages that a healthy broker never delivers again are a violation.
     Feature(name="held-retries", events=("group-final",), when=has_key("held_retries")),
+    # A lock must outlast its lease.
+    Feature(name="leases", events=("meta",), when=has_key("traits", "model", "lease_s")),
+    # A held message may be released in another broker group.
+    Feature(name="remote-escape", events=(FAULT,), claim="escape_setting"),
     # The workload's traits decide which checks apply, and do not follow from its name.
     Feature(name="workload-traits", events=("meta",), when=_has_new_traits),
     # The lab's own calls are no load, a kept lock may expire, and a fault must put a change at risk.

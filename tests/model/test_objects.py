@@ -19,6 +19,7 @@ WORKLOADS = [
     *((name, "") for name in (*NAMES, "tickets")),
     ("stack", "final_operations = pop_all"),
     ("mutex", "lease_s = 7"),
+    ("mutex", "lease_s = locks_expire = 600"),
     ("register", "fixed_key = 'x'; reads = {'read'}"),
 ]
 

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 import numpy as np
 
 from checkers.checks.capped_findings import report_capped
+from checkers.checks.order.escaped_messages import excuse_escaped
 from checkers.checks.order.log_rows import keeps_offset
 from checkers.facts.facts import Facts
 from checkers.facts.text import value_text
@@ -313,6 +314,7 @@ def report_wrong_queues(facts: Facts, findings: Findings) -> None:
         return
     targets = _target_queue_by_log_row(facts)
     misplaced = np.flatnonzero((targets >= 0) & (targets != facts.logs.queue))
+    misplaced = excuse_escaped(facts, findings, misplaced, targets[misplaced])
     anomalies = (_wrong_queue_anomaly(facts, row, target=int(targets[row])) for row in misplaced.tolist())
     report_capped(findings, anomalies, total=len(misplaced))
 

@@ -27,7 +27,7 @@ from checkers.facts.facts import Facts
 from checkers.history.calls import calls_of_load
 from checkers.linearizability.decision import Decision
 from checkers.linearizability.formats.calls import Call
-from checkers.linearizability.formats.kept_locks import disturbs_until, expired_locks
+from checkers.linearizability.formats.kept_locks import disturbs_until, expiry_excuses
 from checkers.linearizability.formats.lab_calls import model_of_run, model_operations, name_in_model, recorded_calls
 from checkers.linearizability.formats.recording import FAIL, INFO, OK
 from checkers.linearizability.formats.semantics import STORING
@@ -84,7 +84,7 @@ def _judge_calls(facts: Facts, traits: ModelTraits, findings: Findings) -> None:
         calls = recorded_calls(facts.history)
     summary = _check_against_model(facts, calls, traits, findings)
     _doubt_unread_keys(facts, calls, traits, findings)
-    _doubt_free_locks(facts, findings)
+    findings.excuses += expiry_excuses(facts.history)
     findings.mode = summary.model  # the report shows the model's name as the check's mode
     findings.counts.update(operations=len(calls), succeeded=summary.succeeded, keys=summary.keys)
     findings.details["result"] = msgspec.to_builtins(summary)
@@ -273,16 +273,6 @@ def _doubt_unread_keys(facts: Facts, calls: Sequence[Call], traits: ModelTraits,
             findings.found(Anomaly(UNREAD_KEY, Severity.UNDECIDED, step.detail or "the final reads did not end"))
 
 
-def _doubt_free_locks(facts: Facts, findings: Findings) -> None:
-    """Report as undecided the kept locks that may have been forgotten, and may as well have expired."""
-    if count := sum(lock.is_doubtful for lock in expired_locks(facts.history)):
-        text = (
-            f"the lab never released {many(count, 'lock')} that it found free after a fault; "
-            "say with locks_expire = False or True in the workload whether that is a violation"
-        )
-        findings.found(Anomaly(UNREAD_KEY, Severity.UNDECIDED, text))
-
-
 def _unread_keys(facts: Facts, calls: Sequence[Call], traits: ModelTraits) -> set[Any]:
     """Return the written keys whose stored state no answer shows.
 
@@ -353,8 +343,7 @@ CHECKER: Final = Checker(
     after_restart=AfterRestart.ALWAYS,
     findings={
         NOT_LINEARIZABLE: "No such order exists, for example after a stale read or with two holders of a lock.",
-        UNREAD_KEY: "Undecided: a key was written, and not read after the load and the faults; or a lock "
-        "was free after a fault, and may have expired.",
+        UNREAD_KEY: "Undecided: a key was written, and not read after the load and the faults.",
         MODEL_MISSING: "Undecided: the model is your own, and `--model` did not name it.",
         MODEL_MISMATCH: "Undecided: the model does not know an operation or its values, or raised an exception.",
         VACUOUS: "Undecided: no answer depended on what was stored.",

@@ -16,6 +16,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.fault_risks import effective_faults
 from checkers.facts.fault_windows import Window
 from checkers.linearizability.formats.calls import Call
+from checkers.linearizability.formats.kept_locks import expired_locks
 from checkers.linearizability.formats.lab_calls import model_of_run, model_operations, name_in_model, recorded_calls
 from checkers.linearizability.formats.recording import FAIL, OK
 from checkers.linearizability.garbage_collection import garbage_collection_paused
@@ -45,8 +46,9 @@ def call_risks(facts: Facts, traits: ModelTraits) -> dict[str, FaultRisk]:
         return {}
     held_spans = list(_held_spans(calls)) if model == "mutex" else None
     risks = effective_faults(facts)
+    suspects = {rival for lock in expired_locks(facts.history) for rival in lock.rivals}
     for fault in facts.windows:
-        risk = risks.get(fault.id)
+        risk = None if fault.id in suspects else risks.get(fault.id)
         precedes_load = fault.inject_end < facts.idle.first_load < facts.span.load_end  # it tests the later changes
         if risk and risk.hit is not Hit.CLIENTS and not precedes_load and not _has_risk(fault, histories, held_spans):
             risks[fault.id] = replace(risk, gap=RiskGap.NO_DEPENDENT_ANSWER)

@@ -1,8 +1,8 @@
 """Tells expired locks from forgotten ones, among those that the lab has taken and never released.
 
 The workload's own clients hold a lock briefly, so it may have a lease, or end with its connection. A kept lock that is
-granted again therefore counts against the server only if the workload says that locks never expire, or if another kept
-lock has lasted longer while no fault was active.
+granted again needs an excuse: the workload's lease had ended, no fault can have erased it, or a lock that was no
+older has expired without a fault.
 """
 
 from __future__ import annotations
@@ -12,26 +12,30 @@ from dataclasses import dataclass
 from itertools import groupby
 from typing import Final
 
+from checkers.excuses import LISTED, Excuse, ExcuseKind
+from checkers.facts.client_absences import cluster_faults
+from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_windows import Window, phases, windows
 from checkers.history.calls import CALL, KEEP, is_rejection
 from checkers.history.columns import NEVER, History
 from checkers.history.rare_operations import Operation, operations_of
 from checkers.linearizability.refusals import is_refusal
+from checkers.text.formatting import many
 
 EXPIRY_DELAY_NS: Final = 1_000_000_000
-"""A server may free a lock so long after its lease has ended."""
+"""A server may free a lock so long before or after the end of its lease."""
 
 
 @dataclass(frozen=True, slots=True)
 class ExpiredLock:
     """A kept lock that was granted again by the call with the event `index`, and may have expired before.
 
-    It `is_doubtful` if a fault may as well have erased it: one had begun, and the lock was never seen held.
+    `rivals` has the ids of the faults that may as well have erased it.
     """
 
     key: str | None
     index: int
-    is_doubtful: bool
+    rivals: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,20 +48,58 @@ class _KeptLock:
 
 
 def expired_locks(history: History) -> list[ExpiredLock]:
-    """Return the kept locks that may have expired. The model must not see that they were granted again."""
+    """Return the kept locks that may have expired. `expiry_excuses` accounts for their second grants, in place of
+    the model."""
     model = history.meta.traits.model
     if model is None or model.name != "mutex" or model.locks_expire is False:
         return []
     faults = windows(history, phases(history))
     locks = list(_kept_locks(history))
-    lifetime_ns = 0 if model.locks_expire else _proven_lifetime_ns(locks, faults)
-    expired = []
-    for lock in locks:
-        if lock.granted is not None and _end(lock.granted) - lock.taken.invoked.time > lifetime_ns:
-            follows_fault = any(fault.inject_begin <= _end(lock.granted) for fault in faults)
-            is_doubtful = model.locks_expire is None and follows_fault and not lock.refused
-            expired.append(ExpiredLock(lock.taken.invoked.key, lock.granted.invoked.index, is_doubtful))
-    return expired
+    if model.lease_s is not None:
+        lifetime_ns = round(model.lease_s * 1e9) - min(EXPIRY_DELAY_NS, round(model.lease_s * 1e9 / 2))
+    else:
+        lifetime_ns = 0 if model.locks_expire else _proven_lifetime_ns(locks, faults)
+    of_cluster = cluster_faults(history, faults)
+    freed = [
+        (lock.granted.invoked, _end(lock.granted) - lock.taken.invoked.time, _erasing_faults(history, of_cluster, lock))
+        for lock in locks
+        if lock.granted is not None
+    ]
+    longest_lease_ns = min((age_ns for _, age_ns, rivals in freed if not rivals), default=NEVER)
+    return [
+        ExpiredLock(grant.key, grant.index, () if model.lease_s or age_ns >= longest_lease_ns else rivals)
+        for grant, age_ns, rivals in freed
+        if age_ns > lifetime_ns
+    ]
+
+
+def expiry_excuses(history: History) -> Iterator[Excuse]:
+    """Yield one excuse for the kept locks that have expired, and one for those that a fault may have erased."""
+    expired = expired_locks(history)
+    for locks in ([lock for lock in expired if not lock.rivals], [lock for lock in expired if lock.rivals]):
+        if locks:
+            yield Excuse(
+                kind=ExcuseKind.LEASE,
+                source="the end of a lease",
+                harm=f"the second grant of {many(len(locks), 'lock')} that nobody had released",
+                evidence=tuple(lock.index for lock in locks[:LISTED]),
+                rivals=tuple(dict.fromkeys(rival for lock in locks for rival in lock.rivals)),
+            )
+
+
+def _erasing_faults(history: History, faults: Sequence[Window], lock: _KeptLock) -> tuple[str, ...]:
+    """Return the ids of the faults that may have erased a lock between its last sighting and its second grant."""
+    held_ns = (lock.refused or [lock.taken])[-1].invoked.time
+    granted_ns = _end(lock.granted or lock.taken)
+    is_replicated = history.meta.claims.replicas > 1
+    rivals = []
+    for fault in faults:
+        keeps_memory = fault.has_only(Effect.FREEZES_PROCESS, Effect.CUTS_NETWORK, Effect.DEGRADES_NETWORK)
+        # A deposed leader may go on granting locks for a while after the healing.
+        until_ns = disturbs_until(fault) + (history.meta.recovery_ns if keeps_memory else 0)
+        if (is_replicated or not keeps_memory) and fault.inject_begin <= granted_ns and held_ns <= until_ns:
+            rivals.append(fault.id)
+    return tuple(rivals)
 
 
 def _kept_locks(history: History) -> Iterator[_KeptLock]:

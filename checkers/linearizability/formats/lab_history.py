@@ -38,6 +38,7 @@ from checkers.history.event import SEND_OK, Event, HistoryError
 from checkers.history.files import decode_block
 from checkers.history.meta import MetaError
 from checkers.linearizability.formats import json_lines
+from checkers.linearizability.formats.kept_locks import expiry_excuses
 from checkers.linearizability.formats.lab_calls import ModelOperations, model_operations, recorded_calls
 from checkers.linearizability.formats.source import Source
 from checkers.linearizability.operations import NEVER, NULL, Code, Int, LazyOperations, Operation, Operations, Outcome
@@ -96,7 +97,9 @@ def read(
         index, reason = min(mistakes)
         raise source.error(lines[index], reason)
     if has_calls:
-        return model_operations(recorded_calls(history), model, str(source.path))
+        converted = model_operations(recorded_calls(history), model, str(source.path))
+        unproven = (excuse.text for excuse in expiry_excuses(history) if not excuse.holds)
+        return ModelOperations(converted.operations, (*converted.doubts, *unproven))
     return as_logs(history, lines) if model == "append-log" else LabOperations(history, _fifo(history), lines)
 
 

@@ -87,6 +87,7 @@ def claims_of(plan: Plan) -> Claims:
         consumers_can_reject=plan.load.pushes and not plan.load.traits.is_ordered,  # an orderly one retries by itself
         vendor_advice=dict(VENDOR_ADVICE),
         needed_releases=CLIENT_RELEASES | ({} if is_release else SERVER_RELEASES),
+        escape_setting="enableRemoteEscape=true" if is_release and _slaves_escape(plan) else "",
         retention_setting="fileReservedTime",
         limits=[Limit(f"fileReservedTime={hours}", age_s=int(hours) * 3600)] if hours.isdecimal() else [],
         replaces_former_store=mode == MASTER_SLAVE,
@@ -102,6 +103,12 @@ def claims_of(plan: Plan) -> Claims:
         to_sync=promise.to_sync,
         to_write=promise.to_write,
     )
+
+
+def _slaves_escape(plan: Plan) -> bool:
+    """Tell whether a slave that acts as master hands due messages to the master of another group."""
+    settings = settings_of(plan, master=False)
+    return all(settings.get(key, "").lower() == "true" for key in ("enableSlaveActingMaster", "enableRemoteEscape"))
 
 
 def _periodic_copy(plan: Plan) -> PeriodicCopy | None:

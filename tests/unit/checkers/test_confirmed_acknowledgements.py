@@ -20,14 +20,14 @@ def judged(steps, **claims):
             add_lab_step(story, *step.split())
             continue
         process, name, value, position, *member = step.split()
-        f = name.removeprefix("lost-")
+        f = name.rpartition("-")[2]
         extras = {"group": "g", "queue": QUEUE, "member": "".join(member) or None}
         story.now += MS
         story.add(int(process), "invoke", f, None if f == "poll" else value, **extras)
-        story.now += MS
+        story.now += 500 * MS if name == "failed-slow-poll" else MS
         polled = {} if value == "-" else {QUEUE: [[int(position), value]]}
         result = polled if f == "poll" else value
-        story.add(int(process), "ok" if f == name else "info", f, result, **extras)
+        story.add(int(process), "ok" if f == name else "fail" if f == "poll" else "info", f, result, **extras)
     findings = Findings("C11", "")
     judge_acknowledgements(gather(story.history()), findings)
     return findings.record()
@@ -121,6 +121,8 @@ OLDER_ACK = "3 poll a 0, 1 poll b 1, 1 ack b 1, 3 ack a 0"
         (["2 poll - -", ACK, "wait 2, 2 poll - -", AGAIN], "invalid", 1, []),
         (["2 poll - -", ACK, "2 poll - -, wait 2", AGAIN], "valid", 0, ["prefetch"]),
         (["2 poll - -", ACK, "inject cuts-network x, wait 2, 2 poll - -", AGAIN], "unknown", 0, ["prefetch"]),
+        (["2 poll - -", ACK, KILL, "wait 2, 2 failed-slow-poll - -", AGAIN], "invalid", 1, []),
+        (["2 poll - -", ACK, KILL, "wait 2, 2 failed-poll - -", AGAIN], "unknown", 0, ["prefetch"]),
         ([OLDER_ACK, AGAIN], "valid", 0, ["older-commit"]),
         ([OLDER_ACK, KILL, AGAIN], "unknown", 0, ["older-commit"]),
         ([OLDER_ACK, "1 poll c 2, 1 ack c 2", KILL, AGAIN], "invalid", 1, []),

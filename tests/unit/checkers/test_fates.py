@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from checkers.explanation.undecided import unknown_reasons
 from checkers.facts.facts import Facts, gather
 from checkers.facts.fates import Fate
 from checkers.facts.run_facts import lost_sends
@@ -153,3 +154,9 @@ def test_a_large_run_says_that_it_was_not_recounted(tmp_path, monkeypatch):
     assert verdict.valid is Validity.VALID
     assert not verdict.record("C1").details["recounted"]
     assert "not-recounted" in [remark.kind for remark in verdict.remarks]
+
+
+def test_an_unread_retry_queue_is_no_reason_for_an_unknown_verdict(tmp_path):
+    facts = facts_of(f"{SENT}; queue %RETRY%g/broker-a/0; {HANDLED}; queue t/broker-a/0; {ALL_READ}", tmp_path)
+    assert facts.drain.doubts
+    assert unknown_reasons(facts, [], []) == []

@@ -56,7 +56,14 @@ def test_a_write_is_lost_only_if_all_later_answers_fit_an_earlier_state(tmp_path
 
 @pytest.mark.parametrize(
     ("declared", "other_lock_s", "expected"),
-    [("", 9, "invalid"), ("", 2, "unknown"), ("locks_expire=false", 2, "invalid"), ("locks_expire=true", 9, "valid")],
+    [
+        ("", 9, "invalid"),
+        ("", 2, "unknown"),
+        ("locks_expire=false", 2, "invalid"),
+        ("locks_expire=true", 9, "unknown"),
+        ("lease_s=600", 2, "invalid"),
+        ("lease_s=2", 1, "valid"),
+    ],
 )
 def test_a_free_lock_is_a_violation_unless_it_may_have_expired(tmp_path, declared, other_lock_s, expected):
     after = f"call acquire mode=keep; call acquire key=b mode=keep; wait {other_lock_s} s"
@@ -64,6 +71,16 @@ def test_a_free_lock_is_a_violation_unless_it_may_have_expired(tmp_path, declare
         tmp_path, f"mutex {declared}", "call acquire mode=keep", after, "call acquire key=b round=1: rejected"
     )
     assert verdict.record("operations-linearizable").valid.word == expected
+
+
+@pytest.mark.parametrize("declared", ["", "locks_expire=true"])
+@pytest.mark.parametrize(("other_lock_s", "expected"), [(2, "valid"), (9, "unknown")])
+def test_a_lock_has_expired_if_a_younger_one_has_without_a_fault(tmp_path, declared, other_lock_s, expected):
+    before = "call acquire mode=keep; call acquire mode=keep: rejected"
+    after = f"call acquire mode=keep; call acquire key=b mode=keep; wait {other_lock_s} s"
+    verdict = verdict_of(tmp_path, f"mutex {declared}", before, after, "call acquire key=b round=1")
+    record = verdict.record("operations-linearizable")
+    assert (record.valid.word, {excuse.kind for excuse in record.excuses}) == (expected, {"lease"})
 
 
 @pytest.mark.parametrize("model", ["fifo-queue", "total-queue"])

@@ -45,12 +45,14 @@ class FileWorkload:
         self.topic: str = self._attribute("topic", "")
         self.settings = {key: property_text(value) for key, value in self._attribute("settings", {}).items()}
         is_own = self.own_model is not None  # the user's own object, and not the name of a built-in model
+        expiry = self._attribute("locks_expire", None)
         self.model_traits = ModelTraits(
             name=type(self.model).__name__ if is_own else self.model,
             is_own=is_own,
             reads=self.reads,
             has_final_operations=self.has("final_operations"),
-            locks_expire=self._attribute("locks_expire", None),
+            locks_expire=None if expiry is None else bool(expiry),
+            lease_s=None if isinstance(expiry, bool) else expiry,
         )
 
     @property
@@ -103,8 +105,9 @@ class FileWorkload:
 
     def _attribute_mistakes(self) -> Iterator[str]:
         """Yield a message for each of the workload's optional attributes that is invalid."""
-        if not isinstance(self._attribute("locks_expire", None), bool | None):
-            yield f"{self._location_of('locks_expire')}: locks_expire must be True or False"
+        expiry = self._attribute("locks_expire", None)
+        if not (isinstance(expiry, bool | None) or (type(expiry) in (int, float) and 0 < expiry <= 1e9)):
+            yield f"{self._location_of('locks_expire')}: locks_expire must be True, False or a lease in seconds"
         reads = self._attribute("reads", ())
         if not isinstance(reads, set | frozenset | list | tuple) or not all(isinstance(name, str) for name in reads):
             yield f'{self._location_of("reads")}: reads must be a set of names, such as {{"read"}}'

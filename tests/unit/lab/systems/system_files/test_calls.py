@@ -178,7 +178,7 @@ def test_a_key_is_unread_if_no_node_answers_for_it(tmp_path, failing, seconds, u
         ('"register"', '"regster"', "3: unknown model .*register"),
         ('model = "register"', "", "2: the workload needs a model"),
         ('{"read"}', '"read"', "4: reads must be a set"),
-        ('reads = {"read"}', "locks_expire = 5", "4: locks_expire must be True or False"),
+        ('reads = {"read"}', "locks_expire = -5", "4: locks_expire must be True, False or a lease in seconds"),
         ("def client", "def connect", "2: class Workload lacks the method client"),
         ("self, process", "self", "6: operations.. takes other arguments"),
         ("def operations", "async def operations", "6: .*cannot be async"),
