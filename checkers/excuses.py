@@ -58,6 +58,9 @@ class ExcuseKind(StrEnum):
     NO_PROMISE = "no-promise"
     """What the system never promised to keep is gone: a message without an acknowledgement, its position, or after a
     fault a consumer offset that is not durable."""
+    KEPT_KEY = "kept-key"
+    """Keys that the lab has added to a user's workload are gone or unreadable, and so is one that met no fault. A fault
+    is a rival if an older key is still there, or if the keys may have been readable before it."""
     RETRY = "retry"
     """A message is stored twice, and its send had several attempts, or the client is declared to repeat sends. A
     message with several attempts may also be stored after the next one of its producer."""
@@ -109,6 +112,7 @@ _REMEDY_BY_KIND: Final = {
     ExcuseKind.RETENTION: "Run again without that limit.",
     ExcuseKind.DEGRADED_NODE: "Run again without that fault, or with `pause` in its place.",
     ExcuseKind.LEASE: "Set locks_expire in the workload to the lease in seconds.",
+    ExcuseKind.KEPT_KEY: "Set kept_keys in the workload: True if such keys must last, or else False.",
     ExcuseKind.CLOCK: "Run again without that step.",
     ExcuseKind.PREFETCH: "Run again with a shorter load.handling.",
     ExcuseKind.OLDER_COMMIT: "Run again with one consumer.",

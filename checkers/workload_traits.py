@@ -24,6 +24,10 @@ class ModelTraits(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     """Whether a lock may become free without a release; None if the workload does not say."""
     lease_s: float | None = None
     """For how long a lock that nobody releases must stay held; None if the workload does not say."""
+    kept_keys_may_expire: bool = False
+    """The workload does not say that the keys which the lab keeps must last until the end."""
+    has_kept_keys: bool = True
+    """False if the workload has turned them off."""
 
 
 class Traits(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):

@@ -9,6 +9,7 @@ from typing import Final
 from checkers.call_results import MAX_FAULTS_NAMED, CallResult
 from checkers.check_names import CheckCode
 from checkers.checks.soundness.call_risks import recorded_gaps
+from checkers.excuses import ExcuseKind
 from checkers.explanation.responsible_settings import Weakness, responsible_settings
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import CHANGES_ROLES, STOPS_WORK, Effect
@@ -24,6 +25,9 @@ from checkers.workload_traits import ModelTraits
 
 DISK: Final = "the disk"
 REPLICA: Final = "a replica"
+WITHOUT_KEPT_KEYS: Final = (
+    "Let a client leave a change in place across the fault, or set judge.gates.faults_with_risk = 0 if none can last."
+)
 CLIENT_SETTINGS: Final = "A setting of clients takes effect only if the workload's client applies it."
 
 
@@ -57,9 +61,25 @@ def call_sentences(facts: Facts, traits: ModelTraits, records: Sequence[Record],
         return [
             Sentence(SentenceKind.RESULT, f"All {operations} {claim} ({result.model})."),
             Sentence(SentenceKind.CAVEAT, caveat),  # an empty sentence is dropped later
+            Sentence(SentenceKind.CAVEAT, _kept_keys_text(traits, records)),
         ]
     run_outcome = "the cluster broke other promises" if valid is Validity.INVALID else "the run proves nothing"
-    return [Sentence(SentenceKind.RESULT, f"No operation is known to violate the model, but {run_outcome}.")]
+    return [
+        Sentence(SentenceKind.RESULT, f"No operation is known to violate the model, but {run_outcome}."),
+        Sentence(SentenceKind.CAVEAT, _kept_keys_text(traits, records)),
+    ]
+
+
+def _kept_keys_text(traits: ModelTraits, records: Sequence[Record]) -> str:
+    """Return why kept keys have no part in the verdict; "" if they have."""
+    if not traits.has_kept_keys:
+        return "The workload has kept_keys = False, so a loss shows only in what its clients leave stored."
+    if any(excuse.kind is ExcuseKind.KEPT_KEY for record in records for excuse in record.excuses):
+        return (
+            "Keys that the lab wrote to keep until the end were gone or unreadable even without a fault, so they prove "
+            "neither loss nor safety; kept_keys = False in the workload turns them off."
+        )
+    return ""
 
 
 def call_remedies(facts: Facts, records: Sequence[Record]) -> list[Remedy]:
@@ -119,7 +139,8 @@ def riskless_call_sentences(facts: Facts, traits: ModelTraits, records: Sequence
     if not (gaps := recorded_gaps(records)):
         return []
     risks = [replace(risk, gap=gaps.get(fault)) for fault, risk in effective_faults(facts).items()]
-    pairs = risk_sentences(risks, {RiskGap.NO_DEPENDENT_ANSWER: _what_to_add(facts, traits)})
+    advice = WITHOUT_KEPT_KEYS if _kept_keys_text(traits, records) else _what_to_add(facts, traits)
+    pairs = risk_sentences(risks, {RiskGap.NO_DEPENDENT_ANSWER: advice})
     return [Sentence(SentenceKind.NO_RISK, text) for pair in pairs for text in pair]
 
 
@@ -130,7 +151,10 @@ def _what_to_add(facts: Facts, traits: ModelTraits) -> str:
     if not has_kept_keys and (not traits.is_own or traits.reads or traits.has_final_operations):
         return "Build the workload's keys from process.key, so that the lab can keep some across each fault."
     if traits.name == "mutex":
-        return "Raise Rejected for a lock that is taken, and let a lock outlast the fault and its holder's connection."
+        return (
+            "Raise Rejected for a lock that is taken, and let a lock outlast the fault. If it ends with its "
+            "connection, set kept_keys = False in the workload and judge.gates.faults_with_risk = 0 in the plan."
+        )
     if traits.reads or traits.has_final_operations:
         return "Let a change succeed before the fault, and let the final reads show it."
     return "Add reads to the workload, or final_operations(key), which yields operations that show a key's state."

@@ -164,6 +164,8 @@ FEATURES: Final = (
     Feature(name="workload-traits", events=("meta",), when=_has_new_traits),
     # The lab's own calls are no load, a kept lock may expire, and a fault must put a change at risk.
     Feature(name="kept-keys", events=("meta",), when=has_key("traits", "model")),
+    # Kept keys that are also missing without a fault prove neither loss nor safety.
+    Feature(name="expiring-kept-keys", events=("meta",), when=has_key("traits", "model", "kept_keys_may_expire")),
 )
 
 

@@ -87,7 +87,8 @@ class Workload(Protocol):
     aim, and ``create(node, topic)`` creates it in place of the system's method. ``disclaimer(settings)`` returns a
     sentence for an invalid run, if the vendor does not promise what the model demands. ``final_operations(key)``
     yields the operations that show the state of a key after the faults. ``locks_expire`` says whether a ``mutex`` may
-    become free without a release, or after how many seconds.
+    become free without a release, or after how many seconds. ``kept_keys`` is False if the lab must add no keys of its
+    own, and True if those never expire.
     """
 
     model: Any  # the name of a model of `lab check`, or an object with the methods init and step

@@ -12,6 +12,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
+from checkers.checks.order.kept_keys import kept_key_in
 from checkers.linearizability.formats import transactions
 from checkers.linearizability.formats.keys import KEYED_MODELS, QUEUES
 from checkers.linearizability.formats.lab_calls import name_in_model
@@ -26,12 +27,29 @@ def needed_reads(journals: Iterable[Path], model: ModelTraits, run: str) -> Fina
     state = _FinalState(calls, model, key_pattern(run))
     changes = (call for call in calls if call.outcome == "ok" and is_change(call.operation, model))
     last_change = max(changes, key=lambda call: call.time, default=None)
-    reads = FinalReads(state.reads(), first_node=last_change.node if last_change else "")
+
+    def may_expire(read: Operation) -> bool:
+        return model.kept_keys_may_expire and bool(kept_key_in(read.key, read.value, run))
+
+    operations = state.reads()
+    reads = FinalReads(
+        tuple(read for read in operations if not may_expire(read)),
+        kept_reads=tuple(filter(may_expire, operations)),
+        first_node=last_change.node if last_change else "",
+    )
     if model.has_final_operations:
         return replace(reads, own_keys=tuple(dict.fromkeys(call.operation.key for call in calls)))
     if model.name in QUEUES:
-        return replace(reads, queues=tuple(state.queues()))
-    return reads if reads.operations else replace(reads, process_keys=state.process_keys())
+        queues = (replace(queue, may_have_expired=may_expire(queue.operation)) for queue in state.queues())
+        return replace(reads, queues=tuple(queues))
+    return reads if operations else replace(reads, process_keys=state.process_keys())
+
+
+def read_of_kept_key(name: str, calls: Sequence[EndedCall], model: ModelTraits, run: str) -> Operation | None:
+    """Return the read of a kept key that follows from these successful calls; None if none of them is like it."""
+    called = {call.operation.name for call in calls}
+    reads = _FinalState(calls, model, key_pattern(run)).reads()
+    return next((one for one in reads if one.name in called and kept_key_in(one.key, one.value, run) == name), None)
 
 
 def is_change(operation: Operation, model: ModelTraits) -> bool:
@@ -133,12 +151,24 @@ class _FinalState:
 
     def _reads_of_other_keys(self, reads: Sequence[Operation], covered: set[str | int | None]) -> list[Operation]:
         """Return a copy of a read for each key that has none, preferably from a key that differs only in its
-        `Process.key`. That is replaced in the argument, too."""
+        `Process.key`. That is replaced in the argument, too. If the read names what its key's change has stored, as
+        in `put(7)` and `get(7)`, so does the copy."""
+        stored: dict[str | int | None, list[Any]] = {}
+        for call in self._calls:
+            if call.outcome == "ok" and is_change(call.operation, self._model):
+                stored.setdefault(call.operation.key, []).append(call.operation.value)
         read_by_shape = {self._process_key.sub("", str(read.key)): read for read in reversed(reads)}
         copies = []
         for key in dict.fromkeys(call.operation.key for call in self._calls if call.operation.key not in covered):
             read = read_by_shape.get(self._process_key.sub("", str(key)), reads[0])
-            if own := self._process_key.search(str(key)):
+            if (
+                self._model.is_own
+                and read.value is not None
+                and key in stored
+                and read.value in stored.get(read.key, ())
+            ):
+                read = replace(read, value=stored[key][-1])
+            elif own := self._process_key.search(str(key)):
                 read = replace(read, value=json.loads(self._process_key.sub(own[0], json.dumps(read.value))))
             copies.append(replace(read, key=key))
         return copies

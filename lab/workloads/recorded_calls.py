@@ -25,6 +25,7 @@ class QueueDrain:
     operation: Operation
     at_least: int
     at_most: int
+    may_have_expired: bool = False  # it is a kept key, and the checks judge a rejection
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,11 +40,13 @@ class FinalReads:
     own_keys: tuple[str | int | None, ...] = ()  # for the workload's final_operations()
     process_keys: tuple[str, ...] = ()  # for the first steps of its operations()
     first_node: str = ""  # the one that has served the last change
+    kept_reads: tuple[Operation, ...] = ()  # of kept keys that may expire; the checks judge their failures
+    control_calls: tuple[Operation, ...] = ()  # each is made once; see `lab.workloads.control_key`
 
     @property
     def count(self) -> int:
         """How many keys are read."""
-        return len(self.operations) + len(self.queues) + len(self.own_keys) + len(self.process_keys)
+        return sum(map(len, (self.operations, self.kept_reads, self.queues, self.own_keys, self.process_keys)))
 
 
 @dataclass(slots=True)
@@ -57,6 +60,7 @@ class EndedCall:
     round: int
     outcome: str = "info"
     result: Any = None
+    is_rejected: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,6 +81,7 @@ class _Call(msgspec.Struct):
     key: str | None = None
     key_is_number: bool = False
     round: int = 0
+    error: dict[str, Any] | None = None
 
     def operation(self) -> Operation:
         """Return the recorded call as an operation. A numeric key was stored as a string, and is restored."""
@@ -108,6 +113,7 @@ def ended_calls(journals: Iterable[Path]) -> Iterator[EndedCall]:
             open_calls[event.process] = EndedCall(event.operation(), event.node, event.time, event.mode, event.round)
         elif call := open_calls.pop(event.process, None):
             call.outcome, call.result = event.type, event.value[1]
+            call.is_rejected = event.error is not None and event.error.get("code") == REJECTED
             yield call
     yield from open_calls.values()
 

@@ -61,10 +61,14 @@ class Objects:
     kind = ""
     fixed_key = None
     lease_s = 1e9
+    kept_s = 1e9  # after this time the keys expire that the lab keeps
+    closes_s = 1e9  # from then on they are all missing, even new ones
+    if_missing = None  # what a read of a missing key raises
 
     def __init__(self):
         self.model = OWN_MODELS.get(self.kind, self.kind)
         self.numbers = count()
+        self.first_used = {}
 
     def operations(self, process):
         while True:
@@ -95,6 +99,12 @@ class Client:
         prefix = f"{operation.key}-{self.workload.run} ".encode()
         newest = next((entry.body for entry in reversed(log.readable(leader)) if entry.body.startswith(prefix)), b"[]")
         items = json.loads(newest.removeprefix(prefix))
+        if operation.key.startswith("kept"):
+            age_s = self.broker.now - self.workload.first_used.setdefault(operation.key, self.broker.now)
+            has_closed = self.broker.now - min(self.workload.first_used.values()) > self.workload.closes_s
+            items = [] if age_s > self.workload.kept_s or has_closed else items
+            if self.workload.if_missing and not items and operation.name in ("read", "dequeue"):
+                raise self.workload.if_missing
         changed, result = self.apply(items, operation.name, operation.value)
         if changed != items:
             message = self.broker.message(b"%d" % next(self.workload.numbers), 0)

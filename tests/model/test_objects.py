@@ -4,6 +4,8 @@ from dataclasses import replace
 
 import pytest
 
+from checkers.excuses import ExcuseKind
+from checkers.history.files import read_events
 from checkers.judgement import judge
 from checkers.linearizability.models import NAMES
 from checkers.reasons import SentenceKind
@@ -15,6 +17,7 @@ from tests.model.power_cut import POWER_CUT
 from tests.model.scenario import Fault
 from tests.model.virtual_run import recorded_plan, write_system_file
 
+POWER = (Fault("power:all", 2.0, 1.2),)
 WORKLOADS = [
     *((name, "") for name in (*NAMES, "tickets")),
     ("stack", "final_operations = pop_all"),
@@ -24,14 +27,14 @@ WORKLOADS = [
 ]
 
 
-def verdict_of(folder, kind, members, *, is_synced):
+def verdict_of(folder, kind, members, *, is_synced, faults=POWER):
     """Run a workload through a power cut that outlasts the key of its clients."""
     workload = folder / "mine.py"
     workload.write_text(
         f"from tests.model.objects import *\nclass Workload(Objects):\n    kind = {kind!r}; {members}\n"
     )
     shape = replace(POWER_CUT.shape, replicas=1, readers=0)
-    scenario = replace(POWER_CUT, shape=shape, faults=(Fault("power:all", 2.0, 1.2),))
+    scenario = replace(POWER_CUT, shape=shape, faults=faults)
     scenario = scenario.with_settings({"sync": str(is_synced).lower()})
     tables = scenario.plan_tables(write_system_file(scenario, folder))
     tables["load"] = {"workload": str(workload), "rate": 12, "clients": 2, "operation_timeout": "1s"}
@@ -69,3 +72,66 @@ def test_a_run_without_evidence_is_unknown(kind, members, tmp_path):
     verdict = verdict_of(tmp_path, kind, members, is_synced=True)
     assert (verdict.summary.verdict, verdict.fault_rows[0].no_risk) == ("unknown", RiskGap.NO_DEPENDENT_ANSWER)
     assert verdict.summary.sentences_of(SentenceKind.NO_RISK)
+
+
+def kept_key_excuses(verdict):
+    return [excuse.holds for excuse in verdict.excuses if excuse.kind is ExcuseKind.KEPT_KEY]
+
+
+@pytest.mark.parametrize(
+    ("kind", "members"),
+    [
+        *((kind, "kept_s = 3") for kind in ("fifo-queue", "total-queue", "kv", "set-full", "counter", "list-append")),
+        ("stack", "kept_s = 3; final_operations = pop_all"),
+        ("fifo-queue", "kept_s = 3; if_missing = Rejected"),
+        ("register", "kept_s = 0; reads = {'read'}; if_missing = Rejected"),
+        ("register", "kept_s = 0; reads = {'read'}; if_missing = OSError"),
+    ],
+)
+def test_kept_keys_that_are_missing_without_a_fault_prove_no_loss(kind, members, tmp_path):
+    verdict = verdict_of(tmp_path, kind, members, is_synced=True, faults=())
+    assert (verdict.summary.verdict, kept_key_excuses(verdict)) == ("valid", [True]), verdict.summary.why
+    assert verdict.summary.sentences_of(SentenceKind.CAVEAT)
+
+
+@pytest.mark.parametrize(("declared", "expected"), [(True, "invalid"), (False, "valid")])
+def test_a_workload_may_say_that_kept_keys_last_or_turn_them_off(declared, expected, tmp_path):
+    verdict = verdict_of(tmp_path, "fifo-queue", f"kept_s = 3; kept_keys = {declared}", is_synced=True, faults=())
+    assert (verdict.summary.verdict, kept_key_excuses(verdict)) == (expected, [])
+    assert any("The lab wrote kept" in sentence for sentence in verdict.summary.why) is declared
+
+
+@pytest.mark.parametrize("is_synced", [True, False])
+def test_keys_that_expire_across_a_fault_prove_neither_loss_nor_safety(is_synced, tmp_path):
+    verdict = verdict_of(tmp_path, "fifo-queue", "kept_s = 7", is_synced=is_synced)
+    assert (verdict.summary.verdict, verdict.fault_rows[0].no_risk) == ("unknown", RiskGap.NO_DEPENDENT_ANSWER)
+    assert kept_key_excuses(verdict) == [True]
+
+
+@pytest.mark.parametrize(("members", "excuses"), [("", []), ("kept_s = 3", [False])])
+def test_a_kept_key_that_is_rejected_after_a_fault_is_undecided(members, excuses, tmp_path):
+    verdict = verdict_of(tmp_path, "fifo-queue", f"if_missing = Rejected; {members}", is_synced=False)
+    assert (verdict.record("operations-linearizable").valid.word, kept_key_excuses(verdict)) == ("unknown", excuses)
+
+
+@pytest.mark.parametrize(("members", "expected"), [("kept_s = 0", "valid"), ("closes_s = 2.5", "unknown")])
+def test_rejected_keys_are_excused_only_if_they_were_unreadable_before_the_fault(members, expected, tmp_path):
+    verdict = verdict_of(tmp_path, "register", f"reads = {{'read'}}; if_missing = Rejected; {members}", is_synced=True)
+    assert verdict.summary.verdict == expected, verdict.summary.why
+
+
+@pytest.mark.parametrize("keys", ["'x', 'x'", "process.key, 'x'"])
+def test_every_drawn_operation_is_sent(keys, tmp_path):
+    members = f"""last = 0
+    def operations(self, process):
+        self.run = process.key.partition("-")[2]
+        while True:
+            read_key, written_key = {keys}
+            yield Operation("read", key=read_key)
+            self.last += 1
+            yield Operation("write", self.last, key=written_key)"""
+    verdict_of(tmp_path, "register", members, is_synced=True, faults=())
+    events = read_events(next(tmp_path.rglob("history.jsonl*")))
+    calls = [event.value for event in events if (event.f, event.type) == ("call", "invoke")]
+    written = sorted(value for name, value in calls if name == "write")
+    assert written == list(range(1, written[-1] + 1))

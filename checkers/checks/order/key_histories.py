@@ -58,6 +58,12 @@ class KeyHistory:
                 return False
         return self._validity(remaining) is Validity.VALID
 
+    def fits_expiry(self, time_ns: int) -> bool:
+        """Tell whether the operations are legal if the key was deleted at a time when none was in progress."""
+        earlier = [one for one in self.operations if begin_ns(one) < time_ns]
+        later = [one for one in self.operations if begin_ns(one) >= time_ns]
+        return self._validity(earlier) is Validity.VALID and self._validity(later) is Validity.VALID
+
     def _remaining(self, gap_begin_ns: int, gap_end_ns: int, resume_ns: int) -> list[api.Operation]:
         """Return the operations without those inside a gap. Those that overlap one of its ends, or begin between it
         and `resume_ns`, get an unknown outcome."""

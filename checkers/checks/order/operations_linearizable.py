@@ -18,6 +18,7 @@ from checkers import api
 from checkers.call_results import CallResult, ExampleOperation
 from checkers.check_names import CheckCode
 from checkers.checks.declaration import AfterRestart, Checker
+from checkers.checks.order.kept_keys import KeptKeys, kept_key_in, kept_keys_of
 from checkers.checks.order.key_histories import begin_ns, key_histories
 from checkers.checks.order.linearizable_sets_and_registers import events_of_operations
 from checkers.checks.order.lost_writes import LostWrite, faults_between, lost_writes
@@ -82,7 +83,9 @@ def _judge_calls(facts: Facts, traits: ModelTraits, findings: Findings) -> None:
     """Check the run's calls against their model, and store a summary of them in the findings."""
     with garbage_collection_paused():
         calls = recorded_calls(facts.history)
-    summary = _check_against_model(facts, calls, traits, findings)
+    kept = kept_keys_of(facts, calls, traits)
+    summary = _check_against_model(facts, kept.calls_to_judge(calls), traits, findings)
+    _report_missing_kept_keys(kept, findings)
     _doubt_unread_keys(facts, calls, traits, findings)
     findings.excuses += expiry_excuses(facts.history)
     findings.mode = summary.model  # the report shows the model's name as the check's mode
@@ -176,7 +179,7 @@ def _with_counter_example(
     elif example.finding.name == LOST_WRITE:  # a queue, a set or a log shows by itself that a value is missing
         faults = faults_between(facts, begin_ns(example.operations[0]), begin_ns(example.operations[-1]))
         result = replace(result, lost_keys=1, loss_faults=tuple(fault.id for fault in faults))
-    findings.found(_counter_example_anomaly(example))
+    findings.found(_counter_example_anomaly(example, facts.history.meta.run))
     findings.details["picture"] = msgspec.to_builtins(
         example_picture(example, checked.model_name, MAX_OPERATIONS_SHOWN)
     )
@@ -209,10 +212,12 @@ def _example_of_loss(checked: CheckedHistory, loss: LostWrite) -> CounterExample
     return replace(example, finding=finding, operations=(loss.change, *example.operations))
 
 
-def _counter_example_anomaly(example: CounterExample) -> Anomaly:
+def _counter_example_anomaly(example: CounterExample, run: str) -> Anomaly:
     """Convert a counter-example to a finding about its key, or about the whole run ("*") if it has none."""
     events = events_of_operations(example.most_telling(MAX_OPERATIONS_SHOWN))
     text = re.sub(r" \(line \d+\)", "", example.finding.sentence)  # the report shows times instead of line numbers
+    if name := next(filter(None, (kept_key_in(one.key, one.argument, run) for one in example.operations)), ""):
+        text += f" The lab wrote {name} through the workload, to keep it until the end."
     return Anomaly(NOT_LINEARIZABLE, Severity.VIOLATION, text, scope=example.key or "*", ops=events, core=events)
 
 
@@ -259,6 +264,15 @@ def _faults_during(facts: Facts, begin: int, end: int) -> tuple[str, ...]:
     """Return the titles of the proven faults that overlap a span of time."""
     faults = [fault for fault in facts.windows if fault.inject_begin <= end and begin <= fault.heal_end]
     return tuple(fault.title for fault in faults if fault.is_injection_proven)
+
+
+def _report_missing_kept_keys(kept: KeptKeys, findings: Findings) -> None:
+    """Add the excuse for the kept keys that are missing, or else report the unreadable ones as undecided."""
+    if kept.excuse is not None:
+        findings.excuses.append(kept.excuse)
+    if names := kept.unread_names():
+        text = f"no read succeeded for {many(len(names), 'key')} that the lab wrote: {joined(names, _MAX_KEYS_IN_TEXT)}"
+        findings.found(Anomaly(UNREAD_KEY, Severity.UNDECIDED, text, values=tuple(names[:_MAX_KEYS_IN_RECORD])))
 
 
 def _doubt_unread_keys(facts: Facts, calls: Sequence[Call], traits: ModelTraits, findings: Findings) -> None:

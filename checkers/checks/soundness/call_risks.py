@@ -11,6 +11,7 @@ from typing import Final
 
 from checkers import api
 from checkers.check_names import CheckCode
+from checkers.checks.order.kept_keys import kept_keys_of
 from checkers.checks.order.key_histories import KeyHistory, begin_ns, end_ns, key_histories, struck_between
 from checkers.facts.facts import Facts
 from checkers.facts.fault_risks import effective_faults
@@ -38,7 +39,8 @@ def call_risks(facts: Facts, traits: ModelTraits) -> dict[str, FaultRisk]:
     try:
         with garbage_collection_paused():
             calls = recorded_calls(facts.history)
-            converted = model_operations(calls, model if isinstance(model, str) else None)
+            telling = kept_keys_of(facts, calls, traits).calls_that_show_safety(calls)
+            converted = model_operations(telling, model if isinstance(model, str) else None)
         histories = list(key_histories(converted.operations, model, traits.reads))
     except Exception as error:  # the check operations-linearizable reports it
         if isinstance(model, str) and not isinstance(error, api.FormatError):

@@ -1,5 +1,6 @@
 """All client workers of a run, as the drain uses them (``lab.run.draining.drain_protocols.Clients``)."""
 
+import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final, TypeVar
 
@@ -70,13 +71,18 @@ class ClientWorkers:
         complete = tuple(queue for answer in answers for queue in answer.complete)
         return complete, tuple(sentinel.queue for sentinel in sentinels if sentinel.queue not in complete)
 
+    async def idle(self, wait_ns: int, reason: str) -> None:
+        """Leave the workers without a request for so long, and show the user why."""
+        self._waits.note(reason, self._pool.clock.monotonic_ns() + wait_ns)
+        await asyncio.sleep(wait_ns / 1e9)
+
     async def read_keys(self, reads: FinalReads) -> Unread:
         """Have the keys of a key-value workload read a last time; return how many reads failed, and why. All workers
         answer, but only one reads, so the answer with the most failures is the result."""
         self._pool.send(reads)
         answers = await self._collect_reads(Unread, reads.deadline_ns, "values")
         if len(answers) < len(self._pool.hosts):
-            return Unread(len(reads.operations), "a client host is down")
+            return Unread(reads.count, "a client host is down")
         return max(answers, key=lambda unread: unread.count)
 
     async def suspend_consumers(self, deadline_ns: int) -> bool:

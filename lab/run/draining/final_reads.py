@@ -1,12 +1,19 @@
 """Rule D6 for a workload without messages: every key that the load has used is read once more."""
 
 import asyncio
+from collections.abc import Sequence
 from dataclasses import replace
+from pathlib import Path
+from typing import Final
 
 from checkers.text.formatting import many
 from checkers.workload_traits import ModelTraits
 from lab.run.cluster.testcluster import TestCluster
 from lab.run.draining.client_workers import ClientWorkers
+from lab.systems import product_of
+from lab.workloads.recorded_calls import FinalReads
+
+MAX_CONTROL_AGE_NS: Final = 120 * 10**9
 
 
 async def read_keys(
@@ -23,4 +30,25 @@ async def read_keys(
     unread = await workers.read_keys(reads)
     if unread.count:
         return False, f"{unread.count:,} of {many(reads.count, 'key')} not read: {unread.error or 'the time was over'}"
+    if model.kept_keys_may_expire:
+        await _try_control_key(cluster, workers, journals, run, reads)
     return True, f"read {many(reads.count, 'key')}"
+
+
+async def _try_control_key(
+    cluster: TestCluster, workers: ClientWorkers, journals: Sequence[Path], run: str, finished: FinalReads
+) -> None:
+    """If the ``finished`` reads lack a kept key that may have expired, repeat its calls on a new key, with the same
+    time between them."""
+    from lab.workloads.control_key import needed_control_key
+
+    workload = product_of(cluster.plan).workload(cluster.plan)
+    assert workload is not None, "the plan has a workload without messages"
+    control = await asyncio.to_thread(needed_control_key, journals, workload.model, workload.model_traits, run)
+    if control is None or control.age_ns > MAX_CONTROL_AGE_NS:
+        return
+    request = FinalReads((), finished.round, excluded=finished.excluded, first_node=finished.first_node)
+    for wait_ns, calls in ((0, control.changes), (control.age_ns, control.reads)):
+        await workers.idle(wait_ns, "a new key is aging, to show whether kept keys expire")
+        deadline_ns = cluster.clock.monotonic_ns() + cluster.plan.drain.budget.ns
+        await workers.read_keys(replace(request, control_calls=calls, deadline_ns=deadline_ns))

@@ -47,6 +47,7 @@ class Register:
     """write and compare-and-set keys of a key-value bucket; with client.reads = direct or leader, also read them"""
 
     model = "cas-register"
+    kept_keys = True
     reads = frozenset({"read"})
     settings: Mapping[str, str] = {
         READ_MODE_SETTING: NO_READS,

@@ -142,6 +142,7 @@ class CallClients(Clients):
         broker_choice = _BrokerChoice(self._nodes, thread.number)
         last_read: Operation | None = None
         was_unreachable = False
+        is_first = True  # of the generator's operations
         async for turn in due_operations(clocks.load, schedule, context.tally):
             node = broker_choice.at(turn.at_ns)
             if generator is None:
@@ -152,6 +153,8 @@ class CallClients(Clients):
             if isinstance(step, Pause):
                 pauses.begin(step, clocks.load.now())  # the schedule now skips the turns within it
                 continue
+            if is_first and self._keeper:
+                self._keeper.note_first_operation(step)
             if step.name in self._workload.reads:
                 last_read = None if self.context.run in repr(step) else step  # the lab keeps those of `process.key`
             elif was_unreachable and last_read and last_read.key == step.key:
@@ -159,11 +162,16 @@ class CallClients(Clients):
             # The history gets the scheduled time, and how many turns were skipped in pauses since the last call.
             reply = await process.call(node, step, intended=clocks.zero_ns + turn.at_ns, paused=pauses.turns or None)
             pauses.turns = 0
+            if self._keeper:
+                self._keeper.note_reply(step, reply)
+            is_first = reply.completion.unknown
             was_unreachable = reply.is_unsent
             generator.outcome = Outcome(reply.is_ok, reply.result)  # the generator gets it at its next step
             if reply.completion.unknown:  # it may still take effect, so a new process takes over, as in Jepsen
                 generator = None
         self._running_threads.remove(thread)
+        if self._keeper and not self._running_threads:
+            self._keeper.note_end_of_clients()
 
     def _unique_numbers(self, thread: Thread, clocks: Clocks) -> Iterator[int]:
         """Return endless numbers that no other thread gets: with 3 threads, the first one gets 1, 4, 7 and so on.

@@ -1,7 +1,7 @@
 """Reads the final state of a workload without messages, as `lab.workloads.final_state` has planned it."""
 
 import asyncio
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Final
 
@@ -18,6 +18,11 @@ MAX_UNANSWERED: Final = 3
 """After so many tries at each node without an answer, the lab gives up operations that may change a key."""
 
 
+def _is_answer(failed: Reply) -> bool:
+    """Return whether a failure may be the answer for a missing key: a rejection, or an exception such as KeyError."""
+    return failed.is_served or not (failed.is_definite or failed.is_unsent)
+
+
 class FinalReader:
     """Makes reads at every node. Operations that change a key go to one node, and to the next only after a failure."""
 
@@ -31,7 +36,9 @@ class FinalReader:
 
     async def read_all(self) -> Unread:
         """Read the keys and empty the queues; return how many were not read to their end, with the last error."""
-        unread = await self._read_at_all_nodes()
+        await self._make_control_calls()
+        unread = await self._read_at_all_nodes(self._reads.operations)
+        unread += await self._read_at_all_nodes(self._reads.kept_reads, may_fail=True)
         for queue in self._reads.queues:
             unread += not await self._empty(queue)
         for key in self._reads.own_keys:
@@ -52,19 +59,38 @@ class FinalReader:
                 unanswered += 1
                 self._nodes.rotate(-1)
 
-    async def _read_at_all_nodes(self) -> int:
-        """Make the reads, and repeat those that have failed at all nodes. Return how many have never succeeded."""
-        unread = dict(enumerate(self._reads.operations))
+    async def _make_control_calls(self) -> None:
+        """Make each call on a control key, at the next node only if it has certainly not been carried out."""
+        for operation in self._reads.control_calls:
+            for _ in range(len(self._nodes)):
+                if not self._can_call():
+                    return
+                reply = await self._call(self._nodes[0], operation)
+                if reply.is_served or reply.completion.unknown:
+                    break
+                self._nodes.rotate(-1)
+
+    async def _read_at_all_nodes(self, operations: Sequence[Operation], *, may_fail: bool = False) -> int:
+        """Make the reads, and repeat those that have failed at all nodes. Return how many are still to be made when the
+        time is over. A read that ``may_fail`` is given up after a few prompt failures at each node."""
+        unread = dict(enumerate(operations))
+        failures: Counter[int] = Counter()
+        context = self._process.context
         while unread and self._can_call():
             reads = list(unread.items())  # every node gets all of them, so that their results can be compared
             for node in self._nodes:
                 for index, read in reads:
                     if not self._can_call():
                         return len(unread)
+                    timeout_ns = context.journal.monotonic() + context.plan.load.operation_timeout.ns
                     reply = await self._call(node, read)
                     if reply.is_ok:
                         self._note_progress()
                         unread.pop(index, None)
+                    elif may_fail and _is_answer(reply) and context.journal.monotonic() < timeout_ns:
+                        failures[index] += 1
+                        if failures[index] >= MAX_UNANSWERED * len(self._nodes):
+                            unread.pop(index, None)
                     elif not (reply.is_served or reply.completion.is_refusal):
                         break  # a silent node must not use up the time of the others
             if unread:
@@ -86,7 +112,7 @@ class FinalReader:
                 return True
             elif reply.is_served:
                 self._last_error = f"{queue.operation.name} was rejected; it must return None for an empty queue"
-                return False
+                return queue.may_have_expired and not taken
             else:
                 await self._change_node(reply)
         return taken >= queue.at_least

@@ -6,6 +6,7 @@ The clients soon overwrite their values, take their jobs and release their locks
 import asyncio
 import json
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from typing import Final
 
 from checkers.workload_traits import ModelTraits
@@ -14,17 +15,24 @@ from lab.systems.system_files.api import Node
 from lab.systems.system_files.calls.connection import Reply
 from lab.systems.system_files.calls.operations import Operations
 from lab.systems.system_files.calls.process import CallProcess
+from lab.systems.system_files.calls.values import json_copy
 from lab.systems.system_files.present_brokers import present_brokers
 from lab.workloads.api import Operation, Outcome, Pause
-from lab.workloads.final_state import is_change
+from lab.workloads.final_state import is_change, read_of_kept_key
 from lab.workloads.load_clock import LoadClock
-from lab.workloads.recorded_calls import KEEP, kept_key
+from lab.workloads.recorded_calls import KEEP, EndedCall, kept_key, key_pattern
 
 MIN_PERIOD_S: Final = 0.5
 PERIOD_SHARE: Final = 1 / 200
 """In a long run, the time between two kept keys is this share of the elapsed time, which bounds the final reads."""
 MAX_STEPS: Final = 8
 MAX_PAUSE_S: Final = 1.0
+MAX_EXAMPLES: Final = 200
+
+
+def _successful_call(operation: Operation, reply: Reply) -> EndedCall:
+    recorded = replace(operation, value=json_copy(operation.value))
+    return EndedCall(recorded, node="", time=0, mode="", round=0, outcome="ok", result=reply.result)
 
 
 class KeyKeeper:
@@ -36,12 +44,36 @@ class KeyKeeper:
         self._start = start
         self._is_lock = model.name == "mutex"
         self._is_unsuitable = False  # the generator has failed, or has used a key that the clients may use as well
+        self._uses_process_key = False
+        self._is_decided = asyncio.Event()  # a client has used `Process.key`, or all have ended
+        self._examples: list[EndedCall] = []  # the clients' first successful calls
+        self._needs_trial_read = model.kept_keys_may_expire
+
+    def note_first_operation(self, operation: Operation) -> None:
+        """Learn from a client whether its generator begins with `Process.key`. The keeper starts none before that,
+        since it must send every operation that it draws."""
+        has_process_key = key_pattern(self._process.context.run).search(self._named_keys(operation))
+        if has_process_key and (not self._is_lock or is_change(operation, self._model)):
+            self._uses_process_key = True
+            self._is_decided.set()
+
+    def note_reply(self, operation: Operation, reply: Reply) -> None:
+        """Learn from a client's call how the workload reads a key."""
+        if self._needs_trial_read and reply.is_ok and len(self._examples) < MAX_EXAMPLES:
+            self._examples.append(_successful_call(operation, reply))
+
+    def note_end_of_clients(self) -> None:
+        """Stop waiting for a client that uses `Process.key`."""
+        self._is_decided.set()
 
     async def keep_keys(self, nodes: Sequence[Node], clock: LoadClock, is_loading: Callable[[], bool]) -> None:
         """Change one new key after the other until the load ends, at the node that served the last change."""
         model = self._model
+        if not model.has_kept_keys or not is_loading():
+            return
         if model.name == "bank" or (model.is_own and not model.reads and not model.has_final_operations):
             return  # one transfer fits any balances, and an unread key shows nothing
+        await self._is_decided.wait()
         previous_key = ""
         node_number = 0
         key_number = clock.joined_ns // 1_000_000  # higher than any that a killed worker has used
@@ -62,16 +94,24 @@ class KeyKeeper:
 
     async def revisit(self, node: Node, key: str, round_number: int | None = None) -> bool:
         """Let a new client work on an earlier key, and return whether the node served its last operation."""
-        last = await self._run(node, key, round_number, until_change=False)
+        last = await self._run(node, key, round_number, until_change=False) if self._uses_process_key else None
         return last is not None and last[1].is_served
 
     async def _change(self, node: Node, key: str) -> bool:
         """Work on a new key until one change has succeeded, and return whether it has."""
         last = await self._run(node, key, None, until_change=True)
         if last is not None and self._has_changed(*last):
+            if self._needs_trial_read:
+                await self._try_read(node, key, _successful_call(*last))
             return True
         self._process.retire()  # the generator may let only processes with certain numbers write
         return False
+
+    async def _try_read(self, node: Node, key: str, change: EndedCall) -> None:
+        """Read one kept key as the final reads will, which shows whether that works before any fault."""
+        if read := read_of_kept_key(key, [*self._examples, change], self._model, self._process.context.run):
+            self._needs_trial_read = False
+            await self._process.call(node, read, mode=KEEP)
 
     def _has_changed(self, operation: Operation, reply: Reply) -> bool:
         return reply.is_ok and reply.result is not False and is_change(operation, self._model)
@@ -79,11 +119,11 @@ class KeyKeeper:
     async def _run(
         self, node: Node, key: str, round_number: int | None, *, until_change: bool
     ) -> tuple[Operation, Reply] | None:
-        """Carry out the first steps of a new generator, and return the last operation with its reply."""
+        """Carry out the first steps of a new generator, and return the last operation on the key with its reply."""
         generator = self._start(key)
         last = None
         for _ in range(MAX_STEPS):
-            step = self._next_step(generator, key)
+            step = self._next_step(generator)
             if step is None:
                 break
             if isinstance(step, Pause):
@@ -91,6 +131,11 @@ class KeyKeeper:
                 continue
             reply = await self._process.call(node, step, round_number=round_number, mode=None if round_number else KEEP)
             generator.outcome = Outcome(reply.is_ok, reply.result)
+            if key not in self._named_keys(step):
+                self._is_unsuitable = True
+                if reply.is_definite and is_change(step, self._model):
+                    continue  # the clients may use this key, so the generator must get to release it
+                break
             last = (step, reply)
             if self._is_lock:
                 self._process.retire()  # the next request must come from another owner and connection
@@ -99,16 +144,15 @@ class KeyKeeper:
                 break
         return last
 
-    def _next_step(self, generator: Operations, key: str) -> Operation | Pause | None:
-        """Return the generator's next step; None if it takes long, or might interfere with the clients."""
+    def _next_step(self, generator: Operations) -> Operation | Pause | None:
+        """Return the generator's next step; None if it has none, or pauses for long."""
         try:
             step = generator.next_step()
         except SetupError:  # it may expect only the plan's clients, which report any real mistake
             self._is_unsuitable = True
             return None
-        if not isinstance(step, Operation):
-            return step if step and step.seconds <= MAX_PAUSE_S else None
-        if key not in json.dumps(step.key if self._is_lock else [step.key, step.value]):
-            self._is_unsuitable = True
-            return None
-        return None if self._is_lock and not is_change(step, self._model) else step
+        return None if isinstance(step, Pause) and step.seconds > MAX_PAUSE_S else step
+
+    def _named_keys(self, operation: Operation) -> str:
+        """Return as text the parts of an operation that may have a `Process.key`."""
+        return json.dumps(operation.key if self._is_lock else [operation.key, operation.value])

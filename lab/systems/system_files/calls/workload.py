@@ -46,6 +46,7 @@ class FileWorkload:
         self.settings = {key: property_text(value) for key, value in self._attribute("settings", {}).items()}
         is_own = self.own_model is not None  # the user's own object, and not the name of a built-in model
         expiry = self._attribute("locks_expire", None)
+        kept_keys = self._attribute("kept_keys", None)
         self.model_traits = ModelTraits(
             name=type(self.model).__name__ if is_own else self.model,
             is_own=is_own,
@@ -53,6 +54,8 @@ class FileWorkload:
             has_final_operations=self.has("final_operations"),
             locks_expire=None if expiry is None else bool(expiry),
             lease_s=None if isinstance(expiry, bool) else expiry,
+            kept_keys_may_expire=kept_keys is None and self.model != "mutex",
+            has_kept_keys=kept_keys is not False,
         )
 
     @property
@@ -108,6 +111,8 @@ class FileWorkload:
         expiry = self._attribute("locks_expire", None)
         if not (isinstance(expiry, bool | None) or (type(expiry) in (int, float) and 0 < expiry <= 1e9)):
             yield f"{self._location_of('locks_expire')}: locks_expire must be True, False or a lease in seconds"
+        if not isinstance(self._attribute("kept_keys", None), bool | None):
+            yield f"{self._location_of('kept_keys')}: kept_keys must be True or False"
         reads = self._attribute("reads", ())
         if not isinstance(reads, set | frozenset | list | tuple) or not all(isinstance(name, str) for name in reads):
             yield f'{self._location_of("reads")}: reads must be a set of names, such as {{"read"}}'
