@@ -39,7 +39,8 @@ def fault_size(meta: Meta, effects: frozenset[Effect], asked: str, proof: object
         impairment = proof.get("asked") if isinstance(proof, Mapping) else None  # a slow link's, with its defaults
         if isinstance(impairment, str):
             return _link_size(meta, _options(impairment))
-        return FaultSize.UNKNOWN if "port" in options else FaultSize.HEAVY
+        blocks_other_port = "port" in options and options["port"] not in _known_ports(meta)
+        return FaultSize.UNKNOWN if blocks_other_port else FaultSize.HEAVY
     if effects == {Effect.SLOWS_DISK}:
         return _slow_disk_size(meta, _quantity(options.get("delay", "")))
     if effects in ({Effect.LIMITS_RESOURCES}, {Effect.USER_DEFINED}):
@@ -50,6 +51,11 @@ def fault_size(meta: Meta, effects: frozenset[Effect], asked: str, proof: object
 def limits_memory(asked: str) -> bool:
     """Tell whether the options of a fault include a memory limit."""
     return "memory" in _options(asked)
+
+
+def _known_ports(meta: Meta) -> set[str]:
+    """Return the ports at which the brokers serve and replicate."""
+    return {str(meta.claims.replication_port), *(address.rpartition(":")[2] for address in meta.addresses)}
 
 
 def _link_size(meta: Meta, options: Mapping[str, str]) -> FaultSize:

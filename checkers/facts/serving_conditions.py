@@ -172,6 +172,22 @@ def _ready_after_exit(facts: Facts, node: str, exited_at: int) -> int:
     return _ready_in_all_groups_at(answers, deadline)
 
 
+def _ready_without_polls(facts: Facts, node: str, exited_at: int) -> int:
+    """Return when a node that reports no status, such as a name server, was ready again after its exit, or NEVER.
+
+    A name server is ready once it lists all leaders, or they had time to register. For any other node, the time for a
+    start must have passed since a proven healing.
+    """
+    meta = facts.history.meta
+    routes = (route for route in facts.observed.routes if route.name_server == node)
+    if answers := [route for route in routes if route.answered and route.asked_at > exited_at]:
+        complete = (one for one in answers if sum(bool(it.leader) for it in one.groups.values()) >= len(meta.groups))
+        return min([answers[0].time + round(meta.routing.up_s * 1e9), *(route.time for route in complete)])
+    healed = (fault for fault in facts.windows if node in fault.targets and fault.healed is Proof.TRUE)
+    ends = [fault.heal_end for fault in healed if fault.covers(exited_at) and is_process_fault(fault)]
+    return max(ends) + round(meta.start_s * 1e9) if ends else int(NEVER)
+
+
 def _ready_in_all_groups_at(statuses: Iterable[Status], deadline: int) -> int:
     """Return by when a node had reported itself ready in all its groups; `deadline` if it had not by then."""
     answers = [status for status in statuses if status.answered]
@@ -291,7 +307,12 @@ def _may_act_between(fault: Window, since: int, until: int) -> bool:
 def _node_absences(facts: Facts, nodes: set[str]) -> list[tuple[str, int, int]]:
     """Return (node, begin, end) for each time in which one of these nodes could not serve, because it had exited or its
     group had not yet been given the topic."""
-    absences = [(node, exited, ready) for node, exited, ready in exits(facts) if node in nodes]
+    polled = {status.node for status in facts.observed.statuses}
+    absences = [
+        (node, exited, ready if node in polled else _ready_without_polls(facts, node, exited))
+        for node, exited, ready in exits(facts)
+        if node in nodes
+    ]
     for name, group in facts.history.meta.groups.items():
         topic_added_at = added_at(facts, name)
         if topic_added_at:

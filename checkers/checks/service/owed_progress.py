@@ -150,12 +150,25 @@ def _obligations_to_hosts(
 ) -> list[Obligation]:
     """Return the spans in which a replica group must serve these client hosts. Each begins a grace period after the
     group became able to serve them, and ends when faults or members change."""
-    result = []
-    for since, until in _spans_able_to_serve(facts, group, clients, for_deliveries=for_deliveries):
-        grace_end = _end_of_grace(facts, since, for_deliveries=for_deliveries)
-        if grace_end < until:
-            result.append(Obligation(group, grace_end, until))
-    return result
+    spans = list(_spans_able_to_serve(facts, group, clients, for_deliveries=for_deliveries))
+    if not for_deliveries:
+        spans += _spans_owing_election(facts, group, clients)
+    after_grace = ((_end_of_grace(facts, since, for_deliveries=for_deliveries), until) for since, until in spans)
+    return [Obligation(group, *span) for span in merge_spans(span for span in after_grace if span[0] < span[1])]
+
+
+def _spans_owing_election(facts: Facts, group: str, clients: tuple[str, ...]) -> Iterator[tuple[int, int]]:
+    """Yield the spans in which a group had a quorum and was seen to have no leader, whatever happened to the name
+    servers. They take no part in an election, so their faults do not excuse its absence."""
+    meta = facts.history.meta
+    if meta.elects(group) != "majority" or not any(fault.touches(meta.name_servers) for fault in facts.windows):
+        return
+    for period in _membership_periods(facts, group, for_deliveries=False):
+        members = participants(facts, group, at=period[0])
+        members = replace(members, clients=clients, name_servers=members.voters)
+        for part in _subperiods_with_quorum(facts, members, period, restarts(facts), every_client=False):
+            leaderless = spans_without_leader(facts, group, frozenset(members.voters) - part.down)
+            yield from clip_spans(leaderless, part.begin, part.end)
 
 
 def _end_of_grace(facts: Facts, changed_at: int, *, for_deliveries: bool) -> int:
