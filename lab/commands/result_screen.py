@@ -95,9 +95,11 @@ def render_screen(
     result = _Result(verdict, summary, screen, expected)
     if complete:
         return result.complete_text()
+    # A log does not scroll, so it gives the same reasons on a troubled machine as on a sound one.
+    added_rows = 0 if screen.is_terminal else result.rows_about_machine()
     for layout in _LAYOUTS:
         text = result.text(layout)
-        if screen.rows(text.splitlines()) <= ROWS - PROMPT:
+        if screen.rows(text.splitlines()) <= ROWS - PROMPT + added_rows:
             return text
     return "\n".join([result.text(_Layout()), "", *result.verdict_lines()])
 
@@ -157,6 +159,11 @@ class _Result:
         text = f"{valid.word}{simulated}: {self.headline}"
         first, *others = self.screen.wrapped(text, rows=None if is_remark else SENTENCE_ROWS)
         return [first.replace(valid.word, self.screen.styled(valid.word, fg=COLOUR[valid], bold=True), 1), *others]
+
+    def rows_about_machine(self) -> int:
+        """Return how many rows the remarks on the machine take."""
+        texts = [remark.text for remark in self.remarks if remark.kind is RemarkKind.MACHINE]
+        return sum(len(self.screen.wrapped(text, " " * NAME_COLUMNS)) for text in texts)
 
     def _head(self) -> list[str]:
         undelivered = undelivered_text(self.summary)

@@ -49,7 +49,7 @@ from checkers.checks.performance.response_times import (
 )
 from checkers.facts.facts import Facts
 from checkers.facts.fault_sizes import FaultSize
-from checkers.facts.machine import excused_spans
+from checkers.facts.machine import cpu_shortage, excused_spans
 from checkers.facts.node_samples import EVENT as SAMPLES
 from checkers.facts.node_samples import Float, NodeSamples, all_samples
 from checkers.facts.rivals import end_of, faults_in_reach
@@ -418,7 +418,10 @@ def _report_latency_growth(run: _Run, reporter: NodeFindings, times: ResponseTim
     explains the rise during the part of the run that the line covers."""
     is_covered_by_line = run.progress_at(times.asked_at) >= judged.fitted.since  # both in thousands of operations
     request_starts_ns = times.asked_at[is_covered_by_line]
-    lacked_cpu = run.cpu_times.explains_growth(times, request_starts_ns, grown_ms=judged.fitted.rise)
+    cpu = cpu_shortage(run.facts, int(np.median(request_starts_ns)), int(request_starts_ns[-1]))
+    lacked_cpu = run.cpu_times.explains_growth(
+        times, request_starts_ns, grown_ms=judged.fitted.rise, is_machine_short=cpu.is_busy or cpu.is_throttled
+    )
     reporter.report(judged.figure.finding, judged.node, _growth_text(judged), lacked_cpu=lacked_cpu)
 
 

@@ -254,6 +254,14 @@ def test_a_load_that_the_machine_cannot_carry_is_no_growth() -> None:
     assert types(steady(**growing, beside=states(lambda now: 4))) == {("latency-growth", A), ("latency-growth", B)}
 
 
+@pytest.mark.parametrize(("pressure", "waiting", "is_blamed"), [(0.9, 0.8, False), (0.9, 0.3, True), (0.2, 0.8, True)])
+def test_answers_that_queue_up_in_starved_clients_are_no_growth(pressure, waiting, is_blamed):
+    readings = [(t, "lab", "info", "machine-cpu", {"pressure_ns": int(pressure * t)}, {}) for t in (1, 24 * S)]
+    beside = [*readings, client(24, delayed_ns=lambda t: waiting * t)]
+    record = steady(took=lambda node, number: 4 + number / 200, beside=beside, clients=4)
+    assert (("latency-growth", A) in types(record)) is is_blamed
+
+
 def states(took: Callable[[int], float], follower: float = 1) -> list[Row]:
     """The lab asks each node for its state, and two followers more, which take so many times as long."""
     rows: list[Row] = []
