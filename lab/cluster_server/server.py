@@ -45,6 +45,7 @@ def serve_folder(
 
     ``may`` names abilities of the machine that faults may need although the plan does not mention them. Without a
     ``plan``, the one in the folder is read. ``typed`` is the command `lab up` that has started the cluster, if any.
+    That command owns the cluster only during its start.
     """
     folder = RunDir(path)
     tables = read_plan(plan or folder.plan)
@@ -73,6 +74,7 @@ class Server:
         self._cluster = cluster
         self._folder = folder
         self._owner = owner
+        self._outlives_owner = bool(typed)
         self._end = asyncio.Event()
         self._handlers = RequestHandlers(cluster, pool or WorkerPool(cluster.clock), self._end.set, typed)
         self._run = self._handlers.run
@@ -90,6 +92,8 @@ class Server:
         watched = self._watch_owner(loop)
         try:
             await self._open()
+            if watched is not None and self._outlives_owner:
+                loop.remove_reader(watched)
             beside = self._folder.socket.with_suffix(".new")
             with short_path(self._folder) as folder:
                 listening = _private_socket(f"{folder}/{beside.name}")

@@ -87,7 +87,8 @@ def reap() -> None:
 def server_command(folder: RunDir, owner: Owner | None = None) -> list[str]:
     """Return the command of the background process. It reads its plan from its standard input, which must be a file."""
     typed = masked_command(typed_command() or lab_command("up"))
-    starter = ["--typed", typed] if owner is None else ["--owner", f"{owner.pid}-{owner.start_ticks}"]
+    watched = owner or Owner.this_process()
+    starter = ["--owner", f"{watched.pid}-{watched.start_ticks}", *(["--typed", typed] if owner is None else [])]
     return python_command("lab", "serve", "--plan", "/dev/stdin", *starter, str(folder.path.resolve()))
 
 

@@ -1,5 +1,7 @@
 """Ctrl-C: the first heals, drains and judges what there is, for some seconds; the second takes all down at once."""
 
+import os
+import pty
 import signal
 import subprocess
 import sys
@@ -14,7 +16,7 @@ from checkers.history.builder import load_history
 from lab.campaigns.leaks import list_resources
 from lab.finished_runs.outcome import read_outcome
 from tests.live.judged import LIGHT, ROOT, with_few_polls
-from tests.live.leftovers import assert_nothing_left
+from tests.live.leftovers import assert_nothing_left, eventually
 
 PATIENCE_S = 120.0
 
@@ -71,6 +73,37 @@ def test_one_sigterm_ends_a_run_that_waits_for_its_cluster(tmp_path: Path) -> No
         process.terminate()
         out, progress = process.communicate(timeout=2 * PATIENCE_S)
     assert (process.returncode, "the drain is not over" in progress) == (3, True), out
+    assert_nothing_left(tmp_path, before)
+
+
+@pytest.mark.live
+def test_a_closed_terminal_leaves_a_verdict(tmp_path: Path) -> None:
+    before = list_resources(tmp_path)
+    window, terminal = pty.openpty()
+    in_terminal = ["env", "--default-signal=HUP", "TERM=xterm", "setsid", "--ctty"]
+    argv = [*in_terminal, sys.executable, "-m", "lab", "run", with_few_polls(tmp_path), *LIGHT, "--out", str(tmp_path)]
+    with subprocess.Popen(argv, cwd=ROOT, stdin=terminal, stdout=terminal, stderr=terminal) as process:
+        os.close(terminal)
+        shown = b""
+        while b"load begins" not in shown:
+            shown += os.read(window, 4096)
+        os.close(window)
+        os.killpg(process.pid, signal.SIGHUP)  # as a shell does
+        assert process.wait(PATIENCE_S) == 3
+    assert read_outcome((tmp_path / "latest").resolve() / "verdict.json").interrupted
+    assert_nothing_left(tmp_path, before)
+
+
+@pytest.mark.live
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGKILL])
+def test_a_background_cluster_ends_with_the_command_that_is_starting_it(tmp_path: Path, number: int) -> None:
+    before = list_resources(tmp_path)
+    with subprocess.Popen([sys.executable, "-m", "lab", "up", "--out", str(tmp_path)], cwd=ROOT) as process:
+        eventually(lambda: any(tmp_path.glob("up/*/nodes/*")))
+        started = psutil.Process(process.pid).children(recursive=True)
+        process.send_signal(number)
+    assert started
+    assert psutil.wait_procs(started, timeout=PATIENCE_S)[1] == []
     assert_nothing_left(tmp_path, before)
 
 
