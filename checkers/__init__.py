@@ -158,6 +158,8 @@ _NEW_PATHS = {
     "checkers.facts.explain": "checkers.facts.text",
     "checkers.facts.general_words": "checkers.facts.text",
     "checkers.facts.logs": "checkers.facts.queue_logs",
+    "checkers.facts.machine_pauses": "checkers.facts.older_pauses",
+    "checkers.facts.processor_waits": "checkers.facts.machine",
     "checkers.facts.terms": "checkers.facts.term_leaders",
     "checkers.facts.windows": "checkers.facts.fault_windows",
     "checkers.fault_proof": "checkers.checks.soundness.faults_proven",

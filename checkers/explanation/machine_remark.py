@@ -7,8 +7,8 @@ from typing import Final
 
 from checkers.facts.facts import Facts
 from checkers.facts.machine import cpu_shortage, killed_nodes, recorded_stalls, stalled_spans
-from checkers.facts.machine_pauses import clip_spans, total_seconds
 from checkers.facts.serving_conditions import Span
+from checkers.facts.spans import clip_spans, total_seconds
 from checkers.history.machine_events import StallKind
 from checkers.remarks import Figure, Remark, RemarkKind
 from checkers.text.formatting import at

@@ -2,9 +2,8 @@
 
 from checkers.facts.facts import gather
 from checkers.facts.load_shortfall import Bottleneck, shortfall_of
-from checkers.facts.machine import stalled_spans
-from checkers.facts.machine_pauses import total_seconds
-from checkers.facts.processor_waits import longest_processor_wait
+from checkers.facts.machine import longest_processor_wait, stalled_spans
+from checkers.facts.spans import total_seconds
 from checkers.history import load_history
 
 CPU_BOTTLENECKS = (Bottleneck.CLIENTS, Bottleneck.SERVER_CPU, Bottleneck.MACHINE, Bottleneck.QUOTA)

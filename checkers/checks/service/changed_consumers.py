@@ -7,8 +7,8 @@ from checkers.facts.deployments import Vacancy, deployments, member_changes, vac
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
-from checkers.facts.machine_pauses import subtract_spans
 from checkers.facts.serving_conditions import Span, merge_spans
+from checkers.facts.spans import subtract_spans
 
 
 def vacancy_excuse(facts: Facts, group: str, consumer_group: str, stall: Span) -> Excuse | None:

@@ -9,8 +9,8 @@ from checkers.checks.service.owed_progress import Obligation
 from checkers.excuses import Excuse, ExcuseKind, span_s
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
-from checkers.facts.machine_pauses import clip_spans
 from checkers.facts.serving_conditions import Span
+from checkers.facts.spans import clip_spans
 
 _SETTINGS_EVENT_INDEX: Final = 0
 """The index of the event with the settings of a run."""

@@ -11,7 +11,6 @@ from checkers.facts.client_absences import absent_hosts, runs_on
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_windows import Window
-from checkers.facts.machine_pauses import clip_spans, subtract_spans
 from checkers.facts.serving_conditions import (
     FaultState,
     Participants,
@@ -24,6 +23,7 @@ from checkers.facts.serving_conditions import (
     spans_without_leader,
     stuck_voters,
 )
+from checkers.facts.spans import clip_spans, subtract_spans
 from checkers.history.meta import Meta
 
 

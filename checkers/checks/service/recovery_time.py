@@ -39,7 +39,7 @@ from checkers.facts.fault_windows import Window
 from checkers.facts.group_outages import GroupOutage, group_outages
 from checkers.facts.idle_time import IdleTime
 from checkers.facts.load_shortfall import skipped_operations
-from checkers.facts.machine import BoundDoubts, is_mostly_stalled
+from checkers.facts.machine import BoundDoubts, is_mostly_stalled, longest_processor_wait
 from checkers.facts.new_clients import new_clients
 from checkers.facts.outages import (
     MIN_OUTAGE_NS,
@@ -47,7 +47,6 @@ from checkers.facts.outages import (
     ScopeOperations,
     fault_periods,
 )
-from checkers.facts.processor_waits import longest_processor_wait
 from checkers.facts.send_answers import (
     groups_without_promises,
     has_slave,

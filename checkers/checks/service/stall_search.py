@@ -24,10 +24,10 @@ from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
 from checkers.facts.group_members import handlings_during
 from checkers.facts.idle_time import IdleTime
-from checkers.facts.machine_pauses import clip_spans, subtract_spans
 from checkers.facts.send_answers import groups_without_promises, has_slave
 from checkers.facts.served_writes import served_writes
 from checkers.facts.serving_conditions import Span, merge_spans
+from checkers.facts.spans import clip_spans, subtract_spans
 from checkers.facts.subscriptions import is_nearly_idle
 from checkers.history.columns import Int, Mask
 

@@ -13,10 +13,9 @@ from checkers.checks.service.owed_progress import (
 )
 from checkers.facts.facts import Facts
 from checkers.facts.load_shortfall import shortfall_text
-from checkers.facts.machine import excused_ns
-from checkers.facts.machine_pauses import subtract_spans, total_seconds
-from checkers.facts.processor_waits import starved
+from checkers.facts.machine import excused_ns, starved
 from checkers.facts.serving_conditions import Span, merge_spans
+from checkers.facts.spans import subtract_spans, total_seconds
 from checkers.facts.text import seconds_text
 from checkers.history.meta import Meta
 

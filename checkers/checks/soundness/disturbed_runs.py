@@ -7,7 +7,7 @@ from typing import Final
 
 from checkers.facts.facts import Facts
 from checkers.facts.machine import RecordedStall, recorded_stalls, stalled_spans
-from checkers.facts.machine_pauses import subtract_spans
+from checkers.facts.spans import subtract_spans
 from checkers.facts.text import seconds_text
 from checkers.history.machine_events import StallKind
 from checkers.verdict import Anomaly, Severity

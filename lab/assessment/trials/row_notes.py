@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from checkers.claims import Claims
-from checkers.facts.processor_waits import processor_wait_text
+from checkers.facts.machine import processor_wait_text
 from checkers.reasons import SentenceKind, texts_of
 from checkers.summary import RecoveryState
 from checkers.text.formatting import many

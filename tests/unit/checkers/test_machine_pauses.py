@@ -7,7 +7,8 @@ from checkers.checks.service.progress_with_quorum import check_progress
 from checkers.checks.service.recovery_time import check_recovery_time
 from checkers.explanation.explain_verdict import explain
 from checkers.facts.facts import gather
-from checkers.facts.machine_pauses import machine_pauses, subtract_spans, total_seconds
+from checkers.facts.older_pauses import inferred_pauses
+from checkers.facts.spans import subtract_spans, total_seconds
 from checkers.verdict import Validity
 from tests.unit.checkers.raft import SERVERS, A, RaftStory
 
@@ -51,7 +52,7 @@ def stopped(**more):
 def test_a_stall_of_a_machine_that_stood_still_is_undecided():
     """And so is what its group needs to elect anew."""
     facts = stopped().until(11, "fail").until(16).facts()
-    (span,) = machine_pauses(facts)
+    (span,) = inferred_pauses(facts)
     assert round((span[1] - span[0]) / SECOND, 1) == 3.0
     record = check_progress(facts)
     assert record.valid is Validity.UNKNOWN, record.reasons
@@ -70,7 +71,7 @@ def test_a_cluster_that_hangs_as_a_whole_stalls():
     watched.send(3)
     watched.story.route(SERVERS[0], A, t_asked=asked)
     facts = watched.until(16).facts()
-    assert machine_pauses(facts) == ()
+    assert inferred_pauses(facts) == ()
     assert check_progress(facts).valid is Validity.INVALID
 
 
@@ -84,12 +85,12 @@ def test_a_slow_status_of_several_partitions_is_one_poll():
         for partition in ("second", "third"):
             story.status(A, group=partition, t_asked=asked)
         story.now += SECOND // 2
-    assert machine_pauses(gather(story.history())) == ()
+    assert inferred_pauses(gather(story.history())) == ()
 
 
 def test_silence_where_no_lab_asks_proves_nothing():
     facts = stopped(lab=False).until(16).facts()
-    assert machine_pauses(facts) == ()
+    assert inferred_pauses(facts) == ()
     assert check_progress(facts).valid is Validity.INVALID
 
 
@@ -124,7 +125,7 @@ def test_only_a_standstill_within_the_outage_explains_it(stops_at, valid):
             watched.story.fault("k", "kill", targets=[A])
     watched.story.fault("k", "kill", "heal", targets=[A])
     facts = watched.until(32).facts()
-    assert round(total_seconds(machine_pauses(facts))) == 6
+    assert round(total_seconds(inferred_pauses(facts))) == 6
     record = check_recovery_time(facts)
     assert record.valid is valid, record.reasons
 

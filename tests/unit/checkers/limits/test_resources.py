@@ -11,10 +11,10 @@ from checkers.checks.performance.growth import Limit, Trend, growth, trend
 from checkers.checks.performance.nodes_stay_steady import outside_faults
 from checkers.checks.performance.response_times import LAB, ResponseTimes, served_meanwhile
 from checkers.facts.load_shortfall import Bottleneck, shortfall_of
-from checkers.facts.machine import BoundDoubts
-from checkers.facts.machine_pauses import PollSchedule, clip_spans, machine_pauses
+from checkers.facts.machine import BoundDoubts, longest_processor_wait, starved
 from checkers.facts.node_samples import NodeSamples
-from checkers.facts.processor_waits import longest_processor_wait, starved
+from checkers.facts.older_pauses import PollSchedule, inferred_pauses
+from checkers.facts.spans import clip_spans
 from tests.unit.checkers.limits.parts import facts_of, fault, instants, ns, span, status
 from tests.unit.checkers.raft import A, B, C
 
@@ -190,7 +190,7 @@ def test_the_machine_was_paused_if_most_polls_are_over_half_a_second_late(late_n
     polls = [status(A, second) for second in (0, 0.1, 0.15, 0.2, 0.3)]
     for node in late_nodes:
         polls += [status(node, second) for second in (0, 0.1, 0.2, 0.3, resumed)]
-    assert machine_pauses(facts_of(statuses=polls)) == (span(0.3, resumed),) * is_pause
+    assert inferred_pauses(facts_of(statuses=polls)) == (span(0.3, resumed),) * is_pause
 
 
 def test_pauses_excuse_as_much_as_lies_within_the_span():

@@ -1,5 +1,4 @@
-"""Finds when the whole machine was paused. A virtual machine can be paused or moved, and all timers have run out when
-it goes on.
+"""Infers the pauses of the machine in the histories of earlier releases, which did not record them.
 
 During such a pause neither the clients nor the lab record anything. That silence alone proves little, for clients are
 silent as well while everything hangs and they wait for answers. So the lab itself must have been late: it polls all
@@ -52,7 +51,7 @@ class PollSchedule:
         return previous_ended_at + self.pause + tolerance
 
 
-def machine_pauses(facts: Facts) -> tuple[Span, ...]:
+def inferred_pauses(facts: Facts) -> tuple[Span, ...]:
     """Return the sorted spans in which the whole machine was paused: nothing was recorded for `MIN_MACHINE_PAUSE_NS`,
     and the lab missed its own regular polls. A simulated run has none."""
     if facts.history.meta.simulated:
@@ -82,24 +81,6 @@ def _silences(activity_times: list[Int]) -> list[Span]:
     times.sort(kind="stable")  # takes linear time, since the events are almost sorted
     gap_starts = np.flatnonzero(np.diff(times) > MIN_MACHINE_PAUSE_NS)
     return [(int(times[index]), int(times[index + 1])) for index in gap_starts]
-
-
-def total_seconds(spans: Iterable[Span]) -> float:
-    """Return the total length of some spans in seconds."""
-    return sum(end - begin for begin, end in spans) / 1e9
-
-
-def clip_spans(spans: Iterable[Span], begin: int, end: int) -> list[Span]:
-    """Return the parts of some spans that lie within `[begin, end]`."""
-    return [(max(since, begin), min(until, end)) for since, until in spans if since < end and until > begin]
-
-
-def subtract_spans(spans: Sequence[Span], begin: int, end: int) -> list[Span]:
-    """Return the parts of `[begin, end]` that none of these spans covers. The spans are sorted and do not overlap."""
-    # The edges alternate between the beginning and the end of an uncovered part.
-    edges = [begin, *(edge for part in clip_spans(spans, begin, end) for edge in part), end]
-    uncovered = zip(edges[::2], edges[1::2], strict=True)
-    return [(since, until) for since, until in uncovered if since < until]
 
 
 def _poll_schedules(answers: Iterable[tuple[str, int, int]]) -> list[PollSchedule]:
