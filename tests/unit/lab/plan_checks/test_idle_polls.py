@@ -7,6 +7,7 @@ import pytest
 from lab.plan_checks.checked_plan import check_tables, plan_of_tables
 from lab.plans.mistakes import Source
 from lab.plans.planfile import write_plan
+from lab.run.preview import checked_preview
 from lab.run.run_size import run_size
 
 SOURCE = Source("test")
@@ -38,3 +39,8 @@ def test_the_size_counts_empty_polls():
     recorded_mb = 6.7 * 360  # ten seconds of this plan write 6.7 MB
     assert recorded_mb / 2 < run_size(checked(queues=40, poll_pause="20ms")).disk_mb < recorded_mb * 2
     assert run_size(checked(queues=40)).disk_mb < recorded_mb / 3
+
+
+def test_a_dry_run_shows_the_pause_of_the_run():
+    shown = tomllib.loads(checked_preview({"simulated": True, "load": {"queues": 40}}, SOURCE))
+    assert shown["load"]["poll_pause"] == "200ms"
