@@ -17,12 +17,11 @@ from functools import cached_property
 import numpy as np
 import numpy.typing as npt
 
-from checkers.facts.drain import Drain, promises, split_queue
-from checkers.facts.fault_effects import CHANGES_ROLES, TAKES_COPIES, Effect
+from checkers.facts.drain import Drain, promises
 from checkers.facts.fault_windows import Window
 from checkers.facts.recreations import Recreation, find_recreations
+from checkers.facts.truncations import sent_after_disk_losses, truncatable_queues
 from checkers.history.columns import ALIAS_TOPICS, FAIL, NEVER, OK, History, Int, Mask, mask_of
-from checkers.history.meta import GroupMeta
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -164,138 +163,6 @@ def _packed_keys(queue: Int, offset: Int, value: Int) -> Int | None:
     if queue_count * offset_count * value_count >= 2**63:
         return None
     return (queue.astype(np.int64) * offset_count + offset) * value_count + (value + 1)
-
-
-def _truncatable_queues(history: History, faults: tuple[Window, ...]) -> Mask:
-    """Mark the queues whose log may rightly have been truncated, because a new master took over or a disk lost data."""
-    queue_groups = [split_queue(queue).group for queue in history.queues]
-    truncatable = _truncatable_groups(history, faults, queue_groups)
-    return np.array([group in truncatable for group in queue_groups], dtype=bool)
-
-
-def _truncatable_groups(history: History, faults: tuple[Window, ...], queue_groups: Sequence[str]) -> set[str]:
-    """Return the broker groups whose log may legitimately have lost its newest records, as after a failover.
-
-    `queue_groups` has the group of each queue. The rule depends on what the system under test guarantees and reports.
-    """
-    meta = history.meta
-    if meta.abilities.reads_committed:
-        # Readers see only committed records, and these vanish only if too many replicas lose their disks.
-        return {group for group in meta.groups if _may_lose_committed_records(history, faults, group)}
-    if meta.abilities.acknowledgements_name_node:
-        # Each acknowledgement names its master, so a change of master is visible even without a fault.
-        replaced = {group for group in meta.groups if _has_fault_replaced_log(history, faults, group)}
-        return replaced | _groups_with_several_masters(history, queue_groups, is_acknowledged=promises(history))
-    return {group for group in set(queue_groups) if _may_have_changed_leader(history, faults, group)}
-
-
-def _may_have_changed_leader(history: History, faults: tuple[Window, ...], group: str) -> bool:
-    """Tell whether two nodes have reported that they lead a group, or a fault may have disturbed its only leader. If no
-    node reports that, even a step such as `clock` may have changed the leader unseen."""
-    leaders = _reported_leaders(history, group)
-    if len(leaders) != 1:
-        return bool(leaders or faults)
-    names = {group, *leaders, *map(history.meta.host_of, leaders)}
-    return any(
-        fault.may_disturb_service() and (fault.touches(names) or fault.loses_packets or fault.has(*CHANGES_ROLES))
-        for fault in faults
-    )
-
-
-def _has_fault_replaced_log(history: History, faults: tuple[Window, ...], group: str) -> bool:
-    """Tell whether a fault may have replaced the log that a group serves: it promoted another member to master, or took
-    data from a master."""
-    members = {*history.meta.groups[group].nodes, group}  # a fault may also target the group by its name
-    masters = _acknowledging_nodes(history, group) or members  # if the masters are unknown, any member may be one
-    for fault in faults:
-        if fault.has(Effect.PROMOTES) and fault.touches(members):
-            return True
-        if fault.has(*TAKES_COPIES) and fault.touches(masters):  # it destroys data, or removes the node
-            return True
-    return False
-
-
-def _groups_with_several_masters(history: History, queue_groups: Sequence[str], is_acknowledged: Mask) -> set[str]:
-    """Return the groups in which more than one node has acknowledged sends. `queue_groups` has each queue's group."""
-    sends = history.sends
-    names_queue_and_node = is_acknowledged & (sends.queue >= 0) & (sends.node >= 0)
-    pairs = np.stack([sends.queue[names_queue_and_node], sends.node[names_queue_and_node]])
-    queues, nodes = np.unique(pairs, axis=1).tolist()
-    masters: dict[str, set[int]] = {}
-    for queue, node in zip(queues, nodes, strict=True):
-        masters.setdefault(queue_groups[queue], set()).add(node)
-    return {group for group in masters if len(masters[group]) > 1}
-
-
-def _reported_leaders(history: History, group: str) -> set[str]:
-    """Return the nodes that ever said that they lead a group."""
-    statuses = (event.value for event in history.lab("status") if isinstance(event.value, dict))
-    return {str(one.get("node")) for one in statuses if (one.get("group"), one.get("role")) == (group, "leader")}
-
-
-def _acknowledging_nodes(history: History, group: str) -> set[str]:
-    """Return the nodes that have acknowledged sends to a group; an empty set if one of them is not known."""
-    masters = set()
-    for address in _acknowledging_addresses(history, group):
-        node = None if address is None else history.meta.node_at(address)
-        if node is None:
-            return set()
-        masters.add(node)
-    return masters
-
-
-def _acknowledging_addresses(history: History, group: str) -> list[str | None]:
-    """Return the addresses from which sends to a group were acknowledged, with None for an unrecorded one."""
-    sends = history.sends
-    queues = [number for number, queue in enumerate(history.queues) if split_queue(queue).group == group]
-    address_numbers = np.unique(sends.node[(sends.type == OK) & np.isin(sends.queue, queues)])
-    return [history.nodes[number] if number >= 0 else None for number in address_numbers.tolist()]
-
-
-def _destroys_records(window: Window, group: GroupMeta) -> bool:
-    """Tell whether a fault (`window`) destroys records on a replica: it wipes the store, or drops unsynced data in a
-    group that does not fsync. The removal of a member destroys no committed record (Raft, section 6)."""
-    return window.has(Effect.LOSES_STORE) or (window.has(Effect.LOSES_UNSYNCED) and not group.is_synced)
-
-
-def _may_lose_committed_records(history: History, faults: tuple[Window, ...], name: str) -> bool:
-    """Tell whether so many replicas of the group `name` lost data that its next leader may lack committed records.
-
-    With 4 voters (`electors`) and a quorum (`votes`) of 3, any two quorums share 2 nodes, so one damaged node is safe.
-    Without majority elections, none is.
-    """
-    group = history.meta.groups[name]
-    damaged: set[str] = set()
-    for fault in faults:
-        if _destroys_records(fault, group):
-            damaged.update(set(fault.targets or group.electors) & set(group.electors))  # no targets: all voters
-    quorum_overlap = 2 * group.votes - len(group.electors)  # the fewest nodes that two quorums of size `votes` share
-    every_quorum_has_intact_copy = history.meta.elects(name) == "majority" and quorum_overlap > len(damaged)
-    return bool(damaged) and not every_quorum_has_intact_copy
-
-
-def _sent_after_disk_losses(history: History, faults: tuple[Window, ...], queue: Int, send_row: Int) -> Mask:
-    """Mark the messages that were sent after their group last lost a disk. `queue` and `send_row` have an element for
-    each message; the row is -1 if nobody sent it."""
-    if not len(history.sends):
-        return np.zeros(len(queue), dtype=bool)
-    sent_at = history.events.time[history.sends.invoked[send_row]]
-    disk_lost_at = _last_disk_losses(history, faults)[queue]
-    is_sent_later: Mask = (send_row >= 0) & (sent_at > disk_lost_at)
-    return is_sent_later
-
-
-def _last_disk_losses(history: History, faults: tuple[Window, ...]) -> Int:
-    """Return for each queue when a fault last destroyed records on a node of its group; -1 if none did."""
-    last_loss_by_queue = np.full(len(history.queues), -1, dtype=np.int64)
-    for number, name in enumerate(history.queues):
-        group_name = split_queue(name).group
-        group = history.meta.groups.get(group_name)
-        if group is not None:
-            members = {*group.nodes, *group.electors}
-            losses = [fault for fault in faults if _destroys_records(fault, group) and fault.touches(members)]
-            last_loss_by_queue[number] = max((loss.inject_end for loss in losses), default=-1)
-    return last_loss_by_queue
 
 
 def _dense_ranks(queue: Int, offset: Int, included: Mask) -> Int:
@@ -461,7 +328,7 @@ class _ReportedOffsets:
         is_truncatable: Mask = is_truncatable_queue[self.rows.queue]
         if self.history.meta.abilities.reads_committed:
             send_row = np.where(self.rows.value >= 0, self.send_by_value[self.rows.value], -1)  # -1: no known send
-            is_truncatable &= ~_sent_after_disk_losses(self.history, faults, self.rows.queue, send_row)
+            is_truncatable &= ~sent_after_disk_losses(self.history, faults, self.rows.queue, send_row)
         return is_truncatable
 
 
@@ -489,7 +356,7 @@ def _offset_guarantees(
 ) -> _OffsetGuarantees:
     """Return which of the (queue, offset, message) rows that clients saw were acknowledged, and which rows and queues a
     legitimate log truncation may have hit, as after a failover."""
-    is_truncatable_queue = _truncatable_queues(reports.history, faults)
+    is_truncatable_queue = truncatable_queues(reports.history, faults)
     guarantees = _OffsetGuarantees(
         is_acknowledged_by_row=reports.acknowledged_rows(),
         is_truncatable_by_row=reports.truncatable_rows(faults, is_truncatable_queue),

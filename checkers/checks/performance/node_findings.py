@@ -3,16 +3,23 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Final
 
 from checkers.checks.bystander_faults import hits_only_bystanders
 from checkers.checks.fault_excuses import excuse_by_faults
+from checkers.checks.performance.response_times import UnansweredRequest
 from checkers.excuses import LISTED, Excuse, ExcuseKind
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_sizes import FaultSize
 from checkers.facts.fault_windows import Window
 from checkers.facts.node_samples import NodeSamples
+from checkers.facts.rivals import faults_in_reach
+from checkers.facts.text import seconds_text
 from checkers.verdict import Anomaly, Findings, Severity
+
+MIN_UNANSWERED_FOR_VIOLATION: Final = 3
+"""Fewer unanswered requests than this may be accidents, and are notes."""
 
 
 class NodeFindings:
@@ -79,3 +86,22 @@ class NodeFindings:
         own_first = sorted(self._samples, key=lambda samples: samples.node != node)
         evidence = tuple(samples.index for samples in own_first[:LISTED])
         return Excuse(kind=ExcuseKind.CPU_SHORTAGE, source="a shortage of CPUs", harm=harm, evidence=evidence)
+
+
+def report_unanswered(reporter: NodeFindings, finding_type: str, requests: Sequence[UnansweredRequest]) -> None:
+    """Report requests that got no timely answer while their node served others; only as notes if they are few."""
+    are_few = len(requests) < MIN_UNANSWERED_FOR_VIOLATION
+    for request in requests:
+        earlier = [fault for fault in reporter.lasting_faults(request.node) if fault.disturbs_from <= request.ended]
+        recent = faults_in_reach(reporter.faults, request.asked_at, request.ended)  # a follower may be catching up
+        causes = earlier or [fault for fault in recent if fault.size is not FaultSize.MILD]
+        text = _unanswered_text(request)
+        reporter.report(finding_type, request.node, text, event=request.index, is_rare=are_few, causes=causes)
+
+
+def _unanswered_text(request: UnansweredRequest) -> str:
+    """Return a sentence on how long a request waited, followed by its own remark if it has one."""
+    waited_s = (request.ended - request.asked_at) / 1e9
+    since = seconds_text(request.asked_at)
+    sentence = f"{request.node}: {request.kind} waited for {waited_s:.2f} s from {since} on, while others were served"
+    return f"{sentence}, {request.text}" if request.text else sentence

@@ -31,7 +31,7 @@ from checkers.checks.performance.growth import (
     trend,
     without_disturbed_changes,
 )
-from checkers.checks.performance.node_findings import NodeFindings
+from checkers.checks.performance.node_findings import NodeFindings, report_unanswered
 from checkers.checks.performance.partial_slowdown import Course, courses
 from checkers.checks.performance.replication_lag import replication_lags
 from checkers.checks.performance.response_times import (
@@ -42,7 +42,6 @@ from checkers.checks.performance.response_times import (
     QUICK_QUANTILE,
     SENT,
     ResponseTimes,
-    UnansweredRequest,
     crosses_network,
     response_times,
     unanswered_requests,
@@ -52,8 +51,8 @@ from checkers.facts.fault_sizes import FaultSize
 from checkers.facts.machine import cpu_shortage, excused_spans
 from checkers.facts.node_samples import EVENT as SAMPLES
 from checkers.facts.node_samples import Float, NodeSamples, all_samples
-from checkers.facts.rivals import end_of, faults_in_reach
-from checkers.facts.text import names_text, seconds_text
+from checkers.facts.rivals import end_of
+from checkers.facts.text import names_text
 from checkers.history.columns import OK, Int, Mask
 from checkers.verdict import Findings, Record
 
@@ -83,9 +82,6 @@ CROSS_ROLE_TOLERANCE: Final = 2.0
 follower or if all are slow. Then this many times as much is allowed."""
 MIN_ANSWERS_TO_COMPARE: Final = 30
 """With fewer answers of a node, it is not compared with others."""
-
-MIN_UNANSWERED_FOR_VIOLATION: Final = 3
-"""Fewer unanswered requests than this may be accidents, and are notes."""
 
 CPU_COST: Final = Figure("cost-growth", "CPU time for an operation", Limit(1e-4, 0.05, 1.5), "ms")
 """The CPU time that a node needs for each operation, as far as it does not grow with what clients need."""
@@ -153,8 +149,8 @@ def _judge_nodes(run: _Run, reporter: NodeFindings) -> None:
     all_times = [*response_times(facts, is_normal_load), *replication_lags(facts, is_normal_load), *delivery_times]
     _report_trends(run, reporter, all_times, is_normal_load)
     _compare_with_peers(run, reporter, all_times)
-    _report_unanswered(reporter, "unanswered", unanswered_requests(facts, outside_faults(facts), all_times))
-    _report_unanswered(reporter, "held-back", held_back_messages(delivery_times, all_times))
+    report_unanswered(reporter, "unanswered", unanswered_requests(facts, outside_faults(facts), all_times))
+    report_unanswered(reporter, "held-back", held_back_messages(delivery_times, all_times))
 
 
 def _under_undisturbed_load(facts: Facts) -> Mask:
@@ -574,25 +570,6 @@ def _much_slower_quantile(times: ResponseTimes, peers: _Peers) -> _PeerCompariso
         if comparison.is_much_slower():
             return comparison
     return None
-
-
-def _report_unanswered(reporter: NodeFindings, finding_type: str, requests: Sequence[UnansweredRequest]) -> None:
-    """Report requests that got no timely answer while their node served others; only as notes if they are few."""
-    are_few = len(requests) < MIN_UNANSWERED_FOR_VIOLATION
-    for request in requests:
-        earlier = [fault for fault in reporter.lasting_faults(request.node) if fault.disturbs_from <= request.ended]
-        recent = faults_in_reach(reporter.faults, request.asked_at, request.ended)  # a follower may be catching up
-        causes = earlier or [fault for fault in recent if fault.size is not FaultSize.MILD]
-        text = _unanswered_text(request)
-        reporter.report(finding_type, request.node, text, event=request.index, is_rare=are_few, causes=causes)
-
-
-def _unanswered_text(request: UnansweredRequest) -> str:
-    """Return a sentence on how long a request waited, followed by its own remark if it has one."""
-    waited_s = (request.ended - request.asked_at) / 1e9
-    since = seconds_text(request.asked_at)
-    sentence = f"{request.node}: {request.kind} waited for {waited_s:.2f} s from {since} on, while others were served"
-    return f"{sentence}, {request.text}" if request.text else sentence
 
 
 CHECKER: Final = Checker(
