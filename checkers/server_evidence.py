@@ -175,7 +175,10 @@ def _crash_traces(
     for outcome in crash_findings(facts, verdict):
         log = read_logs(outcome.crash.node)
         shown = functools.partial(_shown_text, secrets=secrets_of_run(folder))
-        traces.append(trace_of_crash(facts, outcome, crash_report(outcome, log, shown), log))
+        trace = trace_of_crash(facts, outcome, crash_report(outcome, log, shown), log)
+        groups = (group for group in facts.history.meta.groups.values() if outcome.crash.node in group.nodes)
+        peers = (node for group in groups for node in group.nodes if node != outcome.crash.node)
+        traces.append(replace(trace, peer_logs={node: read_logs(node) for node in peers}))
     return traces
 
 

@@ -156,6 +156,7 @@ class LossTrace:
     begin: int = 0
     end: int = 0
     crash: CrashReport | None = None  # only with the outcome `AFTER_CRASH`
+    peer_logs: Mapping[str, Sequence[LogEntry]] = field(default_factory=dict)  # likewise: of its groups' other nodes
     routes: Sequence[TracedRoute] = field(default=(), repr=False)  # only with `STALLED`
     rollbacks: Sequence[OffsetRollback] = ()  # only with `REDELIVERED`
     is_between_filters: bool = False  # all were sent before their label moved from one consumer group to another

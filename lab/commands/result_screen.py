@@ -133,7 +133,10 @@ class _Result:
         onset = () if summary.lost else texts_of(summary.sentences_of(SentenceKind.ONSET))[:1]
         candidates = texts_of(summary.sentences_of(SentenceKind.CANDIDATES))
         why = [sentence for sentence in self.why if sentence not in (*defects, *outage, *onset, *candidates)]
-        reasons = _fitting_reasons(why, screen, max(layout.reason_rows, self._rows_of_causes(why)))
+        reason_rows = max(layout.reason_rows, self._rows_of_causes(why))
+        # The first reason of an unknown verdict ends with what would decide the next run.
+        first_rows = reason_rows if self.verdict.valid is Validity.UNKNOWN else SENTENCE_ROWS
+        reasons = _fitting_reasons(why, screen, reason_rows, first_rows)
         evidence = [line for text in (*onset, " ".join(defects)) if text for line in screen.wrapped(text)]
         if not (layout.is_minimal and defects):
             evidence += _quoted_lines(summary, screen)[: 1 if layout.is_brief and defects else None]
@@ -263,11 +266,11 @@ def _command_lines(screen: Screen, command: str) -> list[str]:
     return [f"  {screen.styled(visible(command), bold=True)}"]
 
 
-def _fitting_reasons(why: Sequence[str], screen: Screen, rows: int) -> list[list[str]]:
-    """Return the lines of each of the first reasons that together fit into `rows`."""
-    reasons = []
+def _fitting_reasons(why: Sequence[str], screen: Screen, rows: int, first_rows: int) -> list[list[str]]:
+    """Return the lines of each reason, as long as they fit into `rows`. The first may take `first_rows`."""
+    reasons: list[list[str]] = []
     for sentence in why:
-        lines = _shorten_reason(sentence, screen)
+        lines = _shorten_reason(sentence, screen, SENTENCE_ROWS if reasons else first_rows)
         rows -= len(lines)
         if rows < 0:
             break
@@ -275,12 +278,12 @@ def _fitting_reasons(why: Sequence[str], screen: Screen, rows: int) -> list[list
     return reasons
 
 
-def _shorten_reason(reason: str, screen: Screen) -> list[str]:
+def _shorten_reason(reason: str, screen: Screen, rows: int = SENTENCE_ROWS) -> list[str]:
     """Shorten a reason to its first sentences that fit. A single sentence that is too long is cut anywhere."""
     sentences = SENTENCE_END.split(reason)
     for count in range(len(sentences), 0, -1):
         text = " ".join(sentences[:count]) + ("" if count == len(sentences) else " …")
         lines = screen.wrapped(text)
-        if screen.rows(lines) <= SENTENCE_ROWS:
+        if screen.rows(lines) <= rows:
             return lines
-    return screen.wrapped(reason, rows=SENTENCE_ROWS)
+    return screen.wrapped(reason, rows=rows)

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from typing import Final
 
 from checkers.facts.crashes import Missing
@@ -10,7 +11,7 @@ from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import STALLED, UNREACHABLE, LossTrace
 from checkers.remedy import Remedy
 from lab.systems.interface.known_losses import KnownLoss, Versions
-from lab.systems.interface.reproductions import Control, ControlKind
+from lab.systems.interface.reproductions import Control, ControlKind, Frequency
 
 _COPY_FAILED: Final = re.compile(r"SyncTopicConfig Exception.*only add attribute is supported")
 _COPIED: Final = re.compile(r"Update slave topic config from master")
@@ -21,11 +22,9 @@ _FAILOVER_NS: Final = 30_000_000_000
 
 def promoted_without_topics(trace: LossTrace) -> Sequence[LogEntry] | None:
     """Return the lines in which a slave failed to restore its topics, if the service ended when that slave became the
-    master; otherwise None. A crashed node that lacks its topic matches if it had logged them itself."""
+    master; otherwise None."""
     if trace.crash is not None:
-        return (
-            (_failed_copies(trace, trace.crash.node, trace.last_ack) or None) if trace.cause == Missing.TOPIC else None
-        )
+        return _lost_after_return(trace, trace.crash.node) if trace.cause == Missing.TOPIC else None
     if trace.outcome == UNREACHABLE and trace.refusals:
         began = trace.last_served
     elif trace.outcome == STALLED:
@@ -37,6 +36,18 @@ def promoted_without_topics(trace: LossTrace) -> Sequence[LogEntry] | None:
             trace.outcome != STALLED or promoted_at <= trace.last_ack
         )
         if is_in_outage and (failures := _failed_copies(trace, node, promoted_at)):
+            return failures
+    return None
+
+
+def _lost_after_return(trace: LossTrace, node: str) -> Sequence[LogEntry] | None:
+    """A restarted node lacks its topic since its own copy failed, or since it copied from a master without topics."""
+    if own := _failed_copies(trace, node, trace.last_ack):
+        return own
+    copied_at = [time for time, _, _ in trace.logged(node, _COPIED) if trace.begin <= time <= trace.last_ack]
+    of_peers = replace(trace, logs=trace.peer_logs)
+    for peer, promoted_at in _promotions(of_peers):
+        if any(time >= promoted_at for time in copied_at) and (failures := _failed_copies(of_peers, peer, promoted_at)):
             return failures
     return None
 
@@ -71,6 +82,7 @@ TYPED_TOPICS: Final = KnownLoss(
     ends_service=True,
     removes_topic=True,
     evidence=promoted_without_topics,
+    frequency=Frequency(1, 1),
     control=Control(
         ControlKind.RELEASE,
         "--version 5.5.1",

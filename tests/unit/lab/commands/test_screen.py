@@ -83,6 +83,11 @@ def test_a_full_screen_still_says_why_a_run_is_unknown_and_all_about_the_machine
     assert len(shown.splitlines()) < ROWS
 
 
+def test_the_first_reason_of_an_unknown_verdict_keeps_its_remedy():
+    found = summary(Validity.UNKNOWN, "It proves nothing.", "Much is missing. " * 15 + "Repeat.")
+    assert "Repeat." in render_screen(verdict(Validity.UNKNOWN), found, Screen())
+
+
 def test_a_result_that_cannot_fit_ends_with_its_verdict():
     found = summary(Validity.INVALID, "5 are lost.", advice=("lab run " * 150,))
     lines = render_screen(verdict(Validity.INVALID, *map(fault, range(9))), found, Screen()).splitlines()

@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from checkers.claims import Claims
+from checkers.facts.crashes import Missing
 from checkers.facts.fault_effects import Effect
 from checkers.history.meta import Meta
 from checkers.node_logs.reading import LogEntry
@@ -390,3 +391,12 @@ def test_kills_explain_only_a_whole_stream_that_most_servers_deleted(deleting, e
         claims=Claims(replicas=3),
     )
     assert [defect.id for defect in recognizer_for(Meta(system="NATS 2.9.17"))(trace)] == ["nats-kills"] * is_named
+
+
+@pytest.mark.parametrize("has_copied", [True, False])
+def test_typed_topics_explain_that_the_former_master_has_copied_the_empty_table(has_copied):
+    own = ["50 INFO Update slave topic config from master"] * has_copied
+    crash = CrashReport(node="a", finding=Missing.TOPIC, fault="f1")
+    trace = replace(loss(cause=Missing.TOPIC, crash=crash, logs=logs(a=own)), outcome="after crash", last_ack=60 * S)
+    trace = replace(trace, peer_logs=logs(b=[NOT_COPIED, TAKES_OVER]))
+    assert named(trace, "rocketmq 5.3.3", "controller") == ["typed-topics"] * has_copied
