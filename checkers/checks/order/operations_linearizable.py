@@ -172,13 +172,16 @@ def _with_counter_example(
     if example is None or not example.operations:
         findings.found(Anomaly(NOT_LINEARIZABLE, Severity.VIOLATION, "No order of the operations fits the model."))
         return replace(result, anomaly="no legal order")
-    histories = key_histories(checked.history.operations, checked.model, traits.reads)
+    histories = list(key_histories(checked.history.operations, checked.model, traits.reads))
     if not _is_of_undisturbed_load(facts, example) and (losses := lost_writes(facts, histories)):
         example = _example_of_loss(checked, losses[0]) or example
         result = replace(result, lost_keys=len(losses), loss_faults=tuple(fault.id for fault in losses[0].faults))
+        with_loss = {id(loss.history) for loss in losses}
+        findings.details["only lost writes"] = not any(one.is_illegal for one in histories if id(one) not in with_loss)
     elif example.finding.name == LOST_WRITE:  # a queue, a set or a log shows by itself that a value is missing
         faults = faults_between(facts, begin_ns(example.operations[0]), begin_ns(example.operations[-1]))
         result = replace(result, lost_keys=1, loss_faults=tuple(fault.id for fault in faults))
+        findings.details["only lost writes"] = True
     findings.found(_counter_example_anomaly(example, facts.history.meta.run))
     findings.details["picture"] = msgspec.to_builtins(
         example_picture(example, checked.model_name, MAX_OPERATIONS_SHOWN)

@@ -3,6 +3,7 @@
 import pytest
 
 from checkers.judgement import judge
+from lab.finished_runs.expectation import is_expected_verdict
 from tests.unit.checkers.call_phrases import CallTeller
 from tests.unit.checkers.raft import declared_story
 
@@ -52,6 +53,14 @@ def test_a_write_is_lost_only_if_all_later_answers_fit_an_earlier_state(tmp_path
     result = verdict.summary.operations
     assert (result.anomaly, result.lost_keys) == (anomaly, int(anomaly == "lost write"))
     assert result.example[-1].faults_before == (verdict.fault_rows[0].title,)
+    assert is_expected_verdict(verdict, "lost") is (anomaly == "lost write")
+
+
+def test_an_expected_loss_covers_no_other_anomaly_of_another_key(tmp_path):
+    final = "call read round=1; call read key=b result=9 round=1"
+    verdict = verdict_of(tmp_path, "register read", "call write value=1; call write key=b value=2", "wait 1 s", final)
+    assert verdict.summary.operations.lost_keys == 1
+    assert not is_expected_verdict(verdict, "lost")
 
 
 @pytest.mark.parametrize(
