@@ -6,8 +6,8 @@ from collections.abc import Collection, Mapping
 from typing import Final
 
 from checkers.cluster_state.state import FOLLOWER, LEADER, ClusterState, Condition, NodeState, isolation_texts
-from checkers.facts.text import term_text
 from checkers.text.escaping import visible_line
+from checkers.text.formatting import term_text
 from checkers.text.tables import render_columns
 from checkers.words import Words
 

@@ -8,6 +8,7 @@ from typing import Any
 
 from checkers.history.columns import NEVER, TYPES, History
 from checkers.history.event import SEND_OK
+from checkers.text.formatting import term_text
 
 NS_PER_SECOND = 1_000_000_000
 
@@ -26,13 +27,6 @@ def names_text(names: Iterable[str], limit: int = 6) -> str:
     listed = list(names)
     remaining = len(listed) - limit
     return ", ".join(listed[:limit]) + (f" and {remaining} more" if remaining > 0 else "")
-
-
-def term_text(number: int) -> str:
-    """Render a leader's term as the nodes do. A master's epoch has the number of promotions in its upper 32 bits, and
-    that of starts in the lower: `1.3` is the third start of the first promoted master."""
-    promotions, start = divmod(number, 2**32)
-    return f"{promotions}.{start}" if promotions > 0 else str(number)
 
 
 def value_text(history: History, value: int) -> str:

@@ -8,8 +8,8 @@ from typing import Any
 from checkers.facts.facts import Facts
 from checkers.facts.leaderships import leaderships
 from checkers.facts.term_leaders import Term, acknowledgements, claims, timeline
-from checkers.facts.text import term_text
 from checkers.text.escaping import clipped
+from checkers.text.formatting import term_text
 
 
 def _seconds(time: int) -> float:

@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from checkers.check_names import CheckCode
-from checkers.facts.text import term_text
 from checkers.latency_names import ABOVE
 from checkers.summary import idle_suffix, outage_text, time_away
+from checkers.text.formatting import term_text
 from checkers.verdict import Verdict
 from checkers.words import Words
 

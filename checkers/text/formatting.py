@@ -59,3 +59,10 @@ def first_clause(text: str) -> str:
     """Shorten a text to what precedes its first semicolon or full stop, to stand inside another sentence."""
     clause = re.split(r"; |\.(?: |$)", text)[0]
     return clause[:1].lower() + clause[1:]
+
+
+def term_text(number: int) -> str:
+    """Render a leader's term as the nodes do. A master's epoch has the number of promotions in its upper 32 bits, and
+    that of starts in the lower: `1.3` is the third start of the first promoted master."""
+    promotions, start = divmod(number, 2**32)
+    return f"{promotions}.{start}" if promotions > 0 else str(number)

@@ -16,7 +16,7 @@ from typing import Final, NoReturn, TypeVar
 
 import msgspec
 
-from checkers.facts.text import term_text
+from checkers.text.formatting import term_text
 from lab.cluster_server.host_command import run_and_report, run_on_host
 from lab.control.cluster_requests import ClusterStatus, GetStatus, HostLocation, LocateHost, NodeStatus
 from lab.control.control_socket import ask, newest_cluster, running_clusters, stop_cluster

@@ -13,8 +13,8 @@ from checkers.checks.replication.replicas_match_clients import (
 from checkers.checks.replication.single_log import record_text, report_in_dumps
 from checkers.facts.facts import Facts
 from checkers.facts.replica_dumps import Dump, Epoch
-from checkers.facts.text import term_text
 from checkers.history.columns import Int, Mask
+from checkers.text.formatting import term_text
 from checkers.verdict import Findings, Severity, kept_per_type
 
 

@@ -11,8 +11,9 @@ from checkers.checks.replication.replicas_match_clients import (
 )
 from checkers.facts.facts import Facts
 from checkers.facts.replica_dumps import Dump
-from checkers.facts.text import term_text, value_text
+from checkers.facts.text import value_text
 from checkers.history.columns import Int, Mask, equals_next
+from checkers.text.formatting import term_text
 from checkers.verdict import Anomaly, Findings, Severity, kept_per_type
 
 

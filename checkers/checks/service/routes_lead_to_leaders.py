@@ -30,8 +30,9 @@ from checkers.facts.observations import SIDE_CHANNEL, Listing, Route
 from checkers.facts.rivals import end_of
 from checkers.facts.serving_conditions import has_unknown_cut
 from checkers.facts.term_leaders import Term, acknowledgements, claims, timeline
-from checkers.facts.text import seconds_text, term_text
+from checkers.facts.text import seconds_text
 from checkers.facts.topic_requests import requested_queue_counts
+from checkers.text.formatting import term_text
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
 NAME: Final = CheckCode.ROUTES_LEAD_TO_LEADERS
