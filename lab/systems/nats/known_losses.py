@@ -169,7 +169,8 @@ KNOWN_LOSSES: Final = (
         remedies=(Remedy(version="2.15.4"), Remedy(version="2.14.11")),
         source="no public report known; #4195 is related",
         mechanism="It replaces `meta.inf` before `meta.sum`, and its start skips a stream whose checksum differs.",
-        mitigation="The messages stay on the disk; creating the stream again can bring them back, without consumers.",
+        mitigation="Back up the store first; the lab has not tried this repair. The messages stay on the disk, and "
+        "creating the stream again may bring them back, without consumers.",
         evidence=_checksum_of_former_stream,
         loses_messages=False,
         found_by_search=True,

@@ -63,8 +63,8 @@ KNOWN_LOSSES: Final = (
         "valkey-damaged-tail",
         seen_in=("9.1.0",),
         affects=BY_DESIGN,
-        procedure="repair the file with `valkey-check-aof --fix`, which drops all that follows the damage; in 9.1.0, "
-        "name the newest `.incr.aof` file, since the tool fails on the manifest (valkey #4739)",
+        procedure="back up the file, and repair it with `valkey-check-aof --fix`, which drops all that follows the "
+        "damage; in 9.1.0, name the newest `.incr.aof` file, since the tool fails on the manifest (valkey #4739)",
         source="the server's log",
     ),
     KnownLoss(
@@ -75,7 +75,8 @@ KNOWN_LOSSES: Final = (
         source="no public report known; valkey #3885 is related",
         mechanism="A start does not check the line end after a value, so it loads one that ends in zeros, and appends "
         "to the file. The repair does check it, and drops all that follows.",
-        mitigation="Run `valkey-check-aof` before the first start after each power cut.",
+        mitigation="Back up the files after each power cut, and run `valkey-check-aof` before the first start; the lab "
+        "has not tried that.",
         breaks=Promise.SYNCED,
         evidence=repair_cut_at_loaded_damage,
         frequency=Frequency(1, 1),
