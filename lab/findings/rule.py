@@ -105,7 +105,7 @@ class Rule(Generic[T]):
 
     def is_error(self, severity: Severity) -> bool:
         """Return whether a finding of this rule with this severity fails the audit."""
-        return self.is_always_error or severity <= Severity.OUTAGE
+        return (self.is_always_error and severity is not Severity.FACT) or severity <= Severity.OUTAGE
 
 
 def _places_of(place: Where | str, paths: Mapping[str, Path]) -> tuple[Place, ...]:

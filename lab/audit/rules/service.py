@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from checkers.loss_bounds import Purpose, Quorum
+from checkers.remedy import GROUPS
 from checkers.text.formatting import many
 from lab.audit.rule_input import RuleInput, match_at_setting
 from lab.audit.rules.replication import THREE_NODES
@@ -101,6 +102,8 @@ def manual_failover(rule_input: RuleInput) -> Iterator[Match]:
         cost = "its group takes no sends meanwhile, so producers must retry at another, and ordered sends stop"
         change = "move to a mode in which a follower takes over by itself"
         match = replace(match, severity=Severity.RISK, cost=cost, basis=Basis.VENDOR_DEFAULT)  # of the mode
+    elif GROUPS in claims.outlook.to_keep_serving.topology:
+        change = f"add a second group of brokers, which takes the sends meanwhile, or {change}"
     elif needs := rule_input.subject.needs_of_clients(claims.outlook.to_keep_serving):
         change += f", and {needs}"
     for alternative in claims.outlook.alternatives:

@@ -24,6 +24,7 @@ DEPTH_MAX: Final = 6  # of scripts that call each other
 SHELLS: Final = frozenset({"sh", "bash", "ash", "dash", "source", "."})
 PREFIXES: Final = frozenset({"exec", "env", "export", "local", "readonly", "nohup", "tini", "dumb-init", "--"})
 FILTERS: Final = frozenset({"cat", "envsubst", "sed", "tee"})
+EDITORS: Final = frozenset({"awk", "gawk", "perl", "python", "python3", "ed", "ex", "sd", "crudini"})
 HARMLESS: Final = frozenset({"chmod", "chown", "mkdir", "ls", "touch", "rm", "grep", "test", "[", "[[", "which"})
 ASSIGNMENT: Final = re.compile(r"([A-Za-z_]\w*)=(.*)", re.DOTALL)
 REFERENCE: Final = re.compile(r"\$\((\w+)\)")
@@ -33,6 +34,13 @@ ARGUMENT: Final = re.compile(r"\$\{?[1-9]")
 ARRAY: Final = re.compile(r'"?\$\{(\w+)\[[@*]\]\}"?')
 REPLACEMENT: Final = re.compile(r"s([/|#@])(\^?)((?:[\w =:%${}<>-]|\\[.$]|\.(?!\*))+)(\.\*\$?)?\1([^&\\]*)\1g?")
 """An expression of sed that replaces a fixed text, perhaps with the rest of its line."""
+SED_COMMAND: Final = re.compile(r"s([/|#@])(?:(?:\\.|(?!\1)[^\\\n])*\1){2}\w*|[^;\s][^;\n]*")
+"""One command in an expression of sed. A semicolon inside of a replacement does not end it."""
+LAUNCHER: Final = re.compile(
+    r"entrypoint|(?:java|gosu|su-exec|tini|sudo|runuser|setpriv|setsid|numactl|taskset|nice|chrt|stdbuf|strace)$",
+    re.IGNORECASE,
+)
+"""Is found in the names of programs that start one of their arguments."""
 
 
 @dataclass(slots=True)
@@ -43,6 +51,7 @@ class _Pod:
     generated: set[str] = field(default_factory=set)  # those that a branch of a script has begun
     doubts: list[Place] = field(default_factory=list)
     script_words: list[Placed] = field(default_factory=list)
+    unfollowed_edits: list[str] = field(default_factory=list)
     letters: int = 0
 
 
@@ -77,6 +86,11 @@ class Start:
         """Each command of its scripts and of the init containers as one text, with the variables filled in."""
         return self._pod.script_words
 
+    @property
+    def unfollowed_edits(self) -> Sequence[str]:
+        """The commands that may edit a file and were not followed, and the lines that get an unknown variable."""
+        return self._pod.unfollowed_edits
+
     def value(self, name: str) -> str:
         """Return the value of a variable; empty if it is not set."""
         return self.variables[name].text if name in self.variables else ""
@@ -108,7 +122,7 @@ class Start:
         for words in self.commands:
             names = (posixpath.basename(word.text) for word in words)
             at = next((at for at, name in enumerate(names) if re.fullmatch(program, name)), None)
-            if at == 0 or (at and re.search(r"entrypoint|java$|gosu$|su-exec$|tini$", words[0].text, re.IGNORECASE)):
+            if at == 0 or (at and LAUNCHER.search(words[0].text)):
                 found.append(words[at:])
         return found
 
@@ -232,6 +246,7 @@ class Start:
             self._copy([word.text for word in operands[:-1]], operands[-1], command)
         elif program in ("echo", "printf"):
             self._output = _printed(program, operands)
+            self._note_unknown_values(self._output if command.redirections else ())
         elif program in FILTERS:
             self._output = self._filtered(words, command, piped)
         elif script := self._script(words[0].text):
@@ -239,6 +254,7 @@ class Start:
             self._follow(script, command, depth)
         elif program not in HARMLESS:
             self.commands.append(words)
+            self._pod.unfollowed_edits += [text_of(arguments)] if program in EDITORS else []
             if self.container in self.workload.init_containers and _may_configure(words):
                 self._pod.doubts.append(words[0].place)
         for sign in command.redirections.keys() & {">", ">>"}:
@@ -293,12 +309,15 @@ class Start:
             paths.append(self._redirected(command, "<", words[0]))
         files = [file for path in paths if (file := self.file(path.text)) is not None]
         lines = [line for file in files for line in file] if files else command.document or piped
+        if program == "sed" and (lines is None or command.is_conditional or paths[1:]):
+            self._pod.unfollowed_edits += [expression.text for expression in own]
         if lines is None:
             self._pod.doubts += [words[0].place] if "-i" in options and _may_configure(words) else []
             return None
         self._spend(lines)
         if program == "envsubst" or command.redirections.get("<<", "").isidentifier():
             lines = [line.with_text(self.expanded(line.text)) for line in lines]
+            self._note_unknown_values(lines)
         if program == "sed":
             self._pod.doubts.append(words[0].place)
             for expression in () if command.is_conditional else own:
@@ -308,8 +327,16 @@ class Start:
             self._write(target, command, appends="-a" in options, is_copy=program == "sed")
         return lines
 
+    def _note_unknown_values(self, lines: Sequence[Placed]) -> None:
+        self._pod.unfollowed_edits += [line.text for line in lines if "$" in line.text]
+
     def _replaced(self, lines: list[Placed], expression: Placed) -> list[Placed]:
-        for found in filter(None, (REPLACEMENT.fullmatch(one.strip()) for one in expression.text.split(";"))):
+        for text in (one[0].strip() for one in SED_COMMAND.finditer(expression.text)):
+            found = REPLACEMENT.fullmatch(text)
+            if found is None or "$" in found[5]:
+                self._pod.unfollowed_edits.append(text)
+            if found is None:
+                continue
             _, start, fixed, rest, new = found.groups()
             pattern = re.compile(start + re.escape(fixed.replace("\\", "")) + (".*" if rest else ""))
             edits = ((line, pattern.sub(new, line.text, count=10)) for line in lines)

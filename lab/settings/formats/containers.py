@@ -147,6 +147,8 @@ class Workload:
     is_inferred: bool = False  # a script starts it if an argument names one of the user's files
     profiles: tuple[str, ...] = ()  # of Compose, without which it does not start
     sources: Collection[str] = ()  # further files that were read for it
+    has_cluster_ip: Callable[[str], bool] = lambda name: False
+    """Tells whether a name is that of a Service beside it which is not headless."""
 
     @property
     def name(self) -> str:

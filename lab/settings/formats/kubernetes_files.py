@@ -81,7 +81,13 @@ def _workload(resource: Resource, resources: Resources) -> Workload:
         names=(resource.name, f"{resource.name}-0", str(resource.spec.text("serviceName"))),
         fixed_name=resource.name if is_pod else "",
         resource=resource,
+        has_cluster_ip=partial(_has_cluster_ip, resources, resource),
     )
+
+
+def _has_cluster_ip(resources: Resources, user: Resource, name: str) -> bool:
+    specs = [service.spec for service in resources.named("Service", name, user)] if name else []
+    return any(spec.text("clusterIP") != "None" and spec.text("type") != "ExternalName" for spec in specs)
 
 
 def _files_at(resources: Resources, user: Resource, mount: Mount) -> dict[str, Placed] | None:

@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
+from lab.findings.omission import Omission
 from lab.settings.deployment import BROKER, Deployment, Fact, NodeSet, Spread
 from lab.settings.formats.compose_files import services_in
 from lab.settings.formats.compose_projects import MAIN_NAMES, Projects
@@ -19,6 +20,7 @@ from lab.settings.formats.text_files import TextFile, places_text
 from lab.settings.grouping import grouped
 from lab.systems.config_parsing.container_mistakes import compare_replicas, container_mistakes
 from lab.systems.config_parsing.container_servers import Images, Server
+from lab.systems.config_parsing.unknown_programs import is_equipped_as_server, unjudged_container, unknown_call
 from lab.systems.config_parsing.unwrapping import Form, SourceFiles, Unwrapped
 
 WORKLOADS_MAX: Final = 500
@@ -119,10 +121,14 @@ def _repeats(workloads: Sequence[Workload]) -> bool:
 def _clusters(workloads: Sequence[Workload], files: Sequence[TextFile], images: Images) -> Iterator[Unwrapped]:
     """A server that cannot be read may belong to any of these clusters, so it stops them all."""
     servers: list[Server] = []
+    unjudged: list[Omission] = []
     places_by_mistake: dict[str, list[str]] = {}
     for workload in workloads:
         try:
-            servers += _servers(workload, files, images)
+            starts = [Start(workload, one) for one in workload.containers if _may_run(one, images)]
+            of_pod = [*_servers(starts, files, images)]
+            servers += of_pod
+            unjudged += _unjudged(starts, of_pod, images)
         except FormatError as error:
             places_by_mistake.setdefault(str(error), []).append(error.where)
     mistakes = [f"{places_text(places)}: {mistake}" for mistake, places in places_by_mistake.items()]
@@ -136,7 +142,8 @@ def _clusters(workloads: Sequence[Workload], files: Sequence[TextFile], images: 
         if brokers := [server.start.workload for server in members if BROKER in server.roles]:
             images.complete(members)
             name = workloads[0].scope if form is not Form.MANIFEST and len(clusters) == 1 else _name(brokers)
-            yield _cluster(form, name, sorted(members, key=lambda server: server.is_follower), images)
+            cluster = _cluster(form, name, sorted(members, key=lambda server: server.is_follower), images)
+            yield replace(cluster, omissions=[*cluster.omissions, *unjudged])
 
 
 def _form_of(workload: Workload) -> Form:
@@ -151,18 +158,26 @@ def _name(workloads: Sequence[Workload]) -> str:
     return common if len(common) > 2 else names[0]
 
 
-def _servers(workload: Workload, files: Sequence[TextFile], images: Images) -> Iterator[Server]:
-    for container in (container for container in workload.containers if _may_run(container, images)):
-        start = Start(workload, container)
-        if not images.runs_in(start):
-            continue
-        server = Server(start, files, workload.count())
+def _servers(starts: Sequence[Start], files: Sequence[TextFile], images: Images) -> Iterator[Server]:
+    """Yield the servers among the containers of a pod. Beside a known one, an unknown program is a sidecar."""
+    for start in [*filter(images.runs_in, starts)] or [*filter(images.may_hide_in, starts)][:1]:
+        server = Server(start, files, start.workload.count())
         if server.count is None or server.count.value:
             server.require_scripts(images.program)
             images.read(server)
             if server.roles:
                 compare_replicas(server, images)
                 yield server
+
+
+def _unjudged(starts: Sequence[Start], servers: Sequence[Server], images: Images) -> Iterator[Omission]:
+    """Yield an omission for each container of a pod that has the server's image and is neither a server nor a tool."""
+    for start in starts:
+        if all(start is not server.start for server in servers) and images.has_image(start) and unknown_call(start):
+            count = start.workload.count()
+            if not start.calls(images.program) and (count is None or count.value):
+                is_sidecar = any(BROKER in server.roles for server in servers)
+                yield unjudged_container(start, may_be_server=is_equipped_as_server(start) and not is_sidecar)
 
 
 def _cluster(form: Form, name: str, servers: Sequence[Server], images: Images) -> Unwrapped:

@@ -14,6 +14,7 @@ from lab.settings.formats.container_start import Start
 from lab.settings.formats.entries import FormatError
 from lab.settings.formats.placed_texts import Placed, common_length, native_file, whole_text
 from lab.settings.formats.text_files import Place, TextFile
+from lab.systems.config_parsing.unknown_programs import calls_wrapper, is_equipped_as_server, unknown_call
 
 IMAGE_SCRIPT: Final = re.compile(r"entry|(^|/)(run|launch|start|setup)[\w-]*(\.sh)?$", re.IGNORECASE)
 VENDORS_SCRIPT: Final = re.compile(
@@ -221,6 +222,8 @@ class Images:
     complete: Callable[[Sequence[Server]], None] = lambda cluster: None
     """Corrects the servers of one cluster by what only all of them together show."""
     runs_in_scripts: bool = False  # whether `docker run` in a script counts as a deployment
+    has_settings: Callable[[Start], bool] = lambda start: False
+    """Tells whether a container has a file with settings that only this server has."""
 
     def ready(self, start: Start) -> Fact[Ready] | None:
         """Return when the pod of a server is ready; None if it is no pod, or the lab does not know its probe."""
@@ -232,18 +235,30 @@ class Images:
 
     def runs_in(self, start: Start) -> bool:
         """Return whether a container runs the server, and not a tool from the same image."""
-        if start.calls(self.program):
+        if start.calls(self.program) or calls_wrapper(start, self.program):
             return True
-        has_variables = any(re.fullmatch(self.variables, name) for name in start.variables if name)
-        if not has_variables and not re.fullmatch(self.names, start.container.image_name):
+        if not self.has_image(start):
             return False
         programs = [words[0].text for words in start.commands]
-        return not start.container.words or bool(self.arguments(start)) or any(map(IMAGE_SCRIPT.search, programs))
+        return not start.container.words or _is_bare(start) or any(map(IMAGE_SCRIPT.search, programs))
+
+    def may_hide_in(self, start: Start) -> bool:
+        """Return whether a container is set up like the server, and starts a program that the lab does not know."""
+        if start.container.words and not unknown_call(start):
+            return False
+        return self.has_settings(start) or (self.has_image(start) and is_equipped_as_server(start))
+
+    def has_image(self, start: Start) -> bool:
+        """Return whether the name of a container's image, or one of its variables, is that of the server."""
+        has_variables = any(re.fullmatch(self.variables, name) for name in start.variables if name)
+        return has_variables or re.fullmatch(self.names, start.container.image_name) is not None
 
     def doubts(self, start: Start) -> tuple[Place, ...]:
         """Return `Start.doubts`, or the call of a start script that lies in the user's own image."""
-        programs = () if start.calls(self.program) else (words[0] for words in start.commands)
-        unknown = [one.place for one in programs if one.text.endswith(".sh") and not VENDORS_SCRIPT.match(one.text)]
+        if start.calls(self.program) or _is_bare(start):
+            return start.doubts(self.program)
+        scripts = [words[0] for words in start.commands if words[0].text.endswith(".sh")]
+        unknown = [one.place for one in (*scripts, *unknown_call(start)[:1]) if not VENDORS_SCRIPT.match(one.text)]
         return start.doubts(self.program) or tuple(unknown[:1])
 
     def arguments(self, start: Start) -> list[Placed]:
@@ -253,8 +268,12 @@ class Images:
         for words in reversed(start.commands):
             if IMAGE_SCRIPT.search(words[0].text) and not words[0].text.startswith("-"):
                 return [word for word in words[1:] if not word.text.endswith(".sh")]
-        is_bare = start.container.words and re.search(r"^-|\.conf$", start.container.words[0].text)
-        return start.commands[0] if is_bare and start.commands else []
+        return start.commands[0] if _is_bare(start) else unknown_call(start)[1:]
+
+
+def _is_bare(start: Start) -> bool:
+    """Return whether the command of a container has only arguments, for the entry point of its image."""
+    return bool(start.commands and re.search(r"^-|\.conf$", start.container.words[0].text))
 
 
 def version_in(tag: Placed, majors: Container[int]) -> Fact[str] | None:

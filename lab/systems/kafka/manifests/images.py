@@ -12,6 +12,7 @@ from lab.settings.formats.placed_texts import Placed, defaults, native_file
 from lab.settings.formats.text_files import TextFile
 from lab.systems.config_parsing.container_servers import Images, Server, property_of, version_in
 from lab.systems.config_parsing.mentions import LOOPBACK
+from lab.systems.config_parsing.unknown_programs import unknown_call
 from lab.systems.kafka.configuration.nodes import CONNECT, QUORUM_KEYS
 from lab.systems.kafka.configuration.servers import DEFAULT_STORE
 from lab.systems.kafka.manifests.isolation import mark_own_loopbacks
@@ -49,7 +50,8 @@ def _read(server: Server) -> None:
     if "strimzi" in container.image and not start.calls(IMAGES.program):
         server.roles = ()
         return
-    lines = _of_command(server) if start.calls(IMAGES.program) else _of_image(server)
+    is_given_file = any(word.text.endswith(".properties") for word in unknown_call(start)[1:2])
+    lines = _of_command(server) if start.calls(IMAGES.program) or is_given_file else _of_image(server)
     roles = property_of(lines, "process.roles")
     voters = max(property_of(lines, key) for key in QUORUM_KEYS)
     if "$" in roles:

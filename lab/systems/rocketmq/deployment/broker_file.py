@@ -8,7 +8,7 @@ reading would report guarantees that nobody gives.
 
 import difflib
 import re
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -20,7 +20,8 @@ from nodes.config.rocketmq_keys import OTHER_SPELLINGS, ROCKETMQ_TYPES, value_in
 RELEVANT_KEYS: Final[tuple[str, ...]] = (
     "allAckInSyncStateSet", "brokerClusterName", "brokerIP1", "brokerIP2", "brokerId", "brokerName", "brokerRole",
     "controllerAddr", "dLegerGroup", "dLegerPeers", "dLegerSelfId", "enableAutoInSyncReplicas", "enableControllerMode",
-    "enableDLegerCommitLog", "enableSlaveActingMaster", "fetchControllerAddrByDnsLookup", "flushDiskType",
+    "enableDLegerCommitLog", "enableSlaveActingMaster", "fetchControllerAddrByDnsLookup",
+    "fetchNameSrvAddrByDnsLookup", "flushDiskType",
     "haListenPort", "inSyncReplicas", "listenPort", "minInSyncReplicas", "namesrvAddr", "slaveReadEnable",
     "storePathCommitLog", "storePathDLedgerCommitLog", "storePathRootDir", "transientStorePoolEnable",
 )  # fmt: skip
@@ -39,6 +40,7 @@ _DECIDING_WORD: Final = re.compile(
 """Is found in unknown keys that seem to be about replication, storage or membership, and in lines that are no keys."""
 _ONLY_SCHEDULES: Final = ("deleteWhen",)
 """Keys with such a word that only say when housekeeping is done."""
+_MOVE_COMMENT: Final = "move the comment to a line of its own"
 BYTE_ORDER_MARK: Final = "\ufeff"
 
 
@@ -57,12 +59,14 @@ class BrokerFile:
     """Lines that RocketMQ reads in another way than they seem to mean, and in which."""
     harmless: set[int] = field(default_factory=set)
     """Those of these lines whose misspelt key would change nothing about a loss or a failover."""
+    changes: dict[int, str] = field(default_factory=dict)
+    """How to correct those of these lines that have a comment or a blank after their value."""
     repeated: list[tuple[Property, Property]] = field(default_factory=list)  # each with the line that overrules it
 
 
-def read_broker_file(text: str, release: tuple[int, ...] = ()) -> BrokerFile:
+def read_broker_file(text: str, release: tuple[int, ...] = (), filled_keys: Collection[str] = ()) -> BrokerFile:
     """Read the text of a broker's file as this release of RocketMQ does, or as the newest does if none is given. Raises
-    ValueError for a file with which RocketMQ does not start."""
+    ValueError for a file with which RocketMQ does not start. A script replaces the values of ``filled_keys``."""
     meant = {setting.key: setting.value for setting in parse_properties(text)}
     read = BrokerFile()
     seen: dict[str, Property] = {}
@@ -81,11 +85,15 @@ def read_broker_file(text: str, release: tuple[int, ...] = ()) -> BrokerFile:
             if key not in OBSOLETE_KEYS and _may_matter(key):
                 read.remarks.append((setting.line, _unknown_key_text(key)))
                 read.harmless |= {setting.line} if _is_harmless(setting, release) else set()
+        elif key in filled_keys:
+            read.lines[key] = setting.line
+            read.placeholders += (key,)
         elif key in RELEVANT_KEYS:
             _take(read, setting, meant.get(key, setting.value), release)
         elif "#" in setting.value.removeprefix(meant.get(key, setting.value)):
             with_comments.append(setting)
     if with_comments:
+        read.changes[with_comments[0].line] = _MOVE_COMMENT
         keys = ", ".join(setting.key for setting in with_comments)
         read.remarks.append(
             (with_comments[0].line, f"RocketMQ takes the comments behind {keys} for a part of the values")
@@ -106,23 +114,25 @@ def _take(read: BrokerFile, setting: Property, meant: str, release: tuple[int, .
         read.settings[key] = value
     if value is None or (ROCKETMQ_TYPES[key] is bool and whole_text.lower() not in ("true", "false")):
         read.ignored[key] = line
+    if behind := whole_text.removeprefix(meant):
+        read.changes[line] = _MOVE_COMMENT if behind.strip() else "remove the blank at the end of the line"
     for remark in _remarks(key, whole_text, meant, value, release):
         read.remarks.append((line, f"{key}={meant}: {remark}"))
 
 
 def _remarks(key: str, whole_text: str, meant: str, value: str | None, release: tuple[int, ...]) -> Iterator[str]:
     behind = whole_text.removeprefix(meant)
-    what = "what" if behind.strip() else "the blank that"
-    with_addition = f" with {what} stands behind it" if behind else ""
+    what = "comment" if behind.strip() else "blank"
+    with_addition = f" with the {what} after it" if behind else ""
     if value is None:
         yield f"RocketMQ cannot read it{with_addition}, so the default is in force"
     elif ROCKETMQ_TYPES[key] is bool:
         if whole_text.lower() not in ("true", "false"):
             yield f"RocketMQ cannot read it{with_addition}, and takes it for false"
     elif behind.strip():
-        yield "RocketMQ takes what stands behind it for a part of it"
+        yield "RocketMQ takes the comment after it for a part of it"
     elif behind and (not release or release < TRIMS_SINCE):
-        yield "releases before 5.2 take the blank that stands behind it for a part of it"
+        yield "releases before 5.2 take the blank after it for a part of it"
 
 
 def _may_matter(key: str) -> bool:

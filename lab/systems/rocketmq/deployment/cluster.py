@@ -46,13 +46,19 @@ class Remark(NamedTuple):
     where: str
     problem: str
     is_harmless: bool = False  # it changes nothing about a loss or a failover
+    change: str = ""  # how to correct it, if more can be said than that
 
     def __str__(self) -> str:
         return f"{self.where}: {self.problem}"
 
+    @property
+    def stored(self) -> str | list[str | bool]:
+        """Its form in a topology file: a text, or all its fields if a text would lose some."""
+        return [*self] if self.is_harmless or self.change else str(self)
+
     @classmethod
     def from_text(cls, text: str) -> "Remark":
-        """Read the form in which a topology file stores a remark."""
+        """Read the text as which a topology file stores a remark."""
         where, _, problem = text.partition(": ")
         return cls(where, problem)
 
@@ -208,6 +214,8 @@ class DeployedCluster(Struct, frozen=True, forbid_unknown_fields=True, kw_only=T
     silent: tuple[Remark, ...] = ()
     unread: tuple[Unread, ...] = ()
     name_server_pods: int = 0
+    unlisted_name_servers: int = 0  # how many more of them run than the brokers have addresses
+    has_cluster_ip: bool = False  # the brokers' address is that of a Service, for which DNS does not list the pods
     controllers: int = 0
     tells_addresses: bool = True
 
@@ -226,7 +234,7 @@ _REMARKS: Final = ("doubts", "silent")
 
 def write_cluster(cluster: DeployedCluster) -> str:
     """Return the topology as TOML, for its owner to complete."""
-    remarks = {key: [*map(str, getattr(cluster, key))] for key in _REMARKS}
+    remarks = {key: [remark.stored for remark in getattr(cluster, key)] for key in _REMARKS}
     return HEAD + tables_text(msgspec.to_builtins(cluster) | remarks)
 
 

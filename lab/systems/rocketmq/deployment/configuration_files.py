@@ -123,8 +123,14 @@ def _with_name_servers(cluster: DeployedCluster, reading: Reading, containers: S
     clients = [(client, is_program) for client, is_program in clients if client.where not in of_nodes]
     machines = {name: container.machine for container in containers for name in container.names}
     servers = name_servers((address, client.where) for client in naming for address in client.name_servers)
-    placed = (msgspec.structs.replace(server, host=machines.get(server.host) or server.host) for server in servers)
-    return msgspec.structs.replace(cluster, name_server=tuple(placed), client=tuple(client for client, _ in clients))
+    placed = tuple(msgspec.structs.replace(server, host=machines.get(server.host) or server.host) for server in servers)
+    return msgspec.structs.replace(
+        cluster,
+        name_server=placed,
+        client=tuple(client for client, _ in clients),
+        unlisted_name_servers=max(0, cluster.name_server_pods - len(placed)) if of_brokers else 0,
+        has_cluster_ip=any(container.names_cluster_ip for container in containers),
+    )
 
 
 def _published_addresses(of_brokers: Sequence[Client], containers: Sequence[Container]) -> dict[str, str]:

@@ -10,7 +10,6 @@ from typing import Final
 
 from lab.settings.formats import containers
 
-BROKER: Final = re.compile(r"\bmqbroker\b")
 HOME: Final = re.compile(r"-Duser\.home=(\S+)")
 JAVA_OPTIONS: Final = ("JAVA_OPT", "JAVA_OPT_EXT")
 RELEASE: Final = re.compile(r"rocketmq[^:@]*:[^@]*?(\d+\.\d+(?:\.\d+)?)")
@@ -19,7 +18,6 @@ USER: Final = "/home/rocketmq"
 APACHE_IMAGE: Final = re.compile(r"(?:[\w.:-]+/)*apache/rocketmq(?:[:@]|$)")
 IDENTITY_VARIABLE: Final = re.compile(r"(?:broker[_.]?(?:name|id|role)|dled?ger[_.]?self[_.]?id)$", re.IGNORECASE)
 """Variables from which start scripts take a broker's name, id or role. RocketMQ itself reads none of them."""
-OTHER_PROGRAMS: Final = re.compile(r"namesrv|nameserv|proxy|controller|console|dashboard|exporter|mqadmin|kafka")
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,17 +28,12 @@ class Container(containers.Container):
     doubts: tuple[str, ...] = ()  # clauses about variables and files that RocketMQ does not read
     unknown: str = ""  # why the settings of its broker are unknown, if they are
     may_edit_file: bool = False  # a script may change the broker's file in a way that the lab has not followed
+    filled_keys: tuple[str, ...] = ()  # a script gives them values that the lab does not know
+    names_cluster_ip: bool = False  # its namesrvAddr is a Service with one IP address for all its pods
 
     @property
-    def runs_broker(self) -> bool:
-        """Whether the container starts a broker."""
-        return BROKER.search(self.command) is not None
-
-    @property
-    def hides_broker(self) -> bool:
-        """Whether the container is a broker that a script starts, with a command that is unknown."""
-        if self.runs_broker or OTHER_PROGRAMS.search(f"{self.image} {self.command}".lower()):
-            return False
+    def is_named_as_broker(self) -> bool:
+        """Whether its name, image or variables say that the container is a broker."""
         is_rocketmq = re.search(r"rocketmq|\brmq", f"{self.image} {self.name}".lower()) is not None
         if self.identity_variables:
             return is_rocketmq or bool(re.search("namesrv|broker_?role", " ".join(self.environment), re.IGNORECASE))

@@ -29,12 +29,15 @@ def started_broker(file: TextFile, container: Container | None, release: tuple[i
     The file may have been made of a manifest, and the broker then has the lines of that. Raises PlanError for a file
     with which RocketMQ does not start.
     """
-    read = settings_in(file, release)
+    read = settings_in(file, release, container.filled_keys if container else ())
     name = file.place().name
     default_name = container.name if container else posixpath.join(name, file.path.name) if file.origin else name
     fields, doubts = broker_fields(read.settings, default_name, release)
     doubts = [doubt._replace(where=name) for doubt in doubts]
-    remarks = (Remark(file.where(line), remark, line in read.harmless) for line, remark in read.remarks)
+    remarks = (
+        Remark(file.where(line), remark, line in read.harmless, read.changes.get(line, ""))
+        for line, remark in read.remarks
+    )
     doubts[:0] = [*_repetitions(file, read), *remarks]
     doubts += [Remark(name, _UTF_16)] if file.encoding == "utf-16" else []
     places = {key: file.place(line) for key, line in (*read.lines.items(), *read.ignored.items())}
@@ -62,11 +65,11 @@ def started_broker(file: TextFile, container: Container | None, release: tuple[i
     return Started(Broker(**fields), doubts)
 
 
-def settings_in(file: TextFile, release: tuple[int, ...]) -> BrokerFile:
+def settings_in(file: TextFile, release: tuple[int, ...], filled_keys: tuple[str, ...] = ()) -> BrokerFile:
     """Return what this release of RocketMQ takes from a file in its encoding. Raises PlanError."""
     text = {"utf-16": "", "utf-8-sig": BYTE_ORDER_MARK + file.text}.get(file.encoding, file.text)
     try:
-        return read_broker_file(text, release)
+        return read_broker_file(text, release, filled_keys)
     except ValueError as error:
         raise PlanError(f"{file.where()}: {error}") from None
 

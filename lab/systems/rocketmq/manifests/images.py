@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
+from itertools import dropwhile, takewhile
 from typing import Final
 
 from lab.settings.deployment import BROKER, Ready, Spread
@@ -12,8 +13,10 @@ from lab.settings.formats.placed_texts import Placed, text_of
 from lab.settings.formats.yaml_documents import REPLICAS_MAX
 from lab.settings.formats.yaml_tables import LimitError
 from lab.systems.config_parsing.container_servers import Images, Server, option_of, property_of
+from lab.systems.config_parsing.unknown_programs import calls_wrapper, unknown_call
 from lab.systems.rocketmq.deployment.brokers import BROKER_KEYS, CONTROLLED, ELECTS, dledger_members
 from lab.systems.rocketmq.deployment.containers import Container
+from lab.systems.rocketmq.manifests.filled_values import filled_keys, unknown_value
 
 WITH_PROXY: Final = "--enable-proxy"
 MAJORS: Final = (4, 5)
@@ -24,6 +27,7 @@ PROGRAMS: Final = {
     NAMESRV: r"mqnamesrv|.*\.NamesrvStartup",
     CONTROLLER: r"mqcontroller|.*\.ControllerStartup",
 }
+OTHER_PROGRAMS: Final = re.compile(r"namesrv|nameserv|proxy|controller|console|dashboard|exporter|mqadmin|kafka")
 CHART_ROLE: Final = "ROCKETMQ_PROCESS_ROLE"
 CHART_PREFIX: Final = "ROCKETMQ_CONF_"
 """The variables of the chart by itboon, whose script makes a group of each replica of a StatefulSet."""
@@ -66,18 +70,45 @@ def _container(start: Start) -> Container:
 
 def _role(start: Start, container: Container) -> str:
     called = [role for role, program in PROGRAMS.items() if start.calls(program)]
+    called = called or [role for role in PROGRAMS if _wrapped_call(start, role)]
     if called and not start.value(CHART_ROLE):
         return called[0]
     named = start.value(CHART_ROLE) or f"{container.image} {container.name}"
+    if BROKER in container.name and not start.value(CHART_ROLE) and _is_given_broker_file(start):
+        return BROKER
     if re.search("name-?s(er|r)v", named):
         return NAMESRV
     if CONTROLLER in named:
         return CONTROLLER
-    return BROKER if named == BROKER or (container.hides_broker and not start.value(CHART_ROLE)) else ""
+    return BROKER if named == BROKER or (_hides_broker(start, container) and not start.value(CHART_ROLE)) else ""
+
+
+def _wrapped_call(start: Start, role: str) -> list[Placed]:
+    """Return the call of an unknown program that is named after that of a role, or else the rest of it from that of the
+    role on, as in `wait-for-it.sh HOST:PORT -- sh mqbroker -c FILE`."""
+    words = unknown_call(start)
+    if calls_wrapper(start, PROGRAMS[role]):
+        return words
+    rest = [*dropwhile(lambda word: not re.fullmatch(rf"(.*/)?({PROGRAMS[role]})", word.text), words)]
+    return rest if option_of(rest, "c", "configFile") else []  # without a file, the word may be a host's name
+
+
+def _is_given_broker_file(start: Start) -> bool:
+    return not {word.text for word in unknown_call(start)}.isdisjoint(_broker_files(start))
+
+
+def _hides_broker(start: Start, container: Container) -> bool:
+    """Return whether an unknown program starts a broker. Options and addresses may name other nodes."""
+    words = (word.text for word in unknown_call(start) if ":" not in word.text)
+    before_options = takewhile(lambda word: not word.startswith("-"), words)
+    if OTHER_PROGRAMS.search(f"{container.image} {' '.join(before_options) or container.command}".lower()):
+        return False
+    return container.is_named_as_broker or (bool(_broker_files(start)) and not OTHER_PROGRAMS.search(container.name))
 
 
 def _option(start: Start, role: str, *names: str) -> Placed | None:
-    return option_of([word for call in start.calls(PROGRAMS[role]) for word in call], *names)
+    calls = start.calls(PROGRAMS[role]) or [_wrapped_call(start, role)]
+    return option_of([word for call in calls for word in call], *names)
 
 
 def _read_name_server(server: Server, role: str) -> None:
@@ -106,8 +137,14 @@ def _read_brokers(server: Server) -> None:
     for ordinal, (start, lines) in enumerate(zip(starts, files, strict=True)):
         server.add_file(f"broker-{ordinal}.conf", lines)
         file = server.files[-1] = replace(server.files[-1], encoding=_encoding(lines, encodings))
+        filled = filled_keys(start, lines, has_unread_script=not start.calls(PROGRAMS[BROKER]))
+        server.omissions += [unknown_value(key, server.place) for key in filled if ordinal == 0]
         server.started_by[file.name] = replace(
-            _container(start), doubts=tuple(dict.fromkeys(doubts)), may_edit_file=has_script
+            _container(start),
+            doubts=tuple(dict.fromkeys(doubts)),
+            may_edit_file=has_script,
+            filled_keys=filled,
+            names_cluster_ip=start.workload.has_cluster_ip(re.split("[.:]", property_of(lines, "namesrvAddr"))[0]),
         )
     lines = files[0]
     container = _container(first)
@@ -154,8 +191,14 @@ def _file(server: Server, start: Start, doubts: list[str]) -> list[Placed]:
     if not property_of(lines, "brokerName"):
         lines = [*lines, Placed(f"brokerName={name}", server.place)]
     variable = None if property_of(lines, "namesrvAddr") else start.variables.get("NAMESRV_ADDR")
-    addresses = _option(start, BROKER, "n", "namesrvAddr") or variable
+    addresses = _option(start, BROKER, "n", "namesrvAddr") or _addresses_for_script(start) or variable
     return [*lines, addresses.behind("namesrvAddr=")] if addresses else lines
+
+
+def _addresses_for_script(start: Start) -> Placed | None:
+    """Return the name servers that an unknown program gets with mqbroker's option, which it probably passes on."""
+    value = None if start.calls(PROGRAMS[BROKER]) else option_of(unknown_call(start), "n", "namesrvAddr")
+    return value if value and ":" in value.text else None
 
 
 def _unused_variables(start: Start, container: Container, lines: Sequence[Placed]) -> str:
@@ -182,6 +225,7 @@ def _given_file(server: Server, start: Start, doubts: list[str]) -> list[Placed]
     mounted = _broker_files(start)
     if not start.calls(PROGRAMS[BROKER]):
         mounted += [mount.target for mount in start.missing_mounts if mount.target.endswith((".conf", ".properties"))]
+        mounted = [word.text for word in unknown_call(start) if word.text in mounted] or mounted
         if len(mounted) != 1:
             raise FormatError(str(server.place), f"the lab cannot tell with which file this image starts; {ASK}")
         return server.required_file(mounted[0], start)
@@ -194,11 +238,12 @@ def _given_file(server: Server, start: Start, doubts: list[str]) -> list[Placed]
 
 
 IMAGES: Final[Images] = Images(
-    mark=rf"image\W[^\n]{{0,200}}rocketmq|mq(broker|namesrv|controller)|{CHART_ROLE}",
+    mark=rf"image\W[^\n]{{0,200}}rocketmq|mq(broker|namesrv|controller)|{CHART_ROLE}|broker[\w-]{{0,40}}\.conf",
     names=r"(.*[-_])?rocketmq([-_](broker|namesrv|nameserver|controller|\d).*)?",
     program="|".join(PROGRAMS.values()),
     variables=CHART_ROLE,
     read=_read,
     probes={Ready.PORT: r"^tcp 10911$"},
     runs_in_scripts=True,
+    has_settings=lambda start: bool(_broker_files(start)),
 )

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from dataclasses import replace
 
-from lab.findings.finding import Basis, Severity
+from lab.findings.finding import Severity
 from lab.findings.rule import Match, Rule
 from lab.systems.rocketmq.deployment.cluster import DeployedCluster, stored_place
 
@@ -12,15 +12,14 @@ from lab.systems.rocketmq.deployment.cluster import DeployedCluster, stored_plac
     id="doubtful-line",
     finds="a line that RocketMQ ignores or misreads: a misspelled key, a comment behind a value",
     severity=Severity.DOUBT,
+    milder="a note if the ignored line decides nothing about a loss or a failover",
     is_always_error=True,
     cost="the cluster runs with another setting than was meant",
     change="correct it",
-    is_general=True,
     marks_key=True,
 )
 def doubtful_line(cluster: DeployedCluster) -> Iterator[Match]:
     for doubt in cluster.doubts:
-        match = Match(doubt.problem, stored_place(doubt.where))
+        match = Match(doubt.problem, stored_place(doubt.where), change=doubt.change)
         cost = "the line is ignored and the default is in force, which puts no message at risk"
-        brief = f"a harmless line is ignored, {doubt.where}"
-        yield replace(match, cost=cost, basis=Basis.VENDOR_DEFAULT, brief=brief) if doubt.is_harmless else match
+        yield replace(match, severity=Severity.FACT, cost=cost) if doubt.is_harmless else match

@@ -8,9 +8,11 @@ from typing import Final
 from lab.findings.finding import Severity
 from lab.findings.rule import Match, Rule
 from lab.plans.topology import NAMESRV
+from lab.systems.rocketmq.deployment.brokers import is_on
 from lab.systems.rocketmq.deployment.cluster import Broker, DeployedCluster, loopback, stored_place
 
 _KEY: Final = "namesrvAddr"
+_LOOKS_UP: Final = "fetchNameSrvAddrByDnsLookup"
 _OF_CLIENTS: Final = "the name servers of clients"
 _UNLESS_ALIASES: Final = ", unless these are other names of the same servers"
 _ADDRESS: Final = re.compile(r"[^\s,;/\uff0c\uff1b\u3001\uff1a]+:[0-9]+")
@@ -92,6 +94,16 @@ def unknown_name_server(cluster: DeployedCluster) -> Iterator[Match]:
                 change=f"{_KEY}={';'.join(addresses)}",
                 subject=broker.name,
             )
+        elif _has_too_few_addresses(broker, cluster):
+            yield Match(
+                f"{broker.name} registers with only {len(broker.name_servers)} of "
+                f"{len(addresses) + cluster.unlisted_name_servers} name servers, one for each address",
+                broker.place(_KEY),
+                cost="clients that reach another name server do not find this broker",
+                change=f"list the address of each name server in {_KEY}, or on 5.x name a headless Service and set "
+                f"{_LOOKS_UP}=true",
+                subject=broker.name,
+            )
 
 
 @Rule[DeployedCluster](
@@ -161,6 +173,14 @@ def unreadable_name_server(cluster: DeployedCluster) -> Iterator[Match]:
 
 def _addresses(cluster: DeployedCluster) -> list[str]:
     return sorted({server.address for server in cluster.name_server})
+
+
+def _has_too_few_addresses(broker: Broker, cluster: DeployedCluster) -> bool:
+    """Return whether more name servers run than a broker connects to. It opens one connection to a Service."""
+    looks_up = is_on(broker.settings, _LOOKS_UP) and not broker.version.startswith("V4") and not cluster.has_cluster_ip
+    if looks_up or all(loopback(address.rpartition(":")[0]) for address in broker.name_servers):
+        return False
+    return len(broker.name_servers) < len(_addresses(cluster)) + cluster.unlisted_name_servers
 
 
 def _differ_in_form(addresses: Iterable[str], others: Iterable[str]) -> bool:

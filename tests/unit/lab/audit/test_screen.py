@@ -166,10 +166,12 @@ def test_a_slave_with_another_name_is_one_entry_at_that_line(tmp_path):
     assert ".conf:10911" not in screen(tmp_path, "--all")
 
 
-@pytest.mark.parametrize(("line", "fold"), [("deletewhen=04", Fold.GENERAL), ("flushdiskType=SYNC_FLUSH", Fold.NONE)])
-def test_a_misspelt_key_that_decides_nothing_says_so(tmp_path, line, fold):
-    entry = entries_in(edited(tmp_path / "conf", "rocketmq", ("broker-a-0.conf", "", line)))["doubtful-line"]
-    assert (entry.level, entry.fold) == ("error", fold)
+@pytest.mark.parametrize(("line", "level"), [("deletewhen=04", "note"), ("flushdiskType=SYNC_FLUSH", "error")])
+def test_a_misspelt_key_that_decides_nothing_is_a_note(tmp_path, line, level):
+    folder = edited(tmp_path / "conf", "rocketmq", ("broker-a-0.conf", "", line))
+    assert [one.level for one in audit_of_folder(folder).findings if one.kind == "doubtful-line"] == [level]
+    folds = [entry.fold for ids, entry in entries_in(folder).items() if ids == "doubtful-line"]
+    assert folds == ([Fold.NONE] if level == "error" else [])
 
 
 @pytest.mark.parametrize(("label", "is_idle"), [("other", True), ("mq", False)])

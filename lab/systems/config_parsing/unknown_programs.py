@@ -1,0 +1,68 @@
+"""Recognizes containers that start a program which the lab cannot read, and says whether that may start a server."""
+
+import posixpath
+import re
+from collections.abc import Sequence
+from typing import Final
+
+from lab.findings.omission import Omission, Omitted, Weight, digest_of
+from lab.settings.formats.container_start import Start
+from lab.settings.formats.placed_texts import Placed
+
+_TOOL: Final = re.compile(
+    r"(?:cli|admin|ctl|tools?)\b|exporter|proxy|console|dashboard|bench|topic|backup|reload|connect|mirror|zookeeper"
+    r"|produce|consume|^kafka-(?:acls|configs|run-class)|^rabbitmq-(?:plugins|diagnostics|queues)|^nats$"
+)
+"""Is found in the names of the clients and tools that come in a server's image."""
+_UTILITY: Final = re.compile(r"sleep|tail|true|exit|wait|(?:ba|a|da)?sh|curl|wget|nc|tar|rsync|find|date|gzip|crond?")
+_SCRIPT: Final = re.compile(r"/|\.(?:sh|py)$")
+_SERVER_FILE: Final = re.compile(r"(?:broker|server|nats|rabbitmq|redis|valkey)[^/]*\.(?:conf|properties)$")
+
+
+def unknown_call(start: Start) -> list[Placed]:
+    """Return the words of the command that keeps a container running, unless it is a known tool or utility.
+
+    Of a script's commands, those count that call a file which the lab has not read. So does the last one, unless the
+    script calls a tool.
+    """
+    others = [words for words in start.commands if not _is_tool(_name(words))]
+    for words in reversed(others):
+        is_main = words is others[-1] and len(others) == len(start.commands)
+        if not _UTILITY.fullmatch(_name(words)) and (is_main or _SCRIPT.search(words[0].text)):
+            return words
+    return []
+
+
+def _name(words: Sequence[Placed]) -> str:
+    return posixpath.basename(words[0].text) if words else ""
+
+
+def _is_tool(name: str) -> bool:
+    """What follows "with", as in mqbroker-with-exporter, only runs beside the program."""
+    return name.startswith("-") or _TOOL.search(name.partition("with")[0]) is not None
+
+
+def calls_wrapper(start: Start, program: str) -> bool:
+    """Return whether the unknown program of a container is named after another, as `mqbroker-traced` is."""
+    name = _name(unknown_call(start))
+    return bool(re.search(program, name)) and not re.search("wait|check|test|stop", name)
+
+
+def is_equipped_as_server(start: Start) -> bool:
+    """Return whether a container has a server's file, or a volume for data, or belongs to a StatefulSet."""
+    resource = start.workload.resource
+    paths = [*start.paths("*"), *(word.text for word in unknown_call(start))]
+    folders = (mount.target for mount in start.container.mounts if mount.storage and not mount.is_read_only)
+    return (
+        (resource is not None and resource.kind == "StatefulSet")
+        or any(map(_SERVER_FILE.search, paths))
+        or any(re.search(r"data|store|^/var/lib/|^/bitnami", folder) for folder in folders)
+    )
+
+
+def unjudged_container(start: Start, *, may_be_server: bool) -> Omission:
+    """Return the omission for a container with an unknown program, which the lab has not taken for a node."""
+    what = f"the container {start.container.name} has the server's image, and starts a program that the lab cannot read"
+    weight = Weight.DECIDING if may_be_server else Weight.MINOR
+    step = "if it runs a node, add its start script or a dump of the running cluster"
+    return Omission(Omitted.FILE, start.container.place, what, weight, step, digest=digest_of(start.container.command))

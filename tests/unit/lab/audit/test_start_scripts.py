@@ -1,0 +1,143 @@
+"""The audit judges a server whatever starts it, and takes no value for wrong that a script replaces."""
+
+import json
+
+import pytest
+
+from lab.systems.rocketmq.deployment.cluster import read_cluster, write_cluster
+from lab.systems.rocketmq.rules import findings
+from tests.unit.lab.audit.clusters import audit_of_folder
+
+IMAGE = "apache/rocketmq:5.3.3"
+START = "mqbroker -c /conf/broker.conf"
+SETTINGS = "brokerName=a\nstorePathRootDir=/data\n"
+
+
+def resource(kind, name, **body):
+    return {"apiVersion": "v1", "kind": kind, "metadata": {"name": name}, **body}
+
+
+def workload(name, image, script, *, kind="StatefulSet", replicas=1, mounts=("conf", "data")):
+    """Return a workload with the ConfigMap `conf` at /conf, and an emptyDir at /data."""
+    container = {
+        "name": "main",
+        "image": image,
+        "command": ["sh", "-c", script],
+        "volumeMounts": [{"name": mount, "mountPath": f"/{mount}"} for mount in mounts],
+    }
+    volumes = [{"name": "conf", "configMap": {"name": "conf"}}, {"name": "data", "emptyDir": {}}]
+    pod = {"containers": [container], "volumes": volumes}
+    return resource(kind, name, spec={"replicas": replicas, "template": {"spec": pod}})
+
+
+def audited(folder, *resources, text=SETTINGS, file="broker.conf"):
+    documents = [resource("ConfigMap", "conf", data={file: text}), *resources]
+    (folder / "all.yaml").write_text("\n---\n".join(json.dumps(one, indent=1) for one in documents))
+    return audit_of_folder(folder)
+
+
+def errors(audit):
+    return {finding.kind for finding in audit.findings if finding.is_error}
+
+
+def unread(audit):
+    return [finding.level for finding in audit.findings if finding.kind == "not-read"]
+
+
+@pytest.mark.parametrize("image", [IMAGE, "example.com/mq:1"])
+@pytest.mark.parametrize(
+    "program",
+    [
+        "./mqbroker-traced",
+        "/opt/boot -n namesrv:9876",
+        "/start.sh",
+        "numactl -l mqbroker",
+        "python3 up.py",
+        "./wait-for-it.sh namesrv:9876 -- sh mqbroker",
+        "./mqbroker-with-proxy",
+        "/opt/boot & mqadmin clusterList",
+    ],
+)
+def test_a_broker_behind_any_program_has_its_store_judged(tmp_path, image, program):
+    audit = audited(tmp_path, workload("mq", image, f"{program} -c /conf/broker.conf"))
+    assert "messages-outside-volume" in errors(audit)
+
+
+@pytest.mark.parametrize(
+    ("image", "program", "option", "file", "text"),
+    [
+        ("nats:2.12.1", "nats-server", "-c", "nats.conf", "jetstream { store_dir: /data }"),
+        ("valkey/valkey:9.1.0", "valkey-server", "", "valkey.conf", "dir /data\nappendonly yes"),
+        ("apache/kafka:4.1.0", "kafka-server-start.sh", "", "server.properties", "log.dirs=/data\nnode.id=1"),
+    ],
+)
+def test_other_servers_behind_a_script_have_the_same_errors(tmp_path, image, program, option, file, text):
+    plain, *wrapped = (
+        errors(audited(tmp_path, workload("mq", image, f"{name} {option} /conf/{file}"), text=text, file=file))
+        for name in (program, f"traced-{program}", "/opt/boot")
+    )
+    assert "ephemeral-store" in plain
+    assert wrapped == [plain, plain]
+
+
+@pytest.mark.parametrize(
+    ("script", "kind", "levels"),
+    [
+        ("/opt/boot", "StatefulSet", ["warning"]),
+        ("/opt/boot", "Deployment", ["note"]),
+        ("mqadmin clusterList; sleep 1000", "StatefulSet", []),
+        ("mqproxy", "StatefulSet", []),
+    ],
+)
+def test_a_container_without_a_role_is_named_unless_it_runs_a_tool(tmp_path, script, kind, levels):
+    audit = audited(tmp_path, workload("mq", IMAGE, START), workload("other", IMAGE, script, kind=kind, mounts=()))
+    assert (len(audit.nodes.broker), unread(audit)) == (1, levels)
+
+
+@pytest.mark.parametrize(
+    ("line", "edit", "wrong", "levels"),
+    [
+        ("namesrvAddr=_ROUTES", "sed -i 's/x/y/; s/_ROUTES/a:1;b:1/g'", set(), []),
+        ("namesrvAddr=_ROUTES", 'sed -i "s/_ROUTES/$FROM_SECRET/"', set(), ["note"]),
+        ("namesrvAddr=_ROUTES", "sed -i -E 's/^(namesrvAddr)=.+/\\1=a:1/'", set(), ["note"]),
+        ("namesrvAddr=_ROUTES", "perl -pi -e s/_ROUTES/a:1/", set(), ["note"]),
+        ("flushDiskType=_FLUSH", "perl -pi -e s/_FLUSH/SYNC_FLUSH/", set(), ["warning"]),
+        ("namesrvAddr=_ROUTES", "sed -i s/_ROUTES/a:1,b:1/", {"unreadable-name-server"}, []),
+        ("namesrvAddr=_ROUTES", "sed s/_ROUTES/a:1/", {"unreadable-name-server"}, []),
+        ("namesrvAddr=_ROUTES", "perl -pi -e s/_OTHER/a:1/", {"unreadable-name-server"}, []),
+    ],
+)
+def test_a_value_is_wrong_only_if_nothing_replaces_it(tmp_path, line, edit, wrong, levels):
+    audit = audited(tmp_path, workload("mq", IMAGE, f"{edit} /conf/broker.conf; {START}"), text=SETTINGS + line)
+    assert (errors(audit) & {"unreadable-name-server", "doubtful-line"}, unread(audit)) == (wrong, levels)
+
+
+@pytest.mark.parametrize(
+    ("addresses", "cluster_ip", "looks_up", "version", "is_found"),
+    [
+        ("routes:9876", "", "false", "5.3.3", True),
+        ("routes:9876", "None", "false", "5.3.3", True),
+        ("routes.mq.svc:9876", "", "true", "5.3.3", True),
+        ("routes:9876", "None", "true", "4.9.7", True),
+        ("routes:9876", "None", "true", "5.3.3", False),
+        ("n-0.routes:9876;n-1.routes:9876", "None", "false", "5.3.3", False),
+    ],
+)
+def test_a_broker_registers_once_for_each_address(tmp_path, addresses, cluster_ip, looks_up, version, is_found):
+    image = f"apache/rocketmq:{version}"
+    audit = audited(
+        tmp_path,
+        workload("mq", image, START),
+        workload("n", image, "mqnamesrv", replicas=2, mounts=()),
+        resource("Service", "routes", spec={"clusterIP": cluster_ip}),
+        text=f"{SETTINGS}namesrvAddr={addresses}\nfetchNameSrvAddrByDnsLookup={looks_up}",
+    )
+    assert ("unknown-name-server" in errors(audit)) is is_found
+
+
+def test_a_saved_topology_keeps_the_level_and_the_fix_of_a_line(tmp_path):
+    text = f"{SETTINGS}deletewhen=04\nbrokerRole=SYNC_MASTER  # waits"
+    saved = tmp_path / "topology.toml"
+    saved.write_text(write_cluster(audited(tmp_path, workload("mq", IMAGE, START), text=text).nodes))
+    doubts = {(one.level, one.change) for one in findings(read_cluster(saved)) if one.kind == "doubtful-line"}
+    assert doubts == {("note", "correct it"), ("error", "move the comment to a line of its own")}
