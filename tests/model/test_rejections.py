@@ -21,15 +21,19 @@ REPLICATED = replace(
 
 
 @pytest.mark.parametrize(("system", "verdict"), [("ForgetfulSystem", "invalid"), ("SystemWithRetries", "valid")])
-def test_the_situation_shows_whether_retries_survive_a_failover(tmp_path, system, verdict):
-    system_file = write_system_file(REPLICATED, tmp_path)
+@pytest.mark.parametrize("is_work_queue", [False, True])
+def test_the_situation_shows_whether_retries_survive_a_failover(tmp_path, system, verdict, is_work_queue):
+    shape = replace(REPLICATED.shape, is_work_queue=is_work_queue)
+    scenario = replace(REPLICATED, shape=shape)
+    system_file = write_system_file(scenario, tmp_path)
     system_file.write_text(f"from tests.model.rejecting_system import {system} as System\n")
-    tables = REPLICATED.plan_tables(system_file)
+    tables = scenario.plan_tables(system_file)
     tables["load"]["reconsume_share"] = 0.3
     tables["nemesis"] = {"adaptive": True, "situations": [SITUATION]}
-    run, record = recorded_plan(REPLICATED, check_tables(tables, NOWHERE), tmp_path)
+    run, record = recorded_plan(scenario, check_tables(tables, NOWHERE), tmp_path)
     summary = answer_about(run).summary
     unhandled = [message for message in record.acknowledged if message.handled_s is None]
     assert summary.verdict == verdict, summary.why
-    assert sum(cause.messages for cause in summary.causes if cause.name == "refused") == len(unhandled)
+    refused = sum(cause.messages for cause in summary.causes if cause.name == "refused")
+    assert (summary.lost if is_work_queue else refused) == len(unhandled)
     assert SITUATION in occurred_situations(run.folder)

@@ -122,3 +122,11 @@ def test_a_poison_message_that_is_dropped_is_invalid(tmp_path, monkeypatch):
     monkeypatch.setattr(RetrySender, "send_back", only_once)
     history, verdict = judged(tmp_path)
     assert counts(verdict, "delivery")["skipped"] == sum(is_poison(value, 0.1) for value in history.values) > 0
+
+
+def test_a_dead_letter_without_a_retry_is_invalid(tmp_path, monkeypatch):
+    send_back = RetrySender.send_back
+    monkeypatch.setattr(RetrySender, "send_back", lambda self, message, _level: send_back(self, message, -1))
+    _, verdict = judged(tmp_path)
+    causes = [(cause.name, cause.messages) for cause in verdict.summary.causes]
+    assert (verdict.valid.word, causes) == ("invalid", [("dead-letter", counts(verdict, "delivery")["readers dead"])])
