@@ -24,7 +24,9 @@ DEPTH_MAX: Final = 6  # of scripts that call each other
 SHELLS: Final = frozenset({"sh", "bash", "ash", "dash", "source", "."})
 PREFIXES: Final = frozenset({"exec", "env", "export", "local", "readonly", "nohup", "tini", "dumb-init", "--"})
 FILTERS: Final = frozenset({"cat", "envsubst", "sed", "tee"})
-EDITORS: Final = frozenset({"awk", "gawk", "perl", "python", "python3", "ed", "ex", "sd", "crudini"})
+LINE_EDITORS: Final = frozenset({"awk", "gawk", "perl"})
+"""Their output is taken to be their input, with a doubt."""
+EDITORS: Final = LINE_EDITORS | {"python", "python3", "ed", "ex", "sd", "crudini"}
 HARMLESS: Final = frozenset({"chmod", "chown", "mkdir", "ls", "touch", "rm", "grep", "test", "[", "[[", "which"})
 ASSIGNMENT: Final = re.compile(r"([A-Za-z_]\w*)=(.*)", re.DOTALL)
 REFERENCE: Final = re.compile(r"\$\((\w+)\)")
@@ -254,7 +256,11 @@ class Start:
             self._follow(script, command, depth)
         elif program not in HARMLESS:
             self.commands.append(words)
-            self._pod.unfollowed_edits += [text_of(arguments)] if program in EDITORS else []
+            if program in EDITORS:
+                self._pod.unfollowed_edits.append(text_of(arguments))
+            if program in LINE_EDITORS and operands:
+                self._output = piped or self.file(operands[-1].text)
+                self._pod.doubts += [words[0].place] if self._output and command.redirections else []
             if self.container in self.workload.init_containers and _may_configure(words):
                 self._pod.doubts.append(words[0].place)
         for sign in command.redirections.keys() & {">", ">>"}:

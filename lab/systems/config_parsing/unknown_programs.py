@@ -10,7 +10,7 @@ from lab.settings.formats.container_start import Start
 from lab.settings.formats.placed_texts import Placed
 
 _TOOL: Final = re.compile(
-    r"(?:cli|admin|ctl|tools?)\b|exporter|proxy|console|dashboard|bench|topic|backup|reload|connect|mirror|zookeeper"
+    r"(?:cli|admin|ctl|tools?)\b|exporter|proxy|console|dashboard|bench|topic|backup|connect|mirror|zookeeper"
     r"|produce|consume|^kafka-(?:acls|configs|run-class)|^rabbitmq-(?:plugins|diagnostics|queues)|^nats$"
 )
 """Is found in the names of the clients and tools that come in a server's image."""
@@ -25,7 +25,7 @@ def unknown_call(start: Start) -> list[Placed]:
     Of a script's commands, those count that call a file which the lab has not read. So does the last one, unless the
     script calls a tool.
     """
-    others = [words for words in start.commands if not _is_tool(_name(words))]
+    others = [words for words in start.commands if not _is_tool(words)]
     for words in reversed(others):
         is_main = words is others[-1] and len(others) == len(start.commands)
         if not _UTILITY.fullmatch(_name(words)) and (is_main or _SCRIPT.search(words[0].text)):
@@ -37,9 +37,11 @@ def _name(words: Sequence[Placed]) -> str:
     return posixpath.basename(words[0].text) if words else ""
 
 
-def _is_tool(name: str) -> bool:
-    """What follows "with", as in mqbroker-with-exporter, only runs beside the program."""
-    return name.startswith("-") or _TOOL.search(name.partition("with")[0]) is not None
+def _is_tool(words: Sequence[Placed]) -> bool:
+    """A program that gets a server's file may start that server, and so does one such as mqbroker-with-exporter."""
+    name = _name(words).partition("with")[0]
+    has_server_file = any(_SERVER_FILE.search(word.text) for word in words[1:])
+    return name.startswith("-") or "reload" in name or (bool(_TOOL.search(name)) and not has_server_file)
 
 
 def calls_wrapper(start: Start, program: str) -> bool:

@@ -74,7 +74,7 @@ def _role(start: Start, container: Container) -> str:
     if called and not start.value(CHART_ROLE):
         return called[0]
     named = start.value(CHART_ROLE) or f"{container.image} {container.name}"
-    if BROKER in container.name and not start.value(CHART_ROLE) and _is_given_broker_file(start):
+    if not start.value(CHART_ROLE) and _is_given_broker_file(start):
         return BROKER
     if re.search("name-?s(er|r)v", named):
         return NAMESRV

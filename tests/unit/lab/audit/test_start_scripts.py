@@ -55,6 +55,7 @@ def unread(audit):
         "python3 up.py",
         "./wait-for-it.sh namesrv:9876 -- sh mqbroker",
         "./mqbroker-with-proxy",
+        "/opt/broker-ctl start",
         "/opt/boot & mqadmin clusterList",
     ],
 )
@@ -101,6 +102,7 @@ def test_a_container_without_a_role_is_named_unless_it_runs_a_tool(tmp_path, scr
         ("namesrvAddr=_ROUTES", 'sed -i "s/_ROUTES/$FROM_SECRET/"', set(), ["note"]),
         ("namesrvAddr=_ROUTES", "sed -i -E 's/^(namesrvAddr)=.+/\\1=a:1/'", set(), ["note"]),
         ("namesrvAddr=_ROUTES", "perl -pi -e s/_ROUTES/a:1/", set(), ["note"]),
+        ("namesrvAddr=_ROUTES", "awk '{sub(/_ROUTES/,n)}1' /conf/broker.conf > /x.conf; cp /x.conf", set(), ["note"]),
         ("flushDiskType=_FLUSH", "perl -pi -e s/_FLUSH/SYNC_FLUSH/", set(), ["warning"]),
         ("namesrvAddr=_ROUTES", "sed -i s/_ROUTES/a:1,b:1/", {"unreadable-name-server"}, []),
         ("namesrvAddr=_ROUTES", "sed s/_ROUTES/a:1/", {"unreadable-name-server"}, []),
