@@ -63,6 +63,12 @@ class Program:
             process.wait()
 
     @property
+    def pid(self) -> int:
+        """The id of its process, which must have been started."""
+        assert self._process is not None
+        return self._process.pid
+
+    @property
     def running(self) -> bool:
         """Whether it is alive."""
         return self._process is not None and self._process.poll() is None

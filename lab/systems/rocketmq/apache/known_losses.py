@@ -26,9 +26,8 @@ from lab.systems.rocketmq.apache.role_change_defects import ROLE_CHANGE_DEFECTS
 from lab.systems.rocketmq.apache.unsynced_files import UNSYNCED_FILE_DEFECTS
 from lab.systems.rocketmq.apache.unsynced_folder import UNSYNCED_LOG_FOLDER
 
-_AFTER_FULL_DISK: Final = (
-    "Give the store a volume of its own, and alert well below 90%; after a full disk, rebuild the consume queues and "
-    "reconcile with the producers. `putConsumeQueueDataByFileChannel=false` loses more on ext4."
+_AGAINST_FULL_DISK: Final = (
+    "Give the store a volume of its own, and alert well below 90%; after a full disk, reconcile with the producers."
 )
 _RETURN_OF_MASTER: Final = "a former master may return with its store, or empty"
 _COPY_STORE: Final = (
@@ -128,8 +127,8 @@ KNOWN_LOSSES: Final = (
         least_replicas=2,
         source=f"{UNREPORTED} with a power cut; #3349 has the same after a failed fsync, and #3015 is related",
         mechanism="A master sends its log before it has synced it, and a slave never truncates its own.",
-        mitigation="A copy of the master's store should repair the slave; the lab has not run that. Keep the slave's "
-        "old store: with `ASYNC_FLUSH`, it may have the only copies of acknowledged messages.",
+        mitigation="Stop both brokers, and give the slave a copy of the master's store. Keep the slave's old store: "
+        "with `ASYNC_FLUSH`, it may have the only copies of acknowledged messages.",
         breaks=Promise.COPIED,
         evidence=slave_defects.master_behind_slave,
         damages=True,
@@ -227,7 +226,9 @@ KNOWN_LOSSES: Final = (
         events=("disk-full",),
         cause="past-the-index",
         mechanism="A queue counts an entry before it writes it, and so skips the retry of a failed write.",
-        mitigation=_AFTER_FULL_DISK,
+        mitigation=f"{_AGAINST_FULL_DISK} A rebuild of the consume queues can lose more: back up the store first, and "
+        "from 5.4.0 raise `commitLogRecoverMaxNum` above the number of log files (`lab docs rocketmq-details`, "
+        '"Repairs of a store"). `putConsumeQueueDataByFileChannel=false` loses more on ext4.',
         breaks=Promise.STORED,
         evidence=store_defects.skipped_queue_write,
         control=Control(ControlKind.RELEASE, "--version 5.1.4"),
@@ -243,7 +244,8 @@ KNOWN_LOSSES: Final = (
         events=("disk-full",),
         mechanism="The write to the mapped file fails, and Java 17 reports that too late, at times in place of "
         "releasing the log's lock.",
-        mitigation=f"{_AFTER_FULL_DISK} With `writeWithoutMmap=true`, a run still lost one message.",
+        mitigation=f"{_AGAINST_FULL_DISK} Do not rebuild the consume queues: a start that reads the damaged record "
+        "deletes all of the log after it. With `writeWithoutMmap=true`, a run still lost one message.",
         breaks=Promise.STORED,
         evidence=store_defects.faulted_mapped_write,
         frequency=Frequency(3, 3),
@@ -308,7 +310,7 @@ KNOWN_LOSSES: Final = (
         affects=UNBOUNDED,
         mode="dledger",
         released_id="power-loss",
-        mitigation="#7355 reports that deleting `consumequeue` before the start repairs a member.",
+        mitigation="Back up the member's store, and delete `consumequeue` before its first start after the power cut.",
         reports=("#1397", "#7355"),
         needs_effect=Effect.LOSES_UNSYNCED,
         symptom=Symptom(CheckCode.REPLICAS_AGREE, figure="stranded"),

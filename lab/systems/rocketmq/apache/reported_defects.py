@@ -64,7 +64,7 @@ REPORTED_DEFECTS: Final = (
         least_replicas=2,
         reports=("#3388",),
         mechanism="The master finds no file at the slave's position, and sends it only heartbeats.",
-        mitigation="Give the slave a copy of the master's store.",
+        mitigation="Stop both brokers, and give the slave a copy of the master's store.",
         evidence=reported_evidence.slave_behind_retention,
         control=Control(ControlKind.REMEDY, "--set fileReservedTime=72"),
         frequency=Frequency(2, 2),

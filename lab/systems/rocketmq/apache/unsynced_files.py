@@ -289,9 +289,10 @@ UNSYNCED_FILE_DEFECTS: Final = (
         "rocketmq/recovery-limit",
         seen_in=("5.5.1",),
         affects=Versions(first="5.4.0"),
-        procedure="keep the default of `mappedFileSizeCommitLog`, or raise `commitLogRecoverMaxNum`",
+        procedure="raise `commitLogRecoverMaxNum` above the number of log files",
         source=UNREPORTED,
-        mechanism="A recovery reads at most the last ten log files, even if its checkpoint is older.",
+        mechanism="A recovery reads at most the last ten log files, even if its checkpoint is older. So does a "
+        "start after `consumequeue` was deleted, with files of any size.",
         breaks=Promise.SYNCED,
         evidence=recovery_limit,
         is_only_named=True,

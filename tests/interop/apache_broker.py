@@ -1,0 +1,188 @@
+"""One of Apache's brokers on loopback, with small log files, whose store a test may change between two starts."""
+
+import asyncio
+import shutil
+import time
+
+from benches.ports import HA_PORT, RAFT_PORT, free_ports
+from lab.systems.rocketmq.apache.jvm_programs import compiler_options, java_program
+from nodes.config import write_properties
+from nodes.remoting import fastjson
+from nodes.remoting.client import RemotingClient
+from nodes.remoting.codes import RequestCode, ResponseCode
+from nodes.remoting.command import request
+from nodes.remoting.connection import CallError
+from nodes.remoting.message import decode_records
+from tests.interop.cluster import PATIENCE_MS, READY_S
+from tests.interop.processes import Program
+
+TOPIC = "orders"
+QUEUES = 2
+FILE_BYTES = 32768
+BODY_BYTES = 3000  # ten messages fill a log file
+SETTINGS = {
+    "brokerName": "broker-a",
+    "brokerIP1": "127.0.0.1",
+    "brokerIP2": "127.0.0.1",
+    "bindAddress": "127.0.0.1",
+    "flushDiskType": "SYNC_FLUSH",
+    "mappedFileSizeCommitLog": FILE_BYTES,
+    "maxHashSlotNum": 1000,
+    "maxIndexNum": 10000,
+    "timerWheelEnable": "false",
+    "slaveReadEnable": "true",
+    "brokerFastFailureEnable": "false",
+    "osPageCacheBusyTimeOutMills": PATIENCE_MS,
+    "slaveTimeout": PATIENCE_MS,
+    "syncFlushTimeout": PATIENCE_MS,
+}
+
+
+async def until(question, description):
+    """Wait until the asynchronous `question` returns something true. A broker that does not answer says no."""
+    loop = asyncio.get_running_loop()
+    deadline = loop.time() + READY_S
+    while True:
+        try:
+            if await question():
+                return
+        except CallError:
+            pass
+        assert loop.time() < deadline, f"never came true: {description}"
+        await asyncio.sleep(0.2)
+
+
+class StartFailed(Exception):
+    """The server's process ended before it served."""
+
+
+class ApacheServer:
+    """A broker or a name server. Its settings stay from one start to the next."""
+
+    def __init__(self, release, folder, kind):
+        (self.port,) = free_ports(1)
+        self.address = f"127.0.0.1:{self.port}"
+        self.raft_address = f"127.0.0.1:{self.port + RAFT_PORT}"
+        self.store = folder / "store"
+        self.settings = {"listenPort": self.port}
+        self.program = Program(kind, (), folder)
+        self._release = release
+
+    async def start(self, **settings):
+        """Start it, and wait until it serves. Raises StartFailed."""
+        self.settings |= settings
+        kind, folder = self.program.name, self.program.folder
+        texts = {key: str(value) for key, value in self.settings.items()}
+        (folder / f"{kind}.conf").write_text(write_properties(texts), encoding="utf-8")
+        output = folder / "output.txt"
+        output.unlink(missing_ok=True)
+        java = java_program(self._release, kind, folder, compiler_options(self._release.line, kind, texts))
+        self.program = Program(kind, java.argv, folder, java.env)
+        self.program.start()
+
+        async def has_booted():
+            if not self.program.running:
+                raise StartFailed(self.program.words)
+            return b"boot success" in output.read_bytes()
+
+        await until(has_booted, f"{folder.name} starts")
+
+    async def stop(self):
+        """Stop it in order."""
+        await asyncio.to_thread(self.program.stop)
+
+    def kill(self):
+        self.program.kill()
+
+
+class ApacheBroker(ApacheServer):
+    """A broker with one topic. Each message is a number, and goes to the queue of that number modulo `QUEUES`."""
+
+    def __init__(self, release, folder):
+        super().__init__(release, folder, "broker")
+        self.settings |= SETTINGS | {"storePathRootDir": self.store, "haListenPort": self.port + HA_PORT}
+        self.client = RemotingClient()
+
+    async def ask(self, code, body=b"", **fields):
+        texts = {key: str(value) for key, value in fields.items()}
+        return await self.client.call(self.address, request(code, texts, body), READY_S)
+
+    async def create_topic(self):
+        answer = await self.ask(
+            RequestCode.UPDATE_AND_CREATE_TOPIC,
+            topic=TOPIC,
+            defaultTopic="TBW102",
+            readQueueNums=QUEUES,
+            writeQueueNums=QUEUES,
+            perm=6,
+            topicFilterType="SINGLE_TAG",
+            order="false",
+        )
+        assert answer.code == ResponseCode.SUCCESS, answer.remark
+
+    async def try_send(self, number, properties="", sys_flag=0):
+        """Send one message, and return the answer."""
+        fields = {"a": "producers", "b": TOPIC, "c": "TBW102", "d": QUEUES, "e": number % QUEUES, "f": sys_flag}
+        body = str(number).encode().ljust(BODY_BYTES)
+        return await self.ask(
+            RequestCode.SEND_MESSAGE_V2, body, **fields, g=time.time_ns() // 10**6, h=0, i=properties, j=0
+        )
+
+    async def send(self, numbers, properties=""):
+        """Send messages, each of which must get SEND_OK."""
+        for number in numbers:
+            answer = await self.try_send(number, properties)
+            assert answer.code == ResponseCode.SUCCESS, (number, answer.code, answer.remark)
+
+    async def is_master(self):
+        return b"brokerId=0" in (await self.ask(RequestCode.GET_BROKER_CONFIG)).body.splitlines()
+
+    async def has_indexed_log(self):
+        answer = await self.ask(RequestCode.GET_BROKER_RUNTIME_INFO)  # it fails just after a start
+        return bool(answer.body) and int(fastjson.loads(answer.body)["table"]["dispatchBehindBytes"]) <= 0
+
+    async def readable(self):
+        """Return the sorted messages that a new consumer gets, once the broker has indexed its log."""
+        await until(self.has_indexed_log, "the log is indexed")
+        return sorted([number for queue in range(QUEUES) for number in await self._read_queue(queue)])
+
+    async def await_readable(self, numbers):
+        missing = set(numbers)
+
+        async def has_all():
+            missing.difference_update(await self.readable())
+            return not missing
+
+        await until(has_all, (self.program.folder.name, "delivers", missing))
+
+    async def _read_queue(self, queue):
+        numbers, offset = [], 0
+        while True:
+            answer = await self.ask(
+                RequestCode.PULL_MESSAGE,
+                consumerGroup="readers",
+                topic=TOPIC,
+                queueId=queue,
+                queueOffset=offset,
+                maxMsgNums=32,
+                sysFlag=4,
+                commitOffset=0,
+                suspendTimeoutMillis=0,
+                subscription="*",
+                subVersion=0,
+                expressionType="TAG",
+            )
+            if answer.code == ResponseCode.SUCCESS:
+                numbers += [int(message.body) for message in decode_records(answer.body)]
+            assert "nextBeginOffset" in answer.ext, answer.remark
+            if int(answer.ext["nextBeginOffset"]) <= offset:
+                return numbers
+            offset = int(answer.ext["nextBeginOffset"])
+
+    def log_files(self):
+        """Return the files of the commit log, oldest first."""
+        return sorted([*self.store.glob("commitlog/*"), *self.store.glob("dledger-*/data/*")])
+
+    def replace_store(self, source):
+        shutil.rmtree(self.store, ignore_errors=True)
+        shutil.copytree(source, self.store)
