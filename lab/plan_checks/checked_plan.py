@@ -15,7 +15,7 @@ from lab.plan_checks.adaptive import outside_envelope, with_adaptive_defaults
 from lab.plan_checks.checks import mistakes_of
 from lab.plan_checks.demands import idle_bounds
 from lab.plan_checks.far_clients import with_time_for_distance
-from lab.plan_checks.idle_polls import with_paced_polls
+from lab.plan_checks.idle_polls import pause_caveats, with_paced_polls
 from lab.plan_checks.rolls import roll_mistakes, roll_remarks
 from lab.plan_checks.seed_and_versions import resolve
 from lab.plans.mistakes import Mistake, Source, independent_mistakes, refusal
@@ -142,6 +142,7 @@ def _checked(
     ignored = list(dict.fromkeys((*without_effect, *review.without_effect)))
     caveats = [f"These settings exist, but have no effect here: {', '.join(ignored)}."] if ignored else []
     caveats += product.remarks(plan)
+    caveats += pause_caveats(plan)
     remarks = roll_remarks(plan)
     remarks += about_distance
     remarks += substitution_remarks(source.system_word, plan.cluster.system, plan.cluster.version)

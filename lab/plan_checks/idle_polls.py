@@ -3,7 +3,7 @@
 from typing import Final
 
 from lab.plans.duration import Duration
-from lab.plans.plan import Plan
+from lab.plans.plan import Load, Plan
 from lab.systems.registry import product_of
 
 FEW_QUEUES: Final = 4
@@ -11,6 +11,8 @@ IDLE_POLLS_PER_S: Final = 100
 """Of one consumer without a backlog."""
 FULL_ANSWER: Final = 32
 """So many messages in one round may all come from one queue with a backlog."""
+DELIVERY_BOUNDS: Final = ("consumer_rto_s", "timer_lateness_s")
+POLLS_PER_BOUND: Final = 10
 
 
 def with_paced_polls(plan: Plan) -> Plan:
@@ -18,5 +20,15 @@ def with_paced_polls(plan: Plan) -> Plan:
     polls = product_of(plan).polls_per_round(plan)
     if polls <= FEW_QUEUES or plan.sets("load.poll_pause"):
         return plan
-    pause = Duration.seconds(min(polls / IDLE_POLLS_PER_S, 0.5))  # a longer one would show as the consumers' downtime
+    measurable_s = [plan.judge.bounds[name] / POLLS_PER_BOUND for name in DELIVERY_BOUNDS if name in plan.judge.bounds]
+    pause_s = min(polls / IDLE_POLLS_PER_S, 0.5, *measurable_s)  # a longer one would show as the consumers' downtime
+    pause = Duration.seconds(max(pause_s, plan.load.poll_pause.s))
     return plan.with_absent("load", poll_pause=pause, poll_batch=min(polls, FULL_ANSWER))
+
+
+def pause_caveats(plan: Plan) -> list[str]:
+    """Return a sentence for the result of a real run if the pause between polls of many queues delays deliveries."""
+    pause = plan.load.poll_pause
+    if plan.simulated or pause.ns <= Load().poll_pause.ns or product_of(plan).polls_per_round(plan) <= FEW_QUEUES:
+        return []
+    return [f"The time to delivery includes up to {pause} between polls (load.poll_pause)."]

@@ -44,3 +44,15 @@ def test_the_size_counts_empty_polls():
 def test_a_dry_run_shows_the_pause_of_the_run():
     shown = tomllib.loads(checked_preview({"simulated": True, "load": {"queues": 40}}, SOURCE))
     assert shown["load"]["poll_pause"] == "200ms"
+
+
+@pytest.mark.parametrize(("bound_s", "pause_s"), [(0.1, 0.02), (1, 0.1), (30, 0.2)])
+def test_the_pause_is_short_enough_to_measure_a_bound(bound_s, pause_s):
+    tables = {"simulated": True, "load": {"queues": 40}, "judge": {"bounds": {"consumer_rto_s": bound_s}}}
+    assert check_tables(tables, SOURCE).plan.load.poll_pause.s == pause_s
+
+
+@pytest.mark.parametrize(("queues", "count"), [(4, 0), (40, 1)])
+def test_the_result_says_that_deliveries_include_the_pause(queues, count):
+    caveats = check_tables({"load": {"queues": queues}}, SOURCE).caveats
+    assert sum("load.poll_pause" in text for text in caveats) == count
