@@ -31,6 +31,7 @@ from checkers.explanation.named_harms import other_failures
 from checkers.explanation.regression_traces import regression_traces
 from checkers.explanation.service_traces import redelivery_traces, stall_traces
 from checkers.explanation.term_traces import shared_term_traces, term_traces
+from checkers.explanation.undecided_demands import undecided_demands
 from checkers.explanation.unexplained_checks import unexplained_checks, unlisted_findings
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
@@ -96,7 +97,8 @@ def with_server_evidence(
         lines = _quoted_lines(facts, folder, read_logs, traces, onsets, defects)
         settled_courses = _settled_courses(facts, matches)
         causes = _with_defects_as_causes(verdict.causes, facts, matches)
-        unexplained = unexplained_checks(facts, complete, matches) if defects else ()
+        undecided = undecided_demands(facts.history, verdict)
+        unexplained = unexplained_checks(facts, complete, matches) + undecided if defects else ()
         left_by_name = other_failures(facts, complete, matches)
     except Exception as error:
         crash = Sentence(SentenceKind.CRASH, f"the servers' logs could not be evaluated: {crash_text(error)}")

@@ -272,7 +272,8 @@ class Summary:
     `rejected`, `failed` or are `unknown`. A violation adds its `anomaly`, its `key`, and an `example` whose operations
     have `text`, `process`, `node`, `begin_s`, `end_s` and `faults`."""
     unexplained_checks: tuple[str, ...] = ()
-    """Beside `known_losses`: the names of the checks with a violation that none of these defects explains."""
+    """Beside `known_losses`: the names of the checks with a violation that none of these defects explains, or with
+    an undecided demand of the plan."""
     linearizable: Linearizability | None = None
     """For a system with logs: whether `sends` and `reads` were linearizable (`yes`, `no`, `not tested`, or `unknown`
     after an incomplete final read or with a `reason`), the line as `text`, and the numbers of `empty_reads` and of

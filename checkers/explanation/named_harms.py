@@ -8,11 +8,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from checkers.check_names import CheckCode, is_check_file, name_of
+from checkers.check_names import CheckCode, is_check_file
 from checkers.explanation.damage_traces import damaged_sends
 from checkers.explanation.explained_outages import VANISHED_TOPIC, long_downtimes, silence_around
 from checkers.explanation.fork_traces import FORK_FINDINGS
 from checkers.explanation.term_traces import TABLES_DIFFER
+from checkers.explanation.undecided_demands import undecided_demands
 from checkers.explanation.unexplained_checks import Finding, unexplained_checks, violations_of
 from checkers.facts.facts import Facts
 from checkers.facts.restarts import FAILED_START
@@ -33,6 +34,8 @@ _LOSS_FINDINGS: Final = frozenset(
     }
 )
 """The findings that say that acknowledged messages are lost."""
+_ABOUT_TIME: Final = (CheckCode.RECOVERY_TIME, CheckCode.LATENCY, CheckCode.MONITORING_NOTICES)
+_ABOUT_SAFETY: Final = (CheckCode.ACKNOWLEDGED_SURVIVE, CheckCode.OPERATIONS_LINEARIZABLE, CheckCode.INVARIANTS_HOLD)
 _HARMS_MESSAGES: Final = (traces.LOST, traces.NEVER_HANDLED, traces.DAMAGED)
 _NAMED: Final = Recognized("", (), removes_topic=True)
 """Takes the place of a defect. A route that is missing during a named outage belongs to it."""
@@ -40,17 +43,27 @@ _NAMED: Final = Recognized("", (), removes_topic=True)
 
 def other_failures(facts: Facts, verdict: Verdict, matches: Matches) -> dict[str, tuple[str, ...]]:
     """Return for each finding, failed check and known defect of a run the checks that report more than that harm and
-    its consequences. A check that the plan demands and that could not run is always among them."""
-    not_run = [one.name for one in verdict.records if is_check_file(one.checker) and one.valid is Validity.UNKNOWN]
-    not_run += [name_of(code) for code in verdict.required if code in verdict.not_applicable]
+    its consequences. The `undecided_demands` are always among them."""
+    undecided = undecided_demands(facts.history, verdict)
     left = {}
     for name, findings in _findings_by_name(verdict).items():
         tolerated = _tolerated_traces(facts, verdict, matches, findings)
-        left[name] = unexplained_checks(facts, verdict, tolerated, findings)
+        left[name] = unexplained_checks(facts, verdict, tolerated, findings) + _open_safety_checks(verdict, findings)
     for name in sorted({defect.id for _, defects in matches for defect in defects}):
         tolerated = [(trace, found if any(one.id == name for one in found) else ()) for trace, found in matches]
         left[name] = unexplained_checks(facts, verdict, tolerated)
-    return {name: (*checks, *not_run) for name, checks in left.items()}
+    return {name: tuple(dict.fromkeys((*checks, *undecided))) for name, checks in left.items()}
+
+
+def _open_safety_checks(verdict: Verdict, findings: set[Finding]) -> tuple[str, ...]:
+    """Return the checks that could not tell whether the data is safe, if the findings cannot be the reason: they are
+    only about time or from the user's checks, and the cluster served again."""
+    checks = {check for check, _ in findings}
+    if not all(check in _ABOUT_TIME or is_check_file(check) for check in checks):
+        return ()
+    if any(span.end == NEVER for one in verdict.records if one.checker in checks for span in long_downtimes(one)):
+        return ()
+    return tuple(one.name for one in verdict.records if one.checker in _ABOUT_SAFETY and one.valid is Validity.UNKNOWN)
 
 
 def _findings_by_name(verdict: Verdict) -> dict[str, set[Finding]]:

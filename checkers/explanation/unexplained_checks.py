@@ -201,7 +201,7 @@ class _DefectConsequences:
         harm, such as "lost", that defects do not fully explain.
         """
         self._offset_shift_times = shifts  # where and when defects moved messages to new offsets
-        self._lost = LostMessages(facts) if recognized else None
+        self._lost = LostMessages(facts) if any(trace.outcome != traces.STALLED for trace in recognized) else None
         unindexed_rows = [row for trace in recognized if trace.outcome == traces.NOT_INDEXED for row in trace.rows]
         self._unindexed_places = places_of_sends(facts, unindexed_rows)
         # Several checks may report the same messages.

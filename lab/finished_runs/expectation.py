@@ -26,7 +26,10 @@ def further_failures(outcome: Outcome, expect: str) -> tuple[str, ...]:
 def unmet_text(outcome: Outcome, expect: str) -> str:
     """Return the end of a sentence about an expectation, if the run has that harm and fails for more."""
     further = further_failures(outcome, expect)
-    return f", but the run also fails for {joined(further, len(further))}" if further else ""
+    failed = [name for name in further if name in outcome.known_losses or outcome.check(code_of(name)).valid is False]
+    if failed:
+        return f", but the run also fails for {joined(failed, len(failed))}"
+    return f", but the run leaves {joined(further, len(further))} undecided" if further else ""
 
 
 def _has_harm(outcome: Outcome, expect: str) -> bool:

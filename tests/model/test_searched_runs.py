@@ -11,6 +11,7 @@ from checkers.node_logs.traces import Recognized
 from lab.batch.real_search.examined_run import Category, examine
 from lab.batch.repeatable_plans import repeatable_plan
 from lab.finished_runs.outcome import read_outcome
+from lab.finished_runs.trusted_code import code_in_files
 from lab.plan_checks.checked_plan import NOWHERE, check_tables
 from nemesis.consumer_lever import ConsumerChange
 from tests.model.answer import answer_about
@@ -109,3 +110,13 @@ def test_a_known_defect_explains_only_its_own_loss(tmp_path, defects, unexplaine
     assert run.unexplained_checks == unexplained
     assert run.symptom.is_accepted == (not unexplained)
     assert (run.symptom.category is Category.VIOLATION) == any(defect.kind == COPY for defect in defects)
+
+
+def test_an_accepted_defect_does_not_stand_in_for_a_check_that_crashed(tmp_path):
+    folder = judged_folder(POWER_CUT, tmp_path, stops=False)
+    (check := tmp_path / "broken.py").write_text("def check(rows, faults):\n    yield 1 / 0\n")
+    checks = code_in_files([str(check)], None).checks
+    verdict = judge(folder.history, recognize=lambda _: [Recognized("no-sync", ("No sync.",))], user_checks=checks)
+    folder.verdict.write_bytes(verdict.encode())
+    run = examined(folder).accepting(["no-sync"])
+    assert (run.verdict, run.symptom, [*run.doubts.values()]) == ("unknown", None, ["broken.py"])

@@ -47,6 +47,7 @@ LOSSES: Final = ("lost", "vanished")
 SHOWN_EVIDENCE: Final = 8
 WHOLE_TOPIC: Final = "whole-topic"
 NOT_STARTED: Final = "a node did not start again"
+OPEN_DEMAND: Final = "beside an accepted defect, a demanded check is undecided"
 UNFINISHED_OPERATION: Final = "the run failed after an operation that the lab could not finish"
 OVERTAKEN: Final = "the short retention of this run overtook the consumers"
 CONFIGURATION_SUFFIXES: Final = (".conf", ".config", ".properties")
@@ -129,6 +130,8 @@ class ExaminedRun(Outcome):
         left = self.failures_beside(defects)
         if left and left[0] in self.known_losses:
             return dataclasses.replace(self, symptom=replace(self.symptom, known_loss=left[0]))
+        if left and self.other_symptom is None:
+            return dataclasses.replace(self, verdict="unknown", symptom=None, doubts={OPEN_DEMAND: ", ".join(left)})
         if self.other_symptom is None:  # that of the unexplained checks
             return dataclasses.replace(self, symptom=replace(self.symptom, is_accepted=True))
         violations = {check: names for check, names in self.violations.items() if check in left}
@@ -199,7 +202,9 @@ def examine(outcome: Outcome) -> Outcome:
     failed = [record for record in verdict.records if record.valid is False]
     symptom, evidence = _symptom(failed, outcome, folder)
     if unexplained := _unexplained(failed, outcome):
-        other_symptom, other_evidence = _symptom(unexplained, outcome, folder)
+        left = {finding for record in unexplained for finding in record.violations}
+        crashes = tuple(crash for crash in outcome.crashes if crash.finding in left)
+        other_symptom, other_evidence = _symptom(unexplained, dataclasses.replace(outcome, crashes=crashes), folder)
         known.update(other_symptom=replace(other_symptom, known_loss=""), other_evidence=other_evidence)
     if _may_follow_from_unfinished_operation(symptom, faults) and stored_plan(folder).nemesis.adaptive:
         known.update(verdict="unknown")
@@ -303,6 +308,9 @@ def _symptom(failed: Sequence[_Record], outcome: Outcome, folder: RunDir) -> tup
 def _unexplained(failed: Sequence[_Record], outcome: Outcome) -> list[_Record]:
     """Return the records with failures beyond the run's known defects, without what those or a loss have caused."""
     explained = {sentence.finding for sentence in outcome.sentences_of(SentenceKind.KNOWN_DEFECT)}
+    # If the check of the processes reports more than the damage after a crash, the rest is the news.
+    findings = (crash.finding for crash in outcome.crashes[:1])
+    explained |= {finding for finding in findings if name_of(HEALTH) in outcome.other_failures.get(finding, ())}
     rest = [_without(record, explained) for record in failed if name_of(record.checker) in outcome.unexplained_checks]
     return [_without(record, FOLLOWS.get(record.checker, ())) for record in rest]
 
