@@ -4,10 +4,13 @@ from dataclasses import replace
 
 import pytest
 
+from checkers.check_names import CheckCode
 from checkers.drain_rules import EARLY_END
 from checkers.history.builder import load_history
 from checkers.judgement import judge
 from checkers.node_logs.traces import Recognized
+from checkers.summary import CrashReport
+from checkers.verdict import Anomaly, Record, Severity, Validity
 from lab.batch.real_search.examined_run import Category, examine
 from lab.batch.repeatable_plans import repeatable_plan
 from lab.finished_runs.outcome import read_outcome
@@ -120,3 +123,19 @@ def test_an_accepted_defect_does_not_stand_in_for_a_check_that_crashed(tmp_path)
     folder.verdict.write_bytes(verdict.encode())
     run = examined(folder).accepting(["no-sync"])
     assert (run.verdict, run.symptom, [*run.doubts.values()]) == ("unknown", None, ["broken.py"])
+
+
+def test_the_finding_beside_an_accepted_crash_is_the_symptom(tmp_path):
+    folder = judged_folder(POWER_CUT, tmp_path, stops=False)
+    found = [Anomaly(name, Severity.VIOLATION, "") for name in ("vanished-topic", "unexpected-exit")]
+    health = Record(CheckCode.PROCESSES_HEALTHY, "", Validity.INVALID, anomalies=tuple(found))
+    verdict = replace(
+        judge(folder.history),
+        records=(health,),
+        crashes=(CrashReport("vanished-topic", "broker-a-0", "f1"),),
+        known_losses=("known",),
+        unexplained_checks=(health.name,),
+        other_failures={"known": (health.name,), "vanished-topic": (health.name,)},
+    )
+    folder.verdict.write_bytes(verdict.encode())
+    assert examined(folder).accepting(["known"]).symptom.anomaly == "unexpected-exit"

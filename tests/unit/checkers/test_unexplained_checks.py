@@ -97,7 +97,7 @@ def test_the_findings_that_a_record_only_counts_need_a_defect_too(is_last_lost, 
             findings.found(Anomaly("inconsistent-offsets", Severity.VIOLATION, "", values=(value,)))
         return findings.record()
 
-    verdict = replace(judge(history), records=(check(),))
+    verdict = replace(judge(history), records=(check(),), required=())
     checks = {CheckCode.READ_AS_WRITTEN: check} if can_repeat else {}
     verdict = with_server_evidence(verdict, facts, None, lambda _: [Recognized("known", ("It is known.",))], checks)
     assert verdict.known_losses == ("known",)
@@ -196,7 +196,7 @@ def test_a_named_harm_that_lasts_covers_that_its_own_group_never_recovers(check,
         Record(check, "", Validity.INVALID, anomalies=(harm,)),
         Record(CheckCode.PROGRESS_WITH_QUORUM, "", Validity.INVALID, anomalies=(hang,)),
     )
-    assert other_failures(gather(history), replace(judge(history), records=records), [])[name] == left
+    assert other_failures(gather(history), replace(judge(history), records=records, required=()), [])[name] == left
 
 
 def test_a_named_loss_covers_its_consequences_and_no_consequence_covers_the_loss():
