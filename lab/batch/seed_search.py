@@ -35,6 +35,7 @@ class SeedSearch:
         self._show = show
         self._began = time.monotonic()
         self._made = 0
+        self.tried: list[SimulatedResult] = []  # the results of `search` so far
 
     @property
     def seeds_an_hour(self) -> int:
@@ -54,7 +55,7 @@ class SeedSearch:
 
         `found` is called with each run that is not valid. The first result after the time `within` is the last one.
         """
-        trials: list[SimulatedResult] = []
+        trials = self.tried = []
         counts: Counter[str] = Counter()
         with closing(self._trials(map(plan_of, seeds))) as results:
             for plan, trial in results:

@@ -154,10 +154,12 @@ def run_search(path: Path, overrides: RunOptions, options: SearchOptions, out: P
                 show.line(f"continuing an earlier search after {len(results.results):,} runs (--fresh starts over)")
             search = SeedSearch(results, options.jobs or cores(), show)
             seeds = range(options.first, options.first + options.seeds)
-            trials = search.search(seeds, plan_of, found, go_on=options.keep_going, within=options.within)
-            result.verdicts.update(trial.verdict for trial in trials)
-            result.typed_remarks = shared_remarks((f"seed {trial.seed}", trial.remarks) for trial in trials)
-            result.seeds_an_hour = search.seeds_an_hour
+            try:
+                trials = search.search(seeds, plan_of, found, go_on=options.keep_going, within=options.within)
+            finally:
+                result.verdicts.update(trial.verdict for trial in search.tried)
+                result.typed_remarks = shared_remarks((f"seed {trial.seed}", trial.remarks) for trial in search.tried)
+                result.seeds_an_hour = search.seeds_an_hour
             if (failure := next((trial for trial in trials if trial.verdict == "invalid"), None)) is not None:
                 plan = plan_of(failure.seed)
                 if options.shrink:
@@ -171,7 +173,8 @@ def run_search(path: Path, overrides: RunOptions, options: SearchOptions, out: P
             results.finish()
     except KeyboardInterrupt:
         show.line("interrupted; the same command continues from here")
-        raise
+        if not result.verdicts["invalid"]:  # a proven violation is reported all the same
+            raise
     finally:
         show.close()
     return result

@@ -204,3 +204,14 @@ def test_a_planted_flaw_is_found_and_the_printed_line_repeats_it(tmp_path):
 
     (finding,) = lab("search", str(plan), "--flaw", "drop-acked", "--jobs", "1", "--no-shrink", "--no-real")["findings"]
     assert " ".join(lab(*shlex.split(finding["repeat"])[1:])["why"][:2]) == finding["reason"]
+
+
+def test_an_interrupted_search_reports_what_it_has_found(search, monkeypatch):
+    def one_failure(plans, jobs):
+        plan = next(iter(plans))
+        yield plan, SimulatedResult(plan=plan_digest(plan), seed=plan.seed, verdict="invalid", checks=("C1",))
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr(seed_search, "run_trials", one_failure)
+    result = search(seeds=6, keep_going=True)
+    assert (result.exit_code, [finding.seed for finding in result.findings]) == (ExitCode.INVALID, [1])
