@@ -72,7 +72,9 @@ class TimedRun:
             await asyncio.sleep(min(delay_s, left_s))
             if delay_s > max(self.delay_s, 0.5):
                 self.slow_periods.append(Period(send.begin_s, broker.now))
-            if delay_s > left_s:
+            is_down = delay_s and broker.server(client.host, broker.partitions[partition]) is None
+            if delay_s > left_s or is_down:  # a broker that has stopped meanwhile cannot answer
+                await asyncio.sleep(send.begin_s + timeout_s - broker.now)
                 raise TimeoutError
             send.is_acknowledged = True
             return position

@@ -24,14 +24,17 @@ class Standing(StrEnum):
     NO_FAILOVER = "no-failover"
     NO_FAULT = "no-fault"
     LOST = "lost"
+    UNHANDLED = "unhandled"  # the cluster has all messages, but consumers never got some
     BROKEN = "broken"  # invalid for another reason than a loss
     UNDECIDED = "undecided"
 
 
 def standing_of(comparison: Comparison, cell: CellResult) -> Standing:
     """Return KEPT only if each seed has a valid run that lost nothing, also where a bound of the plan allows that."""
-    if any(run.outcome.lost or run.outcome.never_handled for run in cell.runs):
+    if any(run.outcome.lost for run in cell.runs):
         return Standing.LOST
+    if any(run.outcome.never_handled for run in cell.runs):
+        return Standing.UNHANDLED
     if cell.count(INVALID):
         return Standing.BROKEN
     if cell.count(VALID) < len(comparison.seeds) or any(run.outcome.undecided for run in cell.runs):
@@ -69,6 +72,7 @@ def conclusion(comparison: Comparison) -> str:
         Standing.NO_FAILOVER: f"{unharmed}, but had no failover",
         Standing.NO_FAULT: f"{unharmed}, but met no fault",
         Standing.LOST: "lost messages",
+        Standing.UNHANDLED: "had messages that no consumer handled",
         Standing.BROKEN: "failed a check",
         Standing.UNDECIDED: "remained undecided",
     }

@@ -14,7 +14,12 @@ from lab.errors import SetupError
 from lab.finished_runs.html_pages import render_page
 from lab.finished_runs.index_page import write_index
 
-_COLOURS: Final = {Standing.KEPT: "valid", Standing.LOST: "invalid", Standing.BROKEN: "invalid"}
+_COLOURS: Final = {
+    Standing.KEPT: "valid",
+    Standing.LOST: "invalid",
+    Standing.UNHANDLED: "invalid",
+    Standing.BROKEN: "invalid",
+}
 
 
 def write_files(comparison: Comparison, page: Path) -> None:

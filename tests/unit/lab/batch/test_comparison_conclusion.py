@@ -31,7 +31,7 @@ def cell(*outcomes, value="a"):
         ({"remarks": (NO_FAILOVER,)}, Standing.NO_FAILOVER),
         ({"faults": ()}, Standing.NO_FAULT),
         ({"lost": 3}, Standing.LOST),
-        ({"never_handled": 3}, Standing.LOST),
+        ({"never_handled": 3}, Standing.UNHANDLED),
         ({"verdict": "invalid"}, Standing.BROKEN),
         ({"verdict": "unknown"}, Standing.UNDECIDED),
         (None, Standing.UNDECIDED),
