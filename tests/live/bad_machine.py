@@ -40,9 +40,11 @@ def disturbed_run(folder, plan_text, disturbances):
         if "disk" in kinds:
             stack.enter_context(_own_disk(out))
         lab = stack.enter_context(_started(command))
-        for line in lab.stderr:
-            if "load begins" in line:
-                break
+        progress = ""
+        while "load begins" not in progress:
+            line = lab.stderr.readline()
+            assert line, progress
+            progress += line
         for disturbance in disturbances:
             time.sleep(disturbance.after_s)
             with contextlib.ExitStack() as undo:

@@ -45,7 +45,8 @@ def drawn(seed, trouble, latest_s):
 def plan_on(system, seconds):
     if system == "nats":
         server_or_skip("nats")
-    return f'time_limit = "{seconds}s"\n[cluster]\n{CLUSTERS[system]}\n[load]\nrate = 30\n{FEW_POLLS}'
+    handling = 'handling = "5ms"\n' if system == "nats" else ""
+    return f'time_limit = "{seconds}s"\n[cluster]\n{CLUSTERS[system]}\n[load]\nrate = 30\n{FEW_POLLS}{handling}'
 
 
 def assert_is_recorded(judged, disturbance):
