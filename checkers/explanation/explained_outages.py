@@ -16,6 +16,8 @@ from checkers.node_logs.traces import AFTER_CRASH, STALLED, UNREACHABLE, LossTra
 from checkers.verdict import Anomaly, Record, Severity
 
 VANISHED_TOPIC: Final = "vanished-topic"
+NO_END: Final = int(NEVER)
+"""The end of an outage that lasted to the end of the run."""
 
 
 class _Span(NamedTuple):
@@ -64,23 +66,23 @@ class ExplainedOutages:
             if trace.outcome == STALLED:
                 yield _middle(trace.group, trace.first_sent, trace.last_ack)
             elif trace.outcome == UNREACHABLE:
-                yield _Span(trace.group, NEVER, NEVER)
+                yield _Span(trace.group, NO_END, NO_END)
 
 
 def silence_around(facts: Facts, group: str, time: int) -> tuple[int, int]:
-    """Return when a group's last acknowledged send before a time began, and its first after it (NEVER: none).
+    """Return when a group's last acknowledged send before a time began, and its first after it (NO_END: none).
     The lab's restart of a cluster that hung ends no silence."""
     facts = facts.before_restart or facts
     queues = [queue for queue in range(len(facts.history.queues)) if group in ("", facts.group_of(queue))]
     is_served = facts.is_acknowledged_by_send & np.isin(facts.send_queue, queues)
     sent_at = facts.history.events.time[facts.history.sends.invoked[is_served]]
-    return int(sent_at[sent_at <= time].max(initial=0)), int(sent_at[sent_at > time].min(initial=NEVER))
+    return int(sent_at[sent_at <= time].max(initial=0)), int(sent_at[sent_at > time].min(initial=NO_END))
 
 
 def down_until(facts: Facts, failed_start: LossTrace) -> int:
-    """Return when a node answered again after it had failed to start; NEVER if not before its cluster hung."""
-    answers = (facts.before_restart or facts).answers.statuses(failed_start.nodes[0], failed_start.last_ack, NEVER)
-    return answers[0].asked_at if answers else NEVER
+    """Return when a node answered again after it had failed to start; NO_END if not before its cluster hung."""
+    answers = (facts.before_restart or facts).answers.statuses(failed_start.nodes[0], failed_start.last_ack, NO_END)
+    return answers[0].asked_at if answers else NO_END
 
 
 def _outages_of(facts: Facts, trace: LossTrace) -> Iterator[_Span]:
@@ -88,7 +90,7 @@ def _outages_of(facts: Facts, trace: LossTrace) -> Iterator[_Span]:
     if trace.outcome == STALLED:
         yield _Span(trace.group, trace.first_sent, trace.last_ack)
     elif trace.outcome == UNREACHABLE:
-        yield _Span(trace.group, min(trace.first_sent, trace.last_served), NEVER)
+        yield _Span(trace.group, min(trace.first_sent, trace.last_served), NO_END)
     elif trace.outcome == AFTER_CRASH or trace.is_topic_gone:
         groups = facts.history.meta.groups
         of_nodes = [name for name, group in groups.items() if not set(trace.nodes).isdisjoint(group.nodes)]
@@ -105,7 +107,7 @@ def _outages_after_damage(facts: Facts, trace: LossTrace, group: str) -> Iterato
     _, end = silence_around(facts, group, damaged_until)
     yield _Span(group, damaged_from if trace.is_topic_gone else begin, end)
     if trace.cause == VANISHED_TOPIC and group and len(facts.history.meta.groups[group].nodes) > 1:
-        yield _Span(group, NEVER, NEVER)  # the others serve, but the group is not ready without this replica
+        yield _Span(group, NO_END, NO_END)  # the others serve, but the group is not ready without this replica
 
 
 def _middle(group: str, begin: int, end: int) -> _Span:
@@ -118,7 +120,7 @@ def _stalls_and_hangs(record: Record) -> Iterator[_Span]:
         yield _middle(group, begin, end)
     for anomaly in record.anomalies:
         if anomaly.type == NEVER_RECOVERED and anomaly.severity is Severity.VIOLATION:
-            yield _Span(anomaly.scope, NEVER, NEVER)
+            yield _Span(anomaly.scope, NO_END, NO_END)
 
 
 def long_downtimes(record: Record) -> Iterator[_Span]:
@@ -127,4 +129,4 @@ def long_downtimes(record: Record) -> Iterator[_Span]:
     for recovery in record.details.get("recoveries", ()):
         if (recovery["fault"], recovery["scope"]) in exceeded:
             begin_s, end_s = recovery["possible"]
-            yield _Span("", (begin_s or 0) * 1e9, NEVER if end_s is None else end_s * 1e9)
+            yield _Span("", (begin_s or 0) * 1e9, NO_END if end_s is None else end_s * 1e9)

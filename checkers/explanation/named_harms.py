@@ -10,14 +10,13 @@ from typing import Final
 
 from checkers.check_names import CheckCode, is_check_file
 from checkers.explanation.damage_traces import damaged_sends
-from checkers.explanation.explained_outages import VANISHED_TOPIC, long_downtimes, silence_around
+from checkers.explanation.explained_outages import NO_END, VANISHED_TOPIC, long_downtimes, silence_around
 from checkers.explanation.fork_traces import FORK_FINDINGS
 from checkers.explanation.term_traces import TABLES_DIFFER
 from checkers.explanation.undecided_demands import undecided_demands
 from checkers.explanation.unexplained_checks import Finding, unexplained_checks, violations_of
 from checkers.facts.facts import Facts
 from checkers.facts.restarts import FAILED_START
-from checkers.history.columns import NEVER
 from checkers.node_logs import traces
 from checkers.node_logs.traces import LossTrace, Matches, Recognized
 from checkers.verdict import Record, Validity, Verdict
@@ -61,7 +60,7 @@ def _open_safety_checks(verdict: Verdict, findings: set[Finding]) -> tuple[str, 
     checks = {check for check, _ in findings}
     if not all(check in _ABOUT_TIME or is_check_file(check) for check in checks):
         return ()
-    if any(span.end == NEVER for one in verdict.records if one.checker in checks for span in long_downtimes(one)):
+    if any(span.end == NO_END for one in verdict.records if one.checker in checks for span in long_downtimes(one)):
         return ()
     return tuple(one.name for one in verdict.records if one.checker in _ABOUT_SAFETY and one.valid is Validity.UNKNOWN)
 
@@ -126,7 +125,7 @@ def _outages_of_findings(facts: Facts, record: Record, findings: set[Finding]) -
     """Yield a trace for each failed start, missing route and long downtime of a check that is among the findings."""
     if (record.checker, "rto-exceeded") in findings:
         for span in long_downtimes(record):
-            yield _outage("", int(span.begin), int(min(span.end, NEVER)))
+            yield _outage("", int(span.begin), int(min(span.end, NO_END)))
     for violation in violations_of(record):
         if (record.checker, violation.type) not in findings or violation.type not in (FAILED_START, "missing-topic"):
             continue
