@@ -3,6 +3,7 @@
 import contextlib
 import multiprocessing
 import os
+import signal
 import socket
 import sys
 import time
@@ -13,7 +14,6 @@ import pytest
 from benches.ports import FAST_PORT, HA_PORT, RAFT_PORT, free_ports
 from nodes import proxy
 from nodes.__main__ import main
-from nodes.remoting.codes import RequestCode
 from nodes.remoting.command import request
 from nodes.remoting.frame import encode
 
@@ -21,7 +21,7 @@ pytestmark = pytest.mark.thorough
 
 STOPS = 50
 PATIENCE_S = 60
-REQUEST = encode(request(RequestCode.GET_BROKER_RUNTIME_INFO))
+REQUEST = encode(request(9001))
 
 
 def run_node(arguments, output):
@@ -53,25 +53,45 @@ def node_of(kind, store):
 
 
 def connect_until_exit(node, ports, stop_after):
-    """Keep opening connections with one request each, and send SIGTERM after so many to the main port."""
-    clients = deque()
+    """Keep opening connections and sending requests, and send SIGTERM after so many answers of the main port.
+
+    The node is paused meanwhile, so that it finds the signal and new connections in the same turn of its loop.
+    """
     deadline = time.monotonic() + PATIENCE_S
+    while stop_after:
+        assert node.is_alive()
+        assert time.monotonic() < deadline
+        try:
+            with socket.create_connection(("127.0.0.1", ports[0]), timeout=PATIENCE_S) as client:
+                client.sendall(REQUEST)
+                client.recv(1)
+            stop_after -= 1
+        except OSError:
+            node.join(0.01)
+    os.kill(node.pid, signal.SIGSTOP)
+    clients = deque()
+    for _ in range(20):
+        connect_and_send(clients, ports)
+    node.terminate()
+    os.kill(node.pid, signal.SIGCONT)
     while node.is_alive():
         assert time.monotonic() < deadline
-        for port in ports:
-            try:
-                clients.append(socket.create_connection(("127.0.0.1", port), timeout=0.1))
-            except OSError:
-                node.join(0.002)
-                continue
-            with contextlib.suppress(OSError):
-                clients[-1].sendall(REQUEST)
-            if len(clients) > 50:
-                clients.popleft().close()
-            if port == ports[0] and (stop_after := stop_after - 1) == 0:
-                node.terminate()
+        connect_and_send(clients, ports)
+        node.join(0.0005)
     for client in clients:
         client.close()
+
+
+def connect_and_send(clients, ports):
+    """Open one more connection to each port, and send a request over each of the newest connections."""
+    for port in ports:
+        with contextlib.suppress(OSError):
+            clients.append(socket.create_connection(("127.0.0.1", port), timeout=0.1))
+    while len(clients) > 100:
+        clients.popleft().close()
+    for client in clients:
+        with contextlib.suppress(OSError):
+            client.sendall(REQUEST)
 
 
 @pytest.mark.parametrize("kind", ["namesrv", "master", "slave", "dledger", "proxy"])
@@ -86,7 +106,7 @@ def test_a_node_stops_without_a_traceback(tmp_path, kind):
         node = processes.Process(target=run_node, args=(arguments, output))
         node.start()
         try:
-            connect_until_exit(node, ports, 20 + 5 * stop)
+            connect_until_exit(node, ports, 1 + stop % 5)
         finally:
             node.kill()
         text = output.read_text()
