@@ -87,6 +87,8 @@ from checkers.verdict import Validity
 
 BUDGET: Final = Budget()
 NOTHING: Final = "no operation of a client is in it, and of nothing nothing is known"
+RUN_METHOD: Final = "the checks of the run"
+"""The method of a decision that rests on more than the operations, and so has no counter-example."""
 
 ModelLike: TypeAlias = "str | Model"
 HistoryLike: TypeAlias = "History | str | os.PathLike[str] | Iterable[Operation]"
@@ -380,7 +382,13 @@ def check(
         garbage_collection_paused() if isinstance(model, str) else nullcontext()
     ):  # a user's model may make reference cycles
         decision = loaded.decide(judge, model, delivery, init, budget)
-        return with_vacuity_note(unknown_without_success(decision, loaded.operations))
+        decision = with_vacuity_note(unknown_without_success(decision, loaded.operations))
+    is_whole_run = loaded.format == "lab" and loaded.events > 0  # a part of a file has no count of events
+    if decision and model == "append-log" and is_whole_run:
+        from checkers.run_logs import with_answer_of_run  # it imports all checks, which only runs of the lab need
+
+        return with_answer_of_run(decision, Path(loaded.path))
+    return decision
 
 
 def witness_operations(decision: Decision) -> list[Operation]:
@@ -426,6 +434,8 @@ def minimal(
     decision = judge(complete, delivery) if decision is None else decision
     if decision.validity is not Validity.INVALID:
         raise ValueError(f"only an invalid history has a counter-example; this one is {decision.verdict}")
+    if decision.method == RUN_METHOD:
+        raise ValueError("the operations alone have no counter-example; see the report of the run")
     witness = decision.witness
     anomaly = None if witness is None or not decision.counts.get(witness.anomaly) else witness.anomaly
     if model == "kv" and decision.assumed_init is not DEFAULT:

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from checkers.api import (
+    RUN_METHOD,
     FormatError,
     History,
     HistoryError,
@@ -37,7 +38,7 @@ from lab.commands.check_model_output import (
     result_text,
     svg_text,
 )
-from lab.commands.run_models import meta_of_calls, run_model, with_answer_of_run
+from lab.commands.run_models import meta_of_calls, run_model
 from lab.errors import VERDICT_EXIT, ExitCode, PlanError, SetupError
 
 if TYPE_CHECKING:
@@ -68,10 +69,8 @@ def check_model(path: Path, options: CheckOptions, *, as_json: bool) -> tuple[Ex
         )
         model = judged_as(history, model) if own else model
         result = ModelResult(history, check(history, model, **judging))
-        invalid = result.decision.validity is Validity.INVALID
-        if result.decision and model == "append-log" and history.format == "lab":
-            result.decision = with_answer_of_run(result.decision, path)
-        if invalid and options.minimize:
+        has_example = result.decision.validity is Validity.INVALID and result.decision.method != RUN_METHOD
+        if has_example and options.minimize:
             result.small = minimal(history, model, decision=result.decision, **judging)
             result.small_decision = check(result.small.operations, model, **judging)
             result.small_path = Path(f"{_stem(path)}.minimal.jsonl")
@@ -79,9 +78,9 @@ def check_model(path: Path, options: CheckOptions, *, as_json: bool) -> tuple[Ex
                 result.small_path
             ):  # replace_file, since a link of this unasked name could lead anywhere
                 replace_file(result.small_path, lines_text(lines(result.small.operations, own_model=own)))
-        if invalid or options.report is not None:
+        if has_example or options.report is not None:
             _describe(path, options, result, model, judging)
-        if invalid and options.picture is not None:
+        if has_example and options.picture is not None:
             with _report_write_errors(options.picture):
                 options.picture.write_text(svg_text(path, result), encoding="utf-8")
         order = result.decision.linearization() if options.linearization is not None else None

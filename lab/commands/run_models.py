@@ -1,8 +1,7 @@
-"""What `--model` means for a stored run: the model of its workload, or its line about linearizability."""
+"""What `--model` means for a stored run: the model of its workload."""
 
 from __future__ import annotations
 
-from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -11,7 +10,6 @@ from lab.errors import PlanError
 
 if TYPE_CHECKING:
     from checkers.history.meta import Meta
-    from checkers.linearizability.decision import Decision
 
 
 def meta_of_calls(history: Path) -> Meta | None:
@@ -59,27 +57,6 @@ def run_model(name: str | None, history: Path) -> Any:
     if (meta := meta_of_calls(history)) is None:
         raise PlanError(f"--model is for a workload without messages, which {history} does not have")
     return _model_in_file(Path(name), meta.workload) if name.endswith(".py") else load_model(name)
-
-
-def with_answer_of_run(decision: Decision, history: Path) -> Decision:
-    """Return a valid decision about the logs of a run, unless the run's line `linearizable` says no or unknown.
-
-    That line also knows what no operation shows, such as an incomplete final read.
-    """
-    from checkers.linearizability_result import NO, UNKNOWN
-    from checkers.verdict import Validity
-    from lab.finished_runs.judging import judge_run
-    from lab.finished_runs.trusted_code import NO_CODE
-    from lab.recording.rundir import RunDir
-
-    history = history.resolve()
-    if history != RunDir(history.parent).history:
-        return decision
-    line = judge_run(history.parent, NO_CODE, only=("log-follows-time", "read-as-written")).linearizable
-    for answer, validity in ((NO, Validity.INVALID), (UNKNOWN, Validity.UNKNOWN)):
-        if line is not None and answer in (line.sends, line.reads):
-            return replace(decision, validity=validity, reasons=(line.render(),), order=None, is_vacuous=False)
-    return decision
 
 
 def _model_in_file(path: Path, workload: str) -> Any:

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+import brokerlab
 from checkers.verdict import Validity
 from lab.cluster.cleanup.manifest import Owner
 from lab.commands.check_model import CheckOptions, check_model
@@ -121,11 +122,14 @@ def test_planted_flaws_are_told_whoever_judges_the_run(tmp_path: Path, flaws: tu
 
 def test_strict_logs_are_unknown_where_the_line_of_the_run_is(tmp_path: Path) -> None:
     folder = run(tmp_path)
+    assert brokerlab.check(folder.path, "append-log")
     strict = CheckOptions(model="append-log")
     assert check_model(folder.history, strict, as_json=True)[0] is ExitCode.VALID
     write_lines(folder.history, Story().tell("0>s(a) 0<s(a)@0").events)  # no final read
     for as_json in (False, True):
         assert check_model(folder.history, strict, as_json=as_json)[0] is ExitCode.UNKNOWN
+    for given in (folder.path, folder.history, brokerlab.History.read(folder.history, "append-log")):
+        assert brokerlab.check(given, "append-log").verdict == "unknown"
 
 
 @pytest.mark.parametrize(("returned", "code"), [("", 0), ("[]", 0), ("['too few']", 1), ("False", 3)])
