@@ -55,12 +55,10 @@ def other_failures(facts: Facts, verdict: Verdict, matches: Matches) -> dict[str
 
 
 def _open_safety_checks(verdict: Verdict, findings: set[Finding]) -> tuple[str, ...]:
-    """Return the checks that could not tell whether the data is safe, if the findings cannot be the reason: they are
-    only about time or from the user's checks, and the cluster served again."""
+    """Return the checks that could not tell whether the data is safe, if the findings do not excuse that: they are
+    only about time or from the user's checks."""
     checks = {check for check, _ in findings}
     if not all(check in _ABOUT_TIME or is_check_file(check) for check in checks):
-        return ()
-    if any(span.end == NO_END for one in verdict.records if one.checker in checks for span in long_downtimes(one)):
         return ()
     return tuple(one.name for one in verdict.records if one.checker in _ABOUT_SAFETY and one.valid is Validity.UNKNOWN)
 
@@ -125,7 +123,8 @@ def _outages_of_findings(facts: Facts, record: Record, findings: set[Finding]) -
     """Yield a trace for each failed start, missing route and long downtime of a check that is among the findings."""
     if (record.checker, "rto-exceeded") in findings:
         for span in long_downtimes(record):
-            yield _outage("", int(span.begin), int(min(span.end, NO_END)))
+            # A group that never recovers is down at NO_END, which a long downtime does not explain.
+            yield _outage("", int(span.begin), int(min(span.end, NO_END - 1)))
     for violation in violations_of(record):
         if (record.checker, violation.type) not in findings or violation.type not in (FAILED_START, "missing-topic"):
             continue

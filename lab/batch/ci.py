@@ -12,7 +12,7 @@ from checkers.text.tables import render_markdown
 from lab.batch.junit import JUNIT, Case, Problem, render_junit
 from lab.batch.repeated_runs import render_rate, run_series
 from lab.errors import ExitCode, PlanError, SetupError
-from lab.finished_runs.expectation import are_expected, is_expected, unmet_text
+from lab.finished_runs.expectation import are_expected, contradict, is_expected, is_undecided, unmet_text
 from lab.finished_runs.footnotes import Footnotes, footnotes_of
 from lab.finished_runs.outcome import Outcome
 from lab.plans.judge_table import expectation_text, expected_verdict
@@ -51,7 +51,7 @@ class Result:
         if self.passed:
             return []
         runs = [one for one in self.outcomes if one.verdict == "unknown" or not is_expected(one, self.expected)]
-        return sorted(runs, key=lambda run: run.verdict != "invalid")
+        return sorted(runs, key=lambda run: (run.verdict != "invalid", is_undecided(run, self.expected)))
 
     @property
     def shown(self) -> Outcome:
@@ -199,8 +199,8 @@ def _cells(result: Result) -> list[str]:
 
 
 def _has_wrong_verdict(result: Result) -> bool:
-    """Whether some run has a wrong verdict; an unknown or missing one does not count."""
-    return any(outcome.ran and outcome.verdict != "unknown" for outcome in result.unexpected)
+    """Whether some run has a wrong verdict; an undecided run does not count."""
+    return not result.passed and contradict(result.outcomes, result.expected)
 
 
 def _render_details(result: Result) -> str:

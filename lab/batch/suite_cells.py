@@ -11,7 +11,7 @@ import msgspec
 from checkers.reasons import SentenceKind
 from checkers.verdict import Validity
 from lab.batch.admission import Demand
-from lab.finished_runs.expectation import are_expected
+from lab.finished_runs.expectation import are_expected, contradict
 from lab.finished_runs.outcome import Outcome
 from lab.plans.judge_table import WITH_LOSS
 from lab.recording.phases import Phase
@@ -110,6 +110,8 @@ def state(cell: Cell, runs: Sequence[CellRun]) -> State:
     verdicts = [outcome.verdict for outcome in outcomes]
     if cell.expected == INVALID and are_expected(outcomes, cell.finding):
         return State.EXPECTED
+    if cell.expected == INVALID and not contradict(outcomes, cell.finding):
+        return State.OPEN
     if INVALID in verdicts:  # even where that was expected: here another promise was broken
         return State.DECIDED if cell.expected is None else State.OTHERWISE
     if cell.expected == INVALID or not _mostly_valid(runs) or any(map(suggests_failure, outcomes)):

@@ -6,12 +6,13 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Final
 
-from checkers.verdict import Validity, Verdict
+from checkers.verdict import Verdict
 from lab.batch.suite_cells import Cell
 from lab.commands.result_screen import result_text
 from lab.commands.run_and_judge import carry_out, json_text, plan_of, planted
 from lab.errors import ExitCode, PlanError
-from lab.finished_runs.expectation import is_expected_verdict
+from lab.finished_runs.expectation import is_expected_verdict, is_undecided
+from lab.finished_runs.outcome import decode_outcome
 from lab.plan_checks.options import RunOptions, apply_options
 from lab.plans.judge_table import expected_finding, expected_verdict
 from lab.plans.plan import DLEDGER, MASTER_SLAVE, ROCKETMQ, Plan
@@ -217,4 +218,4 @@ def match(verdict: Verdict, expect: str) -> ExitCode:
     """Return the exit code of a scenario's run: 0 if it has the expected verdict or finding."""
     if is_expected_verdict(verdict, expect):
         return ExitCode.VALID
-    return ExitCode.UNKNOWN if verdict.valid is Validity.UNKNOWN else ExitCode.INVALID
+    return ExitCode.UNKNOWN if is_undecided(decode_outcome(verdict.encode()), expect) else ExitCode.INVALID

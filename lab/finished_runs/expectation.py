@@ -26,10 +26,23 @@ def further_failures(outcome: Outcome, expect: str) -> tuple[str, ...]:
 def unmet_text(outcome: Outcome, expect: str) -> str:
     """Return the end of a sentence about an expectation, if the run has that harm and fails for more."""
     further = further_failures(outcome, expect)
-    failed = [name for name in further if name in outcome.known_losses or outcome.check(code_of(name)).valid is False]
-    if failed:
+    if failed := _further_violations(outcome, expect):
         return f", but the run also fails for {joined(failed, len(failed))}"
     return f", but the run leaves {joined(further, len(further))} undecided" if further else ""
+
+
+def is_undecided(outcome: Outcome, expect: str) -> bool:
+    """Return whether a run neither meets nor contradicts an expectation: it is unknown, has no verdict, or has the
+    expected harm beside checks that could not decide."""
+    if not outcome.ran or outcome.verdict == "unknown":
+        return True
+    return bool(further_failures(outcome, expect)) and not _further_violations(outcome, expect)
+
+
+def _further_violations(outcome: Outcome, expect: str) -> list[str]:
+    """Return the `further_failures` without the checks that are only undecided."""
+    further = further_failures(outcome, expect)
+    return [name for name in further if name in outcome.known_losses or outcome.check(code_of(name)).valid is False]
 
 
 def _has_harm(outcome: Outcome, expect: str) -> bool:
@@ -45,6 +58,13 @@ def _has_harm(outcome: Outcome, expect: str) -> bool:
 def is_expected_verdict(verdict: Verdict, expect: str) -> bool:
     """Like `is_expected`, for a run that has just been judged."""
     return is_expected(decode_outcome(verdict.encode()), expect)
+
+
+def contradict(outcomes: Sequence[Outcome], expect: str) -> bool:
+    """Return whether some run of a plan has a wrong result. Valid runs do not count once another has the harm."""
+    if any(_has_harm(outcome, expect) for outcome in outcomes):
+        outcomes = [outcome for outcome in outcomes if outcome.verdict != "valid"]
+    return not all(is_expected(outcome, expect) or is_undecided(outcome, expect) for outcome in outcomes)
 
 
 def are_expected(outcomes: Sequence[Outcome], expect: str) -> bool:

@@ -77,10 +77,11 @@ def test_a_cell_agrees_with_lab_run(row, column, case_of, tmp_path, monkeypatch)
 
 @pytest.mark.slow
 @pytest.mark.parametrize("row", ["ci", "scenario"])
-def test_the_expected_harm_alone_passes(row, tmp_path, monkeypatch):
+@pytest.mark.parametrize(("removed", "word"), [([], "valid"), (["loss-per-fault"], "unknown")])
+def test_the_expected_harm_alone_passes_if_all_demands_are_decided(row, removed, word, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    case, of_run = recorded_case({**BOUND, "expect": "rto-exceeded"}, tmp_path)
-    assert (of_run.word, ROWS[row](case).word) == ("invalid", "valid")
+    case, of_run = recorded_case({**BOUND, "expect": "rto-exceeded", "remove": removed}, tmp_path)
+    assert (of_run.word, ROWS[row](case).word) == ("invalid", word)
 
 
 @pytest.mark.parametrize(

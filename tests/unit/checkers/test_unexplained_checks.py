@@ -199,6 +199,26 @@ def test_a_named_harm_that_lasts_covers_that_its_own_group_never_recovers(check,
     assert other_failures(gather(history), replace(judge(history), records=records, required=()), [])[name] == left
 
 
+@pytest.mark.parametrize("name", ["rto-exceeded", "recovery-time"])
+@pytest.mark.parametrize(
+    ("check", "validity", "finding", "is_covered"),
+    [
+        (CheckCode.PROGRESS_WITH_QUORUM, Validity.INVALID, "stall", True),
+        (CheckCode.PROGRESS_WITH_QUORUM, Validity.INVALID, "never-recovered", False),
+        (CheckCode.ACKNOWLEDGED_SURVIVE, Validity.UNKNOWN, "", False),
+    ],
+)
+def test_a_named_downtime_does_not_cover_a_cluster_that_never_serves_again(name, check, validity, finding, is_covered):
+    history = failover().end().history()
+    exceeded = Anomaly("rto-exceeded", Severity.VIOLATION, "", "send", fault="f1")
+    endless = {"recoveries": [{"fault": "f1", "scope": "send", "possible": [1.0, None]}]}
+    downtime = Record(CheckCode.RECOVERY_TIME, "", Validity.INVALID, anomalies=(exceeded,), details=endless)
+    anomalies = (Anomaly(finding, Severity.VIOLATION, ""),) if finding else ()
+    other = Record(check, "", validity, anomalies=anomalies, details={"proven stalls": [("", 2e9, 9e9)]})
+    verdict = replace(judge(history), records=(downtime, other), required=())
+    assert other_failures(gather(history), verdict, [])[name] == (() if is_covered else (other.name,))
+
+
 def test_a_named_loss_covers_its_consequences_and_no_consequence_covers_the_loss():
     left = judge(failover().end().history()).other_failures
     assert left["lost"] == ()

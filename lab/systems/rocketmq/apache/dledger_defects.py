@@ -23,7 +23,7 @@ _TRUNCATED: Final = re.compile(
 )
 _REQUEST_NS: Final = 3_000_000_000  # DLedger's timeout
 _OWN_TERM: Final = re.compile(r"(?:\[ChangeRoleTo\w+\].* currTerm: |\[INCREASE_TERM\] from )(?P<term>\d+)")
-_BECAME_MASTER: Final = re.compile(r"Finish to change to master")
+_BECAME_MASTER: Final = re.compile(r"Finish to change to master|Change ha to master success")  # DLedger, controllers
 _COPIED_TOPICS: Final = re.compile(r"Update slave topic config from master")
 _DROPPED_TOPIC: Final = re.compile(r"delete topic config failed, topic: \S+ not exists")
 """A slave logs this for a topic that its master lacks, since it removes such a topic twice."""

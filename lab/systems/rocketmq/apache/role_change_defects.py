@@ -10,6 +10,7 @@ from checkers.node_logs.traces import TERMS_DIFFER, LossTrace
 from checkers.node_logs.unusual import RESOLUTION_NS
 from lab.systems.interface.known_losses import UNREPORTED, Category, KnownLoss, Versions
 from lab.systems.interface.reproductions import Control, ControlKind, Frequency, Symptom
+from lab.systems.rocketmq.apache.dledger_defects import leader_without_topics
 
 _BECAME_MASTER: Final = re.compile(
     r"Change ha to master success, newMasterEpoch:(?P<epoch>\d+), startOffset:(?P<start>\d+)"
@@ -283,6 +284,7 @@ ROLE_CHANGE_DEFECTS: Final = (
         mitigation="Hand over to a new broker only once its `config/topics.json` has the topics.",
         loses_messages=False,
         same_as="topic-not-on-slave",
+        evidence=leader_without_topics,
         symptom=Symptom(CheckCode.RECOVERY_TIME, logged=r"delete topic config failed, topic: lab not exists"),
         control=Control(ControlKind.NONE, reason="No release has a fix, and no plan waits for the topics."),
         category=Category.PITFALL,

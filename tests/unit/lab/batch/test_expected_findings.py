@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from checkers.check_names import CheckCode
-from lab.batch.ci import Result
+from lab.batch.ci import Result, junit
 from lab.batch.suite_cells import Cell, CellRun, State, state
 from lab.finished_runs.outcome import Check, Outcome
 from lab.plan_checks.values import unknown_words
@@ -54,6 +54,17 @@ def test_a_pipeline_and_a_suite_agree(expect, outcomes, passes):
     assert result.shown.verdict == "invalid" or not passes
     runs = [CellRun(scenario="S", configuration="c", seed=1, rate=1, outcome=outcome) for outcome in outcomes]
     assert (state(Cell("S", "", "c", "invalid", 1, 1, finding=expect), runs) is State.EXPECTED) is passes
+
+
+@pytest.mark.parametrize(("other", "is_wrong"), [(VALID, False), (SLOW, False), (LOSS, True), (BOTH, True)])
+def test_an_undecided_demand_beside_the_harm_is_inconclusive_unless_another_run_fails(other, is_wrong):
+    outcomes = [replace(SLOW, other_failures={"rto-exceeded": ("loss-per-fault",)}), other]
+    result = Result(Plan(judge=Judge(expect="rto-exceeded")), "plan.toml", outcomes, 1.0)
+    assert (b"<failure" if is_wrong else b"<error") in junit([result])
+    assert result.shown is (other if is_wrong else outcomes[0])
+    runs = [CellRun(scenario="S", configuration="c", seed=1, rate=1, outcome=outcome) for outcome in outcomes]
+    cell = Cell("S", "", "c", "invalid", 1, 1, finding="rto-exceeded")
+    assert state(cell, runs) is (State.OTHERWISE if is_wrong else State.OPEN)
 
 
 def mistakes(expect):

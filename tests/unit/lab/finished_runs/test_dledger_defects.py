@@ -82,3 +82,11 @@ DROPS = "WARN delete topic config failed, topic: lab not exists"
 def test_an_emptied_member_that_leads_without_topics(outcome, effects, logged, is_named):
     trace = replace(loss(faults=(fault(effects, "a", 5, 6),), logs=logged), outcome=outcome)
     assert named(trace, mode="dledger") == ["dledger-leader-without-topics"] * is_named
+
+
+@pytest.mark.parametrize(("copied_at", "is_named"), [(2, True), (12, False)])
+def test_the_same_evidence_names_a_master_without_topics_in_controller_mode(copied_at, is_named):
+    promoted = "15 INFO Change ha to master success, newMasterEpoch:2, startOffset:0"
+    logged = logs(a=[f"{copied_at} {COPIES}", promoted], b=[f"40 {DROPS}"])
+    trace = replace(loss(faults=(fault(WIPE, "a", 5, 6),), logs=logged), outcome=UNREACHABLE)
+    assert named(trace, mode="controller") == ["controller-master-without-topics"] * is_named
