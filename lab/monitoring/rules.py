@@ -343,7 +343,7 @@ def _differences(history: ClusterHistory, settings: Settings) -> Iterator[Condit
                 difference.replica,
                 f"the replica {difference.replica} differs from its master {difference.master} in "
                 f"{difference.queues:,} of its queues: {difference.example}",
-                "do not promote it; keep a copy of its store, and let it copy the master's log anew",
+                "do not promote it; back up its store, then stop both brokers and give it a copy of the master's store",
             )
 
 
