@@ -14,13 +14,18 @@ from lab.settings.formats.containers import Container, Workload
 from lab.settings.formats.docker_run import SCRIPTS, runs_in
 from lab.settings.formats.entries import FormatError
 from lab.settings.formats.kubernetes_files import workloads_in
-from lab.settings.formats.kubernetes_resources import Resource, Resources
+from lab.settings.formats.kubernetes_resources import CONFIG_MAP, Resource, Resources
 from lab.settings.formats.placed_texts import common_length
 from lab.settings.formats.text_files import TextFile, places_text
 from lab.settings.grouping import grouped
 from lab.systems.config_parsing.container_mistakes import compare_replicas, container_mistakes
 from lab.systems.config_parsing.container_servers import Images, Server
-from lab.systems.config_parsing.unknown_programs import is_equipped_as_server, unjudged_container, unknown_call
+from lab.systems.config_parsing.unknown_programs import (
+    has_data_volume,
+    is_equipped_as_server,
+    unjudged_container,
+    unknown_call,
+)
 from lab.systems.config_parsing.unwrapping import Form, SourceFiles, Unwrapped
 
 WORKLOADS_MAX: Final = 500
@@ -33,11 +38,12 @@ def container_clusters(files: SourceFiles, images: Images) -> Iterator[Unwrapped
     for name, error in projects.mistakes.items():
         if re.search(images.mark, projects.files[name].text):
             yield Unwrapped(Form.COMPOSE, name, [name], mistakes=[f"{error.where}: {error}"])
+    resources = files.parsed(Resources)
     services = sorted(services_in(projects), key=lambda one: one.scope.rpartition("/")[2] not in MAIN_NAMES)
-    workloads = [*workloads_in(files.parsed(Resources), images.mark), *services]
+    workloads = [*workloads_in(resources, _mark_with_config_maps(resources, images)), *services]
     workloads += files.parsed(runs_in) if images.runs_in_scripts else []
     images = _with_unset_variables(images, workloads)
-    workloads = [one for one in workloads if any(_may_run(container, images) for container in one.containers)]
+    workloads = [one for one in workloads if _candidates(one, images)]
     if len(workloads) > WORKLOADS_MAX:
         words = f"{len(workloads):,} workloads run one kind of broker, and the lab reads {WORKLOADS_MAX} at most"
         raise FormatError(workloads[0].place.name, f"{words}; give it those of one namespace")
@@ -101,6 +107,30 @@ def _with_unset_variables(images: Images, workloads: Sequence[Workload]) -> Imag
     return replace(images, mark="|".join([images.mark, *marks]), names="|".join([images.names, *names]))
 
 
+def _mark_with_config_maps(resources: Resources, images: Images) -> str:
+    """Return a pattern for the workloads that mention the server, or a ConfigMap with its settings."""
+    holders = resources.find(CONFIG_MAP, images.settings_mark) if images.settings_mark else []
+    names = "|".join(sorted({re.escape(holder.name) for holder in holders if holder.name}))
+    return rf"{images.mark}|name\W{{1,9}}(?:{names})(?![\w.-])" if names else images.mark
+
+
+def _candidates(workload: Workload, images: Images) -> list[Container]:
+    """Return the containers that mention the server, or have its settings and a volume for data."""
+    return [one for one in workload.containers if _may_run(one, images) or _is_set_up(workload, one, images)]
+
+
+def _is_set_up(workload: Workload, container: Container, images: Images) -> bool:
+    """Outside Kubernetes, a mount must name the file: an application may mount the whole project."""
+    if not images.settings_mark or not has_data_volume(container):
+        return False
+    if workload.resource is None and not any(re.search(images.mark, mount.target) for mount in container.mounts):
+        return False
+    try:
+        return images.has_settings(Start(workload, container))
+    except FormatError:  # `_clusters` reports it
+        return True
+
+
 def _may_run(container: Container, images: Images) -> bool:
     text = "\n".join([f"image: {container.image}", container.command, *container.variables])
     return re.search(images.mark, text) is not None
@@ -125,7 +155,7 @@ def _clusters(workloads: Sequence[Workload], files: Sequence[TextFile], images: 
     places_by_mistake: dict[str, list[str]] = {}
     for workload in workloads:
         try:
-            starts = [Start(workload, one) for one in workload.containers if _may_run(one, images)]
+            starts = [Start(workload, one) for one in _candidates(workload, images)]
             of_pod = [*_servers(starts, files, images)]
             servers += of_pod
             unjudged += _unjudged(starts, of_pod, images)

@@ -224,6 +224,7 @@ class Images:
     runs_in_scripts: bool = False  # whether `docker run` in a script counts as a deployment
     has_settings: Callable[[Start], bool] = lambda start: False
     """Tells whether a container has a file with settings that only this server has."""
+    settings_mark: str = ""  # is found in the text of a ConfigMap with such a file
 
     def ready(self, start: Start) -> Fact[Ready] | None:
         """Return when the pod of a server is ready; None if it is no pod, or the lab does not know its probe."""

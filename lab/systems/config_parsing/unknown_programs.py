@@ -7,6 +7,7 @@ from typing import Final
 
 from lab.findings.omission import Omission, Omitted, Weight, digest_of
 from lab.settings.formats.container_start import Start
+from lab.settings.formats.containers import Container
 from lab.settings.formats.placed_texts import Placed
 
 _TOOL: Final = re.compile(
@@ -14,6 +15,10 @@ _TOOL: Final = re.compile(
     r"|produce|consume|^kafka-(?:acls|configs|run-class)|^rabbitmq-(?:plugins|diagnostics|queues)|^nats$"
 )
 """Is found in the names of the clients and tools that come in a server's image."""
+_VENDORS_TOOL: Final = re.compile(
+    r"mqadmin|mqproxy|tools\.sh|nats|(?:redis|valkey)-(?:cli|benchmark)|rabbitmq(?:ctl|admin|-\w+)"
+    r"|(?:kafka|connect|zookeeper)-.*|.*exporter"
+)
 _UTILITY: Final = re.compile(r"sleep|tail|true|exit|wait|(?:ba|a|da)?sh|curl|wget|nc|tar|rsync|find|date|gzip|crond?")
 _SCRIPT: Final = re.compile(r"/|\.(?:sh|py)$")
 _SERVER_FILE: Final = re.compile(r"(?:broker|server|nats|rabbitmq|redis|valkey)[^/]*\.(?:conf|properties)$")
@@ -25,7 +30,7 @@ def unknown_call(start: Start) -> list[Placed]:
     Of a script's commands, those count that call a file which the lab has not read. So does the last one, unless the
     script calls a tool.
     """
-    others = [words for words in start.commands if not _is_tool(words)]
+    others = [words for words in start.commands if not _is_tool(words) or _may_serve_store(start, words)]
     for words in reversed(others):
         is_main = words is others[-1] and len(others) == len(start.commands)
         if not _UTILITY.fullmatch(_name(words)) and (is_main or _SCRIPT.search(words[0].text)):
@@ -44,6 +49,22 @@ def _is_tool(words: Sequence[Placed]) -> bool:
     return name.startswith("-") or "reload" in name or (bool(_TOOL.search(name)) and not has_server_file)
 
 
+def _may_serve_store(start: Start, words: Sequence[Placed]) -> bool:
+    """Return whether a user's program with the name of a tool, such as `mqctl start`, may start a server: it has the
+    server's file and a volume for data, and is either first in its pod or told to start something."""
+    if words is not start.commands[-1] or _name(words).startswith("-") or _VENDORS_TOOL.fullmatch(_name(words)):
+        return False
+    is_first = start.workload.resource is not None and start.container is start.workload.containers[0]
+    is_main = is_first or any("start" in word.text for word in words[:2])
+    return is_main and has_data_volume(start.container) and any(map(_SERVER_FILE.search, start.paths("*")))
+
+
+def has_data_volume(container: Container) -> bool:
+    """Return whether a container can write to a volume whose path is that of a store."""
+    folders = (mount.target for mount in container.mounts if mount.storage and not mount.is_read_only)
+    return any(re.search(r"data|store|^/var/lib/|^/bitnami", folder) for folder in folders)
+
+
 def calls_wrapper(start: Start, program: str) -> bool:
     """Return whether the unknown program of a container is named after another, as `mqbroker-traced` is."""
     name = _name(unknown_call(start))
@@ -54,11 +75,10 @@ def is_equipped_as_server(start: Start) -> bool:
     """Return whether a container has a server's file, or a volume for data, or belongs to a StatefulSet."""
     resource = start.workload.resource
     paths = [*start.paths("*"), *(word.text for word in unknown_call(start))]
-    folders = (mount.target for mount in start.container.mounts if mount.storage and not mount.is_read_only)
     return (
         (resource is not None and resource.kind == "StatefulSet")
         or any(map(_SERVER_FILE.search, paths))
-        or any(re.search(r"data|store|^/var/lib/|^/bitnami", folder) for folder in folders)
+        or has_data_volume(start.container)
     )
 
 

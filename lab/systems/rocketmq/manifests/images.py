@@ -246,4 +246,5 @@ IMAGES: Final[Images] = Images(
     probes={Ready.PORT: r"^tcp 10911$"},
     runs_in_scripts=True,
     has_settings=lambda start: bool(_broker_files(start)),
+    settings_mark="|".join(sorted(BROKER_KEYS)),
 )

@@ -64,6 +64,21 @@ def test_a_broker_behind_any_program_has_its_store_judged(tmp_path, image, progr
     assert "messages-outside-volume" in errors(audit)
 
 
+@pytest.mark.parametrize("image", [IMAGE, "example.com/mq:1"])
+@pytest.mark.parametrize("script", ["/opt/run.sh", "/opt/mqctl start", "/opt/restore-backup-and-run.sh"])
+def test_a_broker_is_known_by_its_mounted_file_and_its_store(tmp_path, image, script):
+    assert "messages-outside-volume" in errors(audited(tmp_path, workload("mq", image, script)))
+
+
+@pytest.mark.parametrize(
+    ("image", "script", "mounts"),
+    [("example.com/shop:1", "/opt/run.sh", ["conf"]), (IMAGE, "mqadmin clusterList", ["conf", "data"])],
+)
+def test_a_client_that_mounts_the_file_of_a_broker_is_none(tmp_path, image, script, mounts):
+    audit = audited(tmp_path, workload("mq", IMAGE, START), workload("other", image, script, mounts=mounts))
+    assert (len(audit.nodes.broker), unread(audit)) == (1, [])
+
+
 @pytest.mark.parametrize(
     ("image", "program", "option", "file", "text"),
     [
