@@ -6,6 +6,7 @@ seed.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from operator import attrgetter
 from typing import Any, Final, final
 
 from msgspec.structs import replace
@@ -21,7 +22,7 @@ from lab.plan_checks.seed_and_versions import resolve
 from lab.plans.mistakes import Mistake, Source, independent_mistakes, refusal
 from lab.plans.plan import DIGEST_KEY, LONGEST_WAIT, Plan
 from lab.plans.plan_from_tables import plan_from_tables, times_without_unit
-from lab.plans.planfile import with_located_system
+from lab.plans.planfile import REQUIRED_BY_CLIENTS, with_located_system
 from lab.plans.spellings import as_meant
 from lab.plans.system_names import substitution_remarks
 from lab.plans.topology import Topology, topology_of
@@ -119,6 +120,7 @@ def _checked(
     plan: Plan, unread: Sequence[Mistake], source: Source, tables: Mapping[str, Any], *, may_start: bool = True
 ) -> CheckedPlan:
     product = product_of(plan)
+    as_written = plan
     bare_times = [*times_without_unit(plan, tables)]
     plan = with_masked_settings(plan, product.declared_settings())
     plan = with_located_system(product.with_roles(product.with_needs(plan), source), source)
@@ -141,6 +143,7 @@ def _checked(
         plan = with_adaptive_defaults(plan)
     ignored = list(dict.fromkeys((*without_effect, *review.without_effect)))
     caveats = [f"These settings exist, but have no effect here: {', '.join(ignored)}."] if ignored else []
+    caveats += _replaced_defaults(as_written, plan)
     caveats += product.remarks(plan)
     caveats += pause_caveats(plan)
     remarks = roll_remarks(plan)
@@ -167,6 +170,14 @@ def refuse_mistakes(
     if all_mistakes := [*source.mistakes, *unread, *independent_mistakes(mistakes, unread)]:
         raise refusal(all_mistakes, source, tables)
     return review.without_effect
+
+
+def _replaced_defaults(as_written: Plan, plan: Plan) -> Iterator[str]:
+    """Yield a caveat for each written default that was replaced because the clients cannot work with it."""
+    for path in map(".".join, REQUIRED_BY_CLIENTS):
+        written, used = map(attrgetter(path), (as_written, plan))
+        if as_written.sets(path) and written != used:
+            yield f"The clients cannot work with {path} = {written}, so the run uses {used}."
 
 
 def _doubts(plan: Plan) -> Iterator[str]:

@@ -26,8 +26,8 @@ _FITTED_KEYS: Final = (
     ("drain", "recover_within"),
 )
 """If they are absent, a run fits them to its cluster and its clients."""
-_REQUIRED_BY_CLIENTS: Final = (("load", "workload"), ("load", "queues"), ("cluster", "proxies"))
-"""Some clients cannot work with their defaults. They get other values if these keys are absent."""
+REQUIRED_BY_CLIENTS: Final = (("load", "workload"), ("load", "queues"), ("cluster", "proxies"))
+"""Some clients cannot work with their defaults, and get other values. A caveat says so if the default is written."""
 
 
 def stands_for_default_plan(path: Path) -> bool:
@@ -89,7 +89,7 @@ def plan_tables(plan: Plan) -> dict[str, Any]:
 def tables_to_check(plan: Plan) -> dict[str, Any]:
     """Return `plan_tables` without the absent keys that a run chooses, so that their reader can still choose them."""
     tables = plan_tables(plan)
-    absent = [place for place in (*_FITTED_KEYS, *_REQUIRED_BY_CLIENTS) if not plan.sets(".".join(place))]
+    absent = [place for place in (*_FITTED_KEYS, *REQUIRED_BY_CLIENTS) if not plan.sets(".".join(place))]
     values = {(table, key): tables[table].pop(key) for table, key in absent}
     read_again = plan_tables(plan_from_tables(tables)[0])
     for (table, key), value in values.items():

@@ -65,9 +65,7 @@ def _mistakes_with_pop(plan: Plan) -> Iterator[Mistake]:
         yield Mistake(f"{client} needs brokerlab's own nodes and client", place, (CLIENT, ("cluster",)))
     elif plan.cluster.version.startswith("4."):
         yield Mistake(f"client {GRPC} needs brokerlab's own nodes or RocketMQ 5", CLIENT, (("cluster",),))
-    if is_grpc and plan.sets("cluster.proxies") and not plan.cluster.proxies:
-        yield Mistake(f"cluster.proxies = 0: {client} needs a proxy", ("cluster", "proxies"), (CLIENT,))
-    if len(plan.cluster.nodes) > 1 or (plan.sets("load.queues") and load.queues != 1):
+    if len(plan.cluster.nodes) > 1 or load.queues not in (1, Load().queues):
         mistake = f"{client} does not learn which queue a message went to, so there is one group with one queue"
         yield Mistake(mistake, place, (("cluster", "groups"), ("cluster", "sizes"), ("load", "queues")))
 
@@ -83,11 +81,13 @@ def with_grpc_needs(plan: Plan) -> Plan:
     if load.client == GRPC:
         topic_type = next((TOPIC_TYPES[need] for need in load.declared.needs if need in TOPIC_TYPES), "NORMAL")
         cluster = replace(
-            plan.with_absent("cluster", proxies=1).cluster,
+            cluster,
+            proxies=cluster.proxies or 1,
             topic_types={**cluster.topic_types, load.topic: topic_type},
             ordered_groups=tuple(dict.fromkeys(ordered_groups)),
         )
-    return replace(plan, cluster=cluster).with_absent("load", queues=1)
+    load = replace(load, queues=1) if load.queues == Load().queues else load
+    return replace(plan, load=load, cluster=cluster)
 
 
 def grpc_client_version() -> str:

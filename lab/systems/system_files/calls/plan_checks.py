@@ -2,6 +2,8 @@
 
 from collections.abc import Iterator
 
+from msgspec.structs import replace
+
 from lab.plans.mistakes import Mistake
 from lab.plans.plan import Plan
 from lab.plans.synonyms import nearest
@@ -14,13 +16,14 @@ from lab.workload_catalogue.lookup import WORKLOADS
 def with_default_workload(plan: Plan, file: SystemFile) -> Plan:
     """Return the plan with a default workload for a system that cannot send messages, such as a key-value store.
 
-    This applies if the system's driver (``file``) defines exactly one workload, and the plan names none.
+    This applies if the system's driver (``file``) defines exactly one workload, and the plan asks for plain messages.
     """
     can_send_messages = file.has("client")
-    if can_send_messages or plan.sets("load.workload") or len(file.workloads) != 1:
+    if can_send_messages or not plan.load.declared.is_plain or len(file.workloads) != 1:
         return plan
     (name,) = file.workloads
-    return plan.with_absent("load", workload=name, clients=DEFAULT_CLIENTS)  # more clients are slow to check
+    plan = replace(plan, load=replace(plan.load, workload=name))
+    return plan.with_absent("load", clients=DEFAULT_CLIENTS)  # more clients are slow to check
 
 
 def workload_mistakes(plan: Plan, file: SystemFile) -> Iterator[Mistake]:

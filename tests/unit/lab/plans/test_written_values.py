@@ -12,7 +12,6 @@ from lab.batch.real_search.loads import LoadMaker
 from lab.batch.real_search.run_choice import RunChooser
 from lab.cluster_server.cluster_arguments import tables_with_workload
 from lab.cluster_server.startup import with_spare_hosts
-from lab.errors import PlanError
 from lab.generator.crash_plans import crash_plan
 from lab.generator.search_plans import MAX_BYTES_PER_S, search_plan
 from lab.generator.situations.catalogue import SITUATIONS
@@ -145,21 +144,27 @@ def test_a_key_is_chosen_only_if_it_is_absent(path, plans_of, tables):
     assert set(map(value_in, plans_of(with_written_default(tables, path)))) == {default}
 
 
-@pytest.mark.parametrize(("path", "reason"), [("load.queues", "one queue"), ("cluster.proxies", "needs a proxy")])
-def test_a_written_default_that_the_client_cannot_work_with_is_refused(path, reason):
-    tables = {"load": {"client": "grpc"}}
-    assert attrgetter(path)(plan_of_tables(tables, NOWHERE)) == 1
-    with pytest.raises(PlanError, match=reason):
-        plan_of_tables(with_written_default(tables, path), NOWHERE)
+def assert_replaced_with_caveat(tables, path, value):
+    absent, written = checked(tables), checked(with_written_default(tables, path))
+    assert attrgetter(path)(absent.plan) == attrgetter(path)(written.plan) == value
+    (caveat,) = set(written.caveats) - set(absent.caveats)
+    assert path in caveat
 
 
-def test_a_system_without_messages_chooses_only_an_absent_workload_and_absent_clients(tmp_path):
+@pytest.mark.parametrize(
+    ("path", "load"),
+    [("load.queues", {"consume": "pop"}), ("load.queues", {"client": "grpc"}), ("cluster.proxies", {"client": "grpc"})],
+)
+def test_a_written_default_that_the_client_cannot_work_with_is_replaced(path, load):
+    assert_replaced_with_caveat({"load": load}, path, 1)
+
+
+def test_a_system_without_messages_chooses_its_workload_and_only_absent_clients(tmp_path):
     (file := tmp_path / "store.py").write_text(first_system_file(None) + WITHOUT_MESSAGES)
     tables = {"cluster": {"system": str(file), "replicas": 1}}
     assert [(plan.load.workload, plan.load.clients) for plan in run_in_batch(tables)] == [("register", 12)]
     assert checked(with_written_default(tables, "load.clients")).plan.load.clients == 20
-    with pytest.raises(PlanError, match="use --workload register"):
-        checked(with_written_default(tables, "load.workload"))
+    assert_replaced_with_caveat(tables, "load.workload", "register")
 
 
 @pytest.mark.parametrize("plans_of", [run, run_in_batch, replayed, run_from_short_plan])
