@@ -25,11 +25,10 @@ NO_FAILOVER: Final = Remark(
 
 def missing_failover(facts: Facts, _verdict: Verdict) -> Iterator[Remark]:
     """Yield a remark if every replicated group has kept its leader through all faults."""
-    faults = [fault for fault in facts.windows if fault.may_disturb_service()]
-    if not faults:
+    if not facts.windows:
         return
     leader_counts = []
-    first_fault_at = min(fault.inject_begin for fault in faults)
+    first_fault_at = min(fault.inject_begin for fault in facts.windows)
     for name, group in facts.history.meta.groups.items():
         periods = leaderships(facts, name) if len(group.nodes) > 1 else []
         earlier_count = sum(period.first <= first_fault_at for period in periods)

@@ -167,7 +167,7 @@ def _undisturbed_rows(facts: Facts, sends: _TimedSends) -> list[dict[str, Any]]:
     Later sends are left out, since a fault may leave other roles, fewer replicas or a backlog behind. A send that the
     fault met counts up to then if it had already waited longer than all others.
     """
-    fault_at = min((fault.disturbs_from for fault in facts.windows if fault.may_disturb_service()), default=int(NEVER))
+    fault_at = min((fault.disturbs_from for fault in facts.windows), default=int(NEVER))
     waited = fault_at - sends.began
     has_ended = sends.is_measured & (np.where(sends.has_returned, sends.took, sends.at_least) < waited)
     if np.count_nonzero(has_ended) < MIN_UNDISTURBED_SENDS:

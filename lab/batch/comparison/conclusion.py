@@ -6,7 +6,7 @@ from typing import Final
 
 from checkers.remarks import RemarkKind
 from checkers.text.formatting import joined
-from lab.batch.comparison.figures import DOWNTIME, LOST, MEDIAN, CellResult, Comparison, Figure, range_text
+from lab.batch.comparison.figures import DOWNTIME, LOST, MEDIAN, P99, CellResult, Comparison, Figure, range_text
 from lab.batch.suite_cells import INVALID, VALID
 
 CELLS_NAMED: Final = 4
@@ -14,7 +14,7 @@ LEAST_RATIO: Final = 1.1
 """A time counts as longer only from this multiple of the other on."""
 _BY_CHANCE: Final = (RemarkKind.MACHINE, RemarkKind.ROUTE_POLL)
 """With these remarks, a time may differ for a reason that is not the cell's."""
-_WORDS_OF_HIGHER: Final = {MEDIAN: "answered more slowly", DOWNTIME: "stayed down for longer"}
+_WORDS_OF_HIGHER: Final = {MEDIAN: "answered more slowly", P99: "had a higher p99", DOWNTIME: "stayed down for longer"}
 
 
 class Standing(StrEnum):
@@ -87,7 +87,8 @@ def conclusion(comparison: Comparison) -> str:
         is_single = len(comparison.seeds) == 1
         no_difference = "one seed cannot show a difference in time" if is_single else "no cost in time is proven"
         clauses += [*_time_differences(comparison, candidates)] or [no_difference]
-    if weaker := [cell for cell in candidates if any(one.kind is RemarkKind.VENDOR_DIFFERS for one in cell.remarks)]:
+    kept = cells_of[Standing.KEPT]  # among cells without a failover, a warning about some would commend the others
+    if weaker := [cell for cell in kept if any(one.kind is RemarkKind.VENDOR_DIFFERS for one in cell.remarks)]:
         clauses.append(f"the vendor's servers may lose messages with {_names(weaker)}")
     return f"In these runs, {'; '.join(clauses)}."
 

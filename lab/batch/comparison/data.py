@@ -3,16 +3,19 @@
 import csv
 import io
 import json
+from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
 from checkers.linearizability_result import NO, YES
 from checkers.text.escaping import spreadsheet_cell
 from lab.batch.comparison.conclusion import conclusion, standing_of
-from lab.batch.comparison.figures import CellResult, Comparison, Run
+from lab.batch.comparison.figures import CellResult, Comparison, Figure, Run
 from lab.batch.comparison.notes import footnotes
 from lab.finished_runs.outcome import NOT_RUN
 
 _VERDICT_OF_KEY: Final = {"valid": "valid", "invalid": "invalid", "unknown": "unknown", "not_run": NOT_RUN}
+_LEADING_KEYS: Final = ("lost", "never_handled", "rto_s", "send_p50_ms", "send_p99_ms", "acknowledged_per_s")
+"""Scripts may read these figures and the faults' losses by their position in the CSV, so all others come last."""
 
 
 def render_json(comparison: Comparison) -> str:
@@ -75,10 +78,16 @@ def render_csv(comparison: Comparison) -> str:
 def _csv_fields(comparison: Comparison, cell: CellResult) -> list[tuple[str, object]]:
     """Return the name and the value of each column."""
     fields: list[tuple[str, object]] = [*cell.values.items(), *_run_counts(cell).items()]
-    for figure in comparison.figures:
-        least, most = cell.range_of(figure) or (None, None)
-        is_endless = least is not None and most is None
-        fields += [(f"min_{figure.key}", least), (f"max_{figure.key}", float("inf") if is_endless else most)]
+    leading = [figure for figure in comparison.figures if figure.fault or figure.key in _LEADING_KEYS]
+    fields += _range_fields(cell, leading)
     for subject in comparison.linearizable_subjects:
         fields += [(f"linearizable_{subject}_{answer}", cell.linearizable(subject)[answer]) for answer in (YES, NO)]
-    return fields
+    return [*fields, *_range_fields(cell, (figure for figure in comparison.figures if figure not in leading))]
+
+
+def _range_fields(cell: CellResult, figures: Iterable[Figure]) -> Iterator[tuple[str, object]]:
+    for figure in figures:
+        least, most = cell.range_of(figure) or (None, None)
+        is_endless = least is not None and most is None
+        yield f"min_{figure.key}", least
+        yield f"max_{figure.key}", float("inf") if is_endless else most

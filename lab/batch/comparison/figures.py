@@ -34,6 +34,7 @@ LOST: Final = Figure("lost", "lost messages", is_count=True)
 NEVER_HANDLED: Final = Figure("never_handled", "never handled", is_count=True, shown_from=1)
 DOWNTIME: Final = Figure("rto_s", "longest downtime, s", subject=Subject.DOWNTIME)
 MEDIAN: Final = Figure("undisturbed_p50_ms", "median latency, ms", subject=Subject.LATENCY)
+P99: Final = Figure("undisturbed_p99_ms", "p99 latency, ms", subject=Subject.LATENCY)
 RATE: Final = Figure("acknowledged_per_s", "acknowledged per s", subject=Subject.RATE)
 _FAILOVER: Final = Figure("failover_s", "slowest failover, s")
 _FAILED_SENDS: Final = Figure("failed_sends", "failed sends", is_count=True)
@@ -41,7 +42,7 @@ _SKIPPED_SENDS: Final = Figure("skipped_sends", SKIPPED, is_count=True, shown_fr
 _REDELIVERED: Final = Figure("redelivered", "redeliveries", is_count=True)
 _QUANTILE_OF_FIGURE: Final = {
     MEDIAN: (UNDISTURBED_SEND, "p50"),
-    Figure("undisturbed_p99_ms", "p99 latency, ms", subject=Subject.LATENCY): (UNDISTURBED_SEND, "p99"),
+    P99: (UNDISTURBED_SEND, "p99"),
     Figure("lab_wait_p99_ms", f"p99 {LAB_WAIT}, ms", shown_from=100): (LAB_WAIT, "p99"),
     Figure("send_p50_ms", ""): (SEND, "p50"),
     Figure("send_p99_ms", ""): (SEND, "p99"),

@@ -9,6 +9,7 @@ import pytest
 
 from checkers.checks.performance.latency import BIN, check_latency, phases_of
 from checkers.facts.facts import gather
+from checkers.facts.fault_effects import Effect
 from checkers.judgement import judge
 from checkers.latency_names import LAB_WAIT, UNDISTURBED_SEND, quantile_ms
 from checkers.report.operations import operations
@@ -181,3 +182,13 @@ def test_sends_that_waited_in_vain_are_no_quick_sends(answer: str) -> None:
     assert [anomaly.text for anomaly in record.anomalies if anomaly.severity is Severity.VIOLATION] == [
         "p99 of send is above 902 ms, allowed are 100 ms"
     ]
+
+
+def test_a_fault_too_mild_for_an_outage_is_no_part_of_the_price() -> None:
+    story = sent([5] * 20, rate=1, operation_timeout_ns=3000 * MS).at(30)
+    slow_disk = {"id": "s", "action": "inject", "kind": "disk", "asked": "leader,how=slow,delay=40ms"}
+    slow_disk |= {"effects": [Effect.SLOWS_DISK.value]}
+    story.add("nemesis", "info", "disk", slow_disk)
+    story.add("nemesis", "info", "disk", slow_disk | {"targets": [A], "t_done": story.now, "verified": True})
+    metrics = c17(sent([45] * 40, story=story)).metrics
+    assert (quantile_ms(metrics, UNDISTURBED_SEND, "p50"), metrics["send p50 ms"]) == ((5, 5), 45)

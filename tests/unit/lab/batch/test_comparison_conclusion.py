@@ -8,8 +8,8 @@ from click.testing import CliRunner
 
 from checkers.explanation.figure_remarks import NO_FAILOVER
 from checkers.remarks import Figure, Remark, RemarkKind
-from lab.batch.comparison.conclusion import Standing, is_clearly_higher, standing_of
-from lab.batch.comparison.figures import DOWNTIME, CellResult, Comparison, Run
+from lab.batch.comparison.conclusion import Standing, conclusion, is_clearly_higher, standing_of
+from lab.batch.comparison.figures import DOWNTIME, MEDIAN, P99, CellResult, Comparison, Run
 from lab.batch.comparison.page import write_files
 from lab.batch.comparison.table import render_text
 from lab.commands.cli import main
@@ -80,3 +80,24 @@ def test_a_comparison_is_listed_and_opened_until_a_newer_run_begins(tmp_path):
     assert comparison_page(None, tmp_path) is None
     assert page.stem in CliRunner().invoke(main, ["runs", "--out", str(tmp_path)]).output
     assert page.name in (tmp_path / "index.html").read_text()
+
+
+def test_a_harmless_fault_does_not_make_a_pair_safe(tmp_path):
+    command = "run --mode master-slave --nemesis clock:leader --rate 20 --time-limit 15s --seeds 1 --jobs 1 --simulated"
+    result = CliRunner().invoke(main, [*command.split(), "--json", "--out", str(tmp_path)])
+    assert json.loads(result.stdout)["cells"][0]["standing"] == Standing.NO_FAILOVER
+
+
+@pytest.mark.parametrize(("slowest_ms", "is_named"), [(800.0, True), (10.5, False)])
+def test_a_slow_tail_is_a_cost_although_the_medians_are_equal(slowest_ms, is_named):
+    quick, slow = cell(VALID, VALID), cell(VALID, VALID, value="b")
+    for result, p99_ms in ((quick, 10.0), (slow, slowest_ms)):
+        for run in result.runs:
+            run.figures.update({MEDIAN: (5.0, 5.0), P99: (p99_ms, p99_ms)})
+    assert ("than key=a" in conclusion(Comparison("plan", [0, 1], [quick, slow]))) is is_named
+
+
+@pytest.mark.parametrize(("remarks", "is_named"), [((), True), ((NO_FAILOVER,), False)])
+def test_the_sentence_warns_of_the_vendor_only_where_it_calls_a_cell_safe(remarks, is_named):
+    outcome = replace(VALID, remarks=(Remark(RemarkKind.VENDOR_DIFFERS, "weaker"), *remarks))
+    assert ("vendor" in conclusion(Comparison("plan", [0], [cell(outcome)]))) is is_named
