@@ -3,7 +3,7 @@
 Texts are whole sentences unless a field says otherwise. They may contain text from the user's files.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import KW_ONLY, dataclass, field
 from enum import Enum, StrEnum, auto
 from pathlib import Path
@@ -12,6 +12,7 @@ from typing import Any, Final, Literal
 import msgspec
 
 from checkers.facts.group_outages import GroupOutage
+from checkers.remarks import Remark, RemarkKind, shared_remarks
 from checkers.remedy import Remedy
 from checkers.summary import VERDICT_EXIT, Cause, ExitCode, Interval
 from lab.assessment.advised_changes import Advice as Advice
@@ -24,6 +25,7 @@ from lab.events.known_defects import defects_json
 from lab.events.row_evidence import Evidence
 from lab.findings.finding import Finding
 from lab.findings.forecast import Forecast, Service
+from lab.finished_runs.footnotes import Footnotes
 from lab.finished_runs.spread import Spread
 from lab.patches.patch import Patch
 from lab.systems.config_parsing.configuration import Configuration
@@ -189,6 +191,7 @@ class Row:
     until_healing_s: Mapping[str, float] = field(default_factory=dict, hash=False)  # see `own_wait_s`
     timer_spread_s: Mapping[str, float] = field(default_factory=dict, hash=False)  # of each stall, with equal settings
     without_procedure: WithoutProcedure | None = None  # of an event that follows a procedure of the manual
+    remarks: tuple[Remark, ...] = ()  # of all its runs
 
     @property
     def downtime_samples(self) -> int:
@@ -409,6 +412,7 @@ class Candidate:
     groups: int = 1  # of brokers, each with its own `replicas` nodes
     programs: Programs | None = None  # None if the user has named none
     known_defects: tuple[Exposure, ...] = ()  # of its release and topology, also those that lose nothing
+    noted_remarks: tuple[RemarkKind, ...] = ()  # the remarks of runs that `notes` have in other words
 
     @property
     def worse(self) -> dict[str, str]:
@@ -502,6 +506,7 @@ class Assessment:
                 for row in candidate.rows
             ],
             "candidates": [candidate.to_json() for candidate in self.candidates],
+            "typed_remarks": [remark.to_json() for remark in assessment_footnotes(self).remarks],
             "load": self.load,
             "workload": self.workload,
             "downtime_s": self.downtime_s,
@@ -510,6 +515,23 @@ class Assessment:
             "folder": _path_json(self.folder),
             "page": _path_json(self.page),
         }
+
+
+def assessment_footnotes(
+    assessment: Assessment, is_omitted: Callable[[Candidate, Row, Remark], bool] = lambda *_: False
+) -> Footnotes:
+    """Return the remarks of all runs, each once and with the events that have it."""
+    runs = []
+    labels_by_cluster: dict[str, set[str]] = {}
+    for candidate in assessment.candidates:
+        prefix = f"{candidate.name}: " if len(assessment.candidates) > 1 else ""
+        advised = tuple(row for step in candidate.steps for row in step.rows)
+        for suffix, rows in (("", candidate.rows), (" with the advice", advised)):
+            for row in (row for row in rows if row.verdict != NOT_TRIED):
+                label = prefix + row.event + suffix
+                labels_by_cluster.setdefault(candidate.name + suffix, set()).add(label)
+                runs.append((label, [remark for remark in row.remarks if not is_omitted(candidate, row, remark)]))
+    return Footnotes(remarks=tuple(remark.grouped(labels_by_cluster) for remark in shared_remarks(runs)))
 
 
 def _worst_verdict(verdicts: Iterable[str]) -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
+from checkers.remarks import RemarkKind
 from lab.systems.interface.modes import Mode, ModeChoice, mode_chosen_by, mode_named
 from lab.systems.interface.refusals import RefusalLines
 from lab.workload_catalogue.declaration import ClientNeed
@@ -399,6 +400,10 @@ class Assessing(Modes, Protocol):
 
     def assessment_notes(self, plan: Plan) -> Sequence[str]:
         """Return sentences that no run shows, and that a reader needs who chooses a cluster by its assessment."""
+        return ()
+
+    def noted_remarks(self, plan: Plan) -> tuple[RemarkKind, ...]:
+        """Return the kinds of a run's remarks that the `assessment_notes` have in other words."""
         return ()
 
     def mode_choice(self) -> ModeChoice | None:

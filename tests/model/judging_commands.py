@@ -11,7 +11,9 @@ from pathlib import Path
 from click.testing import CliRunner
 
 import brokerlab
+from checkers.explanation import run_remarks
 from checkers.judgement import judge
+from checkers.remarks import Remark, RemarkKind
 from lab.assessment.rendering import render_text
 from lab.cluster_server import trial as lab_trial
 from lab.cluster_server.trial import Application, checked_trial
@@ -166,13 +168,20 @@ def judge_cluster(case):
 
 def assess(case):
     users_tables = assessment._users_tables
+    planted = Remark(RemarkKind.UNTESTED, "No assessment has its own words for this.")
     with replaced(
-        {"tests.model.assessment._users_tables": lambda *given: users_tables(*given) | {"judge": case.judge}}
+        {
+            "tests.model.assessment._users_tables": lambda *given: users_tables(*given) | {"judge": case.judge},
+            "checkers.explanation.run_remarks._SOURCES": (*run_remarks._SOURCES, lambda *_: [planted]),
+        }
     ):
         result, _ = assessment.assessed(
             assessment.Order(SOUND, ("pause-leader",), options={"advice": False}), Path.cwd()
         )
-    return Answer(result.verdict, render_text(result, 120))
+    screen = render_text(result, 120)
+    assert screen.count(planted.text) == 1
+    assert "plan: Model, 3 brokers" in screen  # in place of the remark on the system, which only the JSON has
+    return Answer(result.verdict, screen + json.dumps(result.to_json()["typed_remarks"]))
 
 
 ROWS = {

@@ -64,9 +64,7 @@ def test_a_cell_agrees_with_lab_run(row, column, case_of, tmp_path, monkeypatch)
     case = case_of(column)
     answer = ROWS[row](case)
     assert answer.word == DOCUMENTED.get((row, column), case.stored["verdict"]), answer.text
-    if (row, column) == ("assess", "remark"):  # it names the system in its own words
-        assert "plan: Model, 3 brokers" in answer.text
-    elif column == "remark" and answer.word != "refused":
+    if column == "remark" and answer.word != "refused":
         own_verdict = next(tmp_path.rglob("verdict.json"), None)  # some rows test the model broker
         remarks = (json.loads(own_verdict.read_text()) if own_verdict else case.stored)["remarks"]
         assert remarks

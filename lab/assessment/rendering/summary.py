@@ -8,6 +8,7 @@ from lab.assessment.conclusions.advice import AdviceState, advice_state, advice_
 from lab.assessment.conclusions.downtime import summarize_downtime
 from lab.assessment.conclusions.table import Harm, Table, classify_harm
 from lab.assessment.conclusions.verdict import Headline, Standing, VerdictReason, candidate_standing, headline_facts
+from lab.assessment.rendering import run_remarks
 from lab.assessment.rendering.known_losses import defect_texts, unavoidable_loss_texts, upgrade_texts
 from lab.assessment.rendering.phrases import events_phrase, quoted, when_clause
 from lab.assessment.rendering.steps import effect_paragraph
@@ -201,10 +202,11 @@ def own_notes(assessment: Assessment, candidate: Candidate) -> list[str]:
 
 
 def closing_lists(assessment: Assessment) -> dict[str, list[str]]:
-    """Return, by heading, the lists that follow the summaries of all clusters: their common notes, the known losses
-    without a remedy, and what the lab never tries. Empty lists are left out."""
+    """Return, by heading, the lists that follow the summaries of all clusters: their common notes, the runs' remarks,
+    the known losses without a remedy, and what the lab never tries. Empty lists are left out."""
     lists = {
         "For all candidates": _shared_notes(assessment),
+        run_remarks.TITLE: run_remarks.remark_lines(assessment),
         "Known losses without a remedy, from other tests of the lab": unavoidable_loss_texts(assessment),
         "Reproduced by the lab for this release and topology": defect_texts(assessment),
         untried.TITLE: [*untried.UNTRIED],

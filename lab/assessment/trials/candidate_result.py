@@ -62,6 +62,7 @@ def candidate_result(candidate: CandidateRuns, runs: TableRuns) -> Candidate:
         rows=tuple(rows),
         latency=candidate.latency,
         notes=tuple(filter(None, [*baseline.claims.caveats, *candidate.notes, candidate.advice.conflict])),
+        noted_remarks=product.noted_remarks(plan),
         steps=tuple(all_steps),
         changes=tuple(change for change in changes if not is_of_topology(change.setting)),
         topology=tuple(change for change in changes if is_of_topology(change.setting)),

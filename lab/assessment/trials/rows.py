@@ -158,6 +158,7 @@ def _measured_row(event: Event, claims: Claims, outcome: Outcome, observed: Obse
         processor_wait_s=longest_processor_wait(faults).get("s", 0.0),
         overload=" ".join(texts_of(outcome.sentences_of(SentenceKind.OVERLOAD))),
         notes=tuple(row_notes(event, outcome, observed, claims)),
+        remarks=outcome.remarks,
         report=None if outcome.report is None else Path(outcome.report),
     )
 
@@ -214,7 +215,8 @@ def merge_rows(worst: Row, others: Sequence[Row]) -> Row:
     differing = [other for other in others if other.verdict != row.verdict]
     notes += [f"Another run of this event was {other.verdict}. {other.reason}".strip() for other in differing]
     other_runs = tuple(OtherRun(other.verdict, other.reason, other.report) for other in others)
-    return replace(row, notes=tuple(dict.fromkeys(notes)), other_runs=other_runs)
+    remarks = tuple(dict.fromkeys(remark for run in (row, *others) for remark in run.remarks))
+    return replace(row, notes=tuple(dict.fromkeys(notes)), other_runs=other_runs, remarks=remarks)
 
 
 def _carry_over_risk(row: Row, others: Sequence[Row]) -> Row:

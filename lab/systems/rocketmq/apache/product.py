@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from msgspec.structs import replace
 
+from checkers.remarks import RemarkKind
 from lab.errors import PlanError, SetupError
 from lab.plans.duration import NS_PER_S, Duration
 from lab.plans.mistakes import Mistake
@@ -93,6 +94,9 @@ class ApacheRocketMQ(RocketMQProduct):
             of_client: plan.load.client == "python",
         }
         return [note for note in applies if applies[note]]
+
+    def noted_remarks(self, plan: Plan) -> tuple[RemarkKind, ...]:
+        return (RemarkKind.ROUTE_POLL, RemarkKind.QUICK_ROUTING) if plan.load.client == "python" else ()
 
     def mode_choice(self) -> ModeChoice:
         return MODE_CHOICE
