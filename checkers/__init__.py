@@ -28,13 +28,13 @@ if TYPE_CHECKING:
         Minimal,
         Model,
         Operation,
-        check,
         minimal,
         picture_of,
         witness_operations,
     )
     from checkers.linearizability.models import NAMES as MODELS
     from checkers.report.history_page.page import write_report
+    from checkers.run_logs import check
 
 __all__ = [
     "MODELS",
@@ -57,7 +57,8 @@ __all__ = [
 _STABLE: Final = lazy_exports(
     __name__,
     {
-        "api": " ".join(name for name in __all__ if name not in ("MODELS", "write_report")),
+        "api": " ".join(name for name in __all__ if name not in ("MODELS", "check", "write_report")),
+        "run_logs": "check",
         "report.history_page.page": "write_report",
     },
 )

@@ -336,14 +336,7 @@ def check(
     engine: Engine = "auto",
     level: Level | None = None,
 ) -> Decision:
-    """Decide whether a history is linearizable under a model.
-
-    `history` is a `History`, a file, or operations; `model` is one of `checkers.MODELS` or an object of a `Model`
-    class. `init` is the initial state. `null_read` says what a register's read of null means. `budget` limits the
-    search; beyond it the verdict is `unknown`. `level` is the isolation level of transactions. Operations with
-    different values of `key` belong to independent objects. A history in which nothing succeeded is `unknown`.
-    Raises `FormatError`, `HistoryError` if an operation does not fit the model, and `OSError`.
-    """
+    """Decide a history by its operations alone. `checkers.check` builds on this, and describes the arguments."""
     model = model() if isinstance(model, type) else model
     loaded = loaded_history(history, model, init)
     model = judged_as(loaded, model)
@@ -382,13 +375,7 @@ def check(
         garbage_collection_paused() if isinstance(model, str) else nullcontext()
     ):  # a user's model may make reference cycles
         decision = loaded.decide(judge, model, delivery, init, budget)
-        decision = with_vacuity_note(unknown_without_success(decision, loaded.operations))
-    is_whole_run = loaded.format == "lab" and loaded.events > 0  # a part of a file has no count of events
-    if decision and model == "append-log" and is_whole_run:
-        from checkers.run_logs import with_answer_of_run  # it imports all checks, which only runs of the lab need
-
-        return with_answer_of_run(decision, Path(loaded.path))
-    return decision
+        return with_vacuity_note(unknown_without_success(decision, loaded.operations))
 
 
 def witness_operations(decision: Decision) -> list[Operation]:

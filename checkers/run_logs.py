@@ -1,22 +1,57 @@
-"""Makes the model `append-log` agree with a run's line `linearizable`."""
+"""`checkers.check`, whose answer for the model `append-log` agrees with a run's line `linearizable`."""
+
+from __future__ import annotations
 
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
-from checkers.api import RUN_METHOD
+from checkers import api
+from checkers.api import BUDGET, RUN_METHOD, HistoryLike, ModelLike
 from checkers.check_names import CheckCode
-from checkers.history.builder import load_history
-from checkers.judgement import judge
-from checkers.linearizability.decision import Decision
+from checkers.linearizability.decision import DEFAULT, Budget, Decision, Delivery, Engine, Level, NullRead
 from checkers.linearizability_result import NO, UNKNOWN
 from checkers.verdict import Validity
 
 
-def with_answer_of_run(decision: Decision, path: Path) -> Decision:
+def check(
+    history: HistoryLike,
+    model: ModelLike,
+    *,
+    init: Any = DEFAULT,
+    null_read: NullRead = "observed",
+    budget: Budget = BUDGET,
+    delivery: Delivery | None = None,
+    engine: Engine = "auto",
+    level: Level | None = None,
+) -> Decision:
+    """Decide whether a history is linearizable under a model.
+
+    `history` is a `History`, a file, or operations; `model` is one of `checkers.MODELS` or an object of a `Model`
+    class. `init` is the initial state. `null_read` says what a register's read of null means. `budget` limits the
+    search; beyond it the verdict is `unknown`. `level` is the isolation level of transactions. Operations with
+    different values of `key` belong to independent objects. A history in which nothing succeeded is `unknown`.
+    Raises `FormatError`, `HistoryError` if an operation does not fit the model, and `OSError`.
+    """
+    if model == "append-log":
+        history = api.loaded_history(history, model, init)
+    decision = api.check(
+        history, model, init=init, null_read=null_read, budget=budget, delivery=delivery, engine=engine, level=level
+    )
+    if not decision or model != "append-log" or not isinstance(history, api.History):
+        return decision
+    is_whole_run = history.format == "lab" and history.events > 0  # a part of a file has no count of events
+    return _with_answer_of_run(decision, Path(history.path)) if is_whole_run else decision
+
+
+def _with_answer_of_run(decision: Decision, path: Path) -> Decision:
     """Return a valid decision about the history in a run's folder, unless the run's line says no or unknown.
 
     That line also knows what no operation shows, such as an incomplete final read.
     """
+    from checkers.history.builder import load_history  # imported late, since other formats do without them
+    from checkers.judgement import judge
+
     path = path.resolve()
     if path.name != "history.jsonl.zst" or not path.is_file():  # a pipe can be read only once
         return decision

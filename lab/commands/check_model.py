@@ -17,7 +17,6 @@ from checkers.api import (
     FormatError,
     History,
     HistoryError,
-    check,
     judged_as,
     minimal,
 )
@@ -25,6 +24,7 @@ from checkers.linearizability.compiled import MissingCoreError
 from checkers.linearizability.formats.fields import Fields, FieldsError
 from checkers.linearizability.operations import ModelError
 from checkers.linearizability.subhistory import linearization_rows, lines, lines_text, write_lines
+from checkers.run_logs import check
 from checkers.safe_files import replace_file
 from checkers.verdict import Validity
 from lab.commands.check_model_loading import is_in_users_code, load_model, user_error_text
