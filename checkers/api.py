@@ -90,8 +90,7 @@ NOTHING: Final = "no operation of a client is in it, and of nothing nothing is k
 RUN_METHOD: Final = "the checks of the run"
 """The method of a decision that rests on more than the operations, and so has no counter-example."""
 
-ModelLike: TypeAlias = "str | Model"
-HistoryLike: TypeAlias = "History | str | os.PathLike[str] | Iterable[Operation]"
+ModelLike: TypeAlias = str | Model
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -312,6 +311,9 @@ def _keyed_registers(history: History) -> Operations | None:
         return None
     registers = keyed_registers(operations)
     return registers if registers is not None and len(registers.keys or ()) > 1 else None
+
+
+HistoryLike: TypeAlias = History | str | os.PathLike[str] | Iterable[Operation]
 
 
 def loaded_history(history: HistoryLike, model: ModelLike, init: Any = DEFAULT) -> History:
