@@ -114,6 +114,9 @@ class DegradedLink:
             description = await self._impair_links(world, link_control)
             done_ns = world.now_ns()
         evidence = {**election_evidence, "asked": str(self._impairment), "pairs": len(self._impaired_links)}
+        if self._peer_selector:
+            links = (*self._impaired_links, *((b, a) for a, b in self._impaired_links))
+            evidence["peers"] = sorted({peer for host, peer in links if host in targets})
         return Done(targets, description, evidence=evidence, t_begun_ns=begun_ns, t_done_ns=done_ns)
 
     async def _choose_links(self, world: World) -> tuple[tuple[str, ...], dict[str, object]]:

@@ -86,6 +86,8 @@ class Hold:
             "connections": count,
             "holds_producers": _involves_producer(pairs, roles),
         }
+        if self._peer_selector:
+            evidence["peers"] = sorted({peer for _, peer in pairs})
         return Done(targets, what, world.now_ns(), evidence, t_begun_ns=begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:

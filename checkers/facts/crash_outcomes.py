@@ -56,8 +56,8 @@ class Excuse(StrEnum):
     """A topic or a group has vanished also from a node with a sound disk, after such faults of a minority or of
     another group's nodes. Either the crash has removed it or the damage has spread, so the run is unknown."""
     HEALED_DISK = "healed-disk"
-    """A topic or a group has vanished in a crash, after a failing disk that the node had survived was healed. Either
-    may be the cause, so the run is unknown."""
+    """A topic or a group has vanished in a crash, after a failing disk that the node had survived was healed, or
+    after a bit of a message was flipped. Either the crash or that fault may be the cause, so the run is unknown."""
     REPAIR = "repair"
     """A node does not start, and the vendor documents a repair, as Valkey does for its append-only file after a power
     cut."""
@@ -382,7 +382,8 @@ def _excuse_for_lost_metadata(
     faults = _faults_begun_by(facts, noticed_at)
     damaging = [fault for fault in faults if fault.has(*DAMAGES_STORE, *MOVES_TOPICS)]
     earlier = [fault for fault in damaging if fault.inject_begin <= missing_since]
-    unhealed = [fault for fault in earlier if not _is_survived_disk_failure(facts, fault, crashes)]
+    beyond_messages = [fault for fault in earlier if not fault.has_only(Effect.CORRUPTS_STORE)]
+    unhealed = [fault for fault in beyond_messages if not _is_survived_disk_failure(facts, fault, crashes)]
     if _may_remove_metadata(facts, unhealed, node):
         return Excuse.PLAN
     if _is_topic_volatile(claims) or (lost_kind is Missing.GROUP and claims.groups_expire):

@@ -43,7 +43,7 @@ def excuse_text(outcome: CrashOutcome) -> str:
     elif outcome.excuse is Excuse.TOLERATED_FAULT:
         reason = "the loss may have spread from a node that the plan had damaged"
     elif outcome.excuse is Excuse.HEALED_DISK:
-        reason = "an earlier failure of a disk may have damaged it"
+        reason = "an earlier fault of a disk may have damaged it"
     elif outcome.finding == FAILED_START:
         reason = "the plan had damaged, filled or emptied its disk"
     else:

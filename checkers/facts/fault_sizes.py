@@ -37,15 +37,21 @@ def fault_size(meta: Meta, effects: frozenset[Effect], asked: str, proof: object
     options = _options(asked)
     if effects == {Effect.DEGRADES_NETWORK}:
         impairment = proof.get("asked") if isinstance(proof, Mapping) else None  # a slow link's, with its defaults
-        if isinstance(impairment, str):
-            return _link_size(meta, _options(impairment))
+        size = _link_size(meta, _options(impairment)) if isinstance(impairment, str) else FaultSize.HEAVY
+        has_unknown_peers = "to" in options and not recorded_peers(proof)
         blocks_other_port = "port" in options and options["port"] not in _known_ports(meta)
-        return FaultSize.UNKNOWN if blocks_other_port else FaultSize.HEAVY
+        return FaultSize.UNKNOWN if size is FaultSize.HEAVY and (blocks_other_port or has_unknown_peers) else size
     if effects == {Effect.SLOWS_DISK}:
         return _slow_disk_size(meta, _quantity(options.get("delay", "")))
     if effects in ({Effect.LIMITS_RESOURCES}, {Effect.USER_DEFINED}):
         return FaultSize.UNKNOWN
     return FaultSize.HEAVY
+
+
+def recorded_peers(proof: object) -> list[str]:
+    """Return the hosts that `to=` has selected, from the evidence of an injection. Earlier releases record none."""
+    peers = proof.get("peers") if isinstance(proof, Mapping) else None
+    return [str(peer) for peer in peers] if isinstance(peers, list) else []
 
 
 def limits_memory(asked: str) -> bool:

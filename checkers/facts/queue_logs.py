@@ -20,7 +20,7 @@ import numpy.typing as npt
 from checkers.facts.drain import Drain, promises
 from checkers.facts.fault_windows import Window
 from checkers.facts.recreations import Recreation, find_recreations
-from checkers.facts.truncations import sent_after_disk_losses, truncatable_queues
+from checkers.facts.truncations import outside_leader_changes, sent_after_disk_losses, truncatable_queues
 from checkers.history.columns import ALIAS_TOPICS, FAIL, NEVER, OK, History, Int, Mask, mask_of
 
 
@@ -326,10 +326,27 @@ class _ReportedOffsets:
         at all.
         """
         is_truncatable: Mask = is_truncatable_queue[self.rows.queue]
-        if self.history.meta.abilities.reads_committed:
-            send_row = np.where(self.rows.value >= 0, self.send_by_value[self.rows.value], -1)  # -1: no known send
+        if not is_truncatable.any() or not len(self.history.sends):
+            return is_truncatable
+        abilities = self.history.meta.abilities
+        send_row = np.where(self.rows.value >= 0, self.send_by_value[self.rows.value], -1)  # -1: no known send
+        if abilities.reads_committed:
             is_truncatable &= ~sent_after_disk_losses(self.history, faults, self.rows.queue, send_row)
+        elif not abilities.acknowledgements_name_node:
+            replaced_at = self._replacement_times()
+            is_truncatable &= ~outside_leader_changes(self.history, faults, self.rows.queue, send_row, replaced_at)
         return is_truncatable
+
+    def _replacement_times(self) -> Int:
+        """Return for each row when another message, which the final read found there, was acknowledged with its
+        offset; NEVER if none was."""
+        rows = self.rows
+        place_by_row = np.cumsum(_differs_from_previous(rows.queue, rows.offset)) - 1
+        is_kept_send = (rows.of_send >= 0) & self.in_final_read_by_row[rows.of_send]
+        answered_at = self.history.events.time[self.history.sends.returned[is_kept_send]]
+        time_by_place = np.full(len(rows), NEVER, dtype=np.int64)
+        time_by_place[place_by_row[rows.of_send[is_kept_send]]] = answered_at
+        return np.where(self.in_final_read_by_row, NEVER, time_by_place[place_by_row])
 
 
 @dataclass(frozen=True, slots=True, eq=False)

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from itertools import pairwise
 
 import numpy as np
 
+from checkers.facts.commands import MAX_EFFECT_DELAY_NS
 from checkers.facts.drain import promises, split_queue
 from checkers.facts.fault_effects import CHANGES_ROLES, TAKES_COPIES, Effect
 from checkers.facts.fault_windows import Window
+from checkers.facts.rivals import end_of
 from checkers.history.columns import OK, History, Int, Mask
 from checkers.history.meta import GroupMeta
 
@@ -42,11 +45,51 @@ def _may_have_changed_leader(history: History, faults: tuple[Window, ...], group
     leaders = _reported_leaders(history, group)
     if len(leaders) != 1:
         return bool(leaders or faults)
+    return bool(_faults_of_leaders(history, faults, group, leaders))
+
+
+def _faults_of_leaders(history: History, faults: tuple[Window, ...], group: str, leaders: set[str]) -> list[Window]:
+    """Return the faults that may have disturbed one of these leaders of a group."""
     names = {group, *leaders, *map(history.meta.host_of, leaders)}
-    return any(
-        fault.may_disturb_service() and (fault.touches(names) or fault.loses_packets or fault.has(*CHANGES_ROLES))
+    return [
+        fault
         for fault in faults
-    )
+        if fault.may_disturb_service() and (fault.touches(names) or fault.loses_packets or fault.has(*CHANGES_ROLES))
+    ]
+
+
+def outside_leader_changes(
+    history: History, faults: tuple[Window, ...], queue: Int, send_row: Int, replaced_at: Int
+) -> Mask:
+    """Mark the messages whose group kept one undisturbed leader from their send until `replaced_at`. The arrays have an
+    element for each message; the row is -1 if nobody sent it."""
+    sent_at = history.events.time[history.sends.invoked[send_row]]
+    recovery_ns = MAX_EFFECT_DELAY_NS + round(history.meta.progress.grace_s * 1e9)
+    queue_groups = np.array([split_queue(name).group for name in history.queues])
+    is_outside = np.zeros(len(queue), dtype=bool)
+    for group in set(queue_groups.tolist()):
+        if spans := sorted(_leader_change_spans(history, faults, group)):
+            begins, ends = np.array(spans, dtype=np.int64).T
+            rows = np.flatnonzero((queue_groups == group)[queue] & (send_row >= 0))
+            last_begun = np.searchsorted(begins, np.maximum(sent_at[rows], replaced_at[rows]), side="right") - 1
+            last_end = np.maximum.accumulate(ends)[last_begun]
+            is_outside[rows] = (last_begun < 0) | (last_end < sent_at[rows] - recovery_ns)
+    return is_outside
+
+
+def _leader_change_spans(history: History, faults: tuple[Window, ...], group: str) -> Iterator[tuple[int, int]]:
+    """Yield the spans in which a group's leader may have changed; nothing if no node reports that it leads."""
+    if not (reports := _leader_reports(history, group)):
+        return
+    leaders = {node for _, node in reports}
+    for (since, earlier), (until, later) in pairwise(reports):
+        if earlier != later:
+            yield since, until
+    for fault in _faults_of_leaders(history, faults, group, leaders):
+        yield fault.disturbs_from, end_of(fault)
+    for event in history.lab("node-exit"):
+        if isinstance(event.value, dict) and str(event.value.get("node")) in leaders:
+            yield event.time, event.time
 
 
 def _has_fault_replaced_log(history: History, faults: tuple[Window, ...], group: str) -> bool:
@@ -76,8 +119,14 @@ def _groups_with_several_masters(history: History, queue_groups: Sequence[str], 
 
 def _reported_leaders(history: History, group: str) -> set[str]:
     """Return the nodes that ever said that they lead a group."""
-    statuses = (event.value for event in history.lab("status") if isinstance(event.value, dict))
-    return {str(one.get("node")) for one in statuses if (one.get("group"), one.get("role")) == (group, "leader")}
+    return {node for _, node in _leader_reports(history, group)}
+
+
+def _leader_reports(history: History, group: str) -> list[tuple[int, str]]:
+    """Return (time, node) for each status in which a node said that it leads a group."""
+    statuses = ((event.time, event.value) for event in history.lab("status") if isinstance(event.value, dict))
+    of_group = ((time, status) for time, status in statuses if status.get("group") == group)
+    return [(time, str(status.get("node"))) for time, status in of_group if status.get("role") == "leader"]
 
 
 def _acknowledging_nodes(history: History, group: str) -> set[str]:

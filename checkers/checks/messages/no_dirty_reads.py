@@ -203,7 +203,7 @@ CHECKER: Final = Checker(
         "dirty-read": "The final log has another message at the {position} that a reader saw.",
         "vanished-read": "The final log has no message at the {position} that a reader saw.",
         "unacked-dirty-read": "A reader saw an unacknowledged message that was replaced; a note after a promotion "
-        "or a lost store. Without the claim `reads_committed`, also after a fault or a change of the leader.",
+        "or a lost store. Without the claim `reads_committed`, also around a fault or a change of the leader.",
         "unacked-vanished-read": "A reader saw an unacknowledged message that is gone; a note in the same cases.",
     },
 )

@@ -48,6 +48,7 @@ from checkers.checks.performance.response_times import (
 )
 from checkers.facts.facts import Facts
 from checkers.facts.fault_sizes import FaultSize
+from checkers.facts.fault_windows import Window
 from checkers.facts.machine import cpu_shortage, excused_spans
 from checkers.facts.node_samples import EVENT as SAMPLES
 from checkers.facts.node_samples import Float, NodeSamples, all_samples
@@ -117,6 +118,7 @@ class _JudgedTrend(NamedTuple):
     figure: Figure
     fitted: Trend
     is_growing: bool
+    points: tuple[Float, Float]  # thousands of operations, and the values
 
 
 def check_nodes_steady(facts: Facts) -> Record:
@@ -168,7 +170,7 @@ def _report_trends(
     trends = _report_resource_growth(run, reporter)
     trends += _report_slowing_nodes(run, reporter, all_times)
     trends += _report_slowing_subsets(run, reporter, all_times, is_fault_free_event)
-    reporter.findings.details["growth"] = [_trend_row(*judged) for judged in trends]
+    reporter.findings.details["growth"] = [_trend_row(judged) for judged in trends]
 
 
 def _doubt_missing_samples(facts: Facts, findings: Findings, nodes: Sequence[NodeSamples], unreadable: int) -> None:
@@ -229,7 +231,9 @@ def _report_resource_growth(run: _Run, reporter: NodeFindings) -> list[_JudgedTr
     resources = [(samples, judged) for samples in run.nodes for judged in _resource_trends(run, samples)]
     for samples, judged in resources:
         if judged.is_growing:
-            undisturbed = _resource_trends(run, samples, is_disturbed=_disturbed_samples(run, reporter, samples))
+            undisturbed = _resource_trends(
+                run, samples, is_disturbed=_disturbed_times(run, reporter, samples.node, samples.time)
+            )
             grows_anyway = any(other.is_growing and other.figure == judged.figure for other in undisturbed)
             causes = [] if grows_anyway else reporter.faults
             reporter.report(
@@ -238,19 +242,34 @@ def _report_resource_growth(run: _Run, reporter: NodeFindings) -> list[_JudgedTr
     costs = [(samples, judged) for samples in run.nodes for judged in _cpu_cost_trend(run, samples)]
     for samples, judged in costs:
         if judged.is_growing:
-            reporter.report(judged.figure.finding, judged.node, _growth_text(judged), event=samples.index)
+            causes = _causes_of_slowdown(run, reporter, judged)
+            reporter.report(
+                judged.figure.finding, judged.node, _growth_text(judged), event=samples.index, causes=causes
+            )
     return [judged for _, judged in (*resources, *costs)]
 
 
-def _disturbed_samples(run: _Run, reporter: NodeFindings, samples: NodeSamples) -> Mask:
-    """Mark a node's samples during faults, and in a new warm-up after each that may have changed its work for good."""
-    progress = run.progress_at(samples.time)
+def _causes_of_slowdown(run: _Run, reporter: NodeFindings, judged: _JudgedTrend) -> list[Window]:
+    """Return the faults that can explain a growing latency or CPU cost. None can if it grows at least half as fast
+    outside the faults and the warm-ups after them."""
+    progress, values = judged.points
+    times_ns = run.operation_ends.take((progress * 1e3).astype(np.int64), mode="clip")
+    is_kept = ~_disturbed_times(run, reporter, judged.node, times_ns)
+    limit = Limit(slope=judged.fitted.slope / 2, total=0)
+    result = growth(without_disturbed_changes(progress, is_kept), without_disturbed_changes(values, is_kept), limit)
+    grows_anyway = result is not None and result[1]
+    return [] if grows_anyway else reporter.lasting_faults(judged.node)
+
+
+def _disturbed_times(run: _Run, reporter: NodeFindings, node: str, times_ns: Int) -> Mask:
+    """Mark the times during faults, and in a new warm-up after each that may have changed a node's work for good."""
+    progress = run.progress_at(times_ns)
     timeout_ns = run.facts.history.meta.operation_timeout_ns
     is_disturbed = np.zeros(len(progress), dtype=bool)
     for fault in reporter.faults:
         if fault.size is not FaultSize.MILD:
-            is_disturbed |= (samples.time >= fault.disturbs_from) & (samples.time <= end_of(fault) + timeout_ns)
-    for fault in reporter.lasting_faults(samples.node):
+            is_disturbed |= (times_ns >= fault.disturbs_from) & (times_ns <= end_of(fault) + timeout_ns)
+    for fault in reporter.lasting_faults(node):
         since_fault = progress - run.progress_at(np.array([end_of(fault)]))
         is_disturbed |= (since_fault >= 0) & ~run.is_after_warm_up(since_fault)
     return is_disturbed
@@ -301,7 +320,7 @@ def _fit_and_judge(node: str, figure: Figure, progress: Float, values: Float) ->
     result = growth(progress, values, figure.limit)
     if result is not None:
         fitted, is_growing = result
-        yield _JudgedTrend(node, figure, fitted, is_growing)
+        yield _JudgedTrend(node, figure, fitted, is_growing, (progress, values))
 
 
 def _report_slowing_nodes(run: _Run, reporter: NodeFindings, all_times: Iterable[ResponseTimes]) -> list[_JudgedTrend]:
@@ -325,23 +344,25 @@ def _response_time_trends(
     then for its later half. The limits depend on all lines, which show whether the whole machine slowed down."""
     curves = [curve for series in all_times if (curve := _latency_curve(run, series))]
     for fit in (trend, later_trend):
-        all_series_with_lines = _fit_lines(curves, fit)
-        for series, line in all_series_with_lines:
-            yield series, _judge_latency_line(series, line, _slowdown_limits(series, all_series_with_lines))
+        lines = _fit_lines(curves, fit)
+        all_series_with_lines = [(curve.times, line) for curve, line in lines]
+        for curve, line in lines:
+            yield curve.times, _judge_latency_line(curve, line, _slowdown_limits(curve.times, all_series_with_lines))
 
 
 def _fit_lines(
     curves: list[_LatencyCurve], fit: Callable[[Float, Float], Trend | None]
-) -> list[tuple[ResponseTimes, Trend]]:
-    """Fit a line to each curve that has enough points, and return it with the curve's response times."""
-    lines = [(curve.times, fit(curve.progress, curve.ms)) for curve in curves]
-    return [(times, line) for times, line in lines if line is not None]
+) -> list[tuple[_LatencyCurve, Trend]]:
+    """Fit a line to each curve that has enough points, and return it with the curve."""
+    lines = [(curve, fit(curve.progress, curve.ms)) for curve in curves]
+    return [(curve, line) for curve, line in lines if line is not None]
 
 
-def _judge_latency_line(times: ResponseTimes, line: Trend, limits: list[Limit]) -> _JudgedTrend:
+def _judge_latency_line(curve: _LatencyCurve, line: Trend, limits: list[Limit]) -> _JudgedTrend:
     """Judge a line fitted to a node's response times: it is growing if it exceeds any of the limits."""
-    quantity = Figure(finding="latency-growth", label=f"time for {times.kind}", limit=limits[0], unit="ms")
-    return _JudgedTrend(times.node, quantity, line, is_growing=any(line.beyond(limit) for limit in limits))
+    quantity = Figure(finding="latency-growth", label=f"time for {curve.times.kind}", limit=limits[0], unit="ms")
+    is_growing = any(line.beyond(limit) for limit in limits)
+    return _JudgedTrend(curve.times.node, quantity, line, is_growing, (curve.progress, curve.ms))
 
 
 def _slowdown_limits(times: ResponseTimes, trends: Sequence[tuple[ResponseTimes, Trend]]) -> list[Limit]:
@@ -418,12 +439,14 @@ def _report_latency_growth(run: _Run, reporter: NodeFindings, times: ResponseTim
     lacked_cpu = run.cpu_times.explains_growth(
         times, request_starts_ns, grown_ms=judged.fitted.rise, is_machine_short=cpu.is_busy or cpu.is_throttled
     )
-    reporter.report(judged.figure.finding, judged.node, _growth_text(judged), lacked_cpu=lacked_cpu)
+    causes = _causes_of_slowdown(run, reporter, judged)
+    reporter.report(judged.figure.finding, judged.node, _growth_text(judged), lacked_cpu=lacked_cpu, causes=causes)
 
 
-def _trend_row(node: str, figure: Figure, fitted: Trend, growing: bool) -> dict[str, Any]:
+def _trend_row(judged: _JudgedTrend) -> dict[str, Any]:
     """Return a table row with a fitted line's first and last value and its slope, which is per 1,000 operations.
     Dividing by `figure.size` converts to the displayed unit, such as bytes to MB."""
+    node, figure, fitted, growing, _ = judged
     return {
         "node": node,
         "what": f"{figure.label} {figure.unit}".strip(),
@@ -436,7 +459,7 @@ def _trend_row(node: str, figure: Figure, fitted: Trend, growing: bool) -> dict[
 
 def _growth_text(judged: _JudgedTrend) -> str:
     """Return a sentence such as "n1: memory grew from 20 to 35 MB, by 0.5 for 1,000 operations"."""
-    node, figure, fitted, _ = judged
+    node, figure, fitted, *_ = judged
     # `figure.size` converts to the displayed unit. A fitted line may start below zero.
     begin, end, slope = (f"{value / figure.size:,.3g}" for value in (max(fitted.begin, 0), fitted.end, fitted.slope))
     grew = f"{node}: {figure.label} grew from {begin} to {end} {figure.unit}".rstrip()

@@ -10,15 +10,16 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from checkers.checks.service.changed_consumers import vacancy_excuse
-from checkers.checks.service.owed_progress import last_send
+from checkers.checks.service.owed_progress import last_send, participants
 from checkers.checks.service.stall_search import GroupSends, stalls_of_all_readers
 from checkers.checks.service.stalls import Stall, is_machines_stall
 from checkers.excuses import LISTED, Excuse, ExcuseKind, span_s
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import DEGRADES, Effect
-from checkers.facts.fault_sizes import FaultSize
+from checkers.facts.fault_sizes import FaultSize, recorded_peers
 from checkers.facts.fault_windows import Window
 from checkers.facts.rivals import faults_during
+from checkers.facts.serving_conditions import Span, spans_without_leader, surely_down
 from checkers.text.formatting import joined
 
 
@@ -32,7 +33,7 @@ def degradation_excuses(facts: Facts, group: str, reported: Sequence[Stall]) -> 
     for stall in _joined_by_onset(stalls):
         suspects = _faults_near(facts, faults, stall)
         causes = [cause for fault in suspects if (cause := _as_cause(facts, fault, stall))]
-        is_explained = _is_as_short_as_failover(facts, stall)
+        is_explained = is_as_short_as_failover(facts, stall)
         if not is_explained and causes:
             cause_ids = tuple(cause.id for cause in causes)
             if cause_ids not in remaining_by_causes:
@@ -84,7 +85,7 @@ def _faults_near(facts: Facts, faults: Sequence[Window], stall: Stall) -> list[W
     return faults_during(faults, since, stall.end) or faults_during(faults, 0, stall.end)  # idle time delays a recovery
 
 
-def _is_as_short_as_failover(facts: Facts, stall: Stall) -> bool:
+def is_as_short_as_failover(facts: Facts, stall: Stall) -> bool:
     """Tell whether one election explains a whole outage. Every fault but a mild one can cause that."""
     progress = facts.history.meta.progress
     return facts.idle.non_idle_ns(stall.onset, stall.end) <= (progress.grace_s + progress.window_s) * 1e9
@@ -95,6 +96,8 @@ def _as_cause(facts: Facts, fault: Window, stall: Stall) -> Window | None:
 
     A user's fault counts as a pause, since nothing shows that the other nodes still heard a leader that it hit.
     """
+    if _spares_needed_links(facts, fault, stall):
+        return None
     if fault.size is not FaultSize.UNKNOWN:
         return fault if fault.size is FaultSize.HEAVY else None
     if not (_coincides(facts, fault, stall) or all(_missed_polls(facts, fault, node) for node in fault.targets)):
@@ -102,6 +105,32 @@ def _as_cause(facts: Facts, fault: Window, stall: Stall) -> Window | None:
     if fault.has(Effect.USER_DEFINED):
         return replace(fault, recorded_effects=fault.effects | {Effect.FREEZES_PROCESS})
     return fault
+
+
+def _spares_needed_links(facts: Facts, fault: Window, stall: Stall) -> bool:
+    """Tell whether a fault with `to=` impairs only links that the group did not need when it began to stall."""
+    if not (peers := recorded_peers(fault.evidence.get("inject"))):
+        return False
+    needed = _needed_hosts(facts, stall)
+    targets = needed.intersection(map(facts.history.meta.host_of, fault.targets))
+    return not any(target != peer for target in targets for peer in needed.intersection(peers))
+
+
+def _needed_hosts(facts: Facts, stall: Stall) -> set[str]:
+    """Return the hosts whose links can explain the first window of a stall: those that take part in serving the group
+    and may have run. If a majority elects and nobody led, only the voters count."""
+    meta = facts.history.meta
+    window_end = min(stall.end, stall.begin + round(meta.progress.window_s * 1e9))
+
+    def cover_window(spans: Sequence[Span]) -> bool:
+        return any(begin <= stall.begin and window_end <= end for begin, end in spans)
+
+    members = participants(facts, stall.group, at=stall.begin)
+    running = frozenset(name for name in members.names if not cover_window(surely_down(facts, name)))
+    voters = running.intersection(members.voters)
+    elects_alone = meta.elects(stall.group) == "majority" and not members.needed_roles
+    lacks_election = elects_alone and cover_window(spans_without_leader(facts, stall.group, voters))
+    return set(map(meta.host_of, voters if lacks_election else running))
 
 
 def _coincides(facts: Facts, fault: Window, stall: Stall) -> bool:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from itertools import pairwise
 
@@ -14,6 +14,7 @@ from checkers.facts.fault_windows import Window
 from checkers.facts.serving_conditions import (
     FaultState,
     Participants,
+    Span,
     after_restarts,
     fault_states,
     leadership_spans,
@@ -169,6 +170,16 @@ def _spans_owing_election(facts: Facts, group: str, clients: tuple[str, ...]) ->
         for part in _subperiods_with_quorum(facts, members, period, restarts(facts), every_client=False):
             leaderless = spans_without_leader(facts, group, frozenset(members.voters) - part.down)
             yield from clip_spans(leaderless, part.begin, part.end)
+
+
+def unbroken_obligations(facts: Facts, group: str, changes: Iterable[Span]) -> list[Obligation]:
+    """Return when a group must acknowledge sends if its grace period starts again only after these `changes`, and
+    after times in which it could not serve."""
+    able = merge_spans(_spans_able_to_serve(facts, group, tuple(facts.history.meta.clients), for_deliveries=False))
+    breaks = merge_spans(changes)
+    parts = (part for span in able for part in subtract_spans(breaks, *span))
+    after_grace = ((_end_of_grace(facts, since, for_deliveries=False), until) for since, until in parts)
+    return [Obligation(group, begin, end) for begin, end in after_grace if begin < end]
 
 
 def _end_of_grace(facts: Facts, changed_at: int, *, for_deliveries: bool) -> int:

@@ -27,6 +27,7 @@ from checkers.checks.service.owed_progress import (
     participants,
     promotions,
 )
+from checkers.checks.service.repeated_grace import repeated_grace_excuses
 from checkers.checks.service.stall_search import (
     GroupSends,
     acknowledgement_and_send_times,
@@ -307,6 +308,7 @@ def _report_group_stalls(facts: Facts, group: str, findings: Findings) -> tuple[
     with_requests = [stall for stall in stalls if stall.what != "idle"]  # "idle": clients requested nothing
     _report_longest_first(facts, with_requests, findings)
     findings.excuses += degradation_excuses(facts, group, reported=with_requests)
+    findings.excuses += repeated_grace_excuses(facts, group, reported=with_requests)
     return sends.long_obligations(), stalls
 
 

@@ -64,13 +64,13 @@ def stalls_of_all_readers(facts: Facts, group: str, allowed_ns: int, excuses: li
 class GroupSends:
     """The sends to one replica group, and the spans in which it had to acknowledge them (obligations)."""
 
-    def __init__(self, facts: Facts, group: str) -> None:
-        """Collect the times of a replica group's sends and acknowledgements, and when it had to serve (obligations)."""
+    def __init__(self, facts: Facts, group: str, owed: list[Obligation] | None = None) -> None:
+        """Collect the times of a replica group's sends and acknowledgements. `owed` replaces its usual obligations."""
         self._facts = facts
         self._group = group
         self._ack_times, self._send_times = acknowledgement_and_send_times(facts, group)
         self.allowed_silence_ns = _allowed_silence_ns(facts, self._send_times)
-        self._required_periods = send_obligations(facts, group)
+        self._required_periods = send_obligations(facts, group) if owed is None else owed
 
     def excused_silences(self) -> Iterator[Excuse]:
         """Return a record (`Excuse`) for each long gap between acknowledgements that is no violation, because the group

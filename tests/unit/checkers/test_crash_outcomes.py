@@ -175,7 +175,7 @@ def test_a_bound_and_a_run_of_an_earlier_release_take_no_excuse(meta, is_recorde
         (DURABLE | {"groups_expire": True}, ["kill"], "vanished-topic", None),
         (DURABLE, ["kill", "command"], "vanished-group", Excuse.COMMAND),
         (DURABLE, ["command", "kill"], "vanished-topic", None),
-        (DURABLE, ["kill", "corrupt"], "vanished-topic", Excuse.PLAN),
+        (DURABLE, ["kill", "destroy"], "vanished-topic", Excuse.PLAN),
     ],
 )
 def test_what_has_vanished_is_a_violation_unless_it_has_an_excuse(claims, kinds, missing, excuse):
@@ -189,7 +189,12 @@ def test_what_has_vanished_is_a_violation_unless_it_has_an_excuse(claims, kinds,
 
 @pytest.mark.parametrize(
     ("step", "end", "kind", "holds"),
-    [("corrupt", 5, "crash-damage", True), ("command", 5, "command", False), ("command", 0, "command", True)],
+    [
+        ("destroy", 5, "crash-damage", True),
+        ("corrupt", 5, "crash-damage", False),
+        ("command", 5, "command", False),
+        ("command", 0, "command", True),
+    ],
 )
 def test_a_command_excuses_a_vanished_group_only_if_it_has_deleted_the_topic(step, end, kind, holds):
     story = story_with(DURABLE)
@@ -209,7 +214,7 @@ def test_a_fault_of_a_disk_does_not_excuse_what_was_missing_before_it(lacks, val
     story = story_with()
     fault(story, "kill")
     story.add("lab", "info", "status", {"node": NODE, "answered": True, "ready": True, "lacks": lacks})
-    fault(story.at(5), "corrupt", OTHER)
+    fault(story.at(5), "destroy", OTHER)
     vanish(story, "vanished-group")
     assert check_process_health(gather(story.history())).valid is validity
 

@@ -187,6 +187,17 @@ def test_a_fault_excuses_growth_until_the_node_has_warmed_up_again_and_no_longer
     assert (warm_up.valid, warm_up.counts["file-growth (note)"]) == (Validity.VALID, 1)
 
 
+def test_a_fault_of_the_leader_excuses_only_the_slowdown_around_it() -> None:
+    lasting = steady(
+        took=lambda node, number: 4 + (node == A) * number / 1000,
+        cpu_s=lambda ops: 1e-4 * ops + 1e-8 * ops**2,
+        fault="pause",
+    )
+    assert types(lasting) == {("latency-growth", A), ("cost-growth", A)}
+    warm_up = steady(took=lambda node, number: 4 + (node == A) * number / 1000, fault="pause", fault_s=(9, 16))
+    assert (warm_up.valid, warm_up.counts["latency-growth (note)"]) == (Validity.VALID, 1)
+
+
 NO_GROWTH: dict[str, Callable[[float], float]] = {
     "private": lambda ops: 40e6 + 4000 * min(ops, 5000) + 900 * (ops % 2500),  # fills up and stays, and is collected
     "files": lambda ops: 20 + ops // 100,  # one for each small file of the log, until old ones are closed
