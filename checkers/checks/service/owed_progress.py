@@ -137,7 +137,11 @@ def _producer_hosts(facts: Facts) -> list[str]:
 def send_obligations(facts: Facts, group: str) -> list[Obligation]:
     """Return the time spans in which sends to a replica group must be acknowledged: both this group and all groups that
     get copies of its messages must be able to serve."""
-    spans = [(owed.begin, owed.end) for owed in obligations(facts, group)]
+    return _while_bound_groups_serve(facts, group, [(owed.begin, owed.end) for owed in obligations(facts, group)])
+
+
+def _while_bound_groups_serve(facts: Facts, group: str, spans: list[Span]) -> list[Obligation]:
+    """Return the parts of these spans in which all groups that get copies of a group's messages must serve."""
     for other in groups_sharing_sends(facts.history, group):
         common = []
         for owed in obligations(facts, other):
@@ -179,7 +183,7 @@ def unbroken_obligations(facts: Facts, group: str, changes: Iterable[Span]) -> l
     breaks = merge_spans(changes)
     parts = (part for span in able for part in subtract_spans(breaks, *span))
     after_grace = ((_end_of_grace(facts, since, for_deliveries=False), until) for since, until in parts)
-    return [Obligation(group, begin, end) for begin, end in after_grace if begin < end]
+    return _while_bound_groups_serve(facts, group, merge_spans(span for span in after_grace if span[0] < span[1]))
 
 
 def _end_of_grace(facts: Facts, changed_at: int, *, for_deliveries: bool) -> int:
