@@ -58,6 +58,22 @@ def _untested_parts(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
         yield Remark(RemarkKind.UNTESTED, nobody_read_text(facts, verdict.valid))
 
 
+def _untested_deliveries(_facts: Facts, verdict: Verdict) -> Iterator[Remark]:
+    recovery = verdict.record(CheckCode.RECOVERY_TIME)
+    if recovery is None or not (waits := recovery.details.get("untested deliveries")):
+        return
+    longest = max(waits, key=lambda wait: wait["to"] - wait["from"])
+    text = (
+        f"Delivery from {longest['queue']} was not tested from {longest['from']:.1f} s to {longest['to']:.1f} s, "
+        "while consumers worked off a backlog."
+    )
+    if len(waits) > 1:
+        queues = joined(sorted({wait["queue"] for wait in waits}), 3)
+        text += f" That is the longest of {len(waits)} such waits in {queues}."
+    general_text = "Delivery from some queues was not tested while consumers worked off a backlog."
+    yield Remark(RemarkKind.UNTESTED, text, general_text=general_text)
+
+
 def _missing_recount(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
     survival = verdict.record(CheckCode.ACKNOWLEDGED_SURVIVE)
     if survival is not None and survival.details.get("recounted") is False and not facts.history.breaches:
@@ -79,6 +95,7 @@ _SOURCES: Final[tuple[Callable[[Facts, Verdict], Iterator[Remark]], ...]] = (
     _declared,
     _vendor_differences,
     _untested_parts,
+    _untested_deliveries,
     missing_failover,
     downtime_conditions,
     latency_conditions,

@@ -64,12 +64,6 @@ class Members:
             have_fetched.append(bool(has_alternated or (is_newer & is_of_later_fetch).any()))
         return have_fetched or [False]
 
-    def passed_over(self, begin: int, end: int, due_since: int, allowed_ns: int) -> bool:
-        """Tell whether no backlog explains that a message waited during a span: each consumer either asked in vain for
-        over `allowed_ns`, or went on fetching messages that are so much newer than it."""
-        by_member = zip(self.asking_ns(begin, end), self.fetched_newer(begin, end, due_since + allowed_ns), strict=True)
-        return all(asking_ns > allowed_ns or has_fetched for asking_ns, has_fetched in by_member)
-
     def in_vain_ns(self, begin: int, end: int) -> list[int]:
         """Return for each consumer the time from its first to its last fruitless poll in a span; [0] without consumers.
 

@@ -28,7 +28,6 @@ from checkers.facts.held_messages import ready_times
 from checkers.facts.idle_time import IdleTime
 from checkers.facts.outages import (
     MIN_OUTAGE_NS,
-    STABLE_SERVICE_NS,
     FaultPeriod,
     Outage,
     ScopeOperations,
@@ -36,6 +35,7 @@ from checkers.facts.outages import (
     outages,
     outages_of,
 )
+from checkers.facts.passed_over_queues import allowed_recovery_ns
 from checkers.facts.send_answers import PROMISED
 from checkers.facts.subscriptions import is_nearly_idle, member_threads, subscribed_sends
 from checkers.history.columns import FAIL, HANDLE, MODE_SUBSCRIBE, NEVER, Int, Mask
@@ -130,6 +130,12 @@ class Standstills:
         is_measured_from_reads = scope.may_wait  # set only for reads, which may wait for a message
         return not is_measured_from_reads and self._longest_spare_ns(*outage.certain_span) < _required_spare_ns(outage)
 
+    def is_any_busy(self, outage: Outage) -> bool:
+        """Tell whether some consumer worked for most of an outage, and polled too little to show a stall."""
+        least_asking_ns = min(self.members.asking_ns(*outage.certain_span))
+        has_worked = 2 * least_asking_ns < outage.certain_end - outage.certain_begin
+        return has_worked and not self._have_all_polled_long_enough(outage)
+
     def _longest_spare_ns(self, begin: int, end: int) -> int:
         """Return the longest time within a span for which any one consumer handled no message. It was either polling
         (`asking_ns`, one value per consumer), or killed, paused or isolated by a fault."""
@@ -165,19 +171,12 @@ class Standstills:
         If nothing was delivered since the fault ended, a pause of the load may have hidden the outage. The deadline is
         then extended by the pauses up to the outage's proven start (`certain_begin`).
         """
-        deadline = fault_end + self._allowed_recovery_ns()
+        deadline = fault_end + allowed_recovery_ns(self._facts.history.meta)
         last_delivery = outage.possible_begin
         if last_delivery <= fault_end:
             deadline += self._facts.idle.idle_ns(fault_end, outage.certain_begin)
         onset = outage.noticed - MIN_OUTAGE_NS  # a wait is noticed once it has lasted that long
         return onset > deadline
-
-    def _allowed_recovery_ns(self) -> int:
-        """Return how long after a fault the system may need to recover and to redeliver interrupted messages."""
-        meta = self._facts.history.meta
-        recovery_ns = max(meta.recovery_ns, round(meta.progress.grace_s * 1e9), STABLE_SERVICE_NS)
-        redelivery_ns = round((meta.claims.redelivery_s or 0) * 1e9)
-        return recovery_ns + redelivery_ns
 
     def _may_be_late_effect(self, outage: Outage) -> bool:
         """Tell whether an outage may be a delayed effect of an earlier fault: it did not begin with a new fault, and

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
+from typing import NamedTuple
 
 from checkers.checks.service.consumer_standstill import STALL_THRESHOLD_NS, Standstills
 from checkers.excuses import LISTED, Excuse, ExcuseKind, span_s
 from checkers.facts.facts import Facts
 from checkers.facts.group_members import handlings_during
 from checkers.facts.outages import Outage, ScopeOperations, outages
+from checkers.facts.passed_over_queues import Silence, was_passed_over
 from checkers.facts.text import seconds_text
 from checkers.verdict import Anomaly, Findings, Severity
 
@@ -31,23 +33,38 @@ def report_long_waits(facts: Facts, waits: Sequence[ScopeOperations], allowed_s:
                 findings.found(Anomaly("rto-exceeded", Severity.UNDECIDED, text, scope=scope.name))
 
 
-def passed_over_waits(facts: Facts, waits: Sequence[ScopeOperations], standstills: Standstills) -> Iterator[Outage]:
-    """Yield the times in which nothing of a queue was handled, while busy consumers kept getting much newer messages of
-    other queues. The broker or the client may be the cause, so they are no fault's downtime."""
-    allowed_ns = round(facts.history.meta.progress.window_s * 1e9)
+class BusyWaits(NamedTuple):
+    """The long times in which nothing of a queue was handled while consumers were busy. None is a fault's downtime."""
+
+    passed_over: list[Outage]  # by the broker or by the client
+    untested: list[tuple[str, Outage]]  # with the queue, which would have looked the same if it could not deliver
+
+
+def busy_waits(facts: Facts, waits: Sequence[ScopeOperations], standstills: Standstills) -> BusyWaits:
+    """Find the long waits beside busy consumers, and divide them by whether a backlog can explain them."""
+    meta = facts.history.meta
+    window_ns = round(meta.progress.window_s * 1e9)
+    bound_ns = window_ns if meta.bounds.consumer_rto_s is None else round(meta.bounds.consumer_rto_s * 1e9)
+    found = BusyWaits([], [])
     for scope in waits:
         if scope.due is None:
             continue
         of_scope = standstills.for_scope(scope)
+        queue = scope.name.partition(" ")[2]  # empty for all queues together
+        numbers = [facts.history.queue_numbers[queue]] if queue in facts.history.queue_numbers else []
         for wait in outages(scope, facts.windows, (facts.span.load_begin, facts.span.load_end)):
-            if wait.certain_end - wait.certain_begin <= allowed_ns:
+            waited_ns = wait.certain_end - wait.certain_begin
+            if waited_ns <= min(window_ns, bound_ns):
                 continue
             if not of_scope.are_all_busy(scope, wait) and of_scope.caused_by_faults([wait]):
                 continue  # it is that fault's downtime
             oldest_due_ns = int(scope.due[scope.end > wait.certain_begin].min())
-            got_newer = any(of_scope.members.fetched_newer(*wait.certain_span, oldest_due_ns + allowed_ns))
-            if got_newer and of_scope.members.passed_over(*wait.certain_span, oldest_due_ns, allowed_ns):
-                yield wait
+            silence = Silence(numbers, wait.certain_begin, wait.certain_end, oldest_due_ns)
+            if waited_ns > window_ns and was_passed_over(facts, of_scope.members, silence, window_ns):
+                found.passed_over.append(wait)
+            elif queue and of_scope.is_any_busy(wait):
+                found.untested.append((queue, wait))
+    return found
 
 
 def _backlog_excuse(

@@ -25,7 +25,7 @@ from checkers.checks.service.consumer_standstill import (
 from checkers.checks.service.deregistration_time import Deregistration, deregistrations, longest_listing
 from checkers.checks.service.fault_recoveries import recoveries, service_recovery, single_queue_rows
 from checkers.checks.service.idle_topics import without_pauses_of_idle_topics
-from checkers.checks.service.long_waits import passed_over_waits, report_long_waits
+from checkers.checks.service.long_waits import busy_waits, report_long_waits
 from checkers.checks.service.other_groups import drop_outages_of_other_groups
 from checkers.checks.service.outage_scopes import ALL_SENDS, producers_choose_queues, scopes
 from checkers.checks.service.recovery import Recovery, span_seconds, with_unseen_margins
@@ -139,9 +139,14 @@ def _measure_outages(
 def _record_stall_without_fault(
     facts: Facts, classifier: Standstills, waits: Sequence[ScopeOperations], findings: Findings
 ) -> None:
-    """Record the longest stall of consumers that no fault explains, if there is one."""
+    """Record the longest stall of consumers that no fault explains, and the waits in which a backlog may hide one."""
     while_polling = classifier.without_fault(waits)
-    found = filter(None, [while_polling, *passed_over_waits(facts, waits, classifier)])
+    passed_over, untested = busy_waits(facts, waits, classifier)
+    if untested:
+        findings.details["untested deliveries"] = [
+            {"queue": queue, **_stall_json(wait, waits[0].idle)} for queue, wait in untested
+        ]
+    found = filter(None, [while_polling, *passed_over])
     stalls = [stall for stall in found if not is_mostly_stalled(facts, *stall.certain_span)]
     longest_stall = max(stalls, key=lambda stall: stall.certain_end - stall.certain_begin, default=None)
     if longest_stall is None:

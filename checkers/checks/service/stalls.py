@@ -43,7 +43,7 @@ class Stall:
     consumer_group: str = ""
     has_ended: bool = True
     onset: int = 0
-    were_consumers_busy: bool = False  # with newer messages of other groups
+    were_consumers_busy: bool = False  # with messages of other groups
 
 
 def fault_of_stall(facts: Facts, stall: Stall) -> str | None:

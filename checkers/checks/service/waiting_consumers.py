@@ -23,6 +23,7 @@ from checkers.facts.group_deliveries import reads_of
 from checkers.facts.group_members import Members, members_of
 from checkers.facts.held_messages import ready_times
 from checkers.facts.message_order import passed_by_consumers
+from checkers.facts.passed_over_queues import Silence, was_passed_over
 from checkers.facts.subscriptions import member_threads, subscribed_sends
 from checkers.history.columns import HANDLE, MODE_SUBSCRIBE, NEVER, OK, POLL, READ, History, Int, Mask, distinct
 from checkers.history.rare_operations import operations_of
@@ -51,7 +52,7 @@ class Readers:
     usually takes, which may wait for a full batch.
     """
 
-    history: History
+    facts: Facts
     consumer_group: str
     got: Int
     last_got: int
@@ -65,12 +66,13 @@ class Readers:
     def _members(self) -> Members:
         """The members of the consumer group that read these topics, with the times in which they were busy. Empty for
         readers outside a group, and for consumers that read their queues in order."""
-        has_members = self.consumer_group and not self.history.meta.abilities.consumers_read_in_order
+        history = self.facts.history
+        has_members = self.consumer_group and not history.meta.abilities.consumers_read_in_order
         if not has_members:
             return Members()
         # `self.queue` has the queue number of each expected message.
-        topics = {split_queue(self.history.queues[queue]).topic for queue in np.unique(self.queue).tolist()}
-        return members_of(self.history, member_threads(self.history.meta, self.consumer_group, topics))
+        topics = {split_queue(history.queues[queue]).topic for queue in np.unique(self.queue).tolist()}
+        return members_of(history, member_threads(history.meta, self.consumer_group, topics))
 
     def waited(self, low: int, high: int, window: int) -> tuple[int, int]:
         """Return since when a reader waited in vain (`high` if none did), and how many messages were due.
@@ -92,7 +94,8 @@ class Readers:
 
     def were_passed_over(self, begin: int, end: int, allowed_ns: int) -> bool:
         """Tell whether no backlog explains that messages waited during a span."""
-        return self._members.passed_over(begin, end, self.due_since(0, end), allowed_ns)
+        silence = Silence(np.unique(self.queue).tolist(), begin, end, self.due_since(0, end))
+        return was_passed_over(self.facts, self._members, silence, allowed_ns)
 
     def _waiting_since(self, is_undelivered: Mask, begin: int, end: int, allowed_ns: int) -> int:
         """Return when readers began an overlong wait for the undelivered messages; `end` if there was no such wait.
@@ -227,7 +230,7 @@ def _collect_readers(facts: Facts, is_group_queue: Mask, own_reads: Mask, consum
     is_request = own_reads & reads_under_load(facts) & is_group_queue[history.reads.queue]
     is_read_by_offset = is_request & _nonempty_offset_reads(history)
     return Readers(
-        history,
+        facts,
         consumer_group,
         got=_progress_times(history, delivered_in_load_at, is_read_by_offset),  # the times of all deliveries
         last_got=int(delivered_at[was_delivered].max(initial=-1)),
