@@ -77,8 +77,9 @@ class ExcuseKind(StrEnum):
     """A delayed message comes too early. While it waited, the clock of a node that may have led its group was wrong by
     at least that much."""
     BACKLOG = "backlog"
-    """A queue waits while a consumer works off other messages, and does not go on fetching much newer
-    ones. Beyond `consumer_rto_s`, all consumers must be busy, and one of them must get no newer messages at all."""
+    """A queue waits while one of its consumers works off other messages, and neither goes on fetching much newer ones
+    nor skips the queue's usual turns. A remark says that its delivery was not tested for that time. Beyond
+    `consumer_rto_s`, all consumers must be busy, and one of them must get no newer messages at all."""
     PREFETCH = "prefetch"
     """A message comes again after its confirmed acknowledgement, from a client that may have held it since before: no
     poll has found its buffer empty. If a fault came in between, the message must have been due for a redelivery before

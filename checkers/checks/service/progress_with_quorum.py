@@ -334,7 +334,7 @@ def _report_stall(facts: Facts, stall: Stall, pauses: Sequence[Span], findings: 
 def _other_cause_text(facts: Facts, stall: Stall, pauses: Sequence[Span]) -> str:
     """Return a clause about the first cause outside the brokers that may explain a stall; empty if none does."""
     if stall.were_consumers_busy:
-        return "; but the consumers were busy with newer messages of other queues: shorten load.handling"
+        return "; but consumers were busy with other queues: shorten load.handling"
     return (
         starvation_excuse(facts, stall)
         or machine_pause_excuse(facts, stall, pauses)
