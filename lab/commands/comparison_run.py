@@ -19,7 +19,6 @@ from lab.batch.comparison.fitting import Draft
 from lab.batch.comparison.notes import footnotes
 from lab.batch.comparison.page import write_files
 from lab.batch.comparison.table import render_text, title
-from lab.batch.executors import cores
 from lab.batch.repeated_runs import batch_code
 from lab.batch.suite import Execution, TableRuns
 from lab.batch.suite_cells import Cell
@@ -76,8 +75,7 @@ def run_comparison(
         raise PlanError("--json and --csv exclude each other; every comparison writes both files beside its page")
     drafts, about_left_out = cell_drafts(path, options, asked.vary, asked.seed_count)
     is_simulated = all(draft.tables.get("simulated") for draft in drafts)
-    jobs = asked.jobs or (cores() if is_simulated else 1)  # virtual time does not depend on other runs
-    execution = Execution(jobs, asked.scheduler, asked.fresh, carry_out if is_simulated else None)
+    execution = Execution(asked.jobs or 1, asked.scheduler, asked.fresh, carry_out if is_simulated else None)
     execution.refuse_shared_cores()
     runs_here = not (dry_run or asked.scheduler)
     if runs_here and not is_simulated:
