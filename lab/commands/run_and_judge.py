@@ -308,7 +308,7 @@ def report_again(
     from lab.commands.run_models import run_model
     from lab.finished_runs.judging import judge_run
     from lab.finished_runs.trusted_code import code_in_files
-    from lab.run.verdict.judging import store_verdict, unrepeated_checks
+    from lab.run.verdict.judging import store_report, store_verdict, unrepeated_checks
 
     folder = RunDir(path.resolve())
     if not folder.path.is_dir():
@@ -320,7 +320,10 @@ def report_again(
         history = load_history(folder.history, folder=folder.path)
         verdict = judge_run(folder.path, trusted, history=history)
         if unrepeated := unrepeated_checks(folder, verdict, history):
-            progress_display().line(f"the stored verdict and report stay: {', '.join(unrepeated)} could not run again")
+            kept = "verdict and report stay" if folder.report.exists() else "verdict stays"
+            progress_display().line(f"the stored {kept}: {', '.join(unrepeated)} could not run again")
+            if not folder.report.exists():
+                store_report(folder, verdict, history, trusted.model)
         else:
             store_verdict(folder, verdict, history, trusted.model)
     except HistoryError as error:

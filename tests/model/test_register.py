@@ -75,6 +75,10 @@ def test_a_users_model_must_be_named_again(is_stale, expected, tmp_path):
     assert check_any(folder.path, (), {"model": file}, as_json=True)[0] is expected
     assert check_any(folder.path, (), {"model": file, "budget": ("30s",)}, as_json=True)[0] is expected
     assert report_again(folder.path, model=file)[0] is expected
+    stored = folder.verdict.read_bytes()
+    folder.report.unlink()
+    assert report_again(folder.path)[0] is ExitCode.UNKNOWN
+    assert (folder.report.exists(), folder.verdict.read_bytes()) == (True, stored)
 
 
 @pytest.mark.slow

@@ -16,9 +16,14 @@ from lab.recording.rundir import RunDir
 
 def store_verdict(folder: RunDir, verdict: Verdict, history: History, model: Any) -> None:
     """Write verdict.json and report.html to a run's folder. ``model`` is the user's own model of the workload."""
+    replace_file(folder.verdict, verdict.encode())
+    store_report(folder, verdict, history, model)
+
+
+def store_report(folder: RunDir, verdict: Verdict, history: History, model: Any) -> None:
+    """Write only report.html to a run's folder."""
     from checkers.report.html import write_report
 
-    replace_file(folder.verdict, verdict.encode())
     write_report(verdict, history, folder.report, changed=_changed_settings_text(folder), model=model)
 
 
