@@ -168,7 +168,7 @@ def _defect_problem_text(exposure: Exposure, version: str) -> str:
         harm = f"lose acknowledged messages that should {_PROMISES[loss.breaks]}"
     noun = category_noun([loss])
     if version in loss.seen_in:
-        return f"a {noun} that was seen in this version can {harm}"
+        return f"a {noun} of this version can {harm}"
     return f"a {noun} can {harm}; it was seen in {listed(loss.seen_in)}, and is not ruled out for this version"
 
 

@@ -67,8 +67,8 @@ def _failed_copies(trace: LossTrace, node: str, until: int) -> list[LogEntry]:
 
 
 TYPED_TOPICS: Final = KnownLoss(
-    "Once any topic has a `message.type` or another attribute, a slave deletes its topics and fails to restore them. "
-    "After a failover they stay away, also those without a type, and nobody can send or read.",
+    "Once any topic has a `message.type` or another attribute, a slave loses even untyped topics. "
+    "After a failover nobody can send or read.",
     "rocketmq/typed-topics",
     seen_in=("5.3.3",),
     affects=Versions(first="5.3.2", last="5.3.3"),
