@@ -23,7 +23,6 @@ from typing import TYPE_CHECKING, Any, NoReturn
 import click
 
 from lab.cluster.privileges.permissions import keep_others_from_writing
-from lab.commands.option_help import with_suggestion
 from lab.commands.process_setup import set_up_process
 from lab.errors import ExitCode, LabBugError, LabError, MachineError, SetupError
 from lab.interrupts import treat_hangup_as_sigterm
@@ -136,6 +135,8 @@ class NearestGroup(click.Group):
             try:
                 return super().invoke(ctx)
             except click.NoSuchOption as error:
+                from lab.commands.option_help import with_suggestion
+
                 raise with_suggestion(error) from None
             finally:
                 erase_live_lines()
