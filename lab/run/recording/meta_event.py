@@ -17,9 +17,10 @@ from lab.plan_checks.demands import waived_by_load
 from lab.plan_checks.simulation import NOT_JUDGED
 from lab.plans.duration import NS_PER_S
 from lab.plans.plan import FAST_HEAL, Plan
-from lab.plans.topology import NAMESRV, Topology, disk_of, site_latencies
+from lab.plans.topology import NAMESRV, Topology, site_latencies
 from lab.recording.event import FORMAT
 from lab.run.cluster.testcluster import TestCluster
+from lab.run.run_size import has_stores_in_folder
 from lab.settings.restart_hazards import possible_hazards
 from lab.settings.sentences import shown_settings
 
@@ -98,7 +99,7 @@ def _latency_fields(cluster: TestCluster) -> _Fields:
     plan = cluster.plan
     if plan.simulated:
         return
-    if disk_of(plan) != "folder" or plan.cluster.names_compose_file or is_in_memory(cluster.folder.path):
+    if not has_stores_in_folder(plan) or is_in_memory(cluster.folder.path):
         yield "stores_in_memory", True
     if plan.cluster.timer_slack is not None:
         yield "timer_slack_ns", plan.cluster.timer_slack.ns
