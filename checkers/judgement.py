@@ -59,7 +59,7 @@ def _demanded_checkers(history: History, folder: Path | None) -> list[str]:
     pops = bool(history.lab("receive"))
     from_programs = history.meta.traits.from_programs
     of_bounds = [bound.check_for(pops=pops, from_programs=from_programs) for bound in history.meta.bounds.in_force()]
-    return [*planned_checks(history, folder, "add"), *of_bounds]
+    return [*planned_checks(history, folder), *of_bounds]
 
 
 def required_checkers(history: History, folder: Path | None = None) -> tuple[str, ...]:
@@ -143,7 +143,7 @@ def judge(
     except Exception as error:
         return unreadable_verdict(history, required_checkers(history, folder), error)
     if only is None:
-        without_codes += planned_checks(history, folder, "remove")
+        without_codes += planned_checks(history, folder, removed=True)
     selected = _selected_checkers(facts, folder, only_codes, without_codes)
     records = []
     for number, checker in enumerate(selected, 1):

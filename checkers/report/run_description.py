@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any, Final, Literal
+from typing import Any, Final
 
 from markupsafe import Markup, escape
 
@@ -101,12 +101,12 @@ def secrets_of_run(folder: Path | None) -> set[str]:
     return secrets_in(_plan(folder)[1])
 
 
-def planned_checks(history: History, folder: Path | None, key: Literal["add", "remove"]) -> list[str]:
-    """Return the codes of the checks that the run's plan adds or removes. A plan with another seed is not the run's,
-    and only lies beside its history."""
+def planned_checks(history: History, folder: Path | None, *, removed: bool = False) -> list[str]:
+    """Return the codes of the checks that the run's plan adds, or with `removed` those that it removes. A plan with
+    another seed is not the run's, and only lies beside its history."""
     _, plan = _plan(folder)
     table = plan.get("judge") if "seed" in plan and plan["seed"] == history.meta.seed else None
-    words = table.get(key) if isinstance(table, dict) else None
+    words = table.get("remove" if removed else "add") if isinstance(table, dict) else None
     return [code_of(Path(str(word)).name) for word in words] if isinstance(words, list) else []
 
 
