@@ -10,6 +10,7 @@ from checkers.facts.facts import gather
 from checkers.history import load_history
 from checkers.judgement import CHECKERS, Budget, Checker, compose, judge, run_checker
 from checkers.reasons import Reason, ReasonKind, SentenceKind, texts_of
+from checkers.server_evidence import with_server_evidence
 from checkers.verdict import Record, Validity
 from tests.unit.checkers.story import Story
 
@@ -40,7 +41,9 @@ def decisions(verdict):
 def test_rewording_the_checks_changes_no_decision(path):
     history = load_history(path)
     verdict = judge(history)
-    assert decisions(compose(gather(history), [reworded(record) for record in verdict.records])) == decisions(verdict)
+    facts = gather(history)
+    composed = compose(facts, [reworded(record) for record in verdict.records])
+    assert decisions(with_server_evidence(composed, facts, folder=None, recognize=None)) == decisions(verdict)
 
 
 def test_a_proven_loss_is_a_violation_with_its_finding():
