@@ -79,6 +79,12 @@ def _requires_user_check(meta: Mapping[str, Any]) -> bool:
     return any(is_check_file(str(check)) for check in value_at(meta, "required") or ())
 
 
+def _has_bound_on_programs(meta: Mapping[str, Any]) -> bool:
+    """Return whether a history's meta event limits what the user's own consumers may repeat or leave unhandled."""
+    has_bound = any(value_at(meta, "bounds", name) is not None for name in ("redelivered", "never_handled"))
+    return has_bound and bool(value_at(meta, "traits", "from_programs"))
+
+
 _PROGRAM_OBSERVATIONS: Final = (
     "program-start",
     "program-keys",
@@ -105,6 +111,8 @@ FEATURES: Final = (
     Feature(name="missing-keys", events=("program-missing-keys",)),
     # More sends of a program may have failed than the user allows.
     Feature(name="failed-sends", events=("program-failed-sends",)),
+    # The plan's bounds on consumers apply to the user's programs.
+    Feature(name="program-bounds", events=("meta",), when=_has_bound_on_programs),
     # A command needs no target and no healing. It may remove messages, and shut a node down.
     Feature(name="commands", events=(FAULT,), when=has_effect("runs-command")),
     # The target of a user's own fault may stall or exit, and a user's own check can make a run invalid.
