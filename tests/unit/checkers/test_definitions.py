@@ -79,6 +79,7 @@ def test_c1_and_c12_say_what_their_definitions_say(seed: int) -> None:
 
         decidable = ready and set(first) == set(second)
         drained = {name for _, name in (*first, *second)}
+        read_last = {name for _, name in second}
         seen = places([*reads, first, second])
         wrong: set[str] = set()
         undecided: set[str] = set() if decidable else {"undecidable"}
@@ -89,6 +90,8 @@ def test_c1_and_c12_say_what_their_definitions_say(seed: int) -> None:
                     wrong.add("vanished" if name in seen else "lost")
                 else:
                     undecided.add("lost")
+            if kind == "ok" and ready and name in drained - read_last:  # a healthy cluster had it, and then did not
+                wrong.add("vanished")
             if kind == "fail" and name in seen:
                 wrong.add("revived")
         if "z" in seen:

@@ -19,7 +19,7 @@ from lab.plans.judge_table import expected_verdict
 from lab.plans.shipped_plans import shipped_plans
 
 DRILLS = {drill.name: drill for drill in catalogue().drills}
-ONLY_REAL = ("failover", "monitoring")
+ONLY_REAL = ("monitoring",)
 SIMULATED = RunOptions(simulated=True)
 QUICKER = replace(SIMULATED, rate=20, settings=("simulation.slower_polls=4", "load.poll_pause=500ms"))
 
@@ -45,6 +45,7 @@ ANSWERS = {
     "master-silent": stops_topic(10),
     "two-pairs": stops_one_group,
     "slave-down": stops_topic(9),
+    "failover": stops_topic(9),
     "leader-killed": lambda figures: stops_topic(10)(figures) and figures.failover_s < 10,
     "leader-cut-off": stops_topic(10),
     "majority-lost": stops_topic(9),
@@ -135,7 +136,9 @@ def test_the_suite_adds_its_figures_to_the_table_of_its_folder(tmp_path):
     assert result.exit_code == 0, result.output
     ours, apaches = read_columns(tmp_path / FILE)
     assert (list(ours.figures), list(apaches.figures)) == (["namesrv-down"], ["scaling"])
-    assert (tmp_path / "drills.md").read_text() == f"{render_table([ours, apaches])}\n"
+    table, footnotes = (tmp_path / "drills.md").read_text().split("\n\nOn the column our nodes, simulated:\n\n")
+    assert table == render_table([ours, apaches])
+    assert "* Simulated in virtual time" in footnotes
     assert "a new client could send" in (tmp_path / "drills.html").read_text()
 
 

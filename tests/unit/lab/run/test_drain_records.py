@@ -17,6 +17,7 @@ def load(monkeypatch):
     monkeypatch.setattr(drain_phase, "thinned", lambda file, start_ns: [{"node": "a"}, {"node": "client"}])
     load = mock.Mock(observers=mock.AsyncMock(), thread_numbers={"client": [1]}.get)
     load.recording.sizes = {}
+    load.pool.progress = {"x": mock.Mock(skipped=2), "y": mock.Mock(skipped=3)}
     load.pool.collect = mock.AsyncMock(return_value=[mock.Mock(host=host, size=7) for host in "xy"])
     load.cluster.topology.groups = [Group("g", ("a",), ()), Group("h", ("b",), ("c",))]
     abilities = load.cluster.system.abilities
@@ -36,6 +37,7 @@ def test_everything_is_recorded_before_the_end(load):
     assert notes(load, "election") == ["a1", "a2", "b1", "b2", "c1", "c2"]
     assert (notes(load, "group-final"), load.recording.sizes) == (["state"], {"x": 7, "y": 7})
     assert record.method_calls[-2:] == [mock.call.more(), mock.call.phase("drain-end")]
+    record.skipped_load.assert_called_once_with(5)
     record.patterns.assert_called_once()
     load.observers.stop.assert_awaited_once()
 

@@ -26,20 +26,27 @@ MS = 1_000_000
 
 
 def test_a_fault_that_had_to_wait_lasts_as_long_as_another(tmp_path: Path) -> None:
-    """A pause of a node that starts slowly was healed as soon as it was proven, and counted as survived."""
+    """A node that shuts down slowly stays down for the planned time, counted from its exit."""
     journal = Journal(tmp_path / "lab.jsonl", time.monotonic_ns())
     fake = FakeWorld()
-    fake.processes.starting["broker-a-0"] = 25  # refuses so many questions before it serves
+    terminate = fake.processes.terminate
+
+    async def slow_terminate(node: str, grace_s: float, fault_id: str) -> str:
+        await asyncio.sleep(0.5)
+        return await terminate(node, grace_s, fault_id)
+
+    fake.processes.terminate = slow_terminate
     world = World(
         network=fake.network,
         processes=fake.processes,
+        endings=fake.processes,
         roles=fake.role_reports,
         rng=random.Random(1),
         now_ns=journal.now,
         patience=ProofTimeouts(),
     )
     lasting = 300 * MS
-    fault = FaultPlan("f1", "pause:broker-a-0", 10 * MS, 10 * MS + lasting)
+    fault = FaultPlan("f1", "kill:broker-a-0,signal=TERM", 10 * MS, 10 * MS + lasting)
     messages: list[str] = []
     schedule = FaultScheduler((fault,), world, FaultRecorder(journal, tmp_path / "faults.jsonl"), say=messages.append)
     asyncio.run(schedule.run(LoadClock(time.monotonic_ns())))
@@ -50,8 +57,8 @@ def test_a_fault_that_had_to_wait_lasts_as_long_as_another(tmp_path: Path) -> No
     assert done["value"]["t_done"] - injecting["time"] > lasting, "it had to wait for longer than it lasts"
     assert healing["time"] - done["value"]["t_done"] >= lasting
     begun, ended = messages
-    assert begun.startswith(f"pause:broker-a-0 (f1) at {injecting['time'] / 1e9:.1f} s: "), "the times of the report"
-    assert ended.startswith(f"pause:broker-a-0 (f1) healed at {healed['value']['t_done'] / 1e9:.1f} s: ")
+    assert begun.startswith(f"{fault.spec} (f1) at {injecting['time'] / 1e9:.1f} s: "), "the times of the report"
+    assert ended.startswith(f"{fault.spec} (f1) healed at {healed['value']['t_done'] / 1e9:.1f} s: ")
 
 
 class SlowToStart(FakeWorld):

@@ -114,7 +114,20 @@ def test_a_setting_of_apache_has_one_value(setting, tmp_path):
         assert properties[setting.name] == VALUES[setting.name][0], way
 
 
-@pytest.mark.parametrize("setting", of_servers(own_settings.DECLARED), ids=lambda setting: setting.name)
+REFUSED_BY_OUR_NODES = ("allAckInSyncStateSet", "minInSyncReplicas")
+"""Declared only so that a comparison of modes can leave them out."""
+OF_OUR_NODES = [setting for setting in of_servers(own_settings.DECLARED) if setting.name not in REFUSED_BY_OUR_NODES]
+
+
+@pytest.mark.parametrize("mode", ["master-slave", "dledger"])
+@pytest.mark.parametrize("name", REFUSED_BY_OUR_NODES)
+def test_our_nodes_refuse_a_setting_of_the_controller_mode(name, mode):
+    value, _ = VALUES[name]
+    with pytest.raises(PlanError, match=f"{name}={value} is refused"):
+        check_tables({"cluster": {"system": "python", "mode": mode}, "broker": {name: value}}, NOWHERE)
+
+
+@pytest.mark.parametrize("setting", OF_OUR_NODES, ids=lambda setting: setting.name)
 @pytest.mark.slow
 def test_a_setting_of_our_nodes_has_one_value(setting, tmp_path):
     load = load_namesrv if setting.role == NAMESRV else load_broker
