@@ -33,8 +33,8 @@ def test_a_bound_that_could_not_be_measured(bounds, left):
     assert other_failures(gather(history), replace(verdict, records=records), [])["lost"] == left
 
 
-@pytest.mark.parametrize(("end_s", "left"), [(9, ("acknowledged-survive",)), (None, ())])
-def test_only_an_endless_downtime_explains_that_nothing_was_read_back(end_s, left):
+@pytest.mark.parametrize("end_s", [9, None])
+def test_no_expected_downtime_explains_that_nothing_was_read_back(end_s):
     history = failover().end().history()
     slow = Anomaly("rto-exceeded", Severity.VIOLATION, "", "service", fault="f1")
     details = {"recoveries": [{"fault": "f1", "scope": "service", "possible": (3, end_s)}]}
@@ -43,7 +43,7 @@ def test_only_an_endless_downtime_explains_that_nothing_was_read_back(end_s, lef
         Record(CheckCode.ACKNOWLEDGED_SURVIVE, "", Validity.UNKNOWN),
     )
     verdict = replace(judge(history), records=records, required=())
-    assert other_failures(gather(history), verdict, [])["rto-exceeded"] == left
+    assert other_failures(gather(history), verdict, [])["rto-exceeded"] == ("acknowledged-survive",)
 
 
 def test_a_stall_does_not_explain_findings_about_lost_messages():
