@@ -18,7 +18,7 @@ import numpy as np
 
 from checkers.check_names import CheckCode
 from checkers.checks.declaration import Checker, has_events
-from checkers.checks.performance.cpu_shortage import DEARER, CpuTimes
+from checkers.checks.performance.cpu_shortage import CpuTimes
 from checkers.checks.performance.delivery_delay import deliveries, held_back_messages
 from checkers.checks.performance.growth import (
     FIGURES,
@@ -33,12 +33,11 @@ from checkers.checks.performance.growth import (
 )
 from checkers.checks.performance.node_findings import NodeFindings, report_unanswered
 from checkers.checks.performance.partial_slowdown import Course, courses
+from checkers.checks.performance.peer_comparison import PeerComparison, has_lacked_cpu, slow_nodes, with_enough_answers
 from checkers.checks.performance.replication_lag import replication_lags
 from checkers.checks.performance.response_times import (
     BLOCK,
     BLOCKS,
-    FOLLOWING,
-    LEADING,
     QUICK_QUANTILE,
     SENT,
     ResponseTimes,
@@ -72,17 +71,6 @@ MIN_LATENCY_SLOPE: Final = 0.02
 """A latency grows if it rises by this many ms per 1,000 operations, and ends `MIN_SLOWDOWN_RATIO` times as high."""
 SENSITIVE_LATENCY_SLOPE: Final = 0.001
 """This smaller slope is enough if nodes with other work show how much the whole machine slowed down."""
-
-SLOW_RATIO: Final = 4.0
-VERY_SLOW_RATIO: Final = 8.0
-"""A node is slow if it takes `SLOW_RATIO` times as long as its peers. At `VERY_SLOW_RATIO`, a smaller
-difference in milliseconds is enough among nodes with the same role."""
-OTHER_ROLE: Final = {LEADING: FOLLOWING, FOLLOWING: LEADING}
-CROSS_ROLE_TOLERANCE: Final = 2.0
-"""A leader is compared with followers if there is no other leader, and followers with leaders if there is no other
-follower or if all are slow. Then this many times as much is allowed."""
-MIN_ANSWERS_TO_COMPARE: Final = 30
-"""With fewer answers of a node, it is not compared with others."""
 
 CPU_COST: Final = Figure("cost-growth", "CPU time for an operation", Limit(1e-4, 0.05, 1.5), "ms")
 """The CPU time that a node needs for each operation, as far as it does not grow with what clients need."""
@@ -189,10 +177,10 @@ def _compare_with_peers(run: _Run, reporter: NodeFindings, all_times: Sequence[R
     have_different_network_delays = run.facts.history.meta.apart
     if have_different_network_delays:
         all_times = [times for times in all_times if not crosses_network(times.kind)]
-    reporter.findings.details["answers ms"] = [_median_row(times) for times in _with_enough_answers(all_times)]
+    reporter.findings.details["answers ms"] = [_median_row(times) for times in with_enough_answers(all_times)]
     middle_ns = _middle_of_load_ns(run.facts)
     second_half = [times.later(middle_ns) for times in all_times]
-    _report_slower(run, reporter, [*_slow_nodes(all_times), *_slow_nodes(second_half)])
+    _report_slower(run, reporter, [*slow_nodes(all_times), *slow_nodes(second_half)])
 
 
 def _middle_of_load_ns(facts: Facts) -> int:
@@ -466,133 +454,19 @@ def _growth_text(judged: _JudgedTrend) -> str:
     return f"{grew}, by {slope} for 1,000 operations"
 
 
-class _Peers(NamedTuple):
-    """The response times that a node's are compared with."""
-
-    times: Sequence[ResponseTimes]
-    have_same_role: bool
-
-    @property
-    def tolerance(self) -> float:
-        """The factor by which thresholds are widened, since leaders and followers do different work."""
-        return 1.0 if self.have_same_role else CROSS_ROLE_TOLERANCE
-
-
-class _PeerComparison(NamedTuple):
-    """One quantile of the response times of a node and of its peers."""
-
-    times: ResponseTimes
-    peers: _Peers
-    quantile_name: str
-    node_ms: float
-    peers_ms: float
-
-    def exceeds(self, *, factor: float, difference_ms: float) -> bool:
-        """Tell whether the node is slower than its peers by both a factor and an absolute difference."""
-        return self.node_ms >= factor * self.peers_ms and self.node_ms - self.peers_ms >= difference_ms
-
-    def is_much_slower(self) -> bool:
-        """Tell whether the node is slower than its peers by both a factor and some milliseconds. If the factor is very
-        high and the peers have the same role, fewer milliseconds are enough."""
-        if self.peers.have_same_role and self.exceeds(
-            factor=VERY_SLOW_RATIO, difference_ms=self.times.min_clear_difference_ms
-        ):
-            return True
-        tolerance = self.peers.tolerance  # 1 within a role; 2 between leaders and followers, whose work differs
-        return self.exceeds(factor=SLOW_RATIO * tolerance, difference_ms=self.times.min_difference_ms * tolerance**2)
-
-    def text(self) -> str:
-        """Return a sentence with both times and their ratio."""
-        ratio = self.node_ms / max(self.peers_ms, 1e-3)
-        return (
-            f"{self.times.node}: {self.times.kind} took {self.node_ms:,.3g} ms, "
-            f"those of its peers {self.peers_ms:,.3g} ms ({ratio:,.0f} times as long; {self.quantile_name})"
-        )
-
-
-def _with_enough_answers(all_times: Iterable[ResponseTimes]) -> list[ResponseTimes]:
-    """Return the series of response times with enough requests for a comparison, sorted by kind and node."""
-    long_enough = [times for times in all_times if len(times.asked_at) >= MIN_ANSWERS_TO_COMPARE]
-    return sorted(long_enough, key=lambda times: (times.kind, times.node))
-
-
 def _median_row(times: ResponseTimes) -> dict[str, Any]:
     """Return the table row with a node's median response time for one kind of request."""
     median_ms = round(float(np.median(times.took_ms)), 3)
     return {"node": times.node, "what": times.kind, "median": median_ms, "answers": len(times.asked_at)}
 
 
-def _slow_nodes(all_times: Iterable[ResponseTimes]) -> Iterator[_PeerComparison]:
-    """Yield a comparison for each node and kind of request in which the node is much slower than its peers."""
-    comparable = _with_enough_answers(all_times)
-    for times in comparable:
-        comparison = _much_slower_quantile(times, _peers_of(times, comparable))
-        if comparison is not None:
-            yield comparison
-
-
-def _report_slower(run: _Run, reporter: NodeFindings, comparisons: Iterable[_PeerComparison]) -> None:
+def _report_slower(run: _Run, reporter: NodeFindings, comparisons: Iterable[PeerComparison]) -> None:
     """Report nodes that are slower than their peers, only once for each node and kind of request."""
-    first: dict[tuple[str, str], _PeerComparison] = {}
+    first: dict[tuple[str, str], PeerComparison] = {}
     for comparison in comparisons:
         first.setdefault((comparison.times.node, comparison.times.kind), comparison)
     for (node, _kind), comparison in first.items():
-        reporter.report("slower", node, comparison.text(), lacked_cpu=_lacked_cpu(run.cpu_times, comparison))
-
-
-def _peers_of(times: ResponseTimes, all_times: Sequence[ResponseTimes]) -> _Peers:
-    """Return the response times to compare a node with: those of other nodes for the same kind of request.
-
-    For status requests, the kind is the node's role (`LEADING`, `FOLLOWING`). The other role is used if the node is
-    alone in its own, or if all followers are slow, since none of them would then stand out.
-    """
-    same_kind = [other for other in all_times if other.kind == times.kind and other.node != times.node]
-    is_alone_in_role = times.kind in (LEADING, FOLLOWING) and not same_kind
-    if is_alone_in_role or (times.kind == FOLLOWING and _are_all_followers_slow(all_times)):
-        return _peers_in_other_role(times.kind, all_times)
-    return _Peers(same_kind, have_same_role=True)
-
-
-def _peers_in_other_role(role: str, all_times: Sequence[ResponseTimes]) -> _Peers:
-    """Return the leaders' response times for a follower, and the followers' for a leader."""
-    return _Peers([times for times in all_times if times.kind == OTHER_ROLE[role]], have_same_role=False)
-
-
-def _are_all_followers_slow(all_times: Sequence[ResponseTimes]) -> bool:
-    """Tell whether every follower answers status requests much more slowly than the leaders, at some quantile."""
-    leaders = _peers_in_other_role(FOLLOWING, all_times)
-    followers = [times for times in all_times if times.kind == FOLLOWING]  # here `kind` names the node's role
-    return all(_much_slower_quantile(follower, leaders) is not None for follower in followers)
-
-
-def _lacked_cpu(cpu_times: CpuTimes, comparison: _PeerComparison) -> bool:
-    """Tell whether waiting for a free CPU explains why a node is slower than its peers. A node that needs much more CPU
-    time per operation than peers in the same role is not excused."""
-    requests, peers = comparison.times, comparison.peers
-    span = (int(requests.asked_at[0]), int(requests.answered_at[-1]))
-    if peers.have_same_role and _uses_more_cpu(cpu_times, requests.node, peers, span):
-        return False
-    cpu_wait_ms = cpu_times.explains(requests.node, *span)  # how much of one latency such waits may explain
-    return comparison.node_ms - comparison.peers_ms <= cpu_wait_ms * peers.tolerance  # more lenient across roles
-
-
-def _uses_more_cpu(cpu_times: CpuTimes, node: str, peers: _Peers, span: tuple[int, int]) -> bool:
-    """Tell whether a node's CPU time per operation in a span is at least `DEARER` times its peers' median."""
-    peers_cost = float(np.median([cpu_times.cost(peer.node, *span) for peer in peers.times]))
-    return cpu_times.cost(node, *span) >= DEARER * peers_cost
-
-
-def _much_slower_quantile(times: ResponseTimes, peers: _Peers) -> _PeerComparison | None:
-    """Return the comparison at the first quantile at which a node is much slower than its peers, if there is one."""
-    if not peers.times:
-        return None
-    for quantile, quantile_name in times.shares:
-        node_ms = float(np.quantile(times.took_ms, quantile))
-        peers_ms = float(np.median([np.quantile(peer.took_ms, quantile) for peer in peers.times]))
-        comparison = _PeerComparison(times, peers, quantile_name, node_ms, peers_ms)
-        if comparison.is_much_slower():
-            return comparison
-    return None
+        reporter.report("slower", node, comparison.text(), lacked_cpu=has_lacked_cpu(run.cpu_times, comparison))
 
 
 CHECKER: Final = Checker(

@@ -24,8 +24,6 @@ from checkers.checks.service.follower_catch_up import catch_up_text
 from checkers.checks.service.owed_progress import (
     Obligation,
     last_send,
-    participants,
-    promotions,
 )
 from checkers.checks.service.repeated_grace import repeated_grace_excuses
 from checkers.checks.service.stall_search import (
@@ -46,6 +44,7 @@ from checkers.checks.service.stalls import (
     stall_text,
     starvation_excuse,
 )
+from checkers.checks.service.unrecoverable_groups import why_unrecoverable
 from checkers.drain_rules import EARLY_END, DrainRule
 from checkers.facts.drain import Step, group_scopes, split_queue
 from checkers.facts.early_ends import without_last_failures
@@ -60,7 +59,6 @@ from checkers.facts.serving_conditions import (
     restarts,
 )
 from checkers.facts.text import seconds_text
-from checkers.history.columns import NEVER
 from checkers.history.meta import GRACE_MOST_S, Meta
 from checkers.summary import ENDLESS_STALLS
 from checkers.verdict import Anomaly, Findings, Record, Severity
@@ -382,7 +380,7 @@ def _never_ready_anomaly(facts: Facts, group: str) -> Anomaly:
 def _readiness_doubts(facts: Facts, group: str) -> str:
     """Return clauses, each after "; ", that tell why a group may not be to blame for not becoming ready."""
     doubts = ""
-    if reason := _why_unrecoverable(facts, group):
+    if reason := why_unrecoverable(facts, group):
         doubts = f"; {reason}"
     elif not _is_healed(facts, group):
         doubts = "; whether everything was healed is not proven"
@@ -457,7 +455,7 @@ def _hang_ended_by_restart(facts: Facts, group: str) -> Anomaly | None:
 
 def _can_recover_alone(facts: Facts, group: str) -> bool:
     """Tell whether all faults were healed, and left no damage that only an operator can repair."""
-    return _is_healed(facts, group) and not _why_unrecoverable(facts, group)
+    return _is_healed(facts, group) and not why_unrecoverable(facts, group)
 
 
 def _was_restarted_too_early(facts: Facts, group: str, waited_s: float) -> bool:
@@ -550,41 +548,6 @@ def _last_disturbance(facts: Facts, group: str) -> int:
     restart_ends = [end for _node, _begin, end in restarts(facts)]
     final_restart = facts.drain.time(DrainRule.RESTARTED, group_scopes(group))
     return max([*fault_ends, *restart_ends, final_restart])
-
-
-def _why_unrecoverable(facts: Facts, group: str) -> str:
-    """Return why a group cannot be expected to recover without an operator, for example because too many of its voters
-    lost their disks. Return "" if it should recover by itself."""
-    final_members = participants(facts, group, at=int(NEVER))
-    quorums = [(final_members.voters, final_members.quorum), *final_members.needed_roles]  # such as controllers
-    for nodes, needed in quorums:
-        if text := _lost_quorum_text(facts, nodes, needed):
-            return text
-    return _needs_operator_text(facts, group, final_members.voters)
-
-
-def _wiped_nodes(facts: Facts) -> set[str]:
-    """Return the nodes whose store a fault has destroyed."""
-    return {node for fault in facts.windows if fault.has(Effect.LOSES_STORE) for node in fault.targets}
-
-
-def _lost_quorum_text(facts: Facts, nodes: Sequence[str], needed: int) -> str:
-    """Return a sentence if so many nodes were destroyed for good that fewer than `needed` are left; else ""."""
-    destroyed_for_good = _wiped_nodes(facts) & facts.drain.excluded
-    gone = [node for node in nodes if node in destroyed_for_good]
-    if gone and len(nodes) - len(gone) < needed:
-        return f"{', '.join(gone)} lost their disks, and no quorum of {needed} is left to agree on others"
-    return ""
-
-
-def _needs_operator_text(facts: Facts, group: str, voters: Sequence[str]) -> str:
-    """Return a sentence if a group without automatic elections had a voter wiped or promoted; else ""."""
-    meta = facts.history.meta
-    has_no_elections = meta.elects(group) in ("by-hand", "never")
-    has_wiped_voter = bool(_wiped_nodes(facts).intersection(voters))
-    if has_no_elections and (has_wiped_voter or promotions(facts, group)):
-        return f"a node was destroyed or promoted, and only an operator can give the {meta.words.leader} its role"
-    return ""
 
 
 CHECKER: Final = Checker(
