@@ -328,11 +328,10 @@ class _ReportedOffsets:
         is_truncatable: Mask = is_truncatable_queue[self.rows.queue]
         if not is_truncatable.any() or not len(self.history.sends):
             return is_truncatable
-        abilities = self.history.meta.abilities
         send_row = np.where(self.rows.value >= 0, self.send_by_value[self.rows.value], -1)  # -1: no known send
-        if abilities.reads_committed:
+        if self.history.meta.abilities.reads_committed:
             is_truncatable &= ~sent_after_disk_losses(self.history, faults, self.rows.queue, send_row)
-        elif not abilities.acknowledgements_name_node:
+        else:
             replaced_at = self._replacement_times()
             is_truncatable &= ~outside_leader_changes(self.history, faults, self.rows.queue, send_row, replaced_at)
         return is_truncatable

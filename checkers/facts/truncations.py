@@ -12,7 +12,7 @@ from checkers.facts.drain import promises, split_queue
 from checkers.facts.fault_effects import CHANGES_ROLES, TAKES_COPIES, Effect
 from checkers.facts.fault_windows import Window
 from checkers.facts.rivals import end_of
-from checkers.history.columns import OK, History, Int, Mask
+from checkers.history.columns import NEVER, OK, History, Int, Mask
 from checkers.history.meta import GroupMeta
 
 
@@ -78,8 +78,15 @@ def outside_leader_changes(
 
 
 def _leader_change_spans(history: History, faults: tuple[Window, ...], group: str) -> Iterator[tuple[int, int]]:
-    """Yield the spans in which a group's leader may have changed; nothing if no node reports that it leads."""
-    if not (reports := _leader_reports(history, group)):
+    """Yield the spans in which a group's leader may have changed.
+
+    Without reports of leaders, or where a replaced master may go on taking messages, nothing shows when a change ended.
+    """
+    reports = _leader_reports(history, group)
+    if not reports or history.meta.abilities.acknowledgements_name_node:
+        begins = [fault.disturbs_from for fault in faults] + [event.time for event in history.lab("node-exit")]
+        begins += _first_send_times(history, group)[1:]
+        yield min(begins, default=0), int(NEVER)
         return
     leaders = {node for _, node in reports}
     for (since, earlier), (until, later) in pairwise(reports):
@@ -90,6 +97,16 @@ def _leader_change_spans(history: History, faults: tuple[Window, ...], group: st
     for event in history.lab("node-exit"):
         if isinstance(event.value, dict) and str(event.value.get("node")) in leaders:
             yield event.time, event.time
+
+
+def _first_send_times(history: History, group: str) -> list[int]:
+    """Return when each node that has answered sends to a group got its first one, in ascending order."""
+    sends = history.sends
+    queues = [number for number, queue in enumerate(history.queues) if split_queue(queue).group == group]
+    names_node = (sends.node >= 0) & np.isin(sends.queue, queues)
+    nodes = sends.node[names_node]
+    sent_at = history.events.time[sends.invoked[names_node]]
+    return sorted(int(sent_at[nodes == node].min()) for node in np.unique(nodes))
 
 
 def _has_fault_replaced_log(history: History, faults: tuple[Window, ...], group: str) -> bool:
