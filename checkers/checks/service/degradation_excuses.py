@@ -18,6 +18,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import DEGRADES, Effect
 from checkers.facts.fault_sizes import FaultSize, recorded_peers
 from checkers.facts.fault_windows import Window
+from checkers.facts.leaderships import leaderships
 from checkers.facts.rivals import faults_during
 from checkers.facts.serving_conditions import Span, spans_without_leader, surely_down
 from checkers.text.formatting import joined
@@ -113,7 +114,21 @@ def _spares_needed_links(facts: Facts, fault: Window, stall: Stall) -> bool:
         return False
     needed = _needed_hosts(facts, stall)
     targets = needed.intersection(map(facts.history.meta.host_of, fault.targets))
-    return not any(target != peer for target in targets for peer in needed.intersection(peers))
+    links = {frozenset((target, peer)) for target in targets for peer in needed.intersection(peers) if target != peer}
+    return links <= _unused_client_links(facts, stall)
+
+
+def _unused_client_links(facts: Facts, stall: Stall) -> set[frozenset[str]]:
+    """Return the links between clients and replicas that never led, if sends stall and name servers route them.
+
+    On other systems a client may reach the leader through a follower, and on any system a consumer may read from one.
+    """
+    meta = facts.history.meta
+    leaders = {period.node for period in leaderships(facts, stall.group)}
+    if stall.what != "send" or not meta.abilities.has_name_servers or not leaders:
+        return set()
+    followers = set(meta.groups[stall.group].nodes) - leaders
+    return {frozenset((meta.host_of(node), client)) for node in followers for client in meta.clients}
 
 
 def _needed_hosts(facts: Facts, stall: Stall) -> set[str]:
