@@ -21,20 +21,25 @@ from checkers.verdict import Verdict
 NO_FAILOVER: Final = Remark(
     RemarkKind.NO_FAILOVER, "No failover took place, so this does not show what one would lose."
 )
+UNSEEN_FAILOVER: Final = Remark(RemarkKind.NO_FAILOVER, "No node reported that it leads, so no failover is shown.")
 
 
 def missing_failover(facts: Facts, _verdict: Verdict) -> Iterator[Remark]:
-    """Yield a remark if every replicated group has kept its leader through all faults."""
+    """Yield a remark if every replicated group has kept its leader through all faults, or nothing shows who led."""
     if not facts.windows:
         return
     leader_counts = []
     first_fault_at = min(fault.inject_begin for fault in facts.windows)
     for name, group in facts.history.meta.groups.items():
-        periods = leaderships(facts, name) if len(group.nodes) > 1 else []
+        if len(group.nodes) <= 1:
+            continue
+        periods = leaderships(facts, name)
         earlier_count = sum(period.first <= first_fault_at for period in periods)
         leader_counts.append(len({period.node for period in periods[max(0, earlier_count - 1) :]}))
     if max(leader_counts, default=0) == 1:
         yield NO_FAILOVER
+    elif leader_counts and not any(leader_counts) and not any(fault.has(Effect.PROMOTES) for fault in facts.windows):
+        yield UNSEEN_FAILOVER
 
 
 def downtime_conditions(facts: Facts, verdict: Verdict) -> Iterator[Remark]:

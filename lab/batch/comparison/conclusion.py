@@ -69,7 +69,7 @@ def conclusion(comparison: Comparison) -> str:
     unharmed = "lost nothing" if has_messages else "passed"
     predicates = {
         Standing.KEPT: "kept all acknowledged messages" if has_messages else "passed",
-        Standing.NO_FAILOVER: f"{unharmed}, but had no failover",
+        Standing.NO_FAILOVER: f"{unharmed}, but showed no failover",
         Standing.NO_FAULT: f"{unharmed}, but met no fault",
         Standing.LOST: "lost messages",
         Standing.UNHANDLED: "had messages that no consumer handled",

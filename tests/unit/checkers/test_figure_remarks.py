@@ -29,3 +29,9 @@ def test_only_an_injected_fault_has_a_downtime(verified):
     story.tell("0>s(b) 0<s(b)@1").fault("k", "kill", "heal", targets=[A]).tell("0>s(c) 0<s(c)@2")
     verdict = judge(story.history())
     assert (verdict.fault_rows[0].rto is not None) is (verified is True)
+
+
+@pytest.mark.parametrize(("kind", "is_missing"), [("kill", True), ("promote", False)])
+def test_without_reports_of_leaders_only_a_promotion_shows_a_failover(kind, is_missing):
+    story = RaftStory().tell("0>s(a) 0<s(a)@0").fault("f", kind, targets=[A]).tell("0>s(b) 0<s(b)@1")
+    assert (RemarkKind.NO_FAILOVER in [remark.kind for remark in judge(story.history()).remarks]) is is_missing
