@@ -33,8 +33,7 @@ if TYPE_CHECKING:
         witness_operations,
     )
     from checkers.linearizability.models import NAMES as MODELS
-    from checkers.report.history_page.page import write_report
-    from checkers.run_logs import check
+    from checkers.run_logs import check, write_report
 
 __all__ = [
     "MODELS",
@@ -58,8 +57,7 @@ _STABLE: Final = lazy_exports(
     __name__,
     {
         "api": " ".join(name for name in __all__ if name not in ("MODELS", "check", "write_report")),
-        "run_logs": "check",
-        "report.history_page.page": "write_report",
+        "run_logs": "check write_report",
     },
 )
 

@@ -1,7 +1,8 @@
-"""`checkers.check`, whose answer for the model `append-log` agrees with a run's line `linearizable`."""
+"""`checkers.check` and `write_report`, whose answer for `append-log` agrees with a run's line `linearizable`."""
 
 from __future__ import annotations
 
+import os
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -42,6 +43,23 @@ def check(
         return decision
     is_whole_run = history.format == "lab" and history.events > 0  # a part of a file has no count of events
     return _with_answer_of_run(decision, Path(history.path)) if is_whole_run else decision
+
+
+def write_report(history: HistoryLike, model: ModelLike, path: str | os.PathLike[str], **options: Any) -> Decision:
+    """Check a history, write its page to `path`, and return the decision.
+
+    The history, the model and the `options` are those of `check`, which also says what is raised.
+    """
+    from checkers.report.history_page.checked import CheckedHistory  # imported late, since `check` does without them
+    from checkers.report.history_page.counter_example import counter_example
+    from checkers.report.history_page.page import render_page
+    from checkers.safe_files import replace_file
+
+    model = model() if isinstance(model, type) else model
+    loaded = api.loaded_history(history, model, options.get("init"))
+    checked = CheckedHistory(loaded, model, check(loaded, model, **options), options)
+    replace_file(Path(path), render_page(checked, counter_example(checked)))
+    return checked.decision
 
 
 def _with_answer_of_run(decision: Decision, path: Path) -> Decision:

@@ -2,23 +2,21 @@
 
 from __future__ import annotations
 
-import os
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
-from checkers.api import Decision, History, HistoryLike, ModelLike, check, loaded_history
+from checkers.api import Decision, History
 from checkers.linearizability.formats.fields import Fields
 from checkers.linearizability.garbage_collection import garbage_collection_paused
 from checkers.report.assets import history_assets, pack_data, templates
 from checkers.report.history_page.checked import CheckedHistory
-from checkers.report.history_page.counter_example import CounterExample, counter_example
+from checkers.report.history_page.counter_example import CounterExample
 from checkers.report.history_page.example_picture import example_picture
 from checkers.report.history_page.faults import read_faults
 from checkers.report.history_page.labels import label, lines_text
 from checkers.report.history_page.viewer_data import OPERATIONS_MAX, Excerpt, ViewerData
-from checkers.safe_files import replace_file
 
 if TYPE_CHECKING:
     from checkers.report.history_page.run_result import LogJudge, RunResult
@@ -27,18 +25,6 @@ DATA_BYTES_MAX: Final = 9_000_000
 """The size of the packed data, so that a page stays below 10 MB. A page that would be larger shows fewer operations."""
 
 ANOMALIES_LISTED: Final = 40
-
-
-def write_report(history: HistoryLike, model: ModelLike, path: str | os.PathLike[str], **options: Any) -> Decision:
-    """Check a history, write its page to `path`, and return the decision.
-
-    The history, the model and the `options` are those of `check`, which also says what is raised.
-    """
-    model = model() if isinstance(model, type) else model
-    loaded = loaded_history(history, model, options.get("init"))
-    checked = CheckedHistory(loaded, model, check(loaded, model, **options), options)
-    replace_file(Path(path), render_page(checked, counter_example(checked)))
-    return checked.decision
 
 
 def render_page(

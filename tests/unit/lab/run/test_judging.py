@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 import brokerlab
+from checkers import write_report
 from checkers.verdict import Validity
 from lab.cluster.cleanup.manifest import Owner
 from lab.commands.check_model import CheckOptions, check_model
@@ -130,6 +131,7 @@ def test_strict_logs_are_unknown_where_the_line_of_the_run_is(tmp_path: Path) ->
         assert check_model(folder.history, strict, as_json=as_json)[0] is ExitCode.UNKNOWN
     for given in (folder.path, folder.history, brokerlab.History.read(folder.history, "append-log")):
         assert brokerlab.check(given, "append-log").verdict == "unknown"
+        assert write_report(given, "append-log", tmp_path / "page.html").verdict == "unknown"
 
 
 @pytest.mark.parametrize(("returned", "code"), [("", 0), ("[]", 0), ("['too few']", 1), ("False", 3)])
