@@ -54,7 +54,7 @@ from checkers.facts.send_answers import (
 from checkers.fault_row import Proof
 from checkers.history.columns import NEVER, Int, Mask
 from checkers.latency_names import SKIPPED
-from checkers.summary import RECOVERY_VERSION, outage_text
+from checkers.summary import RECOVERY_VERSION, RecoveryState, outage_text
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
 NAME: Final = CheckCode.RECOVERY_TIME
@@ -112,13 +112,15 @@ def _drop_figures_of_failed_injections(facts: Facts, findings: Findings) -> None
         if not (fault.has_hit and fault.injected is Proof.FALSE and is_only_cause):
             failed.add(fault.id)
     for name in failed:
-        details["service"].pop(name, None)
         details.get("queues", {}).pop(name, None)
         findings.metrics.pop(f"RTO {name} s", None)
         findings.metrics.pop(f"consumer RTO {name} s", None)
-    details["recoveries"] = [row for row in details["recoveries"] if row["fault"] not in failed]
+    for row in (*details["service"].values(), *details["recoveries"]):
+        if row["fault"] in failed:  # its keys stay, since programs read them
+            row.update(state=RecoveryState.NO_DATA, rto=[0.0, None], gap=0.0)
+            row.update(certain=None, after_heal=None, with_later_faults=None, since=None)
     for outage in details["service"].values():
-        outage["shared_with"] = [name for name in outage["shared_with"] if name not in failed]
+        outage["shared_with"] = [name for name in outage["shared_with"] if failed.isdisjoint((name, outage["fault"]))]
 
 
 def _measure_outages(

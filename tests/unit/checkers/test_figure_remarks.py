@@ -28,7 +28,8 @@ def test_only_an_injected_fault_has_a_downtime(verified):
     story = RaftStory().tell("0>s(a) 0<s(a)@0").fault("k", "kill", targets=[A], verified=verified)
     story.tell("0>s(b) 0<s(b)@1").fault("k", "kill", "heal", targets=[A]).tell("0>s(c) 0<s(c)@2")
     verdict = judge(story.history())
-    assert (verdict.fault_rows[0].rto is not None) is (verified is True)
+    assert (verdict.fault_rows[0].rto["state"] != "no data") is (verified is True)
+    assert (verdict.summary.rto_s is not None) is (verified is True)
 
 
 @pytest.mark.parametrize(("kind", "is_missing"), [("kill", True), ("promote", False)])
