@@ -36,8 +36,8 @@ class ExcuseKind(StrEnum):
     """A command counts as a fault, and starts a grace period, around each of its recorded effects: a new leader, the
     exit of a node, or the deletion of the topic. An effect that another fault may have had does not count."""
     GRACE_PERIOD = "grace-period"
-    """A group serves nobody during the grace period after the start of the load, a fault or a healing. Where a
-    majority elects, a run is unknown if only the faults of spare followers have prolonged that period."""
+    """A group serves nobody during the grace period after the start of the load, a fault or a healing. Where the
+    cluster elects, a run is unknown if only the faults of spare followers have prolonged that period."""
     DEGRADED_NODE = "degraded-node"
     """A group stalls while a node that it needs has a bad link, a bad disk, a resource limit or a user's fault. The
     fault's size, unanswered status requests, or a stall that begins and ends with the fault must show the cause."""

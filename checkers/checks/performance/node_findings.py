@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from msgspec.structs import replace
+
 from checkers.checks.bystander_faults import hits_only_bystanders
 from checkers.checks.fault_excuses import excuse_by_faults
 from checkers.checks.performance.response_times import UnansweredRequest
@@ -14,12 +16,14 @@ from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_sizes import FaultSize
 from checkers.facts.fault_windows import Window
 from checkers.facts.node_samples import NodeSamples
-from checkers.facts.rivals import faults_in_reach
+from checkers.facts.rivals import end_of, faults_in_reach
 from checkers.facts.text import seconds_text
 from checkers.verdict import Anomaly, Findings, Severity
 
 MIN_UNANSWERED_FOR_VIOLATION: Final = 3
 """Fewer unanswered requests than this may be accidents, and are notes."""
+SETTLED_AFTER_NS: Final = 30_000_000_000
+"""So long after a fault, clients have new routes, and nothing shows that it still delays answers."""
 
 
 class NodeFindings:
@@ -59,17 +63,21 @@ class NodeFindings:
         *,
         lacked_cpu: bool = False,
         event: int | None = None,
+        is_cause_proven: bool = True,
         is_rare: bool = False,
         causes: Sequence[Window] | None = None,
     ) -> None:
         """Add a finding with an `event` as evidence. One that `is_rare` may be an accident, and is a note.
 
-        `causes` are the faults that can explain it; by default the node's `lasting_faults`.
+        `causes` are the faults that can explain it; by default the node's `lasting_faults`. Unless
+        `is_cause_proven`, their excuse has no evidence.
         """
         severity = Severity.NOTE
         if self._is_promised and not is_rare:
             faults = self.lasting_faults(node) if causes is None else causes
             excuse = self._excuse(f"{kind} of {node}", node, faults, lacked_cpu)
+            if excuse is not None and not is_cause_proven:
+                excuse = replace(excuse, evidence=())
             if excuse is None:
                 severity = Severity.VIOLATION
             elif excuse not in self.findings.excuses:
@@ -91,12 +99,28 @@ class NodeFindings:
 def report_unanswered(reporter: NodeFindings, finding_type: str, requests: Sequence[UnansweredRequest]) -> None:
     """Report requests that got no timely answer while their node served others; only as notes if they are few."""
     are_few = len(requests) < MIN_UNANSWERED_FOR_VIOLATION
+    late = {request for request in requests if _is_after_all_faults(reporter.faults, request)}
+    are_many_late = len(late) >= MIN_UNANSWERED_FOR_VIOLATION
     for request in requests:
         earlier = [fault for fault in reporter.lasting_faults(request.node) if fault.disturbs_from <= request.ended]
         recent = faults_in_reach(reporter.faults, request.asked_at, request.ended)  # a follower may be catching up
         causes = earlier or [fault for fault in recent if fault.size is not FaultSize.MILD]
         text = _unanswered_text(request)
-        reporter.report(finding_type, request.node, text, event=request.index, is_rare=are_few, causes=causes)
+        reporter.report(
+            finding_type,
+            request.node,
+            text,
+            event=request.index,
+            is_rare=are_few,
+            causes=causes,
+            is_cause_proven=not (are_many_late and request in late),
+        )
+
+
+def _is_after_all_faults(faults: Sequence[Window], request: UnansweredRequest) -> bool:
+    """Tell whether every fault before a request had ended long ago."""
+    earlier = (fault for fault in faults if fault.disturbs_from <= request.ended)
+    return all(end_of(fault) + SETTLED_AFTER_NS < request.asked_at for fault in earlier)
 
 
 def _unanswered_text(request: UnansweredRequest) -> str:

@@ -45,11 +45,13 @@ def _allowed_silence_ns(facts: Facts, send_times: Int) -> int:
     return max(round(facts.history.meta.progress.window_s * 1e9), round(MIN_STALL_SEND_INTERVALS * send_interval_ns))
 
 
-def stalls_of_all_readers(facts: Facts, group: str, allowed_ns: int, excuses: list[Excuse]) -> Iterator[Stall]:
+def stalls_of_all_readers(
+    facts: Facts, group: str, allowed_ns: int, excuses: list[Excuse], owed: list[Obligation] | None = None
+) -> Iterator[Stall]:
     """Yield the stalls of a replica group's deliveries to each consumer group, and to the other readers.
 
     A stall is a wait for an available message that exceeds `allowed_ns` plus the usual duration of a read. Those that a
-    backlog explains are added to `excuses` instead.
+    backlog explains are added to `excuses` instead. `owed` replaces the usual obligations.
     """
     meta = facts.history.meta
     if not meta.traits.sends_messages:
@@ -58,7 +60,7 @@ def stalls_of_all_readers(facts: Facts, group: str, allowed_ns: int, excuses: li
         allowed_ns += round((meta.claims.redelivery_s or 0) * 1e9)
     for readers in readers_of(facts, queues_of(facts, group)):
         usual_read_ns = readers.usual_ns
-        yield from _delivery_stalls(facts, group, readers, allowed_ns + usual_read_ns, excuses)
+        yield from _delivery_stalls(facts, group, readers, allowed_ns + usual_read_ns, excuses, owed)
 
 
 class GroupSends:
@@ -126,14 +128,14 @@ def _strictly_between(sorted_times: Int, begin: int, end: int) -> Int:
 
 
 def _delivery_stalls(
-    facts: Facts, group: str, readers: Readers, allowed_ns: int, excuses: list[Excuse]
+    facts: Facts, group: str, readers: Readers, allowed_ns: int, excuses: list[Excuse], owed: list[Obligation] | None
 ) -> Iterator[Stall]:
     """Yield the stalls in which a broker group had to deliver, but its waiting readers got nothing.
 
     A stall is a gap between deliveries in which the readers waited for longer than `allowed_ns`.
     """
     delivery_times = readers.got
-    for since, until in _spans_requiring_delivery(facts, group):
+    for since, until in _spans_requiring_delivery(facts, group, owed):
         for gap_begin, gap_end in gaps(delivery_times, since, until, allowed_ns):
             waiting_since, backlog = readers.waited(gap_begin, gap_end, allowed_ns)
             if gap_end - waiting_since > allowed_ns:
@@ -179,13 +181,13 @@ def _delivery_stall(group: str, readers: Readers, *, begin: int, end: int, backl
     )
 
 
-def _spans_requiring_delivery(facts: Facts, group: str) -> Iterator[Span]:
+def _spans_requiring_delivery(facts: Facts, group: str, owed: list[Obligation] | None) -> Iterator[Span]:
     """Yield the time spans in which a replica group must deliver messages, because all clients can reach it.
 
     Pauses of the producers soon after a fault are cut out: nothing new is sent, and redeliveries are not yet due.
     """
     pauses = _idle_redelivery_spans(facts)
-    for reachable in obligations(facts, group, every_client=True):
+    for reachable in obligations(facts, group, every_client=True) if owed is None else owed:
         yield from subtract_spans(pauses, reachable.begin, reachable.end)  # its parts outside the pauses
 
 

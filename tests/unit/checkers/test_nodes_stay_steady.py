@@ -343,6 +343,13 @@ def test_an_answer_that_never_came_while_others_were_served_is_found() -> None:
     assert (once.valid, once.counts["unanswered (note)"]) == (Validity.VALID, 1)
 
 
+@pytest.mark.parametrize(("first_s", "expected"), [(5, Validity.VALID), (34, Validity.UNKNOWN)])
+def test_a_fault_excuses_missing_answers_only_for_a_while(first_s, expected):
+    unanswered = {(first_s + 2 * turn) * RATE for turn in range(4)}
+    record = steady(ops=44 * RATE, took=lambda node, number: 2000 if number in unanswered else 1, fault="pause")
+    assert (record.valid, record.counts["unanswered (note)"]) == (expected, 4)
+
+
 def test_polls_without_an_answer_are_found_though_their_host_has_no_other_reader() -> None:
     lost: list[Row] = []
     for number in range(1, 5):
