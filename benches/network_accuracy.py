@@ -10,7 +10,7 @@ from benches.figures import Figure
 from lab.cluster.networking.hosts import Hosts
 from lab.cluster.networking.interfaces import HostInterfaces
 from lab.cluster.networking.network import LabNetwork
-from nemesis.impairment import Impairment, probe_statistics
+from nemesis.levers.impairment import Impairment, probe_statistics
 from nemesis.world import Pair
 
 HOSTS: Final = tuple(f"host-{number}" for number in range(1, 13))

@@ -18,7 +18,7 @@ from typing import Any, Final, Protocol, runtime_checkable
 
 from lab.container_spec import Completed, Container, Endpoint
 from nemesis import world
-from nemesis.file_moments import FileWatch
+from nemesis.timing.file_moments import FileWatch
 from nemesis.world import PortState
 
 ASK_TIMEOUT_S: Final = 1.0

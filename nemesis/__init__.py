@@ -1,11 +1,17 @@
 """Faults: how to inject them, how to heal them and how to prove both. When they happen is the lab's decision.
 
+Begin to read at `fault` and `kind`. The faults are grouped by what they break: `network`, `processes`, `resources`,
+`restarts`, `topology`, `clients` and `custom`. They share `parsing`, `timing` and `levers`.
+
 Each name and each module is imported when it is first used, so that a process loads only the faults that it needs.
 """
 
 import importlib
 import importlib.util
+import sys
 from typing import TYPE_CHECKING, Any, Final
+
+from nemesis.released_paths import OldPathImporter
 
 if TYPE_CHECKING:
     from nemesis.catalogue import CatalogueError, FaultSpec, effects_of, parse
@@ -46,6 +52,8 @@ _EXPORTS: Final = {
     "flaws": ("LeverFlaw", "numb", "with_flawed_levers"),
     "world": ("Configuration", "Members", "Patience", "ProofTimeouts", "Role", "RoleReport", "World"),
 }
+
+sys.meta_path.insert(0, OldPathImporter())
 
 if not TYPE_CHECKING:
 

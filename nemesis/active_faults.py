@@ -9,7 +9,7 @@ import asyncio
 from collections.abc import Mapping
 from typing import Final, TypeVar
 
-from nemesis.impairment import UNIMPAIRED, Impairment
+from nemesis.levers.impairment import UNIMPAIRED, Impairment
 
 Condition = TypeVar("Condition")
 _Link = tuple[str, str]  # the source host and the destination host

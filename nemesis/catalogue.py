@@ -36,22 +36,22 @@ import re
 from collections.abc import Callable, Mapping
 
 from nemesis import vocabulary
-from nemesis.command_lever import Command
-from nemesis.consumer_lever import DEPLOY, ConsumerChange
 from nemesis.effects import Effect, Need
 from nemesis.fault import Fault
-from nemesis.file_moments import FILE, FileMoment
-from nemesis.log_pattern import IN_SPEC, LOG, LogPattern
-from nemesis.log_pattern import without_pattern as without_pattern
-from nemesis.moments import AtMoment, Trigger
-from nemesis.option_values import CatalogueError as CatalogueError
-from nemesis.option_values import awaits_election, parse_after, parse_seconds, render_nearest, unknown_word
-from nemesis.request import FaultSpec as FaultSpec
-from nemesis.request import Request, names_in
-from nemesis.shape_parsing import SHAPES as SHAPES
-from nemesis.shape_parsing import TARGETED_SHAPES
-from nemesis.suggest import synonym
+from nemesis.levers.command_lever import Command
+from nemesis.levers.consumer_lever import DEPLOY, ConsumerChange
+from nemesis.parsing.option_values import CatalogueError as CatalogueError
+from nemesis.parsing.option_values import awaits_election, parse_after, parse_seconds, render_nearest, unknown_word
+from nemesis.parsing.request import FaultSpec as FaultSpec
+from nemesis.parsing.request import Request, names_in
+from nemesis.parsing.shape_parsing import SHAPES as SHAPES
+from nemesis.parsing.shape_parsing import TARGETED_SHAPES
+from nemesis.parsing.suggest import synonym
 from nemesis.targets import CONSUMER, MOMENT_WORDS, THAT_NODE, WORDS
+from nemesis.timing.file_moments import FILE, FileMoment
+from nemesis.timing.log_pattern import IN_SPEC, LOG, LogPattern
+from nemesis.timing.log_pattern import without_pattern as without_pattern
+from nemesis.timing.moments import AtMoment, Trigger
 from nemesis.vocabulary import all_kinds, declared_kind
 from nemesis.vocabulary import effects_of as effects_of
 from nemesis.vocabulary import kind_of as kind_of

@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection, Mapping
 from enum import StrEnum
 from typing import TYPE_CHECKING, Any
 
-from nemesis.impairment import Impairment
+from nemesis.levers.impairment import Impairment
 from nemesis.world import CrashState, DisarmableDisks, DiskFailure, Pair, Processes, Share, Tail, World, WrongTime
 
 

@@ -50,8 +50,8 @@ class Kind:
     drawn: Drawn | None = None  # None if a search draws it only where the plan names it
     _: KW_ONLY
     parse: Callable[[Any], Any] | None = None
-    """Returns the `FaultSpec` for a `Request`, and raises CatalogueError. Both classes are in `nemesis.request`, which
-    is built on this module. No plan can name a kind without it."""
+    """Returns the `FaultSpec` for a `Request`, and raises CatalogueError. Both classes are in
+    `nemesis.parsing.request`, which is built on this module. No plan can name a kind without it."""
     effects_by_word: Mapping[str, Effects] = field(default_factory=dict, hash=False)
     """The same for a kind that takes a word of its own in place of a target."""
 

@@ -6,15 +6,15 @@ import copy
 from collections.abc import Mapping
 from typing import Final
 
-from nemesis.block import Block
-from nemesis.deploy import Deploy
+from nemesis.clients.deploy import Deploy
 from nemesis.effects import Effect
 from nemesis.fault import Fault, FaultError
-from nemesis.moments import AtMoment
-from nemesis.process import ProcessFault
+from nemesis.network.block import Block
+from nemesis.parsing.request import FaultSpec
+from nemesis.processes.process import ProcessFault
 from nemesis.reach import FOR_FOLLOWERS, check_reach, has_moment_target
-from nemesis.request import FaultSpec
 from nemesis.targets import BROKER_ROLES, RESTARTED, resolve
+from nemesis.timing.moments import AtMoment
 from nemesis.waiting import roles_for
 from nemesis.world import NodeState, Role, RoleReport, World
 

@@ -6,17 +6,17 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
-from nemesis.command import CommandStep
-from nemesis.degraded_link import DegradedLink
+from nemesis.custom.command import CommandStep
 from nemesis.effects import Effect, Effects
 from nemesis.fault import Fault, FaultError
-from nemesis.hold import Hold
-from nemesis.log_pattern import without_pattern
-from nemesis.moments import AtMoment
-from nemesis.partition import Partition
-from nemesis.power import Power
-from nemesis.process import Destroy, Kill, Pause, ProcessFault, Terminate
+from nemesis.network.degraded_link import DegradedLink
+from nemesis.network.hold import Hold
+from nemesis.network.partition import Partition
+from nemesis.processes.power import Power
+from nemesis.processes.process import Destroy, Kill, Pause, ProcessFault, Terminate
 from nemesis.targets import BROKER_ROLES, MOMENT_WORDS, THAT_NODE, in_each_group, resolve
+from nemesis.timing.log_pattern import without_pattern
+from nemesis.timing.moments import AtMoment
 from nemesis.vocabulary import effects_of
 from nemesis.world import Role, RoleReport
 

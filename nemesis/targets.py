@@ -21,8 +21,8 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from nemesis.fault import MissedError
-from nemesis.log_pattern import without_pattern
 from nemesis.recorded_choices import draw_as_recorded
+from nemesis.timing.log_pattern import without_pattern
 from nemesis.world import Moment, Part, Role, RoleReport
 
 if TYPE_CHECKING:

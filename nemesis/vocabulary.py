@@ -13,37 +13,37 @@ from functools import cache, lru_cache
 from typing import Final
 
 from nemesis.effects import Effect, Effects, Need
-from nemesis.file_moments import WRITES, FileCall, calls_in
 from nemesis.kind import Drawn, Kind, Option
-from nemesis.watching import Lag, Moment
+from nemesis.levers.watching import Lag, Moment
+from nemesis.timing.file_moments import WRITES, FileCall, calls_in
 
 MODULES: Final[Mapping[str, str]] = {
-    "kill": "nemesis.process",
-    "power": "nemesis.power",
-    "destroy": "nemesis.process",
-    "disk": "nemesis.disk",
-    "corrupt": "nemesis.corrupt",
-    "clock": "nemesis.clock",
-    "starve": "nemesis.starve",
-    "pause": "nemesis.process",
-    "partition": "nemesis.partition",
-    "blackhole": "nemesis.partition",
-    "line": "nemesis.degraded_link",
-    "block": "nemesis.block",
-    "hold": "nemesis.hold",
-    "unplug": "nemesis.unplug",
-    "roll": "nemesis.roll_options",
-    "finalize": "nemesis.finalize",
-    "promote": "nemesis.promote",
-    "transfer": "nemesis.membership",
-    "add": "nemesis.membership",
-    "remove": "nemesis.membership",
-    "add-group": "nemesis.broker_groups",
-    "remove-group": "nemesis.broker_groups",
-    "alter": "nemesis.alter",
-    "deploy": "nemesis.deploy",
-    "idle": "nemesis.idle",
-    "command": "nemesis.command",
+    "kill": "nemesis.processes.process",
+    "power": "nemesis.processes.power",
+    "destroy": "nemesis.processes.process",
+    "disk": "nemesis.resources.disk",
+    "corrupt": "nemesis.resources.corrupt",
+    "clock": "nemesis.resources.clock",
+    "starve": "nemesis.resources.starve",
+    "pause": "nemesis.processes.process",
+    "partition": "nemesis.network.partition",
+    "blackhole": "nemesis.network.partition",
+    "line": "nemesis.network.degraded_link",
+    "block": "nemesis.network.block",
+    "hold": "nemesis.network.hold",
+    "unplug": "nemesis.network.unplug",
+    "roll": "nemesis.restarts.roll_options",
+    "finalize": "nemesis.restarts.finalize",
+    "promote": "nemesis.topology.promote",
+    "transfer": "nemesis.topology.membership",
+    "add": "nemesis.topology.membership",
+    "remove": "nemesis.topology.membership",
+    "add-group": "nemesis.topology.broker_groups",
+    "remove-group": "nemesis.topology.broker_groups",
+    "alter": "nemesis.topology.alter",
+    "deploy": "nemesis.clients.deploy",
+    "idle": "nemesis.clients.idle",
+    "command": "nemesis.custom.command",
 }
 """The module that declares each kind, in the order of `lab faults`."""
 
@@ -92,7 +92,7 @@ def is_declared(word: str) -> bool:
 def declared_kind(word: str) -> Kind:
     """Import the module of the fault named `word`, such as "kill", and return its `Kind`. Raises LookupError."""
     if is_fault_file(word):
-        own_kind: Kind = importlib.import_module("nemesis.user_fault").kind_of_file(word)
+        own_kind: Kind = importlib.import_module("nemesis.custom.user_fault").kind_of_file(word)
         return own_kind
     for member in vars(importlib.import_module(MODULES[word])).values():
         if isinstance(member, Kind) and member.word == word:

@@ -17,37 +17,37 @@ from enum import StrEnum
 from typing import Protocol
 
 from nemesis.active_faults import ActiveFaults
-from nemesis.command_lever import Commands, TopicWatch
-from nemesis.consumer_lever import Consumers
-from nemesis.disk_levers import FIRST_JOURNALED_STATE as FIRST_JOURNALED_STATE
-from nemesis.disk_levers import Arises as Arises
-from nemesis.disk_levers import Canaries as Canaries
-from nemesis.disk_levers import Corruption as Corruption
-from nemesis.disk_levers import CrashState as CrashState
-from nemesis.disk_levers import DisarmableDisks as DisarmableDisks
-from nemesis.disk_levers import DiskFailure as DiskFailure
-from nemesis.disk_levers import DiskProbe as DiskProbe
-from nemesis.disk_levers import Disks as Disks
-from nemesis.disk_levers import FailingDisks as FailingDisks
-from nemesis.disk_levers import Tail as Tail
-from nemesis.file_moments import FileWatch
-from nemesis.network_levers import HeldConnections as HeldConnections
-from nemesis.network_levers import Links as Links
-from nemesis.network_levers import Matrix as Matrix
-from nemesis.network_levers import Network as Network
-from nemesis.network_levers import NetworkInterfaces as NetworkInterfaces
-from nemesis.network_levers import Pair as Pair
-from nemesis.network_levers import PortFilter as PortFilter
-from nemesis.restarting import Restarts
-from nemesis.topic_lever import TopicAdmin
-from nemesis.user_fault_lever import UserFaults
-from nemesis.watching import Election as Election
-from nemesis.watching import Elections as Elections
-from nemesis.watching import Lag as Lag
-from nemesis.watching import Moment as Moment
-from nemesis.watching import Sends as Sends
-from nemesis.watching import Sighting as Sighting
-from nemesis.watching import Watch as Watch
+from nemesis.levers.command_lever import Commands, TopicWatch
+from nemesis.levers.consumer_lever import Consumers
+from nemesis.levers.disk_levers import FIRST_JOURNALED_STATE as FIRST_JOURNALED_STATE
+from nemesis.levers.disk_levers import Arises as Arises
+from nemesis.levers.disk_levers import Canaries as Canaries
+from nemesis.levers.disk_levers import Corruption as Corruption
+from nemesis.levers.disk_levers import CrashState as CrashState
+from nemesis.levers.disk_levers import DisarmableDisks as DisarmableDisks
+from nemesis.levers.disk_levers import DiskFailure as DiskFailure
+from nemesis.levers.disk_levers import DiskProbe as DiskProbe
+from nemesis.levers.disk_levers import Disks as Disks
+from nemesis.levers.disk_levers import FailingDisks as FailingDisks
+from nemesis.levers.disk_levers import Tail as Tail
+from nemesis.levers.network_levers import HeldConnections as HeldConnections
+from nemesis.levers.network_levers import Links as Links
+from nemesis.levers.network_levers import Matrix as Matrix
+from nemesis.levers.network_levers import Network as Network
+from nemesis.levers.network_levers import NetworkInterfaces as NetworkInterfaces
+from nemesis.levers.network_levers import Pair as Pair
+from nemesis.levers.network_levers import PortFilter as PortFilter
+from nemesis.levers.restarting import Restarts
+from nemesis.levers.topic_lever import TopicAdmin
+from nemesis.levers.user_fault_lever import UserFaults
+from nemesis.levers.watching import Election as Election
+from nemesis.levers.watching import Elections as Elections
+from nemesis.levers.watching import Lag as Lag
+from nemesis.levers.watching import Moment as Moment
+from nemesis.levers.watching import Sends as Sends
+from nemesis.levers.watching import Sighting as Sighting
+from nemesis.levers.watching import Watch as Watch
+from nemesis.timing.file_moments import FileWatch
 
 
 class LeverError(Exception):

@@ -19,7 +19,7 @@ PATTERNS = (
     "lab/run/draining/drain*.py",
     "lab/run/cluster/readiness.py",
     "lab/workloads/draining.py",
-    "nemesis/*.py",
+    "nemesis/**/*.py",
 )
 Function = ast.FunctionDef | ast.AsyncFunctionDef
 

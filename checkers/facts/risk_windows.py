@@ -12,7 +12,8 @@ _Instant = Annotated[int, msgspec.Meta(ge=0, le=2**62)]
 
 
 class Stopped(StrEnum):
-    """What did not complete. `nemesis.risk_window.Stopped`, which the checkers may not import, has the same members."""
+    """What did not complete. `nemesis.timing.risk_window.Stopped`, which the checkers may not import, has the same
+    members."""
 
     REPLICATION = "replication"
     FSYNC = "fsync"

@@ -31,7 +31,7 @@ from lab.patches.patch import Patch
 from lab.systems.config_parsing.configuration import Configuration
 from lab.systems.interface.known_losses import KnownLoss
 from lab.systems.interface.modes import ModeChoice
-from nemesis.restarting import Handover
+from nemesis.levers.restarting import Handover
 
 VALID: Final = "valid"
 INVALID: Final = "invalid"

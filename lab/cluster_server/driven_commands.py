@@ -24,8 +24,8 @@ from lab.programs.hosted_programs import HostedPrograms
 from lab.run.cluster.program_variables import invocation
 from lab.run.cluster.testcluster import TestCluster
 from lab.run.operations.host_commands import OUTPUT_BYTES
-from nemesis.command import TARGET_HOST, literal_arguments
-from nemesis.command_lever import Command, CommandResult, Removal
+from nemesis.custom.command import TARGET_HOST, literal_arguments
+from nemesis.levers.command_lever import Command, CommandResult, Removal
 
 POLL_S: Final = 0.02
 SHELLS: Final = ("sh", "bash", "dash", "zsh", "fish")

@@ -29,10 +29,10 @@ from lab.run.faults.fault_scheduler import FaultScheduler, make_fault
 from lab.run.loading.load_phase import LoadPhase
 from lab.workers.messages import ExpectFault
 from nemesis.catalogue import kind_of, parse
-from nemesis.command_lever import Command, CommandResult
+from nemesis.custom.user_fault import ONLY_IN_PLANS
 from nemesis.effects import Effect, Need
 from nemesis.fault import Fault, Record, Verified
-from nemesis.user_fault import ONLY_IN_PLANS
+from nemesis.levers.command_lever import Command, CommandResult
 from nemesis.world import World
 
 Result = TypeVar("Result")
@@ -45,7 +45,7 @@ SHORTEST_FAULT_MARGIN: Final = 1.5
 
 
 class _GivenCommands:
-    """Implements `nemesis.command_lever.Commands` with a function for each step, by its id."""
+    """Implements `nemesis.levers.command_lever.Commands` with a function for each step, by its id."""
 
     def __init__(self) -> None:
         self.runners: dict[str, RunCommand] = {}

@@ -30,8 +30,8 @@ from lab.programs.reporter import Reporter
 from lab.recording.rundir import RunDir
 from lab.run.verdict.judging_phase import judge_recording
 from lab.show import Silent
-from nemesis.command import literal_arguments
-from nemesis.command_lever import Removal
+from nemesis.custom.command import literal_arguments
+from nemesis.levers.command_lever import Removal
 
 if TYPE_CHECKING:
     from checkers.verdict import Verdict

@@ -20,9 +20,9 @@ from lab.plans.mistakes import Mistake
 from lab.plans.topology import groups_of_faults, has_effect
 from lab.run.cluster.testcluster import TestCluster
 from nemesis.catalogue import FaultSpec
-from nemesis.consumer_lever import Duty
 from nemesis.effects import Effect, Need
 from nemesis.fault import FaultError
+from nemesis.levers.consumer_lever import Duty
 from nemesis.preconditions import NoClientProcessError, TargetDownError, check_preconditions
 from nemesis.world import NodeState, World
 

@@ -14,7 +14,7 @@ from lab.cluster.processes.log_tails import LogTails
 from lab.control.cluster_requests import ClusterStatus
 from lab.errors import PlanError, UnprovenError
 from lab.plans.topology import Topology
-from nemesis.log_pattern import LogPattern
+from nemesis.timing.log_pattern import LogPattern
 
 WAIT_S: Final = 60.0
 POLL_S: Final = 0.01

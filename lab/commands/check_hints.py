@@ -5,7 +5,7 @@ from typing import Final
 
 from checkers.check_names import NAMES
 from lab.plans.synonyms import did_you_mean
-from nemesis.suggest import similar, synonym
+from nemesis.parsing.suggest import similar, synonym
 
 _SUBJECTS: Final = {
     **dict.fromkeys(("lost", "loss", "losses", "missing", "messages", "durability"), ("acknowledged-survive",)),

@@ -42,7 +42,7 @@ class SectionedCommand(click.Command):
 
 def with_suggestion(error: click.NoSuchOption) -> click.NoSuchOption:
     """Return the error with the option that was probably meant. Click knows no synonyms, and suggests hidden ones."""
-    from nemesis.suggest import suggestion
+    from nemesis.parsing.suggest import suggestion
 
     if error.ctx is None or not error.option_name.startswith("--"):
         return error

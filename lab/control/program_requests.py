@@ -7,7 +7,7 @@ from msgspec import Struct
 
 from lab.control.request import Request
 from lab.systems.interface.programs import ProgramGuide
-from nemesis.command_lever import Removal
+from nemesis.levers.command_lever import Removal
 
 
 class RecordingStart(Struct):

@@ -11,8 +11,8 @@ from lab.plan_checks.upgrade import upgrade_steps
 from lab.plans.fault_tables import DISK_USE, FAILOVER, NO_SPACE, SERVICE
 from nemesis.catalogue import effects_of, kind_of
 from nemesis.effects import Effect
-from nemesis.risk_window import FSYNC_AND_OUTSIDE, LONGEST_S, Stopped
 from nemesis.targets import LONGEST_LOG, NON_LEADER
+from nemesis.timing.risk_window import FSYNC_AND_OUTSIDE, LONGEST_S, Stopped
 
 Step = dict[str, Any]
 """One table [[fault]] of a plan."""

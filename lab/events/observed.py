@@ -16,7 +16,7 @@ from checkers.programs.result import parse_programs_result
 from checkers.risk import RiskGap
 from checkers.summary import Interval, RecoveryState
 from lab.finished_runs.outcome import Outcome
-from nemesis.restarting import Handover
+from nemesis.levers.restarting import Handover
 
 NO_OUTAGE: Final = (None, RecoveryState.NONE_VISIBLE, RecoveryState.NO_DATA)
 """Values of a fault's ``rto.state`` in verdict.json."""

@@ -21,7 +21,7 @@ from lab.findings.forecast import Failure, Forecast, Service
 from lab.plans.fault_tables import SERVICE
 from lab.plans.topology import NAMESRV, PROXY, Group, majority
 from lab.settings.deployment import BROKER
-from nemesis.risk_window import FSYNC_AND_OUTSIDE, Stopped
+from nemesis.timing.risk_window import FSYNC_AND_OUTSIDE, Stopped
 
 WITHOUT_QUORUM_S: Final = 20.0
 """A zone without which the cluster cannot serve is away for at most so long, whatever the timers are."""

@@ -11,8 +11,8 @@ from typing import Any, Final
 
 from lab.extensions.loading import UserFile
 from lab.systems.system_files.call_thread import CallThread
-from nemesis.command import TARGET_HOST
-from nemesis.command_lever import Command, CommandResult
+from nemesis.custom.command import TARGET_HOST
+from nemesis.levers.command_lever import Command, CommandResult
 from nemesis.world import LeverError
 
 METHOD_TIMEOUT_S: Final = 60.0
@@ -44,8 +44,8 @@ class Node:
 
 
 class FileFault:
-    """Implements `nemesis.user_fault_lever.FaultCode`. The user's `inject` and `heal` run once and in this order, and
-    go on if the caller is cancelled."""
+    """Implements `nemesis.levers.user_fault_lever.FaultCode`. The user's `inject` and `heal` run once and in this
+    order, and go on if the caller is cancelled."""
 
     def __init__(self, file: UserFile, present_node: Callable[[], Node], enter_host: Callable[[], None]) -> None:
         self._file = file

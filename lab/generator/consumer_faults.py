@@ -9,7 +9,7 @@ from lab.generator.admin_operations import is_operation
 from lab.generator.crash_episodes import has_only_crashes
 from lab.plans.plan import Plan
 from lab.recording.randomness import random_stream
-from nemesis.consumer_lever import DEPLOY, ConsumerChange
+from nemesis.levers.consumer_lever import DEPLOY, ConsumerChange
 from nemesis.targets import BUSY_CONSUMER
 
 CONSUMER_FAULTS: Final = (

@@ -18,8 +18,8 @@ from lab.plans.plan import Plan
 from lab.recording.randomness import random_stream
 from nemesis.catalogue import effects_of
 from nemesis.effects import Effect, Need
-from nemesis.file_moments import FILE, NEW, ON_EMPTY_FILE, FileCall, FileMoment
-from nemesis.topic_lever import TopicChange
+from nemesis.levers.topic_lever import TopicChange
+from nemesis.timing.file_moments import FILE, NEW, ON_EMPTY_FILE, FileCall, FileMoment
 
 PREFERRED_CALLS: Final = (
     frozenset(ON_EMPTY_FILE.values()),

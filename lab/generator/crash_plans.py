@@ -13,7 +13,7 @@ from lab.generator.tolerated_faults import Envelope, Reach
 from lab.plans.aging_table import ROLLED_FILE, AgingSign, AgingSigns
 from lab.plans.plan import Plan
 from lab.plans.topology import topology_of
-from nemesis.file_moments import FILE, NEW, FileCall, FileMoment
+from nemesis.timing.file_moments import FILE, NEW, FileCall, FileMoment
 
 TURNS: Final = (3, 7, 9)
 """The seeds of each `ROUND` of operations that crash at file operations. No promotion has one of them."""

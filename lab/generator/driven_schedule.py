@@ -15,8 +15,8 @@ from lab.generator.recorded_schedule import rounded_duration
 from lab.plans.duration import Duration
 from lab.plans.fault_tables import FaultStep, Nemesis
 from lab.plans.plan import Plan
-from nemesis.command_lever import DEFAULT_TIMEOUT_S
 from nemesis.effects import Effect
+from nemesis.levers.command_lever import DEFAULT_TIMEOUT_S
 from nemesis.vocabulary import effects_of
 
 END_MARGIN_S: Final = 0.5

@@ -15,8 +15,8 @@ from lab.plans.plan import FaultStep, Plan
 from lab.plans.synonyms import nearest
 from lab.recording.randomness import random_stream
 from nemesis.catalogue import CatalogueError, effects_of, kind_of, parse
-from nemesis.command_lever import Command
 from nemesis.effects import Effect, Effects
+from nemesis.levers.command_lever import Command
 
 QUIET_SHARE: Final = 0.2  # part of the load phase that stays without faults at its beginning, and again at its end
 QUIET_MIN: Final = Duration.seconds(2)

@@ -5,8 +5,8 @@ from typing import Final
 
 from lab.recording.randomness import random_stream
 from nemesis.catalogue import effects_of
-from nemesis.disk_levers import DiskFailure
 from nemesis.effects import Effect, Need
+from nemesis.levers.disk_levers import DiskFailure
 
 ANY_DISK_FAILURE: Final = "disk"
 FULL_WITHOUT_FUSE: Final = f"disk,how={DiskFailure.FULL_NO_FUSE}"

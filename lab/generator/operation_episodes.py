@@ -17,7 +17,7 @@ from lab.generator.tolerated_faults import Envelope
 from lab.generator.topic_changes import TopicChangeEpisodes
 from lab.plans.plan import COPIED, EMPTY, Plan
 from lab.recording.randomness import random_stream
-from nemesis.topic_lever import ALTER
+from nemesis.levers.topic_lever import ALTER
 
 TAIL_TIMEOUTS: Final = 4
 """A leader is cut off for so many of the clients' timeouts, in each of which every client leaves it one more send."""

@@ -12,11 +12,11 @@ from lab.generator.target_choice import AimedFault
 from lab.plans.duration import Duration
 from lab.plans.fault_tables import ELECTION
 from lab.plans.plan import MIN_TIME_LIMIT, FaultStep, Nemesis, Plan
-from nemesis.consumer_lever import DEPLOY
 from nemesis.fault import Record
-from nemesis.file_moments import FILE, NEW, pattern_for
+from nemesis.levers.consumer_lever import DEPLOY
+from nemesis.levers.topic_lever import ALTER
 from nemesis.targets import RESTARTED, THAT_NODE
-from nemesis.topic_lever import ALTER
+from nemesis.timing.file_moments import FILE, NEW, pattern_for
 
 CALM_S: Final = 20
 """The time after the last healing in a plan whose load does not wait for its faults."""

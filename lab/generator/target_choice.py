@@ -13,8 +13,8 @@ from lab.generator.tolerated_faults import Envelope, Reach, family_of
 from lab.plans.topology import majority
 from nemesis.catalogue import effects_of, kind_of
 from nemesis.effects import Effect
-from nemesis.file_moments import calls_in
 from nemesis.targets import BUSY_CONSUMER, CONSUMER, THAT_NODE
+from nemesis.timing.file_moments import calls_in
 from nemesis.vocabulary import kinds_with
 
 CRASH_STATE_SHARE: Final = 0.6  # of the power cuts; the others lose all that was not synced

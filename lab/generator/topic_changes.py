@@ -14,7 +14,7 @@ from lab.generator.tolerated_faults import Envelope, Reach
 from lab.plans.plan import Plan
 from lab.recording.randomness import random_stream
 from nemesis.catalogue import kind_of
-from nemesis.topic_lever import ALTER, TopicChange
+from nemesis.levers.topic_lever import ALTER, TopicChange
 
 CHANGED_SHARE: Final = 0.35  # of the episodes, once the run has had each change
 DURING_SHARE: Final = 0.25  # of the changes; the others precede their episode

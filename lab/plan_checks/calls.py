@@ -12,7 +12,7 @@ from lab.plans.synonyms import nearest
 from lab.plans.workload_needs import WORKLOAD
 from lab.systems.registry import product_of
 from lab.workload_catalogue.lookup import WORKLOADS
-from nemesis.command_lever import Removal
+from nemesis.levers.command_lever import Removal
 
 GENERAL_LOAD_KEYS: Final = ("workload", "rate", "clients", "hosts", "operation_timeout", "topic", "queues")
 """The keys of [load] that have an effect."""

@@ -12,9 +12,9 @@ from lab.plans.plan import LONGEST_WAIT, Plan
 from lab.plans.synonyms import nearest
 from lab.plans.topology import topology_of
 from lab.systems.registry import product_of
-from nemesis.command import TARGET_HOST, TARGET_VARIABLES, variable_names
-from nemesis.command_lever import Removal
+from nemesis.custom.command import TARGET_HOST, TARGET_VARIABLES, variable_names
 from nemesis.effects import Effect
+from nemesis.levers.command_lever import Removal
 from nemesis.vocabulary import effects_of, target_of
 
 COMMAND_KEYS: Final = ("run", "host", "exit_code", "timeout", "may_remove")

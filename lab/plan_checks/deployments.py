@@ -12,10 +12,10 @@ from lab.plans.plan import Load, Plan
 from lab.systems.registry import product_of
 from lab.workload_catalogue.declaration import BOUND, DISJOINT, OVERLAPPING, UNSHARED
 from nemesis.catalogue import CatalogueError, parse
-from nemesis.consumer_lever import ConsumerChange, Deployment
-from nemesis.deploy import Deploy
+from nemesis.clients.deploy import Deploy
 from nemesis.effects import Effect, Need
-from nemesis.moments import AtMoment
+from nemesis.levers.consumer_lever import ConsumerChange, Deployment
+from nemesis.timing.moments import AtMoment
 from nemesis.vocabulary import effects_of
 
 

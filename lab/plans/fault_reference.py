@@ -9,7 +9,7 @@ from typing import Final
 
 from lab.errors import PlanError
 from lab.plans.planfile import nearest
-from nemesis.shapes import SHAPES, STANDS
+from nemesis.parsing.shapes import SHAPES, STANDS
 from nemesis.targets import PLURALS, TARGETS
 from nemesis.vocabulary import EVERY_KIND, MOMENTS, all_kinds
 

@@ -6,9 +6,9 @@ from msgspec import Meta, Struct, field
 
 from lab.plans.duration import Duration
 from lab.plans.key_doc import Setting, key_doc
-from nemesis.command import TARGET_HOST
-from nemesis.command_lever import DEFAULT_TIMEOUT_S, Removal
+from nemesis.custom.command import TARGET_HOST
 from nemesis.effects import Effect, Need
+from nemesis.levers.command_lever import DEFAULT_TIMEOUT_S, Removal
 from nemesis.vocabulary import effects_of
 
 ANY_EXIT_CODE: Final = "any"

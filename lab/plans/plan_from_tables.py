@@ -31,7 +31,7 @@ from lab.plans.synonyms import OTHER_WORDS, did_you_mean, meant_word, nearest
 from lab.plans.written_keys import WRITTEN, written_keys
 from lab.workload_catalogue.calls import DEFAULT_CLIENTS
 from lab.workload_catalogue.lookup import workload_named
-from nemesis.suggest import synonym
+from nemesis.parsing.suggest import synonym
 
 UNREADABLE: Final = object()
 """Stands for a value that could not be read."""

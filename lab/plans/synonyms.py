@@ -3,7 +3,7 @@
 from collections.abc import Collection, Iterable
 from typing import Final
 
-from nemesis.suggest import SYNONYMS, Synonyms, suggestion
+from nemesis.parsing.suggest import SYNONYMS, Synonyms, suggestion
 
 OTHER_WORDS: Final[Synonyms] = {
     **SYNONYMS,

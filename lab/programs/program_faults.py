@@ -10,7 +10,7 @@ from typing import Final
 
 from lab.infrastructure import NodeProcesses
 from nemesis.fault import Done, FaultError, Proof
-from nemesis.process import TargetNode, on_all_targets, render_outcome
+from nemesis.processes.process import TargetNode, on_all_targets, render_outcome
 from nemesis.waiting import poll
 from nemesis.world import NodeState, World
 

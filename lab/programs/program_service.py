@@ -11,11 +11,12 @@ from lab.run.cluster.testcluster import TestCluster
 from lab.run.loading.service_watch import ServiceWatch
 from lab.run.observing.status_polling import STATUS_EVERY_S
 from lab.workers.messages import Progress
-from nemesis.watching import SendsSeen
+from nemesis.levers.watching import SendsSeen
 
 
 class ProgramCounts:
-    """When the producer has printed its keys, and how many the consumers have. Implements `nemesis.watching.Sends`.
+    """When the producer has printed its keys, and how many the consumers have. Implements
+    `nemesis.levers.watching.Sends`.
 
     Times are of the machine's monotonic clock, and ``start_ns`` is the beginning of the history on it.
     """

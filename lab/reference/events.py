@@ -7,7 +7,7 @@ from lab.events.catalogue import Family
 from lab.events.row_evidence import EvidenceKind
 from lab.reference.source_code import value_meanings
 from lab.reference.table import Table, code
-from nemesis.restarting import Handover
+from nemesis.levers.restarting import Handover
 
 
 def tables() -> Iterator[Table]:

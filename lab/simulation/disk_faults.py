@@ -13,7 +13,7 @@ from lab.cluster.storage.crash_states import Unsynced, damaged_tail, describe_cu
 from lab.simulation.disk import DiskEvent, Inode, Volume
 from lab.simulation.hosts import SimulatedHosts
 from lab.simulation.processes import SimulatedProcesses
-from nemesis.disk_levers import DiskUse
+from nemesis.levers.disk_levers import DiskUse
 from nemesis.world import Canaries, CrashState, DiskFailure, DiskProbe, NothingStoredError, Tail
 
 SYNCED: Final = ".power-synced"
@@ -42,7 +42,7 @@ class SimulatedPower:
                 canary.sync(canary.version)
 
     async def hold_syncs(self, node: str) -> None:
-        """See ``nemesis.disk_levers.SyncHoldingDisks``."""
+        """See ``nemesis.levers.disk_levers.SyncHoldingDisks``."""
         self._volumes[node].holds_syncs = True
 
     async def disarm(self, node: str) -> None:
@@ -121,7 +121,7 @@ class SimulatedFailingDisks:
         return f"the disk of {node} works again"
 
     async def use(self, node: str) -> DiskUse:
-        """See ``nemesis.disk_levers.CountingDisks``."""
+        """See ``nemesis.levers.disk_levers.CountingDisks``."""
         volume = self._volumes[node]
         return DiskUse(volume.writes, volume.fsyncs, volume.no_space)
 

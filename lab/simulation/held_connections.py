@@ -1,4 +1,4 @@
-"""Holds open connections of the simulated TCP. Implements ``nemesis.network_levers.HeldConnections``."""
+"""Holds open connections of the simulated TCP. Implements ``nemesis.levers.network_levers.HeldConnections``."""
 
 from __future__ import annotations
 
@@ -8,14 +8,14 @@ from typing import Final
 
 from lab.simulation.network import LEVER_S
 from lab.simulation.tcp import RETRANSMIT_MAX_S, Connection, HostLoop, Tcp
-from nemesis.network_levers import Arrivals
+from nemesis.levers.network_levers import Arrivals
 from nemesis.world import Pair
 
 CONNECT_S: Final = 3.5
 
 
 class SimulatedProbe(asyncio.Protocol):
-    """Implements ``nemesis.network_levers.HoldProbe``. It is the protocol of the receiving ends, too."""
+    """Implements ``nemesis.levers.network_levers.HoldProbe``. It is the protocol of the receiving ends, too."""
 
     old: Connection
 

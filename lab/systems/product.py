@@ -36,7 +36,7 @@ if TYPE_CHECKING:
     from lab.systems.system_files.calls.workload import FileWorkload
     from lab.systems.system_files.system_file import SystemFile
     from nemesis.catalogue import FaultSpec
-    from nemesis.restarting import Change
+    from nemesis.levers.restarting import Change
 
 NEEDS_OWN_NODES: Final = "'voter' needs the election log of brokerlab's own nodes"
 DEFAULT_FAULTS: Final = ("partition:isolate-leader", "kill:leader")

@@ -9,11 +9,11 @@ from lab.plans.plan import Load
 from lab.workers.messages import MemberOrder, OrderMembers
 from lab.workers.pool import WorkerPool
 from lab.workload_catalogue.declaration import DISJOINT
-from nemesis.consumer_lever import Duty, Member, Presence
+from nemesis.levers.consumer_lever import Duty, Member, Presence
 
 
 class WorkerConsumers:
-    """Implements `nemesis.consumer_lever.Consumers`."""
+    """Implements `nemesis.levers.consumer_lever.Consumers`."""
 
     def __init__(self, pool: WorkerPool, threads: Threads, load: Load) -> None:
         """Track the wanted state of each consumer thread, so that a plan can start, stop or refilter consumers."""

@@ -6,7 +6,7 @@ from lab.plans.topology import Queue
 from lab.workloads.client_process import Sentinel
 from lab.workloads.outcomes import Guarantee, Refusals
 from lab.workloads.recorded_calls import FinalReads, Unread
-from nemesis.consumer_lever import Presence
+from nemesis.levers.consumer_lever import Presence
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,7 +10,7 @@ from lab.workers.messages import MemberOrder, MemberReport
 from lab.workloads.clients import ConsumerWork
 from lab.workloads.load_clock import LoadClock
 from lab.workloads.membership import Membership
-from nemesis.consumer_lever import Presence
+from nemesis.levers.consumer_lever import Presence
 
 
 class RunningMember:

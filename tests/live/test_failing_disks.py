@@ -18,7 +18,7 @@ import pytest
 from lab.cluster.failing.disks import FailingDisks
 from lab.cluster.kernel.parent_thread import ParentThread
 from lab.cluster.storage.disks import Disks
-from nemesis.disk import DiskBehaviour
+from nemesis.resources.disk import DiskBehaviour
 from nemesis.world import DiskFailure
 from tests.examples import thorough
 from tests.live.judged import LIGHT, lab, with_few_polls

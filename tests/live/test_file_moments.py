@@ -16,7 +16,7 @@ from lab.cluster.file_calls.gate import FileGate
 from lab.cluster.file_calls.system_calls import SYSTEM_CALLS, WITHOUT_WRITES
 from lab.cluster.kernel.netns import is_machine_root
 from lab.infrastructure import NodeSpec
-from nemesis.file_moments import FileCall, FileMoment
+from nemesis.timing.file_moments import FileCall, FileMoment
 from nemesis.world import LeverError
 from tests.live import file_changer
 from tests.live.judged import FEW_POLLS, lab

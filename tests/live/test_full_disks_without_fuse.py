@@ -13,7 +13,7 @@ from lab.cluster.failing.disks import FailingDisks
 from lab.cluster.kernel.parent_thread import ParentThread
 from lab.cluster.processes.log_tails import LogTails
 from lab.cluster.storage.disks import Disks
-from nemesis.disk import DiskBehaviour
+from nemesis.resources.disk import DiskBehaviour
 from nemesis.world import DiskFailure, LeverError
 
 pytestmark = pytest.mark.live("private-mounts", "loop-ext4")

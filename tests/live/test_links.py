@@ -15,7 +15,7 @@ from lab.cluster.networking.links import LabLinks, Netem, PacketRelay
 from lab.cluster.networking.network import LabNetwork
 from lab.cluster.privileges import abilities
 from nemesis import FaultRun, LeverFlaw, ProofTimeouts, Verified, World, parse, with_flawed_levers
-from nemesis.impairment import UNIMPAIRED
+from nemesis.levers.impairment import UNIMPAIRED
 from tests.live.conftest import NAMES
 from tests.live.fixed_roles import FixedRoles
 

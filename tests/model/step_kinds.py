@@ -9,8 +9,8 @@ from functools import cache
 
 from lab.plan_checks.simulation import UNMET_NEEDS
 from nemesis.effects import Effect, Need
-from nemesis.restart import EPHEMERAL_STEP
-from nemesis.topic_lever import TopicChange
+from nemesis.levers.topic_lever import TopicChange
+from nemesis.restarts.restart import EPHEMERAL_STEP
 from nemesis.vocabulary import all_kinds, effects_of
 
 DISTURBING = (

@@ -4,8 +4,8 @@ from dataclasses import replace
 
 import pytest
 
+from nemesis.clients.idle import IDLE
 from nemesis.effects import Effect, Effects
-from nemesis.idle import IDLE
 from nemesis.kind import Option
 from nemesis.vocabulary import effects_of
 from tests.model.additions import FAULT_S, with_step

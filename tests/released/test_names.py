@@ -14,6 +14,7 @@ import pytest
 
 from checkers.module_aliases import AliasFinder
 from lab.commands.docs import chapter_file
+from nemesis.released_paths import OLD_PATHS as OLD_NEMESIS_PATHS
 from nodes import released_paths
 from tests.released import returned
 from tests.released.lists import HERE, listed
@@ -84,7 +85,7 @@ def test_no_old_path_is_the_path_of_a_new_file():
     """One of the two modules could not be imported."""
     importlib.import_module("lab")
     tables = [finder.new_paths for finder in sys.meta_path if isinstance(finder, AliasFinder)]
-    old_paths = [path for table in (*tables, released_paths.OLD_PATHS) for path in table]
+    old_paths = [path for table in (*tables, released_paths.OLD_PATHS, OLD_NEMESIS_PATHS) for path in table]
     assert {"lab.cli", "checkers.names", "nodes.broker.group_progress"} <= set(old_paths)
     assert is_file_or_folder("checkers.check_names")
     assert list(filter(is_file_or_folder, old_paths)) == []
@@ -110,6 +111,7 @@ def test_an_old_path_leads_to_the_old_names(module, names):
         ("nodes.broker.roles", "nodes.broker.leadership.master_slave_roles"),
         ("nodes.dledger.restoring", "nodes.replication.dledger.recovery"),
         ("nodes.dledger.node", "nodes.replication.dledger.node"),
+        *OLD_NEMESIS_PATHS.items(),
     ],
 )
 def test_a_module_that_was_renamed_or_moved_with_its_folder_is_loaded_once(old_path, path):

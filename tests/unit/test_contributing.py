@@ -25,8 +25,8 @@ def example_module(heading):
 
 
 def test_the_fault_is_proven_only_if_its_levers_work(monkeypatch):
-    monkeypatch.setitem(sys.modules, "nemesis.halt", example_module("A fault"))
-    monkeypatch.setitem(vocabulary.MODULES, "halt", "nemesis.halt")
+    monkeypatch.setitem(sys.modules, "nemesis.processes.halt", example_module("A fault"))
+    monkeypatch.setitem(vocabulary.MODULES, "halt", "nemesis.processes.halt")
     monkeypatch.setattr(catalogue, "KINDS", (*catalogue.KINDS, "halt"))
 
     def proofs(flaws):

@@ -12,7 +12,7 @@ from checkers.facts.earlier_faults import effects_by_name
 from checkers.judgement import judge
 from nemesis import Action, Effect, Need, effects_of, parse
 from nemesis.fault import start_value
-from nemesis.restart import EPHEMERAL_STEP
+from nemesis.restarts.restart import EPHEMERAL_STEP
 from nemesis.vocabulary import MODULES, all_kinds
 from tests.unit.checkers.files import write_lines
 
@@ -30,7 +30,7 @@ RECORDINGS = [
 NAMES = {*MODULES, "crash", "restart", "powerloss"}
 MAY_NAME_FAULTS = {
     "nemesis/vocabulary.py": "names the module of each kind",
-    "nemesis/suggest.py": "has the words that users write in place of a kind",
+    "nemesis/parsing/suggest.py": "has the words that users write in place of a kind",
     "checkers/facts/earlier_faults.py": "translates recordings without effects",
     "checkers/report/history_page/faults.py": "reads the words of other tools' nemeses",
     "lab/systems/rocketmq/variations.py": "lists whole faults, with their targets, for a simulated search",

@@ -10,7 +10,7 @@ from lab.events.faults import OPERATOR
 from lab.events.observed import ObservedFault, observed_in
 from lab.findings.forecast import Failure
 from lab.finished_runs.outcome import Outcome
-from nemesis.restarting import Handover
+from nemesis.levers.restarting import Handover
 
 NEARLY_ALL: Final = 0.9
 Faults = Mapping[str, ObservedFault]

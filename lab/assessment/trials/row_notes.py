@@ -22,7 +22,7 @@ from lab.assessment.trials.standstills import standstill_notes
 from lab.events import Event, Victim
 from lab.events.observed import Observed, ObservedFault
 from lab.finished_runs.outcome import Outcome
-from nemesis.restarting import Handover
+from nemesis.levers.restarting import Handover
 
 _BOUND_IGNORED: Final = (
     "The plan's bound never_handled lets `lab run` pass with this loss. An assessment counts every loss, unless "

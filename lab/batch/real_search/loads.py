@@ -27,7 +27,7 @@ from lab.plans.workload_needs import NEED_BY_KEY, unavailable_load_keys
 from lab.systems.registry import product_of
 from lab.workload_catalogue.lookup import WORKLOADS
 from nemesis.catalogue import kind_of
-from nemesis.consumer_lever import DEPLOY
+from nemesis.levers.consumer_lever import DEPLOY
 from nemesis.targets import CONSUMER
 
 Tables = Mapping[str, Any]

@@ -19,7 +19,7 @@ from typing import Final
 from lab.cluster.failing.disk_faults import DiskFaults
 from lab.cluster.processes.log_tails import LogTails
 from lab.cluster.storage.disks import DiskError, run_tool, when_free
-from nemesis.disk_levers import DiskUse
+from nemesis.levers.disk_levers import DiskUse
 
 MAPPED: Final = ".mapped"
 """A sparse file beside the store, for the mapped writes of probes. A full disk might refuse to create it."""

@@ -26,7 +26,7 @@ from lab.cluster.failing.fuse_mount import FuseMount
 from lab.cluster.kernel.parent_thread import ParentThread
 from lab.cluster.processes.log_tails import LogTails
 from lab.cluster.storage.disks import DiskError
-from nemesis.disk_levers import DiskUse
+from nemesis.levers.disk_levers import DiskUse
 from nemesis.world import DiskFailure, DiskProbe, LeverError
 
 FILLER: Final = ".filler"  # beside the node's store, where the node does not see it
@@ -167,7 +167,7 @@ class FailingDisks:
             return DiskProbe(answered=False)
 
     async def use(self, node: str) -> DiskUse:
-        """See ``nemesis.disk_levers.CountingDisks``."""
+        """See ``nemesis.levers.disk_levers.CountingDisks``."""
         try:
             return await asyncio.to_thread(self._layer(node).use)
         except (DiskError, LeverError):

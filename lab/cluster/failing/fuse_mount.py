@@ -24,7 +24,7 @@ from lab.cluster.kernel.death_signal import with_death_signal
 from lab.cluster.kernel.memory_file import memory_file
 from lab.cluster.storage.disks import DiskError, when_free
 from lab.interpreter import python_command
-from nemesis.disk_levers import DiskUse
+from nemesis.levers.disk_levers import DiskUse
 
 MS_NOSUID: Final = 2
 MS_NODEV: Final = 4

@@ -15,7 +15,7 @@ from functools import lru_cache
 from typing import Final, NamedTuple
 
 from lab.cluster.file_calls.system_calls import CHANGING_FLAGS, Form, SystemCall
-from nemesis.file_moments import ON_EMPTY_FILE, FileCall
+from nemesis.timing.file_moments import ON_EMPTY_FILE, FileCall
 
 AT_FDCWD: Final = -100
 PATH_MAX: Final = 4096

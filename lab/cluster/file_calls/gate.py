@@ -1,5 +1,5 @@
 """Starts nodes with the filter for file operations, and lets faults wait for one. Implements
-`nemesis.file_moments.FileWatch`.
+`nemesis.timing.file_moments.FileWatch`.
 
 Each order to the gate's process has a number, which its answer repeats. A trap has that of the order that armed it.
 """
@@ -28,7 +28,7 @@ from lab.cluster.kernel.death_signal import with_death_signal
 from lab.cluster.kernel.parent_thread import ParentThread
 from lab.infrastructure import NodeSpec
 from lab.interpreter import UTF8_OPTIONS, python_command
-from nemesis.file_moments import WRITES, FileMoment, FileOperation
+from nemesis.timing.file_moments import WRITES, FileMoment, FileOperation
 from nemesis.world import LeverError
 
 ANSWER_S: Final = 60.0
@@ -209,7 +209,7 @@ class FileGate:
 
 
 class _Trap:
-    """Implements `nemesis.file_moments.FileTrap`, where the methods are documented."""
+    """Implements `nemesis.timing.file_moments.FileTrap`, where the methods are documented."""
 
     def __init__(self, gate: FileGate, number: int) -> None:
         self._gate = gate

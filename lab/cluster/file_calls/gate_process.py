@@ -23,7 +23,7 @@ from typing import Any, Final
 
 from lab.cluster.file_calls.decoding import Change, Decoder
 from lab.cluster.file_calls.system_calls import ARCHITECTURES, SYNCFS
-from nemesis.file_moments import FileCall, FileMoment, FileOperation, OperationKind, pattern_for
+from nemesis.timing.file_moments import FileCall, FileMoment, FileOperation, OperationKind, pattern_for
 
 # linux/seccomp.h
 RECEIVE: Final = 0xC0502100

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from typing import Final
 
-from nemesis.file_moments import FileCall
+from nemesis.timing.file_moments import FileCall
 
 
 class Form(Enum):

@@ -17,7 +17,7 @@ from lab.cluster.file_calls.decoding import Change, Decoder
 from lab.cluster.file_calls.gate import launcher_command, this_architecture
 from lab.cluster.file_calls.gate_process import DESCRIPTION_BYTES, NOTIFICATION, RECEIVE
 from lab.cluster.file_calls.system_calls import WITHOUT_WRITES
-from nemesis.file_moments import FileCall
+from nemesis.timing.file_moments import FileCall
 from nemesis.world import LeverError
 
 TRIAL_S: Final = 20.0

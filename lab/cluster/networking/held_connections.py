@@ -1,6 +1,7 @@
 """Holds open TCP connections between hosts, with one nftables table in the switch for each fault.
 
-Implements ``nemesis.network_levers.HeldConnections``. The hosts' kernels keep what the switch drops, and retransmit it.
+Implements ``nemesis.levers.network_levers.HeldConnections``. The hosts' kernels keep what the switch drops, and
+retransmit it.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from lab.cluster.networking.hosts import Hosts
 from lab.cluster.networking.nft import Nft
 from lab.cluster.networking.reachability import PROBE_PORT
 from lab.cluster.networking.socket_table import LISTENING, Address, TcpSocket, tcp_sockets
-from nemesis.network_levers import Arrivals
+from nemesis.levers.network_levers import Arrivals
 from nemesis.world import LeverError, Pair
 
 OPEN: Final = ("01", "08")  # ESTABLISHED and CLOSE_WAIT
@@ -39,7 +40,7 @@ Link = tuple[Address, Address]
 
 
 class SocketProbe:
-    """Implements ``nemesis.network_levers.HoldProbe``."""
+    """Implements ``nemesis.levers.network_levers.HoldProbe``."""
 
     def __init__(self, hosts: Hosts, pair: Pair) -> None:
         self._listener = hosts.socket_in(pair[1], socket.SOCK_STREAM)

@@ -16,7 +16,7 @@ from typing import Final
 
 from lab.cluster.networking.hosts import Hosts
 from lab.cluster.networking.packet_relay import BUFFER_BYTES, BUFFER_S
-from nemesis.impairment import Impairment, ProbeResult
+from nemesis.levers.impairment import Impairment, ProbeResult
 from nemesis.world import Pair
 
 PROBES: Final = 2_000  # for all pairs together

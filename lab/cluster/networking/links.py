@@ -28,7 +28,7 @@ from lab.cluster.networking.link_probes import cross
 from lab.cluster.networking.nft import Nft
 from lab.cluster.networking.packet_relay import BUFFER_BYTES, BUFFER_S
 from lab.cluster.networking.reachability import PROBE_PORT
-from nemesis.impairment import UNIMPAIRED, Impairment, ProbeResult
+from nemesis.levers.impairment import UNIMPAIRED, Impairment, ProbeResult
 from nemesis.world import LeverError, Pair
 
 TABLE: Final = "lablines"

@@ -43,7 +43,7 @@ from lab.container_spec import Container, Image, Mount, MountKind
 from lab.errors import MachineError, SetupError
 from lab.infrastructure import NodeSpec
 from nemesis.effects import Need
-from nemesis.impairment import Impairment, render_deviations
+from nemesis.levers.impairment import Impairment, render_deviations
 from nemesis.world import DiskFailure, LeverError
 from nodes import compiled
 from nodes.pidfd import open_pidfd

@@ -91,7 +91,7 @@ class PowerCuts:
             raise LeverError(f"the power cut of {node} cannot be prepared: {error}") from error
 
     async def hold_syncs(self, node: str) -> None:
-        """See ``nemesis.disk_levers.SyncHoldingDisks``."""
+        """See ``nemesis.levers.disk_levers.SyncHoldingDisks``."""
         try:
             self._refuse_after_ignored_syncfs(node)
             await asyncio.to_thread(self._fuse_mount(node).go_wrong, NO_NEW_SYNC)

@@ -10,7 +10,7 @@ from lab.plans.plan import Plan
 from lab.plans.synonyms import nearest
 from lab.plans.topology import Topology
 from lab.systems.interface.contract import System
-from nemesis.command import TARGET_VARIABLES, expanded_arguments, variable_names
+from nemesis.custom.command import TARGET_VARIABLES, expanded_arguments, variable_names
 
 
 class StartedCluster(Protocol):

@@ -41,8 +41,8 @@ from lab.run.starting.startup import ClusterStartup
 from lab.systems import product_of
 from lab.systems.interface.contract import System, Views
 from nemesis.active_faults import ZONES, ActiveFaults
-from nemesis.impairment import UNIMPAIRED, Impairment, render_deviations
-from nemesis.user_fault_lever import UserFaults
+from nemesis.levers.impairment import UNIMPAIRED, Impairment, render_deviations
+from nemesis.levers.user_fault_lever import UserFaults
 from nemesis.world import LeverError, NodeState, Pair, World
 
 ZONE_DELAY_CHECK_ATTEMPTS: Final = 5

@@ -9,8 +9,8 @@ from lab.plans.fault_tables import DISK_IN_USE
 from lab.plans.topology import disk_of, has_effect
 from lab.run.cluster.testcluster import TestCluster
 from lab.workloads.load_clock import LoadClock
-from nemesis.disk_levers import CountingDisks, DiskUse
 from nemesis.effects import Need
+from nemesis.levers.disk_levers import CountingDisks, DiskUse
 from nemesis.world import LeverError
 
 _NO_REQUESTS: Final = DiskUse()

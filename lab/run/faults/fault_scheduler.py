@@ -18,7 +18,7 @@ from nemesis import catalogue
 from nemesis.effects import Effect, Effects, Need
 from nemesis.fault import CHANGES_MEMBERS, Action, Fault, FaultRun, Record, Verified
 from nemesis.recorded_choices import ReplayRandom
-from nemesis.roll import Roll, Surroundings
+from nemesis.restarts.roll import Roll, Surroundings
 from nemesis.world import World
 
 INTENDED_OVERLAP_NS: Final = 1_000_000_000

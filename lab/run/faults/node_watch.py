@@ -11,7 +11,7 @@ from lab.cluster.processes.log_tails import LogTails
 from lab.run.cluster.roles import Roles
 from lab.run.cluster.running_cluster import RunningCluster
 from lab.systems.interface.contract import Views
-from nemesis.log_pattern import LogPattern
+from nemesis.timing.log_pattern import LogPattern
 from nemesis.world import Election, Lag, Sighting
 
 LOG_POLL_S: Final = 0.002

@@ -9,12 +9,12 @@ from lab.errors import PlanError
 from lab.extensions.faults import FileFault, Node
 from lab.extensions.loading import files_of
 from lab.run.cluster.testcluster import TestCluster
-from nemesis.command_lever import Command, CommandResult, Commands
+from nemesis.levers.command_lever import Command, CommandResult, Commands
 from nemesis.world import LeverError, NodeState
 
 
 class ClusterUserFaults:
-    """Implements `nemesis.user_fault_lever.UserFaults`. ``say`` prints a line of the run's progress."""
+    """Implements `nemesis.levers.user_fault_lever.UserFaults`. ``say`` prints a line of the run's progress."""
 
     def __init__(self, cluster: TestCluster, commands: Commands, say: Callable[[str], None]) -> None:
         self._cluster = cluster

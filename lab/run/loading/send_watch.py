@@ -11,14 +11,14 @@ import msgspec
 from lab.plans.topology import Queue
 from lab.recording.event import Event
 from lab.workloads.recorded_calls import CALL, KEEP
-from nemesis.watching import SendsSeen
+from nemesis.levers.watching import SendsSeen
 
 SEND_OPERATIONS: Final = ("send", "append")
 _decode_event: Final = msgspec.json.Decoder(Event).decode
 
 
 class JournalSends:
-    """Implements `nemesis.watching.Sends` with the journals at these paths. In a workload without messages, all
+    """Implements `nemesis.levers.watching.Sends` with the journals at these paths. In a workload without messages, all
     operations but its ``reads`` count as sends."""
 
     def __init__(self, journals: Sequence[Path], reads: Collection[str] = ()) -> None:

@@ -14,7 +14,7 @@ from lab.systems import product_of
 from nemesis.catalogue import effects_of
 from nemesis.effects import Effect
 from nemesis.fault import Record
-from nemesis.restarting import Change
+from nemesis.levers.restarting import Change
 from nemesis.world import LeverError, NodeState
 
 

@@ -20,8 +20,8 @@ from lab.infrastructure import NodeExit, NodeSpec
 from lab.plans.planfile import plan_tables
 from lab.run.cluster.local_infrastructure import LocalInfrastructure
 from lab.run.cluster.program_variables import Invocation, StartedCluster, invocation
-from nemesis.command import TARGET_HOST
-from nemesis.command_lever import Command, CommandResult
+from nemesis.custom.command import TARGET_HOST
+from nemesis.levers.command_lever import Command, CommandResult
 from nemesis.vocabulary import target_of
 from nemesis.world import LeverError
 
@@ -30,7 +30,7 @@ OUTPUT_BYTES: Final = 8192
 
 
 class HostCommands:
-    """Implements `nemesis.command_lever.Commands`. ``folder`` gets a script for each of the vendor's tools."""
+    """Implements `nemesis.levers.command_lever.Commands`. ``folder`` gets a script for each of the vendor's tools."""
 
     def __init__(self, cluster: StartedCluster, infrastructure: LocalInfrastructure, folder: Path) -> None:
         self._cluster = cluster

@@ -10,7 +10,7 @@ from lab.run.cluster.roles import Roles
 from lab.run.cluster.running_cluster import RunningCluster
 from lab.systems.interface.contract import TopicChanges, Views
 from nemesis.fault import MissedError
-from nemesis.topic_lever import TopicChange, TopicRequest
+from nemesis.levers.topic_lever import TopicChange, TopicRequest
 from nemesis.world import LeverError
 
 SCRATCH_NAME_TEMPLATE: Final = "brokerlab-other-{number}"
@@ -20,8 +20,8 @@ _ABSENT: Final = 0
 
 
 class TopicOperator:
-    """Implements `nemesis.topic_lever.TopicAdmin`. Every request has a new value or a new topic, so that it changes
-    something whatever became of earlier ones."""
+    """Implements `nemesis.levers.topic_lever.TopicAdmin`. Every request has a new value or a new topic, so that it
+    changes something whatever became of earlier ones."""
 
     def __init__(self, cluster: RunningCluster, roles: Roles, calls: TopicChanges) -> None:
         """``calls`` is the system's admin API for topics. The counters give each request a new value or a new name."""

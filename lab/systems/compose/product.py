@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from lab.systems.compose.compose_file import ComposeFile
     from lab.systems.interface.contract import System
     from lab.systems.product import Survey
-    from nemesis.restarting import Change
+    from nemesis.levers.restarting import Change
 
 COMPOSE_FAULTS: Final = (
     {"kind": "kill:leader", "at": "5s", "for": "8s"},

@@ -13,7 +13,7 @@ from lab.settings.resolved import Resolved
 from lab.systems.interface.plan_settings import setting_tables
 from nemesis.catalogue import CatalogueError, effects_of, parse
 from nemesis.effects import Effect
-from nemesis.restarting import Change
+from nemesis.levers.restarting import Change
 
 
 def changes_of(plan: Plan) -> Iterator[tuple[Place, Change]]:

@@ -25,8 +25,8 @@ from lab.workloads.api import Operation, Outcome
 from lab.workloads.client_process import Sentinel
 from lab.workloads.clients import ClientsFactory
 from lab.workloads.outcomes import Guarantee
-from nemesis.restarting import Change, Reported
-from nemesis.topic_lever import TopicRequest
+from nemesis.levers.restarting import Change, Reported
+from nemesis.levers.topic_lever import TopicRequest
 from nemesis.world import Elections, ProofTimeouts
 
 
@@ -285,7 +285,8 @@ class GroupCalls(Protocol):
     """The ability to take a group of brokers out of the routes of the load's topic."""
 
     async def access(self, namesrv: str, group: str) -> str | None:
-        """Return how a name server lists the group, in the words of `nemesis.broker_groups`; None without an answer."""
+        """Return how a name server lists the group, in the words of `nemesis.topology.broker_groups`; None without an
+        answer."""
         ...
 
     async def refuse_writes(self, namesrv: str, group: str) -> None:

@@ -3,7 +3,7 @@
 from lab.plans.plan import Plan
 from lab.systems.interface.contract import View
 from lab.systems.rocketmq.node_calls import RocketMQNodes
-from nemesis.broker_groups import ABSENT, READ_ONLY, WRITABLE
+from nemesis.topology.broker_groups import ABSENT, READ_ONLY, WRITABLE
 from nodes.client.routes import PERM_WRITE
 
 

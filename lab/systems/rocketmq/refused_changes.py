@@ -5,7 +5,7 @@ from typing import Final
 from lab.plans.plan import GRPC, PINNED, Plan
 from lab.systems.interface.topic_changes import refused_steps
 from lab.systems.rocketmq.setting_values import settings_of
-from nemesis.topic_lever import TopicChange
+from nemesis.levers.topic_lever import TopicChange
 
 RETENTION: Final = "fileReservedTime"
 

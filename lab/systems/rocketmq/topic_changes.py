@@ -7,7 +7,7 @@ from typing import Final
 from lab.plans.topology import Topology
 from lab.systems.rocketmq.node_calls import RocketMQNodes
 from lab.systems.rocketmq.refused_changes import RETENTION
-from nemesis.topic_lever import TopicChange, TopicRequest
+from nemesis.levers.topic_lever import TopicChange, TopicRequest
 from nemesis.world import LeverError
 
 HARMLESS_HOURS: Final = 720

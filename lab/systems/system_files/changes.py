@@ -14,7 +14,7 @@ from lab.settings.resolved import Resolved
 from lab.settings.sentences import difference_sentence
 from lab.systems.system_files.node_calls import NodeCalls
 from lab.systems.system_files.system_file import CallFailedError, SystemFile
-from nemesis.restarting import Change, Reported
+from nemesis.levers.restarting import Change, Reported
 from nemesis.world import LeverError
 
 ASK_S: Final = 20.0

@@ -8,7 +8,7 @@ from lab.plans.plan import Plan
 from lab.systems.system_files.api import Promise
 from lab.systems.system_files.system_file import SystemFile
 from lab.workload_catalogue.declaration import BOUND, OVERLAPPING, SHARINGS, UNSHARED
-from nemesis.command_lever import Removal
+from nemesis.levers.command_lever import Removal
 
 _TOPIC_AND_CLIENT_FACTORIES: Final = ("create", "declare", "client", "consumer")
 

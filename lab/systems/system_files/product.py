@@ -40,7 +40,7 @@ if TYPE_CHECKING:
     from lab.systems.interface.known_losses import KnownLoss
     from lab.systems.system_files.calls.workload import FileWorkload
     from lab.systems.system_files.system_file import SystemFile
-    from nemesis.restarting import Change
+    from nemesis.levers.restarting import Change
 
 
 class FileProduct(Product):

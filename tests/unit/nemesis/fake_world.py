@@ -6,7 +6,7 @@ import asyncio
 import random
 from collections.abc import Mapping, Sequence
 
-from nemesis.impairment import UNIMPAIRED, ProbeResult
+from nemesis.levers.impairment import UNIMPAIRED, ProbeResult
 from nemesis.world import (
     Canaries,
     Configuration,

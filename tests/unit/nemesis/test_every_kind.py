@@ -45,7 +45,7 @@ def test_every_declared_kind_is_listed_with_its_module():
 
 
 def test_a_listed_kind_that_its_module_does_not_declare_is_an_error(monkeypatch):
-    monkeypatch.setitem(vocabulary.MODULES, "undeclared", "nemesis.process")
+    monkeypatch.setitem(vocabulary.MODULES, "undeclared", "nemesis.processes.process")
     with pytest.raises(LookupError, match="undeclared"):
         declared_kind("undeclared")
 

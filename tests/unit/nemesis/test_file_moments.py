@@ -6,8 +6,8 @@ import dataclasses
 import pytest
 
 from nemesis import CatalogueError, FaultRun, Need, Verified, effects_of, parse
-from nemesis.file_moments import FileCall, FileMoment, FileOperation, pattern_for
 from nemesis.targets import names_clients
+from nemesis.timing.file_moments import FileCall, FileMoment, FileOperation, pattern_for
 from nemesis.world import NodeState
 from tests.unit.nemesis.fake_world import FakeWorld
 from tests.unit.nemesis.fault_runs import run

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from nemesis import grudge
+from nemesis.network import grudge
 
 HOSTS = ["a", "b", "c", "d", "e"]
 

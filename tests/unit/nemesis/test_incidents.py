@@ -8,10 +8,10 @@ from dataclasses import replace
 import pytest
 
 from nemesis.catalogue import SHAPES, parse
-from nemesis.disk import TROUBLES
 from nemesis.fault import Action, Record, UnsupportedError, Verified
 from nemesis.flaws import ELECTED_INJECTIONS, HEALINGS, INJECTIONS, LeverFlaw
-from nemesis.impairment import ProbeResult
+from nemesis.levers.impairment import ProbeResult
+from nemesis.resources.disk import TROUBLES
 from nemesis.world import LeverError, Matrix, NodeState, Pair, ProofTimeouts, Role
 from tests.unit.nemesis.fake_world import HOSTS, FakeWorld
 from tests.unit.nemesis.fault_runs import fault_run, run

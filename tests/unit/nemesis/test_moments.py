@@ -7,8 +7,8 @@ import pytest
 
 from nemesis.catalogue import CatalogueError, parse
 from nemesis.fault import Verified
-from nemesis.log_pattern import LogPattern
 from nemesis.targets import names_clients
+from nemesis.timing.log_pattern import LogPattern
 from nemesis.waiting import await_election_target
 from nemesis.world import Election, Moment, NodeState, Sighting
 from tests.unit.nemesis.fake_world import FakeWorld

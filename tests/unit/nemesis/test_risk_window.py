@@ -11,8 +11,8 @@ from lab.run.loading.send_watch import JournalSends
 from nemesis.catalogue import CatalogueError, parse
 from nemesis.fault import Verified
 from nemesis.flaws import LeverFlaw
-from nemesis.risk_window import ATTEMPTS, SENDS
-from nemesis.watching import SendsSeen
+from nemesis.levers.watching import SendsSeen
+from nemesis.timing.risk_window import ATTEMPTS, SENDS
 from nemesis.world import LeverError
 from tests.unit.nemesis.fake_world import FakeWorld
 from tests.unit.nemesis.fault_runs import fault_run, run

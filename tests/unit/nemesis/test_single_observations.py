@@ -7,12 +7,12 @@ from unittest import mock
 
 import pytest
 
-from nemesis.broker_groups import ABSENT, READ_ONLY, WRITABLE
 from nemesis.catalogue import parse
 from nemesis.fault import FaultError, FaultRun, Verified
-from nemesis.hold import ALL_CUT, NOT_ABANDONED
-from nemesis.restart import Restart
-from nemesis.restarting import Change, Reported
+from nemesis.levers.restarting import Change, Reported
+from nemesis.network.hold import ALL_CUT, NOT_ABANDONED
+from nemesis.restarts.restart import Restart
+from nemesis.topology.broker_groups import ABSENT, READ_ONLY, WRITABLE
 from nemesis.world import Canaries, Configuration, DiskProbe, LeverError, LimitProbe, NodeState, PortState, Role
 from tests.unit.nemesis.fake_world import FakeWorld
 

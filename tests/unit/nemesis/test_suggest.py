@@ -3,7 +3,7 @@
 import pytest
 
 from nemesis.catalogue import CatalogueError, parse
-from nemesis.suggest import SYNONYMS, suggestion
+from nemesis.parsing.suggest import SYNONYMS, suggestion
 from nemesis.targets import WORDS
 from nemesis.vocabulary import all_kinds
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from checkers.text.formatting import plural
-from nemesis.partition import Partition, Shape
+from nemesis.network.partition import Partition, Shape
 from nemesis.targets import TargetError, has_leader, resolve
 from nemesis.world import NodeState, Part, Role, RoleReport
 from tests.unit.nemesis.fake_world import FakeWorld

@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from lab.systems.config_parsing.editing import Editing
     from lab.systems.config_parsing.file_reading import Reader
     from lab.systems.config_parsing.unwrapping import Unwrapper
-    from nemesis.restarting import Change
+    from nemesis.levers.restarting import Change
 
 DEPRECATED: Final = "Apache has deprecated DLedger for brokers in 5.5.1, and recommends controllers instead."
 NO_FSYNC: Final = "No setting makes DLedger fsync before it acknowledges, so give its members separate power supplies."

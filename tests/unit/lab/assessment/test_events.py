@@ -12,7 +12,7 @@ from lab.events import CATALOGUE, EVENTS, events_of
 from lab.events.evidence import Gap, consumer_held_messages, missing_proof
 from lab.finished_runs.outcome import read_outcome
 from lab.run.operations.restarts import NodeRestarts
-from nemesis.restarting import Handover
+from nemesis.levers.restarting import Handover
 from nemesis.world import LeverError
 from tests.released.programs import typed
 from tests.simulated import SMALL, simulate

@@ -20,7 +20,7 @@ from lab.findings.forecast import Loss, Service
 from lab.finished_runs.outcome import Outcome
 from lab.run.faults.disk_watch import DiskWatch
 from lab.systems.config_parsing.configuration import Configuration
-from nemesis.disk_levers import DiskUse
+from nemesis.levers.disk_levers import DiskUse
 from nemesis.targets import resolve
 from nemesis.world import Part, Role, RoleReport
 from tests.unit.lab.assessment.sample_rows import EVENT, FAULT

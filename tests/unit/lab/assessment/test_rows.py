@@ -18,7 +18,7 @@ from lab.events.faults import OPERATOR
 from lab.finished_runs.formatting import cell
 from lab.plans.planfile import build_plan
 from lab.plans.topology import topology_of
-from nemesis.restarting import Handover
+from nemesis.levers.restarting import Handover
 from tests.unit.lab.assessment.sample_rows import EVENT, FAULT, SURVIVED, row, saying
 from tests.unit.lab.judged_outcomes import interrupted_run, judged, two_sends
 

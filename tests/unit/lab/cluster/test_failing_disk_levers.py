@@ -14,7 +14,7 @@ from lab.cluster.failing import disks
 from lab.cluster.failing.disk_faults import NO_SYNC, DiskFaults
 from lab.cluster.failing.fuse_mount import FuseMount
 from lab.cluster.storage.disks import DiskError
-from nemesis.disk import DiskBehaviour
+from nemesis.resources.disk import DiskBehaviour
 from nemesis.world import DiskFailure, DiskProbe, LeverError
 
 PATIENT_S = 30.0

@@ -10,7 +10,7 @@ from types import SimpleNamespace
 import pytest
 
 from lab.cluster.networking import link_probes, reachability
-from nemesis.impairment import Impairment, render_deviations
+from nemesis.levers.impairment import Impairment, render_deviations
 
 AB = ("a", "b")
 BA = ("b", "a")

@@ -19,7 +19,7 @@ from lab.cluster.networking.hosts import Hosts
 from lab.cluster.processes.supervisor import Supervisor
 from lab.infrastructure import NodeExit, NodeSpec
 from nemesis.fault import FaultRun, Verified
-from nemesis.process import Destroy, Kill
+from nemesis.processes.process import Destroy, Kill
 from nemesis.world import LeverError, Network, NodeState, PortState, ProofTimeouts, Role, RoleReport, World
 
 # A node: it makes its store when it is told to start, and lives until somebody ends it.

@@ -165,7 +165,7 @@ def test_a_fault_from_idle_time_meets_enough_sends_of_the_resumed_load(tmp_path)
 
 
 def test_arming_a_fault_that_has_failed_at_once_says_so(tmp_path, monkeypatch):
-    monkeypatch.setattr("nemesis.process.Kill.inject", mock.AsyncMock(side_effect=OSError("a broken lever")))
+    monkeypatch.setattr("nemesis.processes.process.Kill.inject", mock.AsyncMock(side_effect=OSError("a broken lever")))
     with driven_cluster(SMALL, tmp_path) as cluster:
         assert cluster.do("arm", fault="kill:leader")["proven"] is False
 

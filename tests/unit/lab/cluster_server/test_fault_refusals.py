@@ -53,7 +53,7 @@ def test_an_election_is_awaited_only_while_a_broker_runs(tmp_path):
 
 
 def test_a_fault_that_was_attempted_and_not_proven_makes_the_run_unknown(tmp_path, monkeypatch):
-    monkeypatch.setattr("nemesis.process.Kill._inject_one", mock.AsyncMock(return_value="no signal was sent"))
+    monkeypatch.setattr("nemesis.processes.process.Kill._inject_one", mock.AsyncMock(return_value="no signal was sent"))
     with driven_cluster(SMALL, tmp_path) as cluster:
         cluster.do("load")
         assert not cluster.do("hurt", fault="kill:follower")["proven"]

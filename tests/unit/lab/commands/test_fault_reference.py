@@ -10,7 +10,7 @@ from lab.commands.cli import main
 from lab.generator.faults import FaultPlan, again
 from lab.plans.fault_reference import Entry, render_faults, sections
 from nemesis.catalogue import KINDS, parse
-from nemesis.shapes import SHAPES, STANDS
+from nemesis.parsing.shapes import SHAPES, STANDS
 from nemesis.targets import WORDS
 from nemesis.vocabulary import all_kinds
 from tests.unit.nemesis.fake_world import HOSTS

@@ -71,8 +71,8 @@ def test_a_command_on_a_running_cluster_imports_nothing_of_plans_and_faults():
 def test_the_effects_of_a_fault_and_the_name_of_a_check_need_no_other_declarations():
     program = "import sys, checkers.verdict, nemesis.vocabulary as v; v.effects_of('idle'); print(*sys.modules)"
     modules = set(subprocess.run([sys.executable, "-c", program], capture_output=True, text=True).stdout.split())
-    assert "nemesis.idle" in modules
-    assert modules.isdisjoint({"nemesis.process", "nemesis.partition", "checkers.checks", "numpy"})
+    assert "nemesis.clients.idle" in modules
+    assert modules.isdisjoint({"nemesis.processes.process", "nemesis.network.partition", "checkers.checks", "numpy"})
 
 
 @pytest.mark.slow

@@ -22,7 +22,7 @@ from lab.plans.planfile import build_plan
 from lab.recording.file_operations import OperationCount
 from lab.systems import envelope_of, product_of
 from nemesis import Action, Record, Verified, parse
-from nemesis.file_moments import FileCall, FileOperation
+from nemesis.timing.file_moments import FileCall, FileOperation
 from tests.unit.lab.batch.played_search import played, search  # noqa: F401 - fixtures
 
 BASE = build_plan({"cluster": {"mode": "dledger", "replicas": 3}}, "the test's plan")

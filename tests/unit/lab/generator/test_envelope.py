@@ -15,7 +15,7 @@ from lab.plan_checks.checked_plan import check_plan
 from lab.plans.planfile import build_plan
 from lab.systems import envelope_of
 from nemesis.catalogue import kind_of
-from nemesis.log_pattern import LogPattern
+from nemesis.timing.log_pattern import LogPattern
 from tests.unit.lab.systems.system_files.in_memory import checked as checked_system_file
 
 LETTERS = {Reach.ANY: "A", Reach.ONE: "1", Reach.FOLLOWER: "F", None: "-"}

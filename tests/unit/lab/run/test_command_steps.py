@@ -18,8 +18,8 @@ from lab.plans.planfile import plan_tables, write_plan
 from lab.recording.rundir import RunDir
 from lab.run.foreign_programs import render_foreign_programs
 from lab.run.preview import preview
-from nemesis.command import expanded_arguments
-from nemesis.command_lever import Command, Removal
+from nemesis.custom.command import expanded_arguments
+from nemesis.levers.command_lever import Command, Removal
 from nemesis.vocabulary import drawn_kinds
 
 FULL = Command(("cli", "${TARGET_HOST}"), "target", None, 5.0, Removal.CONSUMED)

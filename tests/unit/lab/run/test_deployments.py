@@ -28,7 +28,7 @@ def test_a_roll_of_a_single_consumer_skips_and_repeats_nothing(tmp_path, consume
 @pytest.mark.slow
 def test_a_member_that_ignores_its_order_makes_the_run_unknown(tmp_path, monkeypatch):
     monkeypatch.setattr(RunningMember, "take", lambda self, order: None)
-    monkeypatch.setattr("nemesis.deploy.CHANGE_S", 1.0)
+    monkeypatch.setattr("nemesis.clients.deploy.CHANGE_S", 1.0)
     verdict = verdict_of(tmp_path, "deploy:roll", consumers=1)
     assert (verdict.valid.word, verdict.faults[0]["injection proven"]) == ("unknown", "false")
 

@@ -28,7 +28,7 @@ from lab.systems.rocketmq.own_nodes import PythonSystem
 from lab.systems.system_files.changes import names_version
 from lab.version import VERSION
 from nemesis.catalogue import CatalogueError, parse
-from nemesis.restarting import Change, Handover
+from nemesis.levers.restarting import Change, Handover
 from tests.live import versioned_system
 from tests.simulated import SMALL, simulate
 from tests.unit.checkers.partitioned import PartitionedStory
@@ -414,7 +414,7 @@ def test_brokers_that_wait_for_a_peer_cannot_start_in_order(tmp_path, monkeypatc
         await serve(self, spec, process)
 
     monkeypatch.setattr(SimulatedProcesses, "_serve", waiting)
-    monkeypatch.setattr("nemesis.full_restart.ALONE_S", 6.0)
+    monkeypatch.setattr("nemesis.restarts.full_restart.ALONE_S", 6.0)
     judged, history = rolled(tmp_path, {"kind": f"roll:brokers,stop=all,start={start}", "at": "2s"})
     assert judged.exit_code == code, judged.why
     assert max(step["from"][1] for step in judged.faults) < min(step["to"][0] for step in judged.faults)

@@ -18,7 +18,7 @@ from lab.plans.planfile import write_plan
 from lab.recording.rundir import RunDir
 from lab.run.foreign_programs import render_foreign_programs
 from lab.run.recording.system_copy import with_copied_system_file
-from nemesis.user_fault_lever import UserFaults
+from nemesis.levers.user_fault_lever import UserFaults
 from tests.transcripts import save_files
 from tests.unit.lab.reference.documents import ROOT
 from tests.unit.nemesis.fake_world import FakeWorld

@@ -20,7 +20,7 @@ from lab.settings.declared import Declarations, Scope, Setting
 from lab.settings.read_back import differences
 from lab.settings.sentences import shadowed_sentences, shown_settings
 from lab.systems.registry import product_of
-from nemesis.restarting import Change
+from nemesis.levers.restarting import Change
 from tests.unit.lab.file_clusters import checked, with_cluster
 
 DECLARING = {

@@ -1,0 +1,1 @@
+"""Steps that change the load: deployments of consumers, and idle producers."""

@@ -1,0 +1,1 @@
+"""Faults that users supply, as a command or as a Python file."""

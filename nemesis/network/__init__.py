@@ -1,0 +1,1 @@
+"""Faults of the network: partitions, degraded links, blocked ports, held connections and unplugged interfaces."""

@@ -1,0 +1,1 @@
+"""Reads the parts of a fault's text, for `nemesis.catalogue` and for the kinds of faults."""

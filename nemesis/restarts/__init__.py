@@ -1,0 +1,1 @@
+"""Planned restarts and upgrades: roll and finalize."""

@@ -1,0 +1,1 @@
+"""When a fault strikes: the options ``when=`` and ``window=``."""

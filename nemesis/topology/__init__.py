@@ -1,0 +1,1 @@
+"""An operator's changes of leaders, replicas, broker groups and topics."""
