@@ -37,6 +37,7 @@ class RemarkKind(StrEnum):
     TIMER_SLACK = "timer-slack"
     LOAD = "load"  # the lab's load, and not the broker, limits a figure
     MACHINE = "machine"
+    PARALLEL_RUNS = "parallel-runs"
 
 
 class Figure(StrEnum):

@@ -1,5 +1,6 @@
 """Decides whether one more run fits on this machine, from its present load and the use of earlier runs."""
 
+import math
 import time
 from collections import deque
 from collections.abc import Callable, Sequence
@@ -45,6 +46,13 @@ class Demand:
         start = sum(starts, Use())
         cpus = max(self.least_cpus, min(self.cpus, sum(rest, Use()).cpus))
         return replace(self, cpus=cpus, start_cpus=start.cpus, start_s=start.s / len(starts))
+
+
+def simulations_at_once(load: MachineLoad | None = None) -> int:
+    """Return how many simulated runs the machine has CPUs and memory for. A container often sees more cores than its
+    quota allows. Other processes do not count, since they cannot change a result in virtual time."""
+    load = load or machine_load()
+    return max(1, min(math.ceil(load.cpus), load.free_bytes // Demand().memory_bytes))
 
 
 class Admission:

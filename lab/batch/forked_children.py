@@ -36,9 +36,9 @@ class ForkedChildren(Generic[Key, Result]):
             child.start()
             self._running[reader] = key, child
 
-    def ended(self) -> list[tuple[Key, Result | ChildEndedError]]:
-        """Wait until a child has ended, and return the results of all that have."""
-        ready = wait(list(self._running))
+    def ended(self, timeout_s: float | None = None) -> list[tuple[Key, Result | ChildEndedError]]:
+        """Wait until a child has ended or the time is over, and return the results of all that have ended."""
+        ready = wait(list(self._running), timeout_s)
         return [self._result(reader) for reader in list(self._running) if reader in ready]
 
     def _result(self, reader: Connection) -> tuple[Key, Result | ChildEndedError]:

@@ -45,9 +45,9 @@ class ForkingExecutor:
         self._children.start(future, partial(self._result, plan))
         return future
 
-    def collect(self) -> None:
-        """Wait until a run has ended, and complete the futures of all that have."""
-        for future, result in self._children.ended():
+    def collect(self, timeout_s: float | None = None) -> None:
+        """Wait until a run has ended or the time is over, and complete the futures of all that have ended."""
+        for future, result in self._children.ended(timeout_s):
             if isinstance(result, ChildEndedError):
                 future.set_result(Outcome(why=(str(result),)))
             elif isinstance(result, Exception):

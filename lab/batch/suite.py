@@ -9,9 +9,9 @@
 """
 
 import time
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, wait
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from pathlib import Path
@@ -20,7 +20,8 @@ from urllib.parse import quote
 
 import msgspec
 
-from lab.batch.admission import Admission, Demand
+from checkers.text.formatting import many
+from lab.batch.admission import Admission, Demand, simulations_at_once
 from lab.batch.executors import (
     DaskExecutor,
     Examine,
@@ -35,6 +36,7 @@ from lab.batch.forking_executor import ForkingExecutor
 from lab.batch.result_file import ResultFile
 from lab.batch.suite_cells import INVALID, Cell, CellRun, expected_demand, next_run
 from lab.batch.suite_table import render_outcome
+from lab.batch.termination import Terminated
 from lab.errors import PlanError
 from lab.finished_runs.outcome import Outcome
 from lab.plans.plan import Plan
@@ -47,6 +49,8 @@ LIVE_PROGRESS_S: Final = 1.0
 LOGGED_PROGRESS_S: Final = 30.0
 TICK_S: Final = 0.25
 MOST_ADMITTED: Final = 32
+FINISHING_S: Final = 20.0
+"""After Ctrl-C, simulations that have begun get so long to finish. Most need a few seconds."""
 CellPlan = Callable[[Cell, int, int], Plan]
 """Returns the plan of a cell for a seed and a rate. If it raises PlanError, that run counts as not run."""
 Describe = Callable[[Cell, Outcome], str]
@@ -88,7 +92,7 @@ class Execution:
     @property
     def is_admitted(self) -> bool:
         """Whether the load of this machine decides how many runs go on."""
-        return self.jobs is None and self.scheduler is None
+        return self.jobs is None and self.scheduler is None and self.simulate is None
 
     def refuse_shared_cores(self) -> None:
         """Raise PlanError if real runs would have to share a core of this machine."""
@@ -197,7 +201,8 @@ class TableRuns:
         if execution.scheduler:
             return enter(DaskExecutor(execution.scheduler, self._out, partial(run_on_worker, examine=self._examine)))
         if execution.simulate is not None:
-            return enter(ForkingExecutor(execution.jobs or cores(), out, execution.simulate, self._examine))
+            jobs = execution.jobs or simulations_at_once()
+            return enter(ForkingExecutor(jobs, out, execution.simulate, self._examine))
         return enter(LocalExecutor(execution.jobs or MOST_ADMITTED, out, self._examine))
 
     def __enter__(self) -> Self:
@@ -275,31 +280,50 @@ def carry_out_suite(
     running: dict[Future[Outcome], _Running] = {}
     every_s = LIVE_PROGRESS_S if isinstance(show, Live) else LOGGED_PROGRESS_S
     shown_s = time.monotonic()
-    while True:
-        if admission is not None:
-            admission.sample()
-        if admission is not None and isinstance(executor, SharesMachine):
-            _follow_phases(executor, running.values())
-        while len(running) < executor.slots and (run := _next(cells, results, repeat, running.values(), admission)):
-            running[_started(executor, plan_of_cell, run)] = run
-        for run in running.values():
-            run.had_company |= len(running) > 1 and run.is_under_load and not isinstance(executor, DaskExecutor)
-        if agenda is not None:
-            agenda.note_running([run.cell for run in running.values()])
-        if not running:
-            return
-        for future in (ended := _ended(executor, running)):
-            run = running.pop(future)
-            outcome = _outcome(future)
-            results.add(run.ended(outcome))
-            if describe is not None:
-                show.line(describe(run.cell, outcome) + ("" if agenda else _to_go_text(cells, results, repeat)))
-            shown_s = time.monotonic()
-        if ended and agenda is not None:
-            cells = agenda.cells()
-        elif describe is not None and time.monotonic() >= shown_s + every_s:
-            show.progress(f"running: {', '.join(_name(run.cell) for run in running.values())}")
-            shown_s = time.monotonic()
+    with _simulations_finishing(executor, running, results, show):
+        while True:
+            if admission is not None:
+                admission.sample()
+            if admission is not None and isinstance(executor, SharesMachine):
+                _follow_phases(executor, running.values())
+            while len(running) < executor.slots and (run := _next(cells, results, repeat, running.values(), admission)):
+                running[_started(executor, plan_of_cell, run)] = run
+            for run in running.values():
+                run.had_company |= len(running) > 1 and run.is_under_load and not isinstance(executor, DaskExecutor)
+            if agenda is not None:
+                agenda.note_running([run.cell for run in running.values()])
+            if not running:
+                return
+            for future in (ended := _ended(executor, running)):
+                run = running.pop(future)
+                outcome = _outcome(future)
+                results.add(run.ended(outcome))
+                if describe is not None:
+                    show.line(describe(run.cell, outcome) + ("" if agenda else _to_go_text(cells, results, repeat)))
+                shown_s = time.monotonic()
+            if ended and agenda is not None:
+                cells = agenda.cells()
+            elif describe is not None and time.monotonic() >= shown_s + every_s:
+                show.progress(f"running: {', '.join(_name(run.cell) for run in running.values())}")
+                shown_s = time.monotonic()
+
+
+@contextmanager
+def _simulations_finishing(
+    executor: Executor, running: "dict[Future[Outcome], _Running]", results: ResultFile[CellRun], show: Show
+) -> Iterator[None]:
+    """At Ctrl-C, store the results of the simulations that end soon. With one on each core, they may be most of the
+    work that has been done."""
+    try:
+        yield
+    except KeyboardInterrupt as interrupt:
+        if running and isinstance(executor, ForkingExecutor) and not isinstance(interrupt, Terminated):
+            show.line(f"waiting up to {FINISHING_S:g} s for {many(len(running), 'run')}; Ctrl-C again ends the wait")
+            deadline_s = time.monotonic() + FINISHING_S
+            while running and time.monotonic() < deadline_s:
+                for future in _ended(executor, running):
+                    results.add(running.pop(future).ended(_outcome(future)))
+        raise
 
 
 def _follow_phases(executor: SharesMachine, running: Collection[_Running]) -> None:
@@ -369,7 +393,8 @@ def _started(executor: Executor, plan_of_cell: CellPlan, run: _Running) -> "Futu
 def _ended(executor: Executor, running: Collection["Future[Outcome]"]) -> "list[Future[Outcome]]":
     """Wait briefly, and return the runs that have ended."""
     if isinstance(executor, ForkingExecutor) and not any(future.done() for future in running):
-        executor.collect()
+        executor.collect(TICK_S)
+        return [future for future in running if future.done()]
     ended = wait(running, TICK_S, FIRST_COMPLETED).done
     return [future for future in running if future in ended]
 

@@ -2,13 +2,14 @@
 
 import itertools
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import Enum
 from typing import Final
 
 import msgspec
 
 from checkers.reasons import SentenceKind
+from checkers.remarks import Figure, Remark, RemarkKind
 from checkers.verdict import Validity
 from lab.batch.admission import Demand
 from lab.finished_runs.expectation import are_expected, contradict
@@ -21,6 +22,11 @@ INVALID: Final = Validity.INVALID.word
 LOSING_RUNS: Final = 3
 MORE_RUNS: Final = 2
 """Additional runs of a cell whose result is still inconclusive."""
+PARALLEL_RUNS: Final = Remark(
+    RemarkKind.PARALLEL_RUNS,
+    "Runs shared the machine, which can lengthen latencies and downtimes; --jobs 1 measures each alone.",
+    (Figure.DOWNTIME, Figure.LATENCY),
+)
 _CHECKS_OF_DELIVERY: Final = frozenset(
     {"acknowledged-survive", "delivery", "received-until-acknowledged", "transactions-hold"}
 )
@@ -79,6 +85,13 @@ class CellRun(msgspec.Struct, frozen=True, kw_only=True):
     def key(self) -> tuple[str, str]:
         """Scenario and configuration of its cell."""
         return self.scenario, self.configuration
+
+    @property
+    def shown_outcome(self) -> Outcome:
+        """The outcome for a table, with a remark if other runs may have changed its times."""
+        if self.outcome.simulated or not (self.had_company and self.outcome.ran):
+            return self.outcome
+        return replace(self.outcome, remarks=(*self.outcome.remarks, PARALLEL_RUNS))
 
 
 def expected_demand(cell: Cell, ended: Sequence[CellRun]) -> Demand:

@@ -111,7 +111,7 @@ def _footnotes(cells: Sequence[Cell], runs_of: Callable[[Cell], Sequence[CellRun
     columns: dict[str, set[str]] = {}
     for cell in cells:
         label = f"{cell.scenario} {cell.configuration}" if has_columns else cell.scenario
-        runs += [(label, run.outcome) for run in runs_of(cell)]
+        runs += [(label, run.shown_outcome) for run in runs_of(cell)]
         columns.setdefault(cell.configuration, set()).add(label)
     footnotes = footnotes_of(runs)
     return Footnotes(footnotes.causes, tuple(remark.grouped(columns) for remark in footnotes.remarks))

@@ -5,9 +5,13 @@ import signal
 from collections.abc import Iterator
 
 
+class Terminated(KeyboardInterrupt):
+    """An interruption by SIGTERM. SIGKILL often follows it, so there is no time to let runs finish."""
+
+
 @contextlib.contextmanager
 def sigterm_as_interrupt() -> Iterator[None]:
-    """Raise KeyboardInterrupt in the main thread at the first SIGTERM, so that the batch ends its workers.
+    """Raise `Terminated` in the main thread at the first SIGTERM, so that the batch ends its workers.
 
     Further ones are ignored, since they would interrupt that: `timeout` sends two.
     """
@@ -17,7 +21,7 @@ def sigterm_as_interrupt() -> Iterator[None]:
         nonlocal is_ending
         if not is_ending:
             is_ending = True
-            raise KeyboardInterrupt
+            raise Terminated
 
     previous = signal.signal(signal.SIGTERM, interrupt)
     try:

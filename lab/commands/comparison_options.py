@@ -22,7 +22,7 @@ _OPTIONS: Final = (
         metavar="N",
         help=f"Compare runs with so many seeds (with --vary {DEFAULT_SEEDS} by default).",
     ),
-    click.option("--jobs", type=click.IntRange(1), metavar="N", help="Parallel runs of a comparison (1 by default)."),
+    click.option("--jobs", type=click.IntRange(1), metavar="N", help="Parallel runs; by default as many as fit."),
     click.option("--scheduler", metavar="ADDRESS", help="Compare on the machines of a Dask cluster."),
     click.option("--fresh", is_flag=True, help="Start over instead of continuing an interrupted comparison."),
     click.option("--csv", "as_csv", is_flag=True, help="The comparison as CSV on stdout."),

@@ -10,6 +10,8 @@ from pathlib import Path
 from checkers.text.escaping import visible_line
 from checkers.text.formatting import many
 from checkers.text.passwords import masked_command
+from lab.assessment.trials.costs import plan_demand
+from lab.batch.admission import Demand
 from lab.batch.attempts import plan_digest
 from lab.batch.comparison.combinations import Combination
 from lab.batch.comparison.data import render_csv, render_json
@@ -37,7 +39,7 @@ from lab.plan_checks.machine import refuse_lacking
 from lab.plan_checks.options import RunOptions
 from lab.plans.plan import Plan
 from lab.plans.system_names import release_text
-from lab.run.foreign_programs import render_foreign_programs
+from lab.run.foreign_programs import may_share_resources, render_foreign_programs
 from lab.settings.sentences import shown_settings
 from lab.show import progress_display
 
@@ -52,6 +54,7 @@ class _CheckedCell:
     remarks: Sequence[str]
     notices: Sequence[str]  # about the programs that the plan runs
     settings: dict[str, str] = field(default_factory=dict)
+    demand: Demand = field(default_factory=Demand)
 
     @property
     def first_plan(self) -> Plan:
@@ -75,12 +78,14 @@ def run_comparison(
         raise PlanError("--json and --csv exclude each other; every comparison writes both files beside its page")
     drafts, about_left_out = cell_drafts(path, options, asked.vary, asked.seed_count)
     is_simulated = all(draft.tables.get("simulated") for draft in drafts)
-    execution = Execution(asked.jobs or 1, asked.scheduler, asked.fresh, carry_out if is_simulated else None)
+    execution = Execution(asked.jobs, asked.scheduler, asked.fresh, carry_out if is_simulated else None)
     execution.refuse_shared_cores()
     runs_here = not (dry_run or asked.scheduler)
     if runs_here and not is_simulated:
         enter_namespace()
     cells = _checked_cells(drafts, asked.seed_count, runs_here=runs_here)
+    if execution.is_admitted and any(_needs_own_machine(cell.first_plan) for cell in cells):
+        execution = replace(execution, jobs=1)
     comparison = Comparison(
         plan=cells[0].first_plan.name,
         seeds=list(cells[0].plans),
@@ -101,6 +106,12 @@ def run_comparison(
         return code, render_json(comparison) if as_json else render_csv(comparison)
     table = render_text(comparison, shutil.get_terminal_size().columns)
     return code, f"{table}\n\npage: {page} (also .csv and .json)"
+
+
+def _needs_own_machine(plan: Plan) -> bool:
+    """Return whether another run at the same time could change the verdict of this plan. That includes each bound: a
+    longer outage also means more failed sends and redeliveries."""
+    return bool(plan.judge.bounds) or may_share_resources(plan)
 
 
 def _checked_cells(drafts: Sequence[Draft], seed_count: int, *, runs_here: bool) -> list[_CheckedCell]:
@@ -136,7 +147,13 @@ def _checked_cell(draft: Draft, seeds: Sequence[int], *, runs_here: bool) -> _Ch
         refuse_lacking(checked.plan)
     notices += checked.about_services
     return _CheckedCell(
-        combination, plans, plan_digest(checked.plan), (*draft.notes, *checked.remarks), notices, _settings(checked)
+        combination,
+        plans,
+        plan_digest(checked.plan),
+        (*draft.notes, *checked.remarks),
+        notices,
+        _settings(checked),
+        plan_demand(checked),
     )
 
 
@@ -187,6 +204,7 @@ def _with_runs(comparison: Comparison, cells: Sequence[_CheckedCell], execution:
             rate=checked.first_plan.load.rate,
             more_runs=0,  # a further seed would make the cells unequal
             fingerprint=checked.fingerprint,
+            demand=checked.demand,
         ): checked
         for number, checked in enumerate(cells, 1)
     }
@@ -204,7 +222,7 @@ def _with_runs(comparison: Comparison, cells: Sequence[_CheckedCell], execution:
         if all(run.outcome.ran for run in runs.ended):  # otherwise the next call tries only the others again
             runs.finish()
     results = [
-        checked.result([Run(run.seed, run.outcome, runs.is_earlier(run)) for run in runs.of(cell)])
+        checked.result([Run(run.seed, run.shown_outcome, runs.is_earlier(run)) for run in runs.of(cell)])
         for cell, checked in checked_of.items()
     ]
     return replace(comparison, cells=results)

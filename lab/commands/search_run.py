@@ -14,8 +14,8 @@ from checkers.check_names import name_of
 from checkers.remarks import SharedRemark, shared_remarks
 from checkers.safe_files import replace_file
 from checkers.text.escaping import clipped, visible_line
+from lab.batch.admission import simulations_at_once
 from lab.batch.attempts import plan_digest
-from lab.batch.executors import cores
 from lab.batch.process import run_once
 from lab.batch.result_file import ResultFile
 from lab.batch.seed_search import FAILURES, SeedSearch, render_counts
@@ -152,7 +152,7 @@ def run_search(path: Path, overrides: RunOptions, options: SearchOptions, out: P
         with ResultFile(folder / "results.jsonl", batch, SimulatedResult, show, fresh=options.fresh) as results:
             if results.results:
                 show.line(f"continuing an earlier search after {len(results.results):,} runs (--fresh starts over)")
-            search = SeedSearch(results, options.jobs or cores(), show)
+            search = SeedSearch(results, options.jobs or simulations_at_once(), show)
             seeds = range(options.first, options.first + options.seeds)
             try:
                 trials = search.search(seeds, plan_of, found, go_on=options.keep_going, within=options.within)

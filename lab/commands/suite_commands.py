@@ -118,9 +118,7 @@ def _fetch(of_drills: bool, offline: bool, **asked: Any) -> None:
     metavar="NAME,…",
     help="Only these scenarios and configurations (S7, async), or drills; repeatable.",
 )
-@click.option(
-    "--jobs", type=click.IntRange(1), metavar="N", help="Parallel runs; by default 1, or as many drills as fit."
-)
+@click.option("--jobs", type=click.IntRange(1), metavar="N", help="Number of parallel runs; by default as many as fit.")
 @click.option(
     "--repeat",
     type=click.IntRange(1),
@@ -148,5 +146,5 @@ def suite(out: Path, of_drills: bool, jobs: int | None, **asked: Any) -> None:
     if not asked["simulated"]:
         enter_namespace()
     with sigterm_as_interrupt():
-        code, text = run_drills(out, jobs=jobs, **asked) if of_drills else run_suite(out, jobs=jobs or 1, **asked)
+        code, text = run_drills(out, jobs=jobs, **asked) if of_drills else run_suite(out, jobs=jobs, **asked)
     end(code, text)

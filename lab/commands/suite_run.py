@@ -6,12 +6,14 @@ from pathlib import Path
 
 import click
 
+from lab.assessment.trials.costs import plan_demand
 from lab.batch.suite import FILE, Execution, Suite, TableRuns
 from lab.batch.suite_cells import Cell, CellRun, State
 from lab.batch.suite_table import NOT_YET, Table, build_table, render_document, render_text, write_page
 from lab.commands.run_and_judge import carry_out
 from lab.commands.scenarios import plans_folder, read_scenarios, select_cells
-from lab.errors import ExitCode, SetupError
+from lab.errors import ExitCode, PlanError, SetupError
+from lab.plan_checks.checked_plan import check_plan
 from lab.plan_checks.options import RunOptions
 from lab.plans.plan import Plan
 from lab.run.foreign_programs import render_foreign_programs
@@ -23,7 +25,7 @@ def run_suite(
     out: Path,
     *,
     only: Sequence[str],
-    jobs: int,
+    jobs: int | None,
     repeat: int | None,
     system: str | None,
     version: str | None,
@@ -56,6 +58,8 @@ def run_suite(
     plans = [plan_of_cell(cell, cell.seed, cell.rate) for cell in cells]
     for sentence in dict.fromkeys(sentence for plan in plans for sentence in render_foreign_programs(plan)):
         show.line(sentence)
+    if execution.is_admitted:
+        cells = [_with_demand(cell, plan) for cell, plan in zip(cells, plans, strict=True)]
     with TableRuns(out / FILE, suite, out, execution, show) as runs:
         runs.carry_out(cells, plan_of_cell, repeat=repeat)
         runs.finish()
@@ -69,6 +73,14 @@ def run_suite(
         raise SetupError(f"cannot write the table's page: {error.strerror}") from None
     text = render_document(table) if as_markdown else render_result(table, page)
     return table_exit_code(table, refused=refused), text
+
+
+def _with_demand(cell: Cell, plan: Plan) -> Cell:
+    """Return the cell with what its runs need of the machine. If its plan is refused, its run reports that."""
+    try:
+        return replace(cell, demand=plan_demand(check_plan(plan)))
+    except (PlanError, SetupError):
+        return cell
 
 
 def option_words(options: RunOptions) -> tuple[str, ...]:

@@ -33,6 +33,13 @@ def render_before_batch(plan: Plan) -> list[str]:
     return [*render_foreign_programs(plan), *service_sentences]
 
 
+def may_share_resources(plan: Plan) -> bool:
+    """Return whether two runs of a plan at once could collide: the user's commands and code may use fixed paths, and
+    a webhook has a fixed port."""
+    has_commands = any(_monitor_sentences(plan)) or any(_step_sentences(plan))
+    return bool(has_commands or plan.files or plan.load.has_workload_file or plan.monitor.webhook)
+
+
 def _notice_sentences(plan: Plan, *, is_full_run: bool) -> Iterator[str]:
     """Yield a sentence for each command, file of code and open port that a plan brings along.
 

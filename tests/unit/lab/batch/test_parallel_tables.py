@@ -1,0 +1,96 @@
+"""Comparisons and suites use the whole machine, unless that can change a verdict, and say so where times suffer."""
+
+import signal
+from contextlib import nullcontext
+from dataclasses import replace
+
+import pytest
+from click.testing import CliRunner
+
+from checkers.remarks import Figure, RemarkKind
+from lab.batch import suite
+from lab.batch.admission import simulations_at_once
+from lab.batch.machine_load import CpuBudget, MachineLoad
+from lab.batch.suite import Execution, TableRuns
+from lab.batch.suite_cells import Cell, CellRun
+from lab.batch.termination import Terminated
+from lab.commands import comparison_run
+from lab.commands.cli import main
+from lab.errors import SetupError
+from lab.finished_runs.outcome import Outcome
+from lab.plans.plan import Plan
+from lab.show import Silent
+
+
+@pytest.mark.parametrize(("quota", "free_mb", "runs"), [(64, 64_000, 16), (1.5, 64_000, 2), (64, 1300, 3), (64, 9, 1)])
+def test_simulations_take_all_cores_within_the_limits_of_a_container(quota, free_mb, runs):
+    load = MachineLoad({"machine": CpuBudget(16, 0), "container": CpuBudget(quota, 0)}, free_mb << 20)
+    assert simulations_at_once(load) == runs
+
+
+@pytest.mark.parametrize(
+    ("arguments", "jobs"),
+    [
+        ([], None),
+        (["--set", "judge.bounds.rto_s=30"], 1),
+        (["--monitor", "true"], 1),
+        (["--set", "judge.bounds.rto_s=30", "--simulated"], None),
+    ],
+)
+def test_real_runs_take_turns_where_company_could_change_the_verdict(arguments, jobs, tmp_path, monkeypatch):
+    executions = []
+
+    def with_runs(comparison, cells, execution, file):
+        executions.append(execution)
+        return comparison
+
+    monkeypatch.setattr(comparison_run, "_with_runs", with_runs)
+    monkeypatch.setattr(comparison_run, "enter_namespace", nullcontext)
+    monkeypatch.setattr(comparison_run, "refuse_lacking", nullcontext)
+    result = CliRunner().invoke(main, ["run", "--nemesis", "kill", "--seeds", "2", "--out", str(tmp_path), *arguments])
+    assert [execution.jobs for execution in executions] == [jobs], result.output
+
+
+@pytest.mark.parametrize(("had_company", "simulated", "is_marked"), [(1, 0, True), (0, 0, False), (1, 1, False)])
+def test_a_latency_that_was_measured_in_company_is_marked(had_company, simulated, is_marked):
+    outcome = Outcome(verdict="valid", simulated=simulated)
+    run = CellRun(scenario="", configuration="", seed=1, rate=1, outcome=outcome, had_company=had_company)
+    kinds = [remark.kind for remark in run.shown_outcome.remarks if Figure.LATENCY in remark.figures]
+    assert kinds == [RemarkKind.PARALLEL_RUNS] * is_marked
+
+
+class InterruptedAgenda:
+    """Three cells, and an interruption as soon as the first runs have begun."""
+
+    def __init__(self, interrupt):
+        self.interrupt = interrupt
+
+    def cells(self):
+        return [replace(Cell("", "", "", None, seed=1, rate=1), scenario=name) for name in "abc"]
+
+    def note_running(self, running):
+        raise self.interrupt
+
+
+def ending(plan, out):
+    raise SetupError("ended")
+
+
+def endless(plan, out):
+    signal.pause()
+
+
+@pytest.mark.parametrize(
+    ("interrupt", "simulate", "wait_s", "stored"),
+    [
+        (KeyboardInterrupt, ending, 300, ["a", "b"]),
+        (KeyboardInterrupt, endless, 0.1, []),
+        (Terminated, ending, 300, []),
+    ],
+)
+def test_ctrl_c_keeps_the_simulations_that_end_soon(interrupt, simulate, wait_s, stored, tmp_path, monkeypatch):
+    monkeypatch.setattr(suite, "FINISHING_S", wait_s)
+    with TableRuns(tmp_path / suite.FILE, [], tmp_path, Execution(2, simulate=simulate), Silent()) as runs:
+        runs.carry_out(InterruptedAgenda(interrupt), lambda *_: Plan())
+    assert runs.interrupted
+    assert sorted(run.scenario for run in runs.ended) == stored
