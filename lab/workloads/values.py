@@ -43,7 +43,7 @@ def whole_body(body: bytes, size: int) -> bool:
     head, separator, padding = body.partition(SEPARATOR)
     if len(body) != max(size, len(head) + len(separator)):
         return False
-    return padding.count(PADDING) == len(padding) or padding == _noise(head + separator, len(padding))
+    return padding == PADDING * len(padding) or padding == _noise(head + separator, len(padding))
 
 
 def _noise(seed: bytes, count: int) -> bytes:

@@ -15,7 +15,7 @@ from nodes.client.results import CommandFailed, Outcome, PullFailed, PullResult,
 from nodes.client.routes import MASTER_ID, BrokerAddress
 from nodes.client.subscription import ALL, parse_subscription
 
-__all__ = ["BrokerChoice", "PullConsumer"]
+__all__ = ["BodyConsumer", "BrokerChoice", "PullConsumer"]
 
 BrokerChoice = Literal["master", "slave", "any"]
 """Which broker may answer a pull: only the master, only a slave, or any by RocketMQ's rule.
@@ -32,6 +32,8 @@ class PullConsumer:
     The consumer keeps the last master epoch that it saw on each queue and sends it with every pull. If other messages
     have taken over offsets that it has read, a promoted slave recognises this by the epoch and sends it back.
     """
+
+    _bodies_only = False
 
     def __init__(self, client: Client, group: str) -> None:
         self.client = client
@@ -91,7 +93,9 @@ class PullConsumer:
                 self.client.note_unreachable(target.address)
             raise PullFailed(f"pull of {queue}", target.address, ended.code, ended.reason, Outcome.INFO) from None
         self.client.queries.handle_not_master(answer, queue.broker_name, queue.topic)
-        result, suggested_broker_id = read_pull_answer(queue, subscription, answer, target.address, target.broker_id)
+        result, suggested_broker_id = read_pull_answer(
+            queue, subscription, answer, target.address, target.broker_id, bodies_only=self._bodies_only
+        )
         self._suggested_broker_ids[queue] = suggested_broker_id
         if result.epoch is not None:
             self._epochs[queue] = result.epoch
@@ -176,3 +180,9 @@ class PullConsumer:
         if broker == "slave":
             return routes.slave(queue.broker_name)
         return self.client.reader(queue.broker_name, self._suggested_broker_ids.get(queue, MASTER_ID))
+
+
+class BodyConsumer(PullConsumer):
+    """A faster pull consumer for callers that use only the bodies and the queue offsets of its messages."""
+
+    _bodies_only = True

@@ -8,14 +8,14 @@ began.
 
 from __future__ import annotations
 
-from nodes.client.messages import from_stored
+from nodes.client.messages import Message, from_stored
 from nodes.client.outcomes import LocalCode, code_name
 from nodes.client.queues import MessageQueue
 from nodes.client.results import Outcome, PullFailed, PullResult, PullStatus
 from nodes.client.subscription import Subscription
 from nodes.remoting.codes import RequestCode, ResponseCode
 from nodes.remoting.command import Command, request
-from nodes.remoting.message import RecordError, decode_records
+from nodes.remoting.message import RecordError, decode_records, plain_bodies
 
 __all__ = ["PULL_STATUS", "SYS_COMMIT", "SYS_SUBSCRIPTION", "SYS_SUSPEND", "pull_request", "read_pull_answer"]
 
@@ -78,12 +78,19 @@ def pull_request(
 
 
 def read_pull_answer(
-    queue: MessageQueue, subscription: Subscription, answer: Command, address: str, broker_id: int
+    queue: MessageQueue,
+    subscription: Subscription,
+    answer: Command,
+    address: str,
+    broker_id: int,
+    *,
+    bodies_only: bool = False,
 ) -> tuple[PullResult, int]:
     """Decode the answer to a pull. Returns the result, and the broker id that the answer suggests for the next pull.
 
     Messages whose tag is not in the subscription are left out; brokers compare hashes only, which may be equal for
     different tags. Raises PullFailed for a code that is no pull status, and for an answer that cannot be read.
+    With `bodies_only`, the messages may lack all but their topic, body and place in the queue.
     """
     status = PULL_STATUS.get(answer.code)
     if status is None:
@@ -96,14 +103,20 @@ def read_pull_answer(
         max_offset = int(ext["maxOffset"])
         suggested_broker_id = int(ext["suggestWhichBrokerId"])
         epoch = int(ext["epoch"]) if "epoch" in ext else None
-        stored = decode_records(answer.body) if status is PullStatus.FOUND else []
+        messages = _messages(queue, subscription, answer, bodies_only=bodies_only) if status is PullStatus.FOUND else []
     except (KeyError, ValueError, RecordError) as error:
         reason = f"the answer cannot be read: {error!r}"
         raise PullFailed(f"pull of {queue}", address, LocalCode.GARBLED_REPLY, reason, Outcome.INFO) from None
-    messages = tuple(
-        from_stored(message, queue.broker_name)
-        for message in stored
-        if subscription.accepts(message.properties.get("TAGS", ""))
-    )
-    result = PullResult(status, queue, messages, next_offset, min_offset, max_offset, epoch, address, broker_id)
+    result = PullResult(status, queue, tuple(messages), next_offset, min_offset, max_offset, epoch, address, broker_id)
     return result, suggested_broker_id
+
+
+def _messages(queue: MessageQueue, subscription: Subscription, answer: Command, *, bodies_only: bool) -> list[Message]:
+    """Return the messages in an answer that the subscription accepts. Raises RecordError."""
+    if bodies_only and not subscription.tags and (bodies := plain_bodies(bytes(answer.body))) is not None:
+        return [Message(queue.topic, body, {}, queue.queue_id, offset) for offset, body in bodies]
+    return [
+        from_stored(message, queue.broker_name)
+        for message in decode_records(answer.body)
+        if subscription.accepts(message.properties.get("TAGS", ""))
+    ]

@@ -81,6 +81,8 @@ SIZE_MAGIC: Final = Struct(">II")
 _unpack_size_and_magic: Final = SIZE_MAGIC.unpack_from  # compiled code would look the method up at each call
 SYS_FLAG: Final = Struct(">i")
 SHORT: Final = Struct(">h")
+_unpack_body_head: Final = Struct(">II12xq8xi44xi").unpack_from
+"""Reads size, magic, queue offset, sysFlag and body length from `HEAD_V4`."""
 _BATCH_HEAD: Final = Struct(">iiiii")
 
 
@@ -276,6 +278,37 @@ def decode_records(buffer: Buffer, *, check_crc: bool = False) -> list[StoredMes
         messages.append(message)
         position += message.size
     return messages
+
+
+def plain_bodies(data: bytes) -> list[tuple[int, bytes]] | None:
+    """The queue offset and the body of each record of a pull response, without the cost of decoding the other fields.
+
+    None unless all records are well-formed and of the usual kind: version 1, IPv4 hosts, no compression, and ASCII
+    in topic and properties. `decode_records` reads the others, or says what is wrong with them.
+    """
+    bodies: list[tuple[int, bytes]] = []
+    unusual_flags = SYS_COMPRESSED | SYS_BORN_HOST_V6 | SYS_STORE_HOST_V6
+    position = 0
+    total = len(data)
+    while position + RECORD_MIN <= total:
+        size, magic, queue_offset, sys_flag, length = _unpack_body_head(data, position)
+        body_at = position + 88
+        body_end = body_at + length
+        end = position + size
+        if magic != MAGIC_V1 or sys_flag & unusual_flags or not body_at <= body_end < end <= total:
+            return None
+        topic_end = body_end + 1 + data[body_end]
+        properties_length = end - topic_end - 2
+        if not (
+            0 <= properties_length <= PROPERTIES_MAX
+            and properties_length == data[topic_end] * 256 + data[topic_end + 1]
+            and data[body_end:topic_end].isascii()
+            and data[topic_end + 2 : end].isascii()
+        ):
+            return None
+        bodies.append((queue_offset, data[body_at:body_end]))
+        position = end
+    return bodies if position == total else None
 
 
 # ---- properties ----------------------------------------------------------------------------------------------------

@@ -25,7 +25,7 @@ from lab.systems.rocketmq.log_entries import LogEntry
 from lab.workloads.values import value_in
 from nodes.client.messages import sent_body
 from nodes.remoting.message import RecordError, decode_record
-from nodes.remoting.record_check import check_record
+from nodes.remoting.record_check import measure_record
 from nodes.replication.dledger.records import SYSTEM_TOPIC, Lane, NoOpRecord, decode_control
 
 INDEX_ENTRY: Final = struct.Struct(">qiq")
@@ -187,8 +187,13 @@ async def _copy_log(
 
 
 def _write(lines: Iterable[Mapping[str, Any]], out: BinaryIO) -> None:
-    for line in lines:
-        out.write(encode_line(line) + b"\n")
+    text = bytearray()
+    try:
+        for line in lines:
+            text += encode_line(line)
+            text += b"\n"
+    finally:  # the lines before an invalid record belong to the dump
+        out.write(text)
 
 
 def lines_of(
@@ -204,6 +209,7 @@ def lines_of(
     A record with a wrong checksum is marked (``c``), and reading continues after it. Without an index, it is not stated
     whether the index points to the record (``x``). Raises RecordError at the first entry that is not a valid record.
     """
+    view = memoryview(data)
     for entry in entries:
         offset = entry.offset
         size = entry.size
@@ -218,40 +224,39 @@ def lines_of(
         sound = True
         try:
             try:
-                fields = check_record(data, record_start, offset_log=location[0])
+                measure_record(view, record_start, location[0])
             except RecordError:
-                fields = check_record(data, record_start, offset_log=location[0], check_crc=False)
+                measure_record(view, record_start, location[0], check_crc=False)
                 sound = False
             message = decode_record(data, record_start)
         except RecordError:
             dump.end = offset
             raise
-        internal = message.topic == SYSTEM_TOPIC  # written by the group itself, in no queue that clients can read
-        digest = hashlib.blake2b(data[entry.start : end], digest_size=DIGEST_BYTES).hexdigest()
+        topic, queue_id, queue_offset = message.topic, message.queue_id, message.queue_offset
+        internal = topic == SYSTEM_TOPIC  # written by the group itself, in no queue that clients can read
         value = value_in(sent_body(message)) if sound else None
-        _keep(dump, message.topic, fields.queue_id, fields.queue_offset, value)
-        if internal and sound and fields.queue_id == Lane.CONTROL:
+        if value is not None and topic.startswith((RETRY, DEAD)):
+            _keep(dump, topic, queue_id, queue_offset, value)
+        if internal and sound and queue_id == Lane.CONTROL:
             dump.terms += _begun_terms(data[record_start:end], location[0])
         dump.records += 1
-        # The messages of a deleted topic stay in the log. That never excuses a missing entry for one of the load.
-        is_deleted = index is not None and index.begins_after(message.topic, fields.queue_id, fields.queue_offset)
-        needs_no_entry = internal or (is_deleted and sound and value is None)
-        yield {
+        line = {
             "o": offset,
             "s": size,
-            "d": digest,
+            "d": hashlib.blake2b(data[entry.start : end], digest_size=DIGEST_BYTES).hexdigest(),
             "t": term,
-            "q": None if needs_no_entry else f"{message.topic}/{group}/{fields.queue_id}",
-            "k": -1 if needs_no_entry else fields.queue_offset,
+            "q": f"{topic}/{group}/{queue_id}",
+            "k": queue_offset,
             "v": value,
-            "x": needs_no_entry
-            or (
-                None
-                if index is None
-                else index.points_to(message.topic, fields.queue_id, fields.queue_offset) == location
-            ),
-            **({} if sound else {"c": False}),
+            "x": None if index is None else index.points_to(topic, queue_id, queue_offset) == location,
         }
+        # The messages of a deleted topic stay in the log. That never excuses a missing entry for one of the load.
+        is_foreign = sound and value is None
+        if internal or (is_foreign and index is not None and index.begins_after(topic, queue_id, queue_offset)):
+            line.update(q=None, k=-1, x=True)  # it needs no entry in an index
+        if not sound:
+            line["c"] = False
+        yield line
 
 
 async def _read_index(system: RecordCalls, status: NodeStatus) -> Index | None:
@@ -312,9 +317,7 @@ def _epoch_at(starts: list[tuple[int, int]], offset: int) -> int:
     return epoch
 
 
-def _keep(dump: Dump, topic: str, queue_id: int, offset: int, value: str | None) -> None:
-    if value is None:
-        return
+def _keep(dump: Dump, topic: str, queue_id: int, offset: int, value: str) -> None:
     if topic.startswith(RETRY):
         dump.retry.setdefault(topic[len(RETRY) :], []).append((queue_id, offset, value))
     elif topic.startswith(DEAD):

@@ -14,7 +14,7 @@ from nodes.remoting.message import MAGIC_FILLER, RecordError, peek
 _HEAD_BYTES = 8
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)  # a frozen one takes three times as long to make
 class LogEntry:
     """One entry in a piece of the log: its position, and where the message record in it begins."""
 

@@ -30,7 +30,7 @@ from nodes.client.client import Client
 from nodes.client.config import ClientConfig
 from nodes.client.messages import Message, Outgoing, sent_body
 from nodes.client.producer import Producer
-from nodes.client.pull_consumer import BrokerChoice, PullConsumer
+from nodes.client.pull_consumer import BodyConsumer, BrokerChoice
 from nodes.client.queues import MessageQueue
 from nodes.client.results import CommandFailed, PullResult, PullStatus, SendFailed, SendResult, SendStatus
 from nodes.client.routes import Routes
@@ -106,7 +106,7 @@ class RocketMQProcess(ClientProcess):
         super().__init__(context, thread)
         self._client: Client | None = None
         self._producer: Sender | None = None
-        self._puller: PullConsumer | None = None
+        self._puller: BodyConsumer | None = None
         self._detours = 0
 
     async def client(self, *, inherit: bool = True) -> Client:
@@ -137,11 +137,15 @@ class RocketMQProcess(ClientProcess):
     async def puller(self, *, inherit: bool = True) -> Reader:
         """Return the pull consumer of the present client."""
         client = await self.client(inherit=inherit)
-        for topic in routes_of(self.context.plan.load).topic_names:
+        for topic in self._topic_names:
             await client.queries.ensure(topic)
         if self._puller is None:
-            self._puller = PullConsumer(client, self.group)
+            self._puller = BodyConsumer(client, self.group)
         return self._puller
+
+    @cached_property
+    def _topic_names(self) -> tuple[str, ...]:
+        return tuple(routes_of(self.context.plan.load).topic_names)
 
     async def routed_queue(self, planned: Queue) -> Queue:
         """See `ClientProcess`. As a producer's library does, it takes a queue that its route lists as writable."""
@@ -314,7 +318,7 @@ class RocketMQProcess(ClientProcess):
             if not result.messages:
                 await asyncio.sleep(0.01)
             offset = result.next_offset
-        return entries, extras | {"complete": any(entry[0] == sentinel.offset for entry in entries)}
+        return entries, extras | {"complete": any(entry[0] == sentinel.offset for entry in reversed(entries))}
 
     def failed_read(self, error: Exception) -> Completion:
         """See `ClientProcess`."""
