@@ -60,6 +60,12 @@ class Outcome:
     sentinels: dict[Queue, Sentinel] = field(default_factory=dict)
     behind: dict[str, int] = field(default_factory=dict)
     ready: dict[str, bool] = field(default_factory=dict)
+    was_hung: bool = False  # so that all nodes were restarted
+
+    @property
+    def stays_down(self) -> bool:
+        """Whether even after the restart of a hung cluster no group is ready or has acknowledged an end marker."""
+        return self.was_hung and not self.sentinels and not any(self.ready.values())
 
 
 def drain_bounds(planned: Bounds, system: Declaration) -> Bounds:
@@ -249,6 +255,7 @@ class DrainPhase:
             return
         self._record_retention(node_statuses)  # the first read proves a loss only if retention has removed nothing
         await self._run_step(DrainRule.ALL_RUNNING, self._cluster.restart_after(hangs))  # restarts now, and records why
+        outcome.was_hung = True
         # Before this read, each group gets `joining_s` to become ready again.
         await self._read_back(outcome, limits_s=self._limit_for_each_group(recovery.joining_s))
 
@@ -500,7 +507,7 @@ class DrainPhase:
 
         If they have already missed an earlier deadline (`is_late`), the redelivery step is recorded as failed.
         """
-        deadline_ns = await self._consumer_deadline_ns(has_end_markers=bool(outcome.sentinels))
+        deadline_ns = await self._consumer_deadline_ns(outcome)
         goal_offsets = {queue: (marker.offset or 0) + 1 for queue, marker in outcome.sentinels.items()}
         self._waits.note("the consumers have not handled everything", deadline_ns)  # shown to the user until end()
         await self._await_redeliveries(goal_offsets, deadline_ns, is_late=is_late)
@@ -508,9 +515,9 @@ class DrainPhase:
         self._waits.end()
         self._record_consumer_lags(outcome)
 
-    async def _consumer_deadline_ns(self, *, has_end_markers: bool) -> int:
+    async def _consumer_deadline_ns(self, outcome: Outcome) -> int:
         """Return when the consumers must have finished: after `consume_within`, or now if nothing can be consumed."""
-        skips_wait = not has_end_markers and await self._has_nothing_to_consume()
+        skips_wait = outcome.stays_down or (not outcome.sentinels and await self._has_nothing_to_consume())
         return self._clock.monotonic_ns() + (0 if skips_wait else self._bounds.consume_within.ns)
 
     async def _await_redeliveries(self, goal_offsets: Mapping[Queue, int], deadline_ns: int, *, is_late: bool) -> None:

@@ -43,18 +43,18 @@ async def _record_evidence(load: LoadPhase, outcome: Outcome, *, has_hit_stores:
     await _record_consumer_group(cluster, recording, outcome)
     _record_logs(cluster, recording)
     if cluster.system.declaration.stores_need_evidence and has_hit_stores:
-        await _record_store_evidence(cluster, recording)
+        await _record_store_evidence(cluster, recording, outcome)
     recording.sizes |= await _journal_sizes(load)
 
 
-async def _record_store_evidence(cluster: TestCluster, recording: RunRecording) -> None:
+async def _record_store_evidence(cluster: TestCluster, recording: RunRecording, outcome: Outcome) -> None:
     """Record whether the messages really lay in the folders that the faults have hit.
 
     To find that out, the nodes may be restarted with empty folders. Those exits are no part of the run.
     """
     cluster.stop_supervising()
     recording.ignore_exits()
-    recording.record.note("stores", await store_evidence(cluster, recording.run_id))
+    recording.record.note("stores", await store_evidence(cluster, recording.run_id, stays_down=outcome.stays_down))
 
 
 def _record_samples(load: LoadPhase) -> None:

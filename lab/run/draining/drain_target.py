@@ -110,9 +110,9 @@ class DrainTarget:
 
     async def _silent_nodes(self, started: Sequence[str]) -> list[str]:
         """Wait for the nodes that run or were just ``started``, and return those that do not come up."""
-        silent = [node for node in self._cluster.running_nodes() if not await self._comes_up(node)]
-        # A started node may have exited again, and is then not among the running ones.
-        return silent + [node for node in started if node not in silent and not await self._comes_up(node)]
+        silent = await self._nodes_staying_down(list(dict.fromkeys([*self._cluster.running_nodes(), *started])))
+        # A started node may have exited again during the wait for the others.
+        return silent + await self._nodes_staying_down([node for node in started if node not in silent])
 
     def excluded(self) -> tuple[str, ...]:
         """Return the nodes that the plan destroyed or removed."""
@@ -209,8 +209,7 @@ class DrainTarget:
             await change(node, supervisor.start, NodeState.RUNNING)
         failed += [
             f"after all were restarted, {self._report_silent_node(node)}"
-            for node in nodes
-            if not await self._comes_up(node)
+            for node in await self._nodes_staying_down(nodes)
         ]
         return done, failed
 
@@ -306,7 +305,7 @@ class DrainTarget:
         failure = self._cluster.restarts.report_failed_start(node, no_fault_id, is_final=is_final)
         return f"{node} does not answer: {failure}"
 
-    async def _survives_recovery(self, node: str, deadline: float) -> bool:
+    async def _survives_recovery(self, node: str, deadline: Callable[[], float]) -> bool:
         """Return False if a node exits while it recovers from a crash, and nothing will restart it (`is_supervised`).
 
         Return True once it has recovered or answers a role query, and also at ``deadline`` on the monotonic clock.
@@ -315,7 +314,7 @@ class DrainTarget:
         while cluster.restarts.is_recovering(node):
             if cluster.supervisor.state(node) is NodeState.DEAD and not cluster.restarts.is_supervised(node):
                 return False
-            if cluster.clock.monotonic() >= deadline or await cluster.roles.ask(node) is not None:
+            if cluster.clock.monotonic() >= deadline() or await cluster.roles.ask(node) is not None:
                 break
             await asyncio.sleep(ANSWER_POLL_S)
         return True
@@ -325,20 +324,36 @@ class DrainTarget:
         state = self._cluster.supervisor.state(node)
         return state is NodeState.RUNNING or (state is NodeState.DEAD and self._cluster.restarts.is_supervised(node))
 
-    async def _comes_up(self, node: str) -> bool:
-        """Return whether a node's port answers within the time for a start, and the node survives its recovery."""
-        deadline = self._cluster.clock.monotonic() + self._cluster.system.declaration.patience.start_s
-        return await self._await_port(node, deadline) and await self._survives_recovery(node, deadline)
+    async def _nodes_staying_down(self, nodes: Sequence[str]) -> list[str]:
+        """Wait for all these nodes at once. Return those whose port does not answer, or that exit in their recovery.
 
-    async def _await_port(self, node: str, deadline: float) -> bool:
+        The time for a start begins anew whenever a node comes up, since the others may have waited for that one.
+        """
+        clock = self._cluster.clock
+        last_up_s = clock.monotonic()
+
+        def deadline() -> float:
+            return last_up_s + self._cluster.system.declaration.patience.start_s
+
+        async def comes_up(node: str) -> bool:
+            nonlocal last_up_s
+            is_up = await self._await_port(node, deadline) and await self._survives_recovery(node, deadline)
+            if is_up and clock.monotonic() < deadline():
+                last_up_s = clock.monotonic()
+            return is_up
+
+        results = await asyncio.gather(*map(comes_up, nodes))
+        return [node for node, is_up in zip(nodes, results, strict=True) if not is_up]
+
+    async def _await_port(self, node: str, deadline: Callable[[], float]) -> bool:
         """Probe a node's port until it answers. Return False at the deadline, or if the node has ended for good."""
         probe_timeout_s = self._cluster.system.declaration.patience.ask_s
         while self._runs_or_will_run(node):
             if await self._cluster.supervisor.port(node, probe_timeout_s) is PortState.ANSWERS:
                 return True
-            if self._cluster.clock.monotonic() >= deadline:  # only after a probe: the lab itself may have been paused
+            if self._cluster.clock.monotonic() >= deadline():  # only after a probe: the lab may have been paused
                 return False
-            self._waits.note(f"{node} does not answer", int(deadline * 1e9))
+            self._waits.note(f"{node} does not answer", int(deadline() * 1e9))
             await asyncio.sleep(ANSWER_POLL_S)
         return False
 

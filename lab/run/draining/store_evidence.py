@@ -60,15 +60,19 @@ def hits_stores(plan: Plan) -> bool:
     return is_emptied or tests_promotion or has_effect(plan, *STORE_EFFECTS)
 
 
-async def store_evidence(cluster: TestCluster, run: str) -> dict[str, Any]:
+async def store_evidence(cluster: TestCluster, run: str, *, stays_down: bool = False) -> dict[str, Any]:
     """Return an event that says which nodes keep the run's data in their store folder, where disk faults reach it.
 
     Files are searched for the id ``run``, which is in each message body or key. If none has it, the nodes may be
-    restarted to test whether the data survives; they are left dead then.
+    restarted to test whether the data survives; they are left dead then. Containers are not restarted if the cluster
+    ``stays_down``: such a restart has just been in vain.
     """
     key_value_workload = cluster.system.abilities.calls
     if key_value_workload is None:  # the run sent messages, whose bodies begin with "RUN/"
-        return await evidence_of_bodies(cluster, beginnings=[f"{run}/".encode()])
+        beginnings = [f"{run}/".encode()]
+        if stays_down and any(cluster.supervisor.spec(node).container for node in cluster.running_nodes()):
+            return await _search_stores(cluster, texts=beginnings, probe=None, noun="messages")
+        return await evidence_of_bodies(cluster, beginnings)
     read_keys_back = results_probe(cluster, key_value_workload)
     return await _search_stores(cluster, texts=[key_suffix(run).encode()], probe=read_keys_back, noun="keys")
 

@@ -201,6 +201,16 @@ def test_consumers_get_no_time_only_if_no_node_can_have_a_message(changes, faile
     assert drained.broken() >= {f"D5 {QUEUE}", f"D6 {QUEUE}", f"D9 {QUEUE}"}
 
 
+@pytest.mark.parametrize(
+    ("silent_nodes", "refusing", "seconds"), [(NODES, [A, B], 0), (NODES, [B], 30), ([FOLLOWER], [A, B], 30)]
+)
+def test_consumers_get_no_time_if_a_restart_has_brought_back_no_group(silent_nodes, refusing, seconds):
+    drained = groups(dict.fromkeys(silent_nodes, silent), refusing_groups=refusing).run(recovery=recovery())
+    assert drained.hangs
+    assert drained.allowed_s["settle"] == [seconds]
+    assert f"D9 {QUEUE}" in drained.broken()
+
+
 @pytest.mark.parametrize(("leave_later", "rule"), [(True, "D9 *"), (False, "D6 *")])
 def test_late_consumers_of_a_work_queue_get_twice_their_time_in_addition(leave_later, rule):
     drained = groups(suspensions=[False, leave_later]).run(consuming_removes=True)

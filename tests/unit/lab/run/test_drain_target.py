@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
+from math import inf
 from types import SimpleNamespace
 from typing import cast
 from unittest import mock
@@ -15,6 +16,7 @@ from lab.run.draining.drain_target import DrainTarget
 from lab.run.faults.fault_scheduler import FaultScheduler
 from lab.run.recording.lab_journal import LabJournal
 from nemesis.world import LeverError, NodeState, PortState, ProofTimeouts
+from tests.unit.nodes.failover_support import run_virtually
 
 
 class Processes:
@@ -52,9 +54,9 @@ class Processes:
         return PortState.ANSWERS
 
 
-def target_of(processes, removed=()):
-    system = SimpleNamespace(declaration=SimpleNamespace(patience=ProofTimeouts(start_s=0.0)))
-    cluster = SimpleNamespace(supervisor=processes, system=system, clock=time, is_supervised=lambda node: False)
+def target_of(processes, removed=(), start_s=0.0, clock=time):
+    system = SimpleNamespace(declaration=SimpleNamespace(patience=ProofTimeouts(start_s=start_s)))
+    cluster = SimpleNamespace(supervisor=processes, system=system, clock=clock, is_supervised=lambda node: False)
     cluster.restarts = SimpleNamespace(is_recovering=lambda node: False, has_failed=lambda node: False)
     cluster.restarts.is_supervised = cluster.is_supervised
     cluster.roles = SimpleNamespace(left=removed)
@@ -80,6 +82,27 @@ def test_the_restart_after_a_hang_starts_a_node_that_has_exited_but_no_removed_o
     kept, _ = asyncio.run(target_of(processes, removed=["three"]).restart_after([]))
     assert kept
     assert processes.running_pids() == {"one": 1, "two": 1}
+
+
+@pytest.mark.parametrize(
+    ("answers_at_s", "waited_s"),
+    [([inf] * 6, 60), ([inf, 0, inf], 60), ([inf, 20, inf], 80), ([50, 100, 150], 150), ([150, 100, 50], 150)],
+)
+def test_silent_nodes_share_one_wait_that_each_new_answer_renews(answers_at_s, waited_s):
+    async def restart():
+        now = asyncio.get_running_loop().time
+        began = now()
+
+        async def port(node, timeout_s):
+            return PortState.ANSWERS if now() - began >= answers_at_s[int(node)] else PortState.SILENT
+
+        processes = Processes()
+        processes.states = {str(number): NodeState.RUNNING for number in range(len(answers_at_s))}
+        processes.port = port
+        kept, text = await target_of(processes, start_s=60, clock=SimpleNamespace(monotonic=now)).restart_all()
+        return kept, text.count("does not answer"), round(now() - began)
+
+    assert run_virtually(restart()) == (inf not in answers_at_s, answers_at_s.count(inf), waited_s)
 
 
 @pytest.mark.parametrize(

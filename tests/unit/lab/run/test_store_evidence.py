@@ -1,8 +1,10 @@
 """Whether the messages of a run lie in the stores, where faults of disks reach them."""
 
+import asyncio
 import base64
 import gzip
 import subprocess
+from unittest import mock
 
 import pytest
 
@@ -44,6 +46,17 @@ def test_other_data_in_a_store_does_not_count_for_the_messages(file, coding, nod
     found = evidence(tmp_path, file, coding)
     assert (found["with_messages"], len(found["with_data"])) == (nodes, 5)
     assert how in found["how"]
+
+
+@pytest.mark.parametrize("stays_down", [False, True])
+def test_containers_that_a_restart_has_not_brought_back_are_not_restarted_again(stays_down, tmp_path):
+    cluster = mock.MagicMock()
+    cluster.system.abilities.calls = None
+    cluster.system.store_of.return_value = tmp_path
+    cluster.running_nodes.return_value = {"store": 0}
+    with mock.patch("lab.run.draining.store_evidence._is_readable_after_restart", return_value=False) as restart:
+        found = asyncio.run(store_evidence(cluster, RUN, stays_down=stays_down))
+    assert (restart.called, found["with_messages"]) == (not stays_down, [])
 
 
 def test_the_store_of_a_node_that_does_not_run_is_searched_too(tmp_path):
