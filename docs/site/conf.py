@@ -1,11 +1,12 @@
 """Sphinx's configuration for `make docs`. The site has the same Markdown files that people read in the repository.
 
-Its navigation follows the links below README's heading "Manual", so no second table of contents has to be kept.
+Its navigation follows the links of docs/contents.md, so no second table of contents has to be kept.
 """
 
 import re
 import runpy
 from pathlib import Path
+from posixpath import normpath
 
 from sphinx.application import Sphinx
 
@@ -35,7 +36,7 @@ html_additional_pages = {"index": "index.html"}
 def navigation_of(part: str) -> str:
     """Return the sidebar's section for one part of the manual, given its heading and the text below that."""
     heading, _, text = part.partition("\n")
-    pages = "\n".join(dict.fromkeys(target for _, target in LINK.findall(text) if target.endswith(".md")))
+    pages = "\n".join(dict.fromkeys(normpath(f"docs/{target}") for _, target in LINK.findall(text)))
     return f"\n```{{toctree}}\n:hidden:\n:caption: {heading}\n\n{pages}\n```\n"
 
 
@@ -44,7 +45,7 @@ def adapt_page(_: Sphinx, name: str, source: list[str]) -> None:
     folder = (ROOT / name).parent
     source[0] = LINK.sub(lambda link: link[1] if (folder / link[2]).is_dir() else link[0], source[0])
     if name == root_doc:
-        parts = source[0].partition("\n## Manual\n")[2].split("\n### ")[1:]
+        parts = (ROOT / "docs/contents.md").read_text(encoding="utf-8").split("\n## ")[1:]
         source[0] += "".join(map(navigation_of, parts))
 
 

@@ -13,7 +13,7 @@ PACKAGED: Final = Path(__file__).resolve().parent / "manual"
 REPOSITORY_ROOT: Final = Path(__file__).resolve().parents[2]
 FOLDERS_WITH_PAGES: Final = ("checkers", "nodes", "examples")
 """The manual links to pages beside the sources in these folders."""
-MERGED_CHAPTERS: Final = {"linearizable-logs": "linearizability", "pull-requests": "audit"}
+MERGED_CHAPTERS: Final = {"compared": "own-nodes", "linearizable-logs": "linearizability", "pull-requests": "audit"}
 """The chapter that has the text of each former one."""
 _CHAPTER_LINK: Final = re.compile(r"([\w.-]+)\.md\)")
 _CODE_BLOCK: Final = re.compile(r"^```.*?^```", re.MULTILINE | re.DOTALL)
@@ -35,11 +35,11 @@ def chapter_files() -> dict[str, Path]:
 
 
 def manual_parts() -> dict[str, dict[str, Path]]:
-    """Return the chapters of each part of the manual, in the order in which README lists them below "Manual"."""
+    """Return the chapters of each part of the manual, in the order of docs/contents.md."""
     unlisted = chapter_files()
-    contents = unlisted["readme"].read_text(encoding="utf-8").partition("\n## Manual\n")[2]
+    contents = unlisted["contents"].read_text(encoding="utf-8")
     parts: dict[str, dict[str, Path]] = {}
-    for part in contents.split("\n### ")[1:]:
+    for part in contents.split("\n## ")[1:]:
         title, _, text = part.partition("\n")
         parts[title] = {name: unlisted.pop(name) for name in _CHAPTER_LINK.findall(text.lower()) if name in unlisted}
     return {**parts, "Details and other pages": unlisted}

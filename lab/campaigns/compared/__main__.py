@@ -13,7 +13,7 @@ from lab.campaigns.machine import machine
 from lab.errors import ExitCode, LabError
 
 RESULTS: Final = Path("docs/measured/compared.json")
-"""The stored results, which docs/measured/compared.md summarizes."""
+"""The stored results, which docs/own-nodes.md summarizes."""
 
 
 @click.command()

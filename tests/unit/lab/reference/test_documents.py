@@ -91,9 +91,9 @@ def test_every_link_leads_somewhere(tmp_path: Path) -> None:
 
 
 def test_the_manuals_table_of_contents_is_complete() -> None:
-    chapters = list((ROOT / "docs").glob("*.md"))
-    readme = (ROOT / "README.md").read_text()
-    assert [chapter.name for chapter in chapters if f"(docs/{chapter.name})" not in readme] == []
+    contents = ROOT / "docs/contents.md"
+    chapters = set(contents.parent.glob("*.md")) - {contents}
+    assert [chapter.name for chapter in chapters if f"({chapter.name})" not in contents.read_text()] == []
 
 
 def test_no_two_pages_share_a_name() -> None:
