@@ -1,4 +1,5 @@
-"""Measures with JaCoCo which code of Apache RocketMQ's store and broker the runs of the lab have executed.
+"""Measures with JaCoCo which code of Apache RocketMQ or Apache Kafka the runs of the lab have executed.
 
-`builds` adds probes to a copy of a release and collects them, and `reports` renders the result.
+`servers` names the measured code, `builds` adds probes to a copy of a release and collects them, and `reports` renders
+the result.
 """

@@ -7,6 +7,7 @@ import click
 
 from benches.java_coverage.builds import ProbedBuild
 from benches.java_coverage.reports import Execution, branches_by_area, executed_lines, render_branches
+from benches.java_coverage.servers import SERVERS
 from lab.errors import LabError
 from lab.systems.downloads.downloading import ToolFailed
 from lab.systems.toolchains.java_releases import ReleaseMissing
@@ -22,17 +23,18 @@ def _file_and_lines(text: str) -> tuple[str, range]:
 
 @click.group()
 def main() -> None:
-    """Measure which code of Apache RocketMQ's store and broker the lab's runs execute."""
+    """Measure which code of Apache RocketMQ or Apache Kafka the lab's runs execute."""
 
 
 @main.command()
 @click.argument("version")
 @click.argument("folder", type=Path)
-def instrument(version: str, folder: Path) -> None:
+@click.option("--system", type=click.Choice(list(SERVERS)), default="rocketmq", show_default=True)
+def instrument(version: str, folder: Path, system: str) -> None:
     """Copy a release or an unpacked build to the new FOLDER, with probes. Give FOLDER to --version."""
     if folder.exists():
         raise click.UsageError(f"{folder} exists already")
-    ProbedBuild(folder.resolve()).create(version)
+    ProbedBuild(folder.resolve()).create(SERVERS[system], version)
 
 
 @main.command()
@@ -40,9 +42,10 @@ def instrument(version: str, folder: Path) -> None:
 @click.argument("places", nargs=-1, type=_file_and_lines, metavar="[FILE:FIRST-LAST]...")
 def report(folder: Path, places: tuple[tuple[str, range], ...]) -> None:
     """Print the branches that all runs of FOLDER have reached, or these lines. Exits with 1 if a line never ran."""
-    measured = ProbedBuild(folder.resolve()).report()
+    build = ProbedBuild(folder.resolve())
+    measured = build.report()
     if not places:
-        click.echo(render_branches(branches_by_area(measured)))
+        click.echo(render_branches(branches_by_area(measured, build.server)))
     executions = set()
     for file, numbers in places:
         for number, execution in executed_lines(measured, file, numbers).items():

@@ -1,4 +1,4 @@
-"""A copy of a RocketMQ release whose brokers record the code that they execute."""
+"""A copy of a release whose servers record the code that they execute."""
 
 import shutil
 from dataclasses import dataclass
@@ -6,11 +6,10 @@ from pathlib import Path
 from typing import Final
 from xml.etree import ElementTree
 
+from benches.java_coverage.servers import SERVERS, JavaServer
 from benches.java_tools import tool_jar
 from lab.errors import SetupError
 from lab.systems.downloads.downloading import tool_output
-from lab.systems.rocketmq.apache.jvm_programs import MAIN
-from lab.systems.rocketmq.apache.release import resolve
 from lab.systems.toolchains.java_releases import java
 
 PROBE_WRITER: Final = Path(__file__).with_name("AddProbeWriter.java")
@@ -18,8 +17,8 @@ PROBE_WRITER: Final = Path(__file__).with_name("AddProbeWriter.java")
 
 @dataclass(frozen=True, slots=True)
 class ProbedBuild:
-    """The absolute `folder` is a value for `--version`. Beside `lib`, it has the unchanged jars in `original`, and a
-    file for each start of a broker in `probes`."""
+    """The absolute `folder` is a value for `--version`. Beside the jars, it has the unchanged ones in `original`, and
+    a file for each start of a server in `probes`."""
 
     folder: Path
 
@@ -28,19 +27,28 @@ class ProbedBuild:
         """Whether `create` has finished."""
         return (self.folder / "probes").is_dir()
 
-    def create(self, version: str) -> None:
-        """Copy a release or an unpacked build, and add probes to its store and its broker. Raises ToolFailed."""
-        source = resolve(version, "server").lib
-        lib = shutil.copytree(source, self.folder / "lib", dirs_exist_ok=True)
+    @property
+    def server(self) -> JavaServer:
+        """The server of which this is a copy. Raises SetupError if `create` has not made the folder."""
+        for server in SERVERS.values():
+            if _jars_of_modules(self.folder / "original", server.main_module):
+                return server
+        raise SetupError(f"{self.folder} has no server with probes; the command `instrument` makes one")
+
+    def create(self, server: JavaServer, version: str) -> None:
+        """Copy a release or an unpacked build, and add probes to its modules. Raises LabError and ToolFailed."""
+        source = server.jars_of(version)
+        main_jars = _jars_of_modules(source, server.main_module)
+        if len(main_jars) != 1:
+            raise SetupError(f"{version} must have one {server.main_module}-VERSION.jar, and has {len(main_jars)}")
+        lib = shutil.copytree(source, self.folder / server.lib, dirs_exist_ok=True)
         (self.folder / "original").mkdir(exist_ok=True)
-        (store,) = source.glob("rocketmq-store-*.jar")
-        (broker,) = source.glob("rocketmq-broker-*.jar")
-        for jar in (store, broker):
+        for jar in _jars_of_modules(source, server.main_module, *server.other_modules):
             shutil.copy(jar, self.folder / "original")
-        self._run_jacoco("instrument", "original", "--dest", "lib")
+        self._run_jacoco("instrument", "original", "--dest", server.lib)
         shutil.copy(tool_jar("org.jacoco.agent"), lib)
         probes = self.folder / "probes"
-        arguments = [str(lib / broker.name), MAIN["broker"], str(probes)]
+        arguments = [str(lib / main_jars[0].name), server.main_class, str(probes)]
         tool_output([java(), "-cp", tool_jar("javassist"), str(PROBE_WRITER), *arguments], self.folder)
         probes.mkdir()
 
@@ -54,3 +62,7 @@ class ProbedBuild:
 
     def _run_jacoco(self, *arguments: str) -> None:
         tool_output([java(), "-jar", tool_jar("org.jacoco.cli"), *arguments], self.folder)
+
+
+def _jars_of_modules(folder: Path, *modules: str) -> list[Path]:
+    return [jar for module in modules for jar in folder.glob(f"{module}-[0-9]*.jar")]

@@ -1,20 +1,13 @@
-"""Reads JaCoCo's XML report: the branches of the packages that keep messages, and single lines."""
+"""Reads JaCoCo's XML report: the branches of each area of a server's code, and single lines."""
 
 from collections.abc import Mapping
 from enum import StrEnum
-from typing import Final, NamedTuple
+from pathlib import PurePosixPath
+from typing import NamedTuple
 from xml.etree.ElementTree import Element
 
+from benches.java_coverage.servers import JavaServer
 from lab.errors import PlanError
-
-ROOT: Final = "org/apache/rocketmq/"
-PACKAGES_BY_AREA: Final = {
-    "store": ("store",),
-    "replication": ("store/ha",),
-    "delays": ("store/schedule", "broker/schedule"),  # of 4.x, and of 5.x
-    "offsets": ("broker/offset",),
-    "transactions": ("broker/transaction", "broker/transaction/queue"),
-}
 
 
 class Branches(NamedTuple):
@@ -32,12 +25,13 @@ class Execution(StrEnum):
     WHOLLY = "ran"
 
 
-def branches_by_area(report: Element) -> dict[str, Branches]:
-    """Return the branches of each area of `PACKAGES_BY_AREA`."""
+def branches_by_area(report: Element, server: JavaServer) -> dict[str, Branches]:
+    """Return the branches of each area of a server's code."""
+    sources = _sources_by_path(report)
     areas = {}
-    for area, packages in PACKAGES_BY_AREA.items():
-        paths = (f"package[@name='{ROOT}{package}']/counter[@type='BRANCH']" for package in packages)
-        counters = [counter.attrib for path in paths for counter in report.findall(path)]
+    for area, patterns in server.areas.items():
+        files = (source for path, source in sources.items() if any(map(PurePosixPath(path).match, patterns)))
+        counters = [counter.attrib for file in files for counter in file.findall("counter[@type='BRANCH']")]
         reached = sum(int(counter["covered"]) for counter in counters)
         areas[area] = Branches(reached, reached + sum(int(counter["missed"]) for counter in counters))
     return areas
@@ -57,18 +51,23 @@ def executed_lines(report: Element, file: str, numbers: range) -> dict[int, Exec
 
     Raises PlanError unless it names one measured file, and some of the lines have code.
     """
-    matching = []
-    for package in report.iter("package"):
-        for source in package.iter("sourcefile"):
-            path = f"/{package.get('name')}/{source.get('name')}"
-            if path.endswith(f"/{file}") or file.endswith(path):
-                matching.append(source)
+    sources = _sources_by_path(report)
+    matching = [source for path, source in sources.items() if path.endswith(f"/{file}") or file.endswith(path)]
     if len(matching) != 1:
-        raise PlanError(f"{file} names {len(matching)} files of the modules store and broker, and must name one")
+        raise PlanError(f"{file} names {len(matching)} files of the measured modules, and must name one")
     lines = {int(line.attrib["nr"]): _execution(line) for line in matching[0].iter("line")}
     if wanted := {number: execution for number, execution in lines.items() if number in numbers}:
         return wanted
     raise PlanError(f"{file} has no code in these lines")
+
+
+def _sources_by_path(report: Element) -> dict[str, Element]:
+    """Return the report's source files by paths such as /kafka/cluster/Partition.scala."""
+    return {
+        f"/{package.get('name')}/{source.get('name')}": source
+        for package in report.iter("package")
+        for source in package.iter("sourcefile")
+    }
 
 
 def _execution(line: Element) -> Execution:

@@ -72,7 +72,7 @@ def _run_plans(server: Subject, out: Path) -> bool:
 @click.option(
     "--only",
     multiple=True,
-    help="A server, a system, or mutants, stores, weakened, defects, controls or coverage; repeatable.",
+    help="A server, a system, mutants, stores, kafka-mutants, weakened, defects, controls or coverage; repeatable.",
 )
 @click.option("--first", default=1, type=click.IntRange(min=0), help="The lowest seed; each round begins 1000 later.")
 @click.option(

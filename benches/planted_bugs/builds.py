@@ -15,6 +15,7 @@ from typing import ClassVar, Final, Protocol
 
 import msgspec
 
+from benches.java_coverage.servers import SERVERS
 from benches.java_tools import tool_jar
 from benches.planted_bugs.subjects import NATS, SUBJECTS, Cluster, Kind, Subject
 from lab.errors import SetupError
@@ -147,17 +148,17 @@ class JavaMethod:
 
 
 @dataclass(frozen=True, slots=True)
-class StoreMutant:
-    """Plants the mistake with this `name` in the bytecode of RocketMQ's store or broker."""
+class BytecodeMutant:
+    """Plants the mistake with this `name` in the bytecode of RocketMQ or Kafka."""
 
-    sources: ClassVar[tuple[str, ...]] = ("StoreMutants.java",)
+    sources: ClassVar[tuple[str, ...]] = ("BytecodeMutants.java",)
     name: str
 
     def build(self, cluster: Cluster, scratch: Path) -> None:
         """Copy the release to ``scratch/server``, and rewrite its jars."""
-        lib = shutil.copytree(_download_release(cluster), scratch / "server/lib")
+        lib = shutil.copytree(_download_release(cluster), scratch / "server" / SERVERS[cluster.system].lib)
         patch_command = [java(), "-cp", tool_jar("javassist"), str(CHANGES / self.sources[0])]
-        tool_output([*patch_command, str(lib), cluster.release, self.name], scratch)
+        tool_output([*patch_command, str(lib), self.name], scratch)
 
 
 @dataclass(frozen=True, slots=True)
@@ -222,8 +223,8 @@ def prepared_version(subject: Subject) -> str:
     _download_release(subject.cluster)
     if not subject.has_planted_bug:
         return subject.cluster.release
-    if subject.kind is Kind.STORE_MUTANT:
-        return str(_build_cached(StoreMutant(subject.name.removeprefix("rocketmq-")), subject.cluster))
+    if subject.kind in (Kind.STORE_MUTANT, Kind.KAFKA_MUTANT):
+        return str(_build_cached(BytecodeMutant(subject.name), subject.cluster))
     return str(_build_cached(change=WEAKENINGS[subject.name], cluster=subject.cluster))
 
 

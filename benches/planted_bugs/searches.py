@@ -15,6 +15,7 @@ import msgspec
 
 from benches.java_coverage.builds import ProbedBuild
 from benches.java_coverage.reports import Branches, branches_by_area
+from benches.java_coverage.servers import SERVERS
 from benches.planted_bugs.builds import prepared_version
 from benches.planted_bugs.lab_process import running_lab
 from benches.planted_bugs.subjects import SUBJECTS, Kind, Subject
@@ -114,7 +115,7 @@ class Search:
         accepted = self.subject.accepted if self.subject.harm.defects else ["known"]
         return [
             "search",
-            *([str(cluster.topology)] if cluster.topology else []),
+            *([str(cluster.plan)] if cluster.plan else []),
             *cluster.options(version),
             *(f"--accept={defect}" for defect in accepted),
             f"--first={self.first_seed}",
@@ -135,7 +136,8 @@ class Search:
             shutil.rmtree(self.folder)  # `lab search` would start over, too
         score = self._final_score() or self._run_lab_search()
         if self.subject.kind is Kind.COVERAGE:
-            score.branches = branches_by_area(self._probed_build().report())
+            build = self._probed_build()
+            score.branches = branches_by_area(build.report(), build.server)
         replace_file(self.folder / "score.json", msgspec.json.encode(score))
         return score
 
@@ -143,7 +145,7 @@ class Search:
         """Return this search's copy of the server that records its coverage, after creating it if it is missing."""
         build = ProbedBuild(self.folder / "build")
         if not build.is_complete:
-            build.create(prepared_version(self.subject))
+            build.create(SERVERS[self.subject.cluster.system], prepared_version(self.subject))
         return build
 
     def _run_lab_search(self) -> Score:

@@ -6,14 +6,18 @@ from pathlib import Path
 from typing import Final
 
 from benches.planted_bugs.harms import (
+    ABORTED_READS,
     DUPLICATES,
+    FORGOTTEN_PROGRESS,
     LOSS,
     LOSS_BY_POWER_CUT,
     NEVER_HANDLED,
+    UNCOMMITTED_READS,
     WRONG_INDEX,
     WRONG_PROGRESS,
     Harm,
 )
+from lab.plans.shipped_plans import SHIPPED
 from lab.systems.registry import known_losses_of
 
 PLANS: Final = Path(__file__).with_name("plans")
@@ -30,6 +34,7 @@ class Kind(Enum):
     KNOWN_DEFECT = "defects", 20, 1
     CONTROL = "controls", 15, 1
     STORE_MUTANT = "stores", 60, 1, 12
+    KAFKA_MUTANT = "kafka-mutants", 60, 1, 12
     COVERAGE = "coverage", 60, 1, 12
 
     def __init__(self, word: str, minutes: int, searches: int, runs: int | None = None) -> None:
@@ -52,7 +57,11 @@ class Cluster:
     release: str
     replicas: int
     settings: tuple[str, ...] = ()
-    topology: Path | None = None  # a plan with only the roles, for which `lab search` has no option
+    plan: Path | None = None  # has the roles, for which `lab search` has no option
+
+    def has_release_of(self, other: "Cluster") -> bool:
+        """Return whether both clusters run the same release of the same system."""
+        return (self.system, self.release) == (other.system, other.release)
 
     def options(self, version: str) -> list[str]:
         """Return the options of `lab search` and `lab run` for this cluster. `version` is a release or a path."""
@@ -72,7 +81,7 @@ class Subject:
     @property
     def has_planted_bug(self) -> bool:
         """Whether the benchmark has added a bug to the vendor's release of this server."""
-        return self.kind in (Kind.MUTANT, Kind.WEAKENED, Kind.STORE_MUTANT)
+        return self.kind in (Kind.MUTANT, Kind.WEAKENED, Kind.STORE_MUTANT, Kind.KAFKA_MUTANT)
 
     @property
     def accepted(self) -> list[str]:
@@ -90,6 +99,8 @@ def _recognizable_defects(cluster: Cluster) -> list[str]:
 NATS: Final = Cluster("nats", "2.14.10", 3, ("sync_interval=always",))
 VALKEY: Final = Cluster("valkey", "9.1.0", 1, ("appendonly=yes", "appendfsync=always"))
 KAFKA: Final = Cluster("kafka", "4.1.0", 3, ("acks=all", "min.insync.replicas=2"), PLANS / "kafka-topology.toml")
+COMBINED_KAFKA: Final = Cluster("kafka", "4.1.0", 3, ("min.insync.replicas=2",))
+RECOMMENDED_KAFKA: Final = Cluster("kafka", "4.4.0", 3, plan=SHIPPED / "search-kafka.toml")
 RABBITMQ: Final = Cluster("rabbitmq", "3.10.8", 3)
 ROCKETMQ: Final = Cluster(
     "rocketmq", "5.5.1", 2, ("brokerRole=SYNC_MASTER", "inSyncReplicas=2", "flushDiskType=SYNC_FLUSH")
@@ -131,6 +142,11 @@ SUBJECTS: Final = (
     Subject("rocketmq-last-force", Kind.STORE_MUTANT, ROCKETMQ_4, LOSS_BY_POWER_CUT),
     Subject("rocketmq-batch-at-file-end", Kind.STORE_MUTANT, ROCKETMQ_4, LOSS),
     Subject("rocketmq-coverage", Kind.COVERAGE, ROCKETMQ_4, Harm()),
+    Subject("kafka-offsets-load-stale", Kind.KAFKA_MUTANT, COMBINED_KAFKA, FORGOTTEN_PROGRESS),
+    Subject("kafka-shrink-before-commit", Kind.KAFKA_MUTANT, COMBINED_KAFKA, UNCOMMITTED_READS),
+    Subject("kafka-divergent-tail-kept", Kind.KAFKA_MUTANT, COMBINED_KAFKA, LOSS),
+    Subject("kafka-aborts-of-one-segment", Kind.KAFKA_MUTANT, COMBINED_KAFKA, ABORTED_READS),
+    Subject("kafka-coverage", Kind.COVERAGE, RECOMMENDED_KAFKA, Harm()),
 )
 
 

@@ -48,6 +48,7 @@ def render_scores(searches: Sequence[Search]) -> str:
     lines += ["", *_summary_lines(scores), ""]
     for search, score in scores.items():
         if score.branches:
+            lines += [f"{search.subject.name}:", ""]
             lines += [render_branches(score.branches), "", f"each method: {search.folder}/build/html/index.html", ""]
     return "\n".join([*lines, *_failed_run_lines(scores)]).rstrip()
 

@@ -60,10 +60,10 @@ def plan_of(bug: Subject) -> str:
 def plan_runs_of(server: Subject) -> list[PlanRun]:
     """Return the plans to run on a server. One with a bug runs the plan for that bug.
 
-    A control has no bug. It runs the plans of all bugs that are planted in the same release with the same settings.
+    A control has no bug. It runs the plans of all bugs that are planted in the same release.
     """
     if server.kind.is_control:
-        bugs = [other for other in SUBJECTS if other.has_planted_bug and other.cluster == server.cluster]
+        bugs = [other for other in SUBJECTS if other.has_planted_bug and other.cluster.has_release_of(server.cluster)]
     else:
         bugs = [server]
     return [PlanRun(bug=bug, server=server) for bug in bugs]

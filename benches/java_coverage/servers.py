@@ -1,0 +1,78 @@
+"""The servers whose coverage can be measured: their jars, and the areas into which a report divides their code."""
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+from lab.plan_checks.options import version_named
+from lab.systems.rocketmq.apache.jvm_programs import MAIN
+from lab.systems.rocketmq.apache.release import resolve
+from lab.systems.servers import download
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class JavaServer:
+    """What the measurement must know about one system."""
+
+    jars_of: Callable[[str], Path]  # returns the folder with the jars of a release's number or a build's path
+    lib: str  # the name of that folder in an unpacked release
+    main_class: str
+    main_module: str  # a module is the name of a jar up to its version, as a glob pattern
+    other_modules: tuple[str, ...]  # older releases lack some
+    areas: Mapping[str, tuple[str, ...]]  # glob patterns for the ends of the paths of source files
+
+
+ROCKETMQ: Final = JavaServer(
+    jars_of=lambda version: resolve(version, "server").lib,
+    lib="lib",
+    main_class=MAIN["broker"],
+    main_module="rocketmq-broker",
+    other_modules=("rocketmq-store",),
+    areas={
+        "store": ("rocketmq/store/*",),
+        "replication": ("store/ha/*",),
+        "delays": ("store/schedule/*", "broker/schedule/*"),  # of 4.x, and of 5.x
+        "offsets": ("broker/offset/*",),
+        "transactions": ("broker/transaction/*", "broker/transaction/queue/*"),
+    },
+)
+KAFKA: Final = JavaServer(
+    jars_of=lambda version: download("kafka", version_named("kafka", version)),
+    lib="libs",
+    main_class="kafka.Kafka",
+    main_module="kafka_2.1?",
+    other_modules=(
+        "kafka-server",
+        "kafka-storage",
+        "kafka-coordinator-common",
+        "kafka-group-coordinator",
+        "kafka-transaction-coordinator",
+        "kafka-metadata",
+        "kafka-raft",
+    ),
+    areas={  # Kafka moves classes from kafka/ to org/apache/kafka/ in each release, and the patterns match both
+        "replication": (
+            "kafka/cluster/*",
+            "server/partition/*",
+            "server/replica/*",
+            "server/ReplicaManager.*",
+            "server/*Fetcher*",
+            "RemoteLeaderEndPoint.*",
+            "AlterPartitionManager.*",
+            "DelayedProduce.*",
+            "DelayedFetch.*",
+        ),
+        "log": ("kafka/log/*", "storage/internals/*/*"),
+        "groups": (
+            "coordinator/group/*",
+            "coordinator/group/classic/*",
+            "coordinator/group/modern/*",
+            "coordinator/group/modern/consumer/*",
+            "coordinator/common/runtime/*",
+        ),
+        "transactions": ("coordinator/transaction/*", "AddPartitionsToTxnManager.*"),
+        "controllers": ("kafka/controller/*", "kafka/raft/*", "kafka/raft/internals/*"),
+    },
+)
+SERVERS: Final = {"rocketmq": ROCKETMQ, "kafka": KAFKA}
