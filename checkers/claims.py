@@ -269,6 +269,10 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     """With it, producers repeat a send without an answer, and the system promises to store it only once."""
     to_redeliver_sooner: Remedy = msgspec.field(default_factory=Remedy)
     """With it, consumers go on within seconds after a fault. It changes no promise."""
+    to_drop_followers_sooner: Remedy = msgspec.field(default_factory=Remedy)
+    """With it, `lag_s` is a few seconds, and ends before a failover does. It changes no promise."""
+    assigns_partitions: bool = False
+    """A partition belongs to one consumer of a group, which loses it after a silence of `redelivery_s`."""
     consumers_can_reject: bool = False
     """The load's consumers can reject a message, and the system promises to deliver it again."""
     rerouting_s: float = 0.0
@@ -335,6 +339,7 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
         del stored["replaces_former_store"], stored["topic_copy_s"], stored["return_procedure"]
         del stored["to_retry_safely"], stored["to_redeliver_sooner"], stored["consumers_can_reject"]
         del stored["rerouting_s"], stored["start_needs_last_node"]
+        del stored["to_drop_followers_sooner"], stored["assigns_partitions"]
         optional = ("ephemeral", "may_split", "followers_restart_empty", "idle_limit", "groups_expire", "repairs")
         for name in (*optional, "cleanup", "periodic_copy", "needed_releases", "vendor", "escape_setting"):
             if not stored[name]:

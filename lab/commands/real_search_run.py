@@ -11,12 +11,13 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from checkers.text.formatting import many
-from checkers.text.passwords import masked_command, masked_tables, secrets_in
+from checkers.text.formatting import listed, many
+from checkers.text.passwords import masked_command, secrets_in
 from lab.assessment.trials.costs import plan_demand
 from lab.batch.admission import Demand
 from lab.batch.attempts import plan_digest
 from lab.batch.executors import DaskExecutor, LocalExecutor, run_on_worker
+from lab.batch.real_search.added_settings import settings_of
 from lab.batch.real_search.coverage import Scope
 from lab.batch.real_search.examined_run import examine
 from lab.batch.real_search.file_coverage import CrashSeeds
@@ -40,7 +41,8 @@ from lab.plan_checks.cpu_savings import cpu_savings
 from lab.plan_checks.machine import refuse_lacking
 from lab.plans.mistakes import Source
 from lab.plans.plan import Nemesis, Plan, names_folder
-from lab.plans.planfile import plan_tables, value_text
+from lab.plans.plan_from_tables import plan_from_tables
+from lab.plans.planfile import plan_tables
 from lab.plans.system_names import is_compose_file
 from lab.recording.rundir import SEARCH
 from lab.run.foreign_programs import render_before_batch
@@ -63,6 +65,7 @@ class _Setup:
     """What a search draws, and from which plan."""
 
     checked: CheckedPlan
+    user_plan: Plan  # before the search has added anything
     envelope: Envelope
     draw: Draw
     scope: Scope
@@ -88,6 +91,7 @@ def run_real_search(
     An interruption ends the runs that go on, and the result so far is returned.
     """
     tables = {**tables, "seed": limits.first}
+    as_written = as_written or _keeps_written_schedule(tables, show)
     if as_written:
         setup = _written_setup(tables, source, file_moments)
     else:
@@ -122,7 +126,9 @@ def run_real_search(
         def written_result(search: Search, ending: str = GOES_ON) -> RealSearchResult:
             promised = None if as_written else envelope
             runs = search.runs
-            result = result_of(subject, promised, runs.all, search.groups, folder, runs.elapsed_s, ending, setup.scope)
+            result = result_of(
+                subject, promised, runs.all, search.groups, folder, runs.elapsed_s, ending, setup.scope, setup.user_plan
+            )
             return write_result(result, secrets, sources)
 
         with _executor(scheduler, jobs, folder / RUNS) as executor:
@@ -154,6 +160,27 @@ def run_real_search(
         return result
 
 
+def _keeps_written_schedule(tables: Mapping[str, Any], show: Show) -> bool:
+    """Return whether the plan schedules its faults with keys that adaptive faults cannot follow, and say what becomes
+    of those keys."""
+    plan, mistakes = plan_from_tables(tables)
+    if mistakes:  # the check of the plan reports them
+        return False
+    nemesis = plan.nemesis
+    written = tables.get("nemesis", {})
+    keys = [key for key in ("count", "overlap", "adaptive") if key in written]
+    if nemesis.adaptive:
+        keys = [key for key in keys if key != "adaptive" and written[key]]
+    if not keys:
+        return False
+    names = listed([f"nemesis.{key}" for key in keys])
+    if nemesis.adaptive or not (nemesis.faults or plan.fault):
+        show.line(f"ignoring {names}, since the plan leaves its faults to the search")
+        return False
+    show.line(f"the plan sets {names}, so the search changes only its seed, as with --as-written")
+    return True
+
+
 def _written_setup(tables: Mapping[str, Any], source: Source, file_moments: CrashSeeds) -> _Setup:
     """Return the setup of a search that changes only the seed. Raises PlanError and SetupError."""
     checked = check_tables(tables, source, _with_release)
@@ -162,6 +189,7 @@ def _written_setup(tables: Mapping[str, Any], source: Source, file_moments: Cras
     choice = Choice(workload=base.load.workload, has_consumers=base.load.consumes, situations=base.nemesis.situations)
     return _Setup(
         checked=checked,
+        user_plan=checked.plan,
         envelope=envelope_of(checked.plan),
         draw=lambda seed, _runs, _running: DrawnRun(replace(base, seed=seed), choice),
         scope=Scope(workloads={base.load.workload: ""}),
@@ -190,6 +218,7 @@ def _drawing_setup(
         return _possible_here(envelope_of(plan), plan) if is_here else envelope_of(plan)
 
     tables = with_named_consumers(tables)
+    user_plan = check_tables(tables, source, _as_searched).plan
     checked = check(tables)
     if accepted and not is_compose_file(checked.plan.cluster.system):  # that runs as it is
         tables, avoided = with_avoidances(tables, accepted_defects(accepted, checked.plan), envelope(checked.plan))
@@ -200,6 +229,7 @@ def _drawing_setup(
     chooser = RunChooser(loads, crash_seeds, checked.seed)
     return _Setup(
         checked=checked,
+        user_plan=user_plan,
         envelope=loads.plain.envelope,
         draw=chooser.next_run,
         scope=chooser.scope,
@@ -290,13 +320,11 @@ def _subject(checked: Plan, envelope: Envelope | None, command: str) -> Subject:
     cluster = checked.cluster
     product = product_of(checked)
     name = product.title(checked)
-    settings = {**checked.broker, **checked.topic, **checked.client, **checked.master, **checked.slave}
-    settings = masked_tables(settings)
     is_release = product.download() is not None and not names_folder(cluster.version)
     return Subject(
         system=" ".join(filter(None, (name, cluster.version, cluster.mode and f"in mode {cluster.mode}"))),
         nodes=sum(cluster.nodes),
-        settings={key: value if isinstance(value, str) else value_text(value) for key, value in settings.items()},
+        settings=settings_of(checked),
         assumptions=(AS_WRITTEN,) if envelope is None else envelope.assumptions,
         spared="" if envelope is None else spared_by(envelope),
         versions=checked.versions,

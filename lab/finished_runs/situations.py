@@ -54,6 +54,7 @@ def _group_timeline(
     Each `is_…` array has one boolean for each send of the history.
     """
     group = history.meta.groups[group_name]
+    claims = history.meta.claims
     queues = _queue_numbers(history, group_name)
     is_of_group = np.isin(history.sends.queue, [-1, *queues])  # -1: the send's queue is not known
     is_unanswered = ~is_acknowledged & (history.sends.type != FAIL)
@@ -72,7 +73,9 @@ def _group_timeline(
         clients=frozenset(history.meta.clients),
         message_bytes=load.message_bytes if load.sends_messages else 0,
         waiting_ns=_max_wait_in_broker_ns(load),  # how long the broker may hold a delayed or uncommitted message
-        periodic_copy_ns=_periodic_copy_ns(history.meta.claims),  # the shortest replication lag that counts
+        periodic_copy_ns=_periodic_copy_ns(claims),  # the shortest replication lag that counts
+        lag_ns=int(claims.lag_s * NS_PER_S) if claims.successor == "in-sync" else 0,
+        session_ns=int((claims.redelivery_s or 0) * NS_PER_S),
     )
 
 

@@ -12,6 +12,7 @@ from typing import Final
 from lab.generator.admin_operations import is_operation
 from lab.generator.search_plans import DAMAGING, PACE_S, RESTARTING, ROLLS, log_uniform
 from lab.generator.target_choice import Aim, FaultWord, Step
+from lab.generator.timers import consumer_timeout_s, follower_timeout_s
 from lab.generator.tolerated_faults import SLOW_DISK, Envelope, Reach
 from lab.plans.plan import Plan
 from lab.recording.randomness import random_stream
@@ -20,6 +21,8 @@ from nemesis.targets import RESTARTED
 SHORTEST_S: Final = 0.1
 FAILOVER_SHARE: Final = 0.2
 """The share of faults of a leader that last until another node leads."""
+TIMEOUT_SHARE: Final = 0.4
+"""The share of episodes whose first fault outlasts the timer by which a follower or a consumer is dropped."""
 HASTY_SHARE: Final = 0.6
 """The share of episodes that begin without waiting until the cluster acknowledges messages again."""
 LONG_ABSENCE_BYTES: Final = 24_000_000
@@ -68,6 +71,7 @@ class Episodes:
         self._has_helpers = envelope.has_name_servers or any(plan.cluster.roles.values())
         self._timeout_s = plan.load.operation_timeout.s
         self._restarted_leads = plan.nemesis.restarted_leads and TO_RESTARTED.family in envelope.reach
+        self._longest_timeout_s = plan.time_limit.s / 4
         self._is_damaged = False
         self._damage_s = rng.uniform(*DAMAGE_SHARES) * plan.time_limit.s
         absence_s = LONG_ABSENCE_BYTES / (plan.load.rate * plan.load.message_bytes)
@@ -90,7 +94,8 @@ class Episodes:
         if word.kind in ROLLS:
             return self._roll(word, rest_s)
         if word.hits_only_clients:
-            return Episode((Step(word, Aim.AS_WRITTEN, self._lasting_of(word)),), rest_s)
+            step = Step(word, Aim.AS_WRITTEN, self._lasting_of(word))
+            return Episode((self._sometimes_lasting(step, consumer_timeout_s(self._envelope.claims)),), rest_s)
         if self._is_alone(word):
             step = Step(word, Aim.VICTIM, self._lasting_of(word), outlasts_failover=word.kind != "corrupt")
             return Episode((step,), rest_s, needs_level=True)
@@ -113,6 +118,8 @@ class Episodes:
         ]
         (shape,) = rng.choices([shape for shape, _ in shapes], [weight for _, weight in shapes])
         steps = tuple(shape())
+        if not any(step.moment for step in steps):  # the wait for a moment is timed by the first step's length
+            steps = (self._sometimes_lasting(steps[0], follower_timeout_s(self._envelope.claims)), *steps[1:])
         needs_leader = any(step.moment for step in steps) or shape == self._rolling
         return Episode(steps, rest_s, needs_service=needs_leader or rng.random() >= HASTY_SHARE)
 
@@ -260,6 +267,13 @@ class Episodes:
         outlasts_failover = aim is Aim.LEADER and self._rng.random() < FAILOVER_SHARE
         word = self._rng.choice(self._free_words())
         return Step(word, aim, self._lasting(scale), outlasts_failover=outlasts_failover)
+
+    def _sometimes_lasting(self, step: Step, timeout_s: float) -> Step:
+        """Return the step, now and then extended to a timeout, provided that it stops its target and the run has time
+        for that. The steps after it then meet a member that is rejoining."""
+        if step.word.stops_nodes and 0 < timeout_s <= self._longest_timeout_s and self._rng.random() < TIMEOUT_SHARE:
+            return replace(step, lasting_s=max(step.lasting_s or 0.0, timeout_s))
+        return step
 
     def _first_aim(self) -> Aim:
         return self._rng.choice((*_FIRST_AIMS, *[Aim.VICTIM] * 3 * self._is_damaged))

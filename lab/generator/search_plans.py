@@ -177,7 +177,7 @@ def narrowed(base: Plan) -> Plan:
         return base
     if any(effects_of(word).has(Effect.PROMOTES) for word in named):
         base = with_promotion_keys(base)
-    return replace(base, fault=(), nemesis=_adaptive(base, named))
+    return replace(base, fault=(), nemesis=replace(_adaptive(base, named), situations=base.nemesis.situations))
 
 
 def drawn_families(envelope: Envelope, seed: int, named: Sequence[str] = ()) -> tuple[str, ...]:

@@ -23,6 +23,7 @@ from lab.plans.aging_table import ROLLED_FILE, AgingSigns
 from lab.plans.mistakes import OPTIONS
 from lab.plans.plan import Plan
 from lab.plans.plan_from_tables import plan_from_tables
+from lab.plans.system_names import is_compose_file
 from lab.plans.workload_needs import NEED_BY_KEY, unavailable_load_keys
 from lab.systems.registry import product_of
 from lab.workload_catalogue.lookup import WORKLOADS
@@ -65,6 +66,7 @@ class SearchLoad:
     tolerates_consumer_faults: bool = False
     has_short_retention: bool = False  # the search has added the settings for it
     free_keys: frozenset[str] = frozenset()  # of [load]: features that its clients have, and the user has not set
+    short_timers: Mapping[str, str] = dataclasses.field(default_factory=dict)  # for runs that drop followers
 
     @property
     def workload(self) -> str:
@@ -192,6 +194,7 @@ class LoadMaker:
             has_retries=_has_safe_retries(draft),
             tolerates_consumer_faults=_tolerates_consumer_faults(draft),
             free_keys=_free_feature_keys(draft),
+            short_timers=_short_timers(draft),
         )
 
     def _with_workload(self, plain: _Draft, name: str) -> _Draft:
@@ -333,6 +336,14 @@ def _free_feature_keys(draft: _Draft) -> frozenset[str]:
     """Return the keys of [load] for batches and the like that can work in this load, and that the user has not set."""
     unavailable = unavailable_load_keys(draft.plan, product_of(draft.plan).unmet_needs(draft.plan))
     return frozenset(NEED_BY_KEY).difference(unavailable, draft.tables.get("load", {}))
+
+
+def _short_timers(draft: _Draft) -> dict[str, str]:
+    """Return the settings by which leaders drop followers sooner, except those that the user has set."""
+    if is_compose_file(draft.plan.cluster.system):  # that runs as it is
+        return {}
+    timers = draft.claims.to_drop_followers_sooner.settings
+    return {key: value for key, value in timers.items() if draft.user_has_set_none_of({key: value})}
 
 
 def _has_safe_retries(draft: _Draft) -> bool:

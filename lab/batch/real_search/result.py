@@ -16,6 +16,7 @@ from checkers.reasons import SentenceKind
 from checkers.remarks import SharedRemark, shared_remarks
 from checkers.summary import LoggedKind
 from checkers.text.formatting import many
+from lab.batch.real_search.added_settings import added_settings
 from lab.batch.real_search.coverage import (
     Scope,
     SituationCoverage,
@@ -94,6 +95,7 @@ class FailureGroup(msgspec.Struct, frozen=True, kw_only=True):
     violations: dict[str, tuple[str, ...]] = {}  # the findings of each check that failed in the run which found it
     situations: tuple[str, ...] = ()  # the ids of those that occurred in that run
     workload: str = ""
+    added_settings: dict[str, str] = {}  # those of `plan` that the search has chosen
 
 
 class Doubt(msgspec.Struct, frozen=True):
@@ -169,12 +171,14 @@ def result_of(
     elapsed_s: float,
     ending: str,
     scope: Scope | None = None,
+    user_plan: Plan | None = None,
 ) -> RealSearchResult:
     """Sum up the runs of a search whose files belong into `folder`. `envelope` is None if a plan names the faults."""
     findings: list[FailureGroup] = []
     accepted: list[FailureGroup] = []
     for group in groups:
         finding = _finding(group, runs, folder, _assumptions(group, envelope) or subject.assumptions)
+        finding = replace(finding, added_settings=added_settings(group.plan, user_plan or group.plan))
         (accepted if group.symptom.is_accepted else findings).append(finding)
     findings.sort(key=lambda finding: (finding.only_by_posix, finding.category.rank))
     judged = [run for run in runs if run.outcome.ran and not run.is_repetition]

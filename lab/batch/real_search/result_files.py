@@ -79,6 +79,7 @@ def render_markdown(finding: FailureGroup, subject: Subject) -> str:
         f"# {markdown_cell(title)}",
         markdown_cell(" ".join(finding.why)),
         markdown_cell(f"{result_text.render_subject(subject)}. {result_text.render_rate(finding)}"),
+        markdown_cell(result_text.render_added_settings(finding)),
         "## Expected",
         markdown_cell(result_text.render_expected(finding)),
         "The faults stay within these assumptions. If one of them is wrong, this may be no defect:",

@@ -145,6 +145,12 @@ def render_origin(finding: FailureGroup) -> str:
     return f"Found after {render_span(finding.found_after_s)}, with {render_seeds(finding.seeds)}."
 
 
+def render_added_settings(finding: FailureGroup) -> str:
+    """Render the settings in which the finding's cluster differs from the user's; empty if there are none."""
+    settings = ", ".join(f"{key}={value}" for key, value in finding.added_settings.items())
+    return f"The search changed these settings: {settings}." if settings else ""
+
+
 def render_accepted(finding: FailureGroup) -> str:
     """Render in which runs an accepted defect came."""
     return f"{', '.join(finding.known_losses)} in {many(len(finding.seeds), 'run')} ({render_seeds(finding.seeds)})"
@@ -224,6 +230,7 @@ def render_text(result: RealSearchResult) -> str:
             f"{finding.category}: {render_title(finding)}",
             *(f"  {clipped(sentence)}" for sentence in finding.why[:SHOWN_REASONS]),
             f"  {render_origin(finding)} {render_rate(finding)}",
+            *([f"  {render_added_settings(finding)}"] if finding.added_settings else []),
             f"  repeat it:       {shlex.join(lab_command('run', finding.plan))}",
             f"  for the tracker: {finding.markdown}",
             *([f"  a failed run:    {finding.report}"] if finding.report else []),

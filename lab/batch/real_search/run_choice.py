@@ -25,6 +25,7 @@ from lab.generator.search_plans import MESSAGE_BYTES, largest_at_rate, largest_b
 from lab.generator.situations.catalogue import BY_ID, SITUATIONS
 from lab.generator.situations.declaration import LoadNeed, Situation, rate_without_consumer_hosts
 from lab.generator.situations.plans import next_situations, situation_plan, with_producer_host
+from lab.generator.timers import with_short_timers
 from lab.plan_checks.deployments import why_impossible
 from lab.plans.aging_table import CHECKPOINT, ROLLED_FILE
 from lab.plans.plan import Plan
@@ -34,6 +35,8 @@ MAX_URGENT_TRIES: Final = 2
 """A situation that has not occurred precedes all else until so many runs have tried it."""
 CYCLE: Final = (Purpose.RANDOM_FAULTS, Purpose.RARE_SITUATIONS, Purpose.RANDOM_FAULTS, Purpose.OTHER_WORKLOAD)
 NO_RETRIES_EVERY_NTH_SEED: Final = 3
+TRANSACTIONS_EVERY_NTH_RUN: Final = 3
+"""Until each workload with atomic transactions has had a run. No other run reaches the code of their coordinator."""
 USUAL_FILES_EVERY_NTH_RUN: Final = 7
 """These runs get small files only if their faults need them, since a bug may also need a large file."""
 
@@ -133,6 +136,8 @@ class RunChooser:
         runs rotate through random faults, the least tried scenarios, and other workloads.
         """
         situations = self._rarest_situations(progress)
+        if with_transactions := self._choose_untried_transactions(situations, progress):
+            return with_transactions
         if urgent := _urgent_situations(situations, progress):
             return self._choose_situations(urgent, Purpose.MISSING_SITUATIONS, seed, progress)
         purpose = self._possible_purpose(_next_in_cycle(progress), has_situations=bool(situations))
@@ -141,6 +146,27 @@ class RunChooser:
         if purpose is Purpose.RARE_SITUATIONS:
             return self._choose_situations(situations, purpose, seed, progress)
         return self._choose_random_faults(progress)
+
+    def _choose_untried_transactions(
+        self, rarest: Sequence[Situation], progress: _Progress
+    ) -> tuple[SearchLoad, Choice] | None:
+        """Return the first run of a workload with atomic transactions, if one is due.
+
+        It gets the untried situations that need transactions, or else those in which a deposed leader goes on.
+        """
+        if (len(progress.choices) + 1) % TRANSACTIONS_EVERY_NTH_RUN:
+            return None
+        tries = _try_counts(progress.choices)
+        for load in self._loads.others:
+            is_atomic = load.base.load.traits.in_transactions and load.envelope.claims.transactions == "atomic"
+            if not is_atomic or _run_count_of_workload(load, progress):
+                continue
+            fitting = [one for one in rarest if _fits(one, load)]
+            pending = [one for one in fitting if LoadNeed.WAITING_MESSAGES in one.needs and not tries[one.id]]
+            deposing = [one for one in fitting if one.drops_followers and not one.needs]
+            if wanted := pending or deposing:
+                return load, Choice(purpose=Purpose.MISSING_SITUATIONS, situations=_ids(_of_one_run(wanted, load)))
+        return None
 
     def _possible_purpose(self, wanted: Purpose, *, has_situations: bool) -> Purpose:
         """Return what the next run tests: the `wanted` purpose, unless it is unavailable or the user has ruled it out.
@@ -205,9 +231,9 @@ class RunChooser:
         then replaced by one without retries or consumers, if the chosen scenarios do not need them.
         """
         fitting_load = self._load_for(wanted[0], progress)
-        chosen = next_situations([situation for situation in wanted if _fits(situation, fitting_load)])
+        chosen = _of_one_run([situation for situation in wanted if _fits(situation, fitting_load)], fitting_load)
         load = self._simpler_load(chosen, purpose, seed) or fitting_load
-        return load, Choice(purpose=purpose, situations=tuple(situation.id for situation in chosen))
+        return load, Choice(purpose=purpose, situations=_ids(chosen))
 
     def _simpler_load(self, situations: Sequence[Situation], purpose: Purpose, seed: int) -> SearchLoad | None:
         """Return a load with fewer features for these fault scenarios; None to keep the usual consumers and retries."""
@@ -247,8 +273,8 @@ class RunChooser:
         fitting = [situation for situation in rarest if _fits(situation, load)]
         if not _run_count_of_workload(load, progress):  # it begins with those that only such a workload can test
             fitting.sort(key=lambda situation: LoadNeed.WAITING_MESSAGES not in situation.needs)
-        chosen = next_situations(fitting) if fitting and _run_count_of_workload(load, progress) % 2 == 0 else ()
-        return load, Choice(purpose=Purpose.OTHER_WORKLOAD, situations=tuple(situation.id for situation in chosen))
+        chosen = _of_one_run(fitting, load) if fitting and _run_count_of_workload(load, progress) % 2 == 0 else ()
+        return load, Choice(purpose=Purpose.OTHER_WORKLOAD, situations=_ids(chosen))
 
     def _load_of_turn(self, turn: int) -> SearchLoad:
         """Return the load for a run with random faults. `turn` numbers these runs, starting at the first seed.
@@ -275,8 +301,10 @@ class RunChooser:
         return self._crash_seeds.includes(turn) or any(action.has_own_runs for action in actions_of_run)
 
     def _draw_plan(self, load: SearchLoad, choice: Choice, seed: int, runs: Sequence[SearchRun]) -> Plan:
-        """Return the plan of a run with its faults, the sizes of its files, and the features of its load."""
+        """Return the plan of a run with its faults, timers and file sizes, and the features of its load."""
         plan = self._plan_with_faults(load, choice, seed, runs)
+        if not choice.situations or any(BY_ID[name].drops_followers for name in choice.situations):
+            plan = with_short_timers(plan, load.short_timers, load.envelope)
         needs = {need for name in choice.situations for need in BY_ID[name].needs}
         run_number = seed - self._first_seed
         if load.has_short_retention or (run_number + 1) % USUAL_FILES_EVERY_NTH_RUN:
@@ -310,6 +338,17 @@ class RunChooser:
             return search_plan(load.base, allowed_faults, seed, load.signs)
         # Like `search_plan`, but some turns crash nodes at file operations that the earlier `runs` have not covered.
         return next_plan(load.base, allowed_faults, load.signs, self._crash_seeds, turn, runs)
+
+
+def _of_one_run(wanted: Sequence[Situation], load: SearchLoad) -> tuple[Situation, ...]:
+    """Return the first wanted situation, and others that can share its load and its timers."""
+    if load.short_timers:
+        wanted = [one for one in wanted if one.drops_followers == wanted[0].drops_followers]
+    return next_situations(wanted)
+
+
+def _ids(situations: Sequence[Situation]) -> tuple[str, ...]:
+    return tuple(situation.id for situation in situations)
 
 
 def _with_several_files(plan: Plan, load: SearchLoad, needs: Collection[LoadNeed]) -> Plan:

@@ -4,6 +4,7 @@ from typing import Final
 
 from lab.generator.situations import evidence, steps
 from lab.generator.situations.declaration import BACKLOG_MESSAGES, COMPACTED_BYTES, LoadNeed, Situation
+from lab.generator.timers import LONGEST_TIMER_S, consumer_timeout_s, follower_timeout_s
 from lab.generator.tolerated_faults import Envelope, Reach
 
 
@@ -78,6 +79,23 @@ def _why_no_redelivery(envelope: Envelope) -> str:
     return "a consumer that dies may lose messages" if claims.to_acknowledge_late or claims.to_keep_progress else ""
 
 
+def _why_no_in_sync_set(envelope: Envelope) -> str:
+    """Return "" if a leader keeps a set of in-sync followers by a timer that the system names, and else a reason."""
+    return "" if envelope.claims.to_drop_followers_sooner else "the system names no timer for an in-sync set"
+
+
+def _why_lag_too_long(envelope: Envelope) -> str:
+    """Return why no fault outlasts a leader's timer for silent followers; empty if one can."""
+    return "" if follower_timeout_s(envelope.claims) else f"a follower may lag for over {LONGEST_TIMER_S} s"
+
+
+def _why_no_session(envelope: Envelope) -> str:
+    """Return why no pause costs a consumer its partitions; empty if one can."""
+    if consumer_timeout_s(envelope.claims):
+        return ""
+    return f"no consumer is known to lose a partition within {LONGEST_TIMER_S} s"
+
+
 SITUATIONS: Final = (
     Situation(
         id="smallest-quorum",
@@ -87,6 +105,16 @@ SITUATIONS: Final = (
         steps=steps.smallest_quorum,
         has_occurred=evidence.smallest_quorum,
         needs=frozenset({LoadNeed.SMALL_MESSAGES}),
+        drops_followers=True,
+    ),
+    Situation(
+        id="followers-dropped",
+        title="the leader drops all followers from its in-sync set, and then crashes",
+        exposes="commits below the minimum of replicas; the election of a dropped replica",
+        conditions=(_why_no_safe_election, _why_no_in_sync_set, _why_lag_too_long),
+        steps=steps.followers_dropped,
+        has_occurred=evidence.followers_dropped,
+        drops_followers=True,
     ),
     Situation(
         id="followers-lose-power",
@@ -133,6 +161,15 @@ SITUATIONS: Final = (
         needs=frozenset({LoadNeed.CONSUMERS}),
     ),
     Situation(
+        id="consumer-paused",
+        title="a paused consumer wakes after its session has ended",
+        exposes="partitions that are not assigned anew; commits of a former member",
+        conditions=(_why_no_redelivery, _why_no_session),
+        steps=steps.consumer_paused,
+        has_occurred=evidence.consumer_paused,
+        needs=frozenset({LoadNeed.CONSUMERS}),
+    ),
+    Situation(
         id="stale-returns-first",
         title="a stale replica returns first",
         exposes="unclean elections",
@@ -149,12 +186,21 @@ SITUATIONS: Final = (
         has_occurred=evidence.voters_restart,
     ),
     Situation(
+        id="successor-crashes",
+        title="a new leader crashes right after its election, and the old one returns first",
+        exposes="truncation across several epochs; a takeover that is left half done",
+        conditions=(_why_no_safe_election, _why_no_in_sync_set),
+        steps=steps.successor_crashes,
+        has_occurred=evidence.successor_crashes,
+    ),
+    Situation(
         id="leader-paused",
         title="a paused leader wakes after its successor has acknowledged",
         exposes="leases; acknowledgements and reads of an old term",
         conditions=(_why_no_safe_election, _why_no_follower_may_fail),
         steps=steps.leader_paused,
         has_occurred=evidence.leader_paused,
+        drops_followers=True,
     ),
     Situation(
         id="backlog-at-crash",
@@ -198,6 +244,7 @@ SITUATIONS: Final = (
         conditions=(_why_no_safe_election, _why_no_follower_may_fail),
         steps=steps.leader_cut_off,
         has_occurred=evidence.leader_cut_off,
+        drops_followers=True,
         ends_run=True,
     ),
     Situation(

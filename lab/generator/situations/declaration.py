@@ -84,6 +84,9 @@ class Situation:
     has_occurred: Callable[[Timeline], bool]
     needs: frozenset[LoadNeed] = frozenset()
     optional_needs: frozenset[LoadNeed] = frozenset()  # those of `needs` that only make it expose more mistakes
+    drops_followers: bool = False
+    """Its fault outlasts a leader's timer for silent followers, which a search therefore shortens. The other situations
+    keep the usual timer, since some need followers that lag and still count as in sync."""
     ends_run: bool = False
     """No episode may follow, since it could repair the harm, take the harmed replica out of the final read, or exceed
     the promise."""

@@ -52,6 +52,39 @@ def _had_stale_follower(timeline: Timeline, leader: str, crash: ProvenFault) -> 
     return any(_has_missed_sends(timeline, partition, crash) for partition in partitions)
 
 
+def followers_dropped(timeline: Timeline) -> bool:
+    """Return whether a leader crashed after it had been unable to replicate sends for longer than its timer allows."""
+    for crash, leader in timeline.faults_of_leader(Effect.ENDS_PROCESS):
+        for fault in _network_faults_of(timeline, leader, time=crash.begin):
+            hits_all_links = Effect.CUTS_NETWORK in fault.effects or timeline.replicas <= fault.targets
+            lag = Span(fault.active, crash.begin)
+            if hits_all_links and 0 < timeline.lag_ns <= lag.end - lag.begin and _has_sends_in(timeline, lag):
+                return True
+    return False
+
+
+def successor_crashes(timeline: Timeline) -> bool:
+    """Return whether a node crashed right after its election, while the leader before it was still away."""
+    for first, old_leader in timeline.faults_of_leader(*_UNREACHABLE_EFFECTS):
+        for second in timeline.faults_with(Effect.ENDS_PROCESS):
+            hits_successor = len(second.targets) == 1 and (
+                second.awaited_election or timeline.leader_at(second.begin) in second.targets
+            )
+            is_meanwhile = second is not first and first.is_active_at(second.active)
+            if hits_successor and is_meanwhile and _follows_election(timeline, second, old_leader):
+                return True
+    return False
+
+
+def consumer_paused(timeline: Timeline) -> bool:
+    """Return whether a client host was frozen beyond a consumer's session, and the group then got messages."""
+    for pause in timeline.faults_with(Effect.FREEZES_PROCESS):
+        outlasts_session = pause.targets <= timeline.clients and 0 < timeline.session_ns <= pause.end - pause.active
+        if outlasts_session and any(pause.active < held.begin < pause.end for held in timeline.held):
+            return True
+    return False
+
+
 def stale_returns_first(timeline: Timeline) -> bool:
     """Return whether a follower missed acknowledged sends until the leader crashed, and came back while all up-to-date
     replicas were down."""

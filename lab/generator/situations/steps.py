@@ -17,8 +17,9 @@ from lab.generator.situations.declaration import (
     InitialGroup,
     rate_without_consumer_hosts,
 )
+from lab.generator.timers import consumer_timeout_s, follower_timeout_s
 from lab.plans.duration import Duration
-from lab.plans.fault_tables import ELECTION, SENDS, FaultStep
+from lab.plans.fault_tables import ELECTION, OVERTAKEN, SENDS, FaultStep
 from lab.plans.plan import Load
 
 LAST_STEP_ID: Final = "last"
@@ -33,6 +34,8 @@ LINK_DELAY_SHARE: Final = 0.08
 TCP_SETTLING_ROUND_TRIPS: Final = 2  # round trips in which TCP adapts to a slow link
 HEAD_START_SHARE: Final = 0.4
 """Stale replicas run alone for this share of a failover's time, so that they are the first candidates."""
+USUAL_ELECTION_SHARE: Final = 0.6
+"""An election that has not come after this share of a failover's time probably has no candidate."""
 MAX_LOG_FILL_TIME_S: Final = 60
 IN_SYNC_REJOIN_S: Final = 6.0  # until a follower that has caught up counts as in sync again
 BACKLOG_BUILD_UP_S: Final = 4.0  # until enough messages wait in the broker or in its consumers
@@ -141,6 +144,47 @@ def _quorum_times(group: InitialGroup) -> _QuorumTimes:
 def _delayed_confirmations(group: InitialGroup, delay_s: float) -> str:
     """Return the fault that delays the packets from the followers to the leader."""
     return f"line:{group.leader},way=in,to={_targets_text(*group.followers)},delay={1000 * delay_s:.0f}ms"
+
+
+def followers_dropped(group: InitialGroup) -> list[FaultStep]:
+    """Return steps that stop the replication until the leader has dropped its followers, and then kill the leader.
+
+    All nodes still reach the controllers, so only the leader's own timer changes the in-sync set.
+    """
+    port = group.claims.replication_port
+    stop_replication = f"block:brokers,port={port}" if port else _cut_between(group.leader, group.followers)
+    kill_leader = _step(
+        LAST_STEP_ID,
+        _kill(group.leader),
+        after_start_of="lag",
+        at_s=follower_timeout_s(group.claims),
+        until=SENDS,
+        lasting_s=USUAL_ELECTION_SHARE * group.election_s,
+        healed_after=("lag",),
+    )
+    return [_step("lag", stop_replication, until=kill_leader.id), kill_leader]
+
+
+def successor_crashes(group: InitialGroup) -> list[FaultStep]:
+    """Return steps that isolate the leader, and kill its successor right after the election.
+
+    The old leader returns at that moment, with unreplicated messages, to a group that is still recovering.
+    """
+    timeout_s = math.ceil(_failover_timeout(group).s)
+    kill_successor = _step(
+        LAST_STEP_ID,
+        f"kill:that-node,when=elected,of={_targets_text(*group.followers)},within={timeout_s}s",
+        after_start_of="leader",
+        lasting_s=DOWNTIME_S,
+        healed_after=("leader",),
+    )
+    return [_step("leader", _isolation(group.leader), until=kill_successor.id), kill_successor]
+
+
+def consumer_paused(group: InitialGroup) -> list[FaultStep]:
+    """Return a step that freezes a consumer until another one works on its partitions."""
+    pause_s = max(consumer_timeout_s(group.claims), DOWNTIME_S)
+    return [_step(LAST_STEP_ID, "pause:busy-consumer", lasting_s=pause_s, await_service=_failover_timeout(group))]
 
 
 def stale_returns_first(group: InitialGroup) -> list[FaultStep]:
@@ -486,9 +530,12 @@ def _step_until_sends_succeed(group: InitialGroup, name: str, fault: str, **keys
 def _step_until_rerouted_sends_succeed(group: InitialGroup, name: str, fault: str) -> FaultStep:
     """Return a step whose fault lasts until sends succeed again, at most for a failover and the clients' rerouting.
 
-    It is for faults that leave the leader's connections open, so that clients notice them late.
+    It is for faults that leave the leader's connections open, so that clients notice them late. A leader
+    that drops silent followers stays away until it is due to, and until its successor has the longer log.
     """
     timeout_s = _failover_timeout(group).s + group.claims.rerouting_s
+    if lag_s := follower_timeout_s(group.claims):
+        return _step(name, fault, until=OVERTAKEN, lasting_s=max(timeout_s, lag_s + group.election_s))
     return _step(name, fault, until=SENDS, lasting_s=timeout_s)
 
 

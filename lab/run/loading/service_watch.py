@@ -12,7 +12,7 @@ from typing import Final
 from checkers.claims import Claims
 from checkers.facts.outages import STABLE_SERVICE_NS
 from checkers.history.meta import Gates
-from lab.plans.fault_tables import DISK_USE, FAILOVER, OF_DISKS, SERVING
+from lab.plans.fault_tables import DISK_USE, FAILOVER, OF_DISKS, OVERTAKEN, SERVING, USUAL_SENDS
 from lab.plans.load_routes import routes_of
 from lab.plans.plan import AS_JAVA, PINNED
 from lab.plans.topology import Group, Queue
@@ -197,6 +197,8 @@ class ServiceWatch:
             return await self._await_disk_fault_effect(clock, until, record, leaders, deadline_ns)
         if until == FAILOVER:
             return await self._await_failover_and_service(clock, record.targets, leaders, deadline_ns)
+        if until == OVERTAKEN:
+            return await self._await_longer_logs(clock, record, leaders, deadline_ns)
         check_new_leaders = self._watch_new_leaders(record.targets, leaders)  # needed only if the load is paused
         return await self._await_service(clock, check_new_leaders, deadline_ns, after_failover=False)
 
@@ -302,6 +304,28 @@ class ServiceWatch:
             groups_of_targets = {group.name for group in groups if set(record.targets).intersection(group.nodes)}
             result["producers"] = await self._await_new_sends(clock, sends, groups_of_targets, deadline_ns)
         return result
+
+    async def _await_longer_logs(
+        self, clock: LoadClock, record: Record, leaders: GroupLeaderPairs, deadline_ns: int
+    ) -> Mapping[str, object]:
+        """Wait until the leaders that a fault has hit are due to drop their followers, and their successors have longer
+        logs. Then wait for some sends, since the old logs may still grow. Return what `takeover` does, and "overtaken".
+        """
+        timer_end_ns = clock.now() + int(self._guarantees().lag_s * 1e9)
+        led = _groups_led_by(record.targets, leaders)
+        groups = [group for group in self._cluster.roles.used_groups() if group.name in led]
+
+        def is_overtaken() -> bool:
+            return clock.now() >= timer_end_ns and all(self._is_overtaken(group, record.targets) for group in groups)
+
+        was_overtaken = await _poll_until(clock, is_overtaken, deadline_ns)
+        return {**await self.takeover(clock, USUAL_SENDS, record, leaders, deadline_ns), OVERTAKEN: was_overtaken}
+
+    def _is_overtaken(self, group: Group, targets: Collection[str]) -> bool:
+        """Return whether another node leads a group, with a log at least as long as a fault's targets last reported."""
+        views = self._cluster.last_views(group)
+        old_end = max((view.end or 0 for node, view in views.items() if node in targets), default=0)
+        return any(view.leads and (view.end or 0) >= old_end for node, view in views.items() if node not in targets)
 
     async def _await_new_leaders(
         self, clock: LoadClock, groups: Collection[Group], fault: Record, deadline_ns: int

@@ -31,6 +31,8 @@ from lab.workload_catalogue.lookup import workload_named
 
 NEW_CONTROLLER_S = 15.0
 """For a broker to become the controller, read all metadata from ZooKeeper, and appoint the leaders."""
+SHORT_LAG_MS = 4000
+"""A leader then drops a follower within 6 s, before the controller fences either of them after 9 s."""
 
 
 def promise_of(settings: Settings, brokers: int) -> Promise:
@@ -69,6 +71,8 @@ def promise_of(settings: Settings, brokers: int) -> Promise:
         resends=_resends(values),
         to_retry_safely={"enable.idempotence": "true"} if waits and not _rules_out_ids(values) else {},
         to_redeliver_sooner=_to_redeliver_sooner(values),
+        to_drop_followers_sooner=_to_drop_followers_sooner(values) if replicas > 1 else {},
+        assigns_partitions=True,
         to_be_atomic=to_be_atomic(settings),
         why_no_replica=why_unreadable(settings),
         limits=limits_of(settings),
@@ -156,6 +160,13 @@ def _to_redeliver_sooner(values: Resolved) -> dict[str, str]:
     if not is_java(values):
         timers["client.topic.metadata.refresh.interval.ms"] = "5000"
     return timers
+
+
+def _to_drop_followers_sooner(values: Resolved) -> dict[str, str]:
+    """Return a short limit for a follower's lag. It must exceed the time for which a healthy follower's fetch waits."""
+    waits = (values.get(f"replica.fetch.{name}.ms") or "" for name in ("wait.max", "backoff"))
+    longest_wait_ms = max((int(wait) for wait in waits if wait.isdecimal()), default=0)
+    return {"replica.lag.time.max.ms": str(max(SHORT_LAG_MS, 2 * longest_wait_ms))}
 
 
 def _resends(values: Resolved) -> bool:

@@ -53,6 +53,9 @@ RISK_OF_OWN_STORE: Final = (
     "defects `returning-slave-ahead` and `emptied-slave-lacks-files`."
 )
 SHORT_WAIT_FOR_SLAVE: Final = {"slaveTimeout": "250"}
+SLAVE_HEARTBEAT: Final = "haSendHeartbeatInterval"
+SHORT_PERIOD_MS: Final = 1000
+MISSED_HEARTBEATS: Final = 4
 FIRST_WITH_SLAVE_TIMEOUT: Final = (4, 9, 7)  # the oldest release on which the lab has used the setting
 
 
@@ -83,6 +86,7 @@ def claims_of(plan: Plan) -> Claims:
         election_s=failover_s(plan, settings),
         recovery_s=recovery_s(plan, settings),
         lag_s=promise.lag_s,
+        to_drop_followers_sooner=_to_drop_slaves_sooner(plan) if promise.lag_s else Remedy(),
         consumer_timer=_consumer_timer(plan),
         consumers_can_reject=plan.load.pushes and not plan.load.traits.is_ordered,  # an orderly one retries by itself
         vendor_advice=dict(VENDOR_ADVICE),
@@ -102,6 +106,19 @@ def claims_of(plan: Plan) -> Claims:
         to_copy_despite_lag=promise.to_copy_despite_lag,
         to_sync=promise.to_sync,
         to_write=promise.to_write,
+    )
+
+
+def _to_drop_slaves_sooner(plan: Plan) -> Remedy:
+    """Return short timers for the in-sync set. An idle slave stays in it only by heartbeats, so several must fit in."""
+    given_ms = settings_of(plan, master=True).get(SLAVE_HEARTBEAT, "")
+    heartbeat_ms = max(SHORT_PERIOD_MS, int(given_ms) if given_ms.isdecimal() else 0)
+    return Remedy(
+        {
+            "haMaxTimeSlaveNotCatchup": str(MISSED_HEARTBEATS * heartbeat_ms),
+            "checkSyncStateSetPeriod": str(SHORT_PERIOD_MS),
+            SLAVE_HEARTBEAT: str(heartbeat_ms),
+        }
     )
 
 

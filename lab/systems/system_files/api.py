@@ -279,6 +279,11 @@ class Promise:
     start_needs_last_node: bool = False
     """True if, after all nodes were down, none finishes its start before the one that stopped last is back. A search
     then leaves out the situation followers-lose-power."""
+    to_drop_followers_sooner: Mapping[str, str] = field(default_factory=dict)
+    """The settings that shorten `lag_s` to a few seconds. A search then lets faults outlast that timer. Name them even
+    if they are set already; the user's values stay."""
+    assigns_partitions: bool = False
+    """True if a partition belongs to one consumer of a group. A search then pauses a consumer beyond `redelivery_s`."""
 
 
 @dataclass(frozen=True, slots=True)

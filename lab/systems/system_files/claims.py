@@ -103,6 +103,8 @@ def promised_claims(promise: Promise, plan: Plan, replicas: int, successor: Succ
         to_keep_progress=_table(promise.to_keep_progress if consumes else {}),
         to_retry_safely=_remedy(promise.to_retry_safely),
         to_redeliver_sooner=_remedy(promise.to_redeliver_sooner),
+        to_drop_followers_sooner=_remedy(promise.to_drop_followers_sooner),
+        assigns_partitions=bool(promise.assigns_partitions),
         to_stop_eviction=_table(promise.to_stop_eviction),
         operated_faults=_texts(promise.operated_faults),
         repairs=list(promise.repairs),

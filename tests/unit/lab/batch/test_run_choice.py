@@ -46,6 +46,18 @@ class System(System):
         limits = [Limit("keep=50", messages=50)] if settings["keep"] == "50" else []
         return dataclasses.replace(super().promise(settings, node_count), limits=limits, written=True)
 """
+WITH_LAG_TIMER = """
+import dataclasses
+
+class System(System):
+    settings = {**System.settings, "lag": "30"}
+    election_s = 20
+
+    def promise(self, settings, node_count):
+        timer = {"lag_s": int(settings["lag"]), "to_drop_followers_sooner": {"lag": "4"}}
+        promise = super().promise(settings, node_count)
+        return dataclasses.replace(promise, copies=2, successor="in-sync", written=True, **timer)
+"""
 WRITES = """
 from brokerlab.workload import Operation
 
@@ -144,6 +156,28 @@ def test_retention_gets_one_early_run_with_consumers_unless_the_users_keys_rule_
         assert plan.nemesis.situations == ("files-expire",)
         assert plan.load.consumes
         assert plan.aging.messages == 20 * plan.load.rate
+
+
+def plans_with_lag_timer(folder, **tables):
+    system = folder / "own.py"
+    system.write_text(first_system_file(None) + WITH_LAG_TIMER)
+    loads = loads_of({"cluster": {"system": str(system), "replicas": 3}, "load": {"workload": "queue"}, **tables})
+    return [run.plan for run in side_by_side(RunChooser(loads, CrashSeeds.NONE, first=1), 16)]
+
+
+def test_the_first_run_has_the_short_timer_and_no_run_that_destroys_a_copy_has(tmp_path):
+    plans = plans_with_lag_timer(tmp_path)
+    short = [plan for plan in plans if plan.broker.get("lag") == "4"]
+    assert {"followers-dropped", "leader-cut-off"} <= set(plans[0].nemesis.situations)
+    assert all(plan in short for plan in plans if "leader-cut-off" in plan.nemesis.situations)
+    assert any(not plan.nemesis.situations for plan in short)
+    destroying = [plan for plan in plans if "destroy" in map(kind_of, plan.nemesis.faults)]
+    assert destroying
+    assert not any(plan in short for plan in destroying)
+
+
+def test_a_written_timer_stays_even_if_it_is_the_default(tmp_path):
+    assert {plan.broker["lag"] for plan in plans_with_lag_timer(tmp_path, broker={"lag": "30"})} == {"30"}
 
 
 def test_rejections_get_a_run_of_their_own_after_the_other_situations(chooser):

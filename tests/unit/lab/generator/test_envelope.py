@@ -3,8 +3,9 @@
 import dataclasses
 
 import pytest
+from msgspec.structs import replace
 
-from checkers.claims import Claims
+from checkers.claims import Claims, Remedy
 from lab.errors import PlanError
 from lab.generator.episodes import Episodes
 from lab.generator.log_lines import line_pattern
@@ -124,6 +125,16 @@ def test_holds_and_rolls_join_some_seeds_and_change_no_other_family():
     assert 2 < sum("roll" in faults for faults in drawn) <= 15
     others = [tuple(fault for fault in faults if fault not in ("hold", "roll")) for faults in drawn]
     assert others == [drawn_families(without, seed) for seed in range(60)]
+
+
+@pytest.mark.parametrize("fault", ["partition", "pause:busy-consumer"])
+@pytest.mark.parametrize(("timer_s", "is_outlasted"), [(8, True), (45, False)])
+def test_some_random_faults_outlast_a_timer_that_fits_into_the_run(fault, timer_s, is_outlasted):
+    timers = {"lag_s": timer_s, "redelivery_s": timer_s, "to_drop_followers_sooner": Remedy({"lag": "4"})}
+    envelope = envelope_for(replace(claims(3, 2, True, False, "all-in-sync"), assigns_partitions=True, **timers))
+    plan = build_plan({"time_limit": "90s", "nemesis": {"adaptive": True, "faults": [fault], "lasting": "1s"}}, "test")
+    episodes = Episodes(plan, envelope, 1)
+    assert {episodes.next(0.0, {}).steps[0].lasting_s > timer_s for _ in range(30)} == {False, is_outlasted}
 
 
 def test_the_connections_of_clients_may_be_held_where_no_leader_may_be_hit():

@@ -5,7 +5,7 @@ import dataclasses
 import pytest
 from msgspec.structs import replace
 
-from checkers.claims import Claims, PeriodicCopy
+from checkers.claims import Claims, PeriodicCopy, Remedy
 from checkers.facts.fault_effects import Effect
 from lab.batch.smaller_plans import around, smaller, written_out
 from lab.errors import PlanError
@@ -24,9 +24,15 @@ PLAN = build_plan({**SMALL, "simulated": True}, "test")
 SYNCED = {"written": True, "synced": True, "leader_synced": True}
 RAFT = Claims(replicas=3, copies=2, successor="majority", election_s=10, **SYNCED)
 IN_SYNC = Claims(replicas=3, copies=2, successor="in-sync", all_in_sync=True, written=True, election_s=30)
+WITH_TIMERS = replace(
+    IN_SYNC, lag_s=45, to_drop_followers_sooner=Remedy({"lag": "4"}), assigns_partitions=True, redelivery_s=8
+)
 PAIR = Claims(replicas=2, copies=2, successor="by-hand", **SYNCED)
 OF_CLIENTS = {"retry-across-leaders", "consumers-hold-messages", "backlog-at-crash"}
 OF_STORES = {"clean-restart", "files-expire", "pending-at-crash"}
+OF_TIMERS = {"followers-dropped", "successor-crashes", "consumer-paused"}
+OF_ELECTIONS = set(BY_ID) - OF_TIMERS - {"promotion-during-lag"}
+OF_IN_SYNC = OF_ELECTIONS - {"all-lose-power", "followers-lose-power", "voters-restart"}
 OF_WAITING = {"pending-at-failover", "rejected-at-failover"}
 
 
@@ -54,12 +60,14 @@ def recorded_plan(situations, claims):
 @pytest.mark.parametrize(
     ("claims", "expected"),
     [
-        (RAFT, set(BY_ID) - {"all-killed", "promotion-during-lag"}),
+        (RAFT, OF_ELECTIONS - {"all-killed"}),
         (
             replace(RAFT, start_needs_last_node=True),
-            set(BY_ID) - {"all-killed", "promotion-during-lag", "followers-lose-power"},
+            OF_ELECTIONS - {"all-killed", "followers-lose-power"},
         ),
-        (IN_SYNC, set(BY_ID) - {"all-lose-power", "followers-lose-power", "voters-restart", "promotion-during-lag"}),
+        (IN_SYNC, OF_IN_SYNC),
+        (WITH_TIMERS, OF_IN_SYNC | OF_TIMERS),
+        (replace(WITH_TIMERS, lag_s=900, redelivery_s=900), OF_IN_SYNC | {"successor-crashes"}),
         (replace(IN_SYNC, successor="any"), set()),
         (PAIR, {"all-lose-power", "promotion-during-lag", *OF_WAITING, *OF_CLIENTS, *OF_STORES}),
         (replace(PAIR, copies=1), {"all-lose-power", *OF_CLIENTS, *OF_STORES}),
@@ -97,7 +105,18 @@ def test_a_silent_leader_stays_away_until_sends_can_reach_its_successor(name):
     assert longer.until == "sends"
 
 
-@pytest.mark.parametrize("claims", [RAFT, IN_SYNC])
+def test_faults_outlast_the_timers_in_force():
+    claims = replace(WITH_TIMERS, lag_s=100, replication_port=7)
+    lag, kill = steps_of(BY_ID["followers-dropped"], claims)
+    assert (lag.kind, lag.until) == ("block:brokers,port=7", kill.id)
+    assert kill.at.s > claims.lag_s
+    isolation = steps_of(BY_ID["leader-cut-off"], claims)[0]
+    assert isolation.until == "overtaken"
+    assert isolation.lasting.s > claims.lag_s
+    assert steps_of(BY_ID["consumer-paused"], claims)[0].lasting.s > claims.redelivery_s
+
+
+@pytest.mark.parametrize("claims", [RAFT, IN_SYNC, WITH_TIMERS])
 def test_all_episodes_are_ordinary_plans(claims):
     plan = check_plan(recorded_plan(called_for(claims), claims)).plan
     assert len(episodes_of(plan)) == len(called_for(claims))
@@ -165,6 +184,8 @@ FAILOVER_AT_15_S = Timeline(
     message_bytes=5_000_000,
     waiting_ns=2 * S,
     periodic_copy_ns=5 * S,
+    lag_ns=5 * S,
+    session_ns=5 * S,
 )
 EVIDENCE = {  # the faults that stay the same, the one that completes the situation, and one that just misses it
     "leader-cut-off": ([], cut("a", 10, 20), cut("a", 10, 16)),
@@ -174,6 +195,9 @@ EVIDENCE = {  # the faults that stay the same, the one that completes the situat
     "stale-returns-first": ([kill("c", 4, 11)], kill("ab", 10, 14), kill("a", 10, 14)),
     "followers-lose-power": ([power("bc", WINDOW)], kill("a", 10, 20), kill("a", 13, 20)),
     "voters-restart": ([cut("a", 10, 25)], kill("bc", 16, 17), kill("bc", 20, 21)),
+    "followers-dropped": ([kill("a", 10, 20)], cut("a", 4, 11), cut("a", 6, 11)),
+    "successor-crashes": ([cut("a", 10, 25)], kill("b", 16, 17), kill("c", 16, 17)),
+    "consumer-paused": ([], fault(Effect.FREEZES_PROCESS, "x", 4, 10), fault(Effect.FREEZES_PROCESS, "x", 6, 10)),
     "all-lose-power": ([], power("abc", WINDOW), power("abc", None)),
     "pending-at-crash": ([], kill("abc", 9, 10), kill("abc", 12, 13)),
     "files-expire": ([], kill("abc", 9, 10), kill("abc", 7, 10)),

@@ -8,6 +8,7 @@ from types import SimpleNamespace
 import pytest
 import zstandard
 
+from checkers.claims import Claims
 from checkers.history.meta import Gates
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import NOWHERE, check_tables
@@ -90,6 +91,36 @@ def test_the_load_goes_on_until_a_group_that_producers_avoid_has_enough_acknowle
     )
     assert asyncio.run(ServiceWatch(cluster, progress, print).recovery(clock))
     assert progress()[0].acknowledged["lab/broker-a/0"] >= Gates().recovered_send_ok
+
+
+@pytest.mark.parametrize(
+    ("lag_s", "old_end", "healed_s", "is_overtaken"), [(6, 200, 20, True), (25, 10, 25, True), (6, 900, 60, False)]
+)
+def test_an_old_leader_stays_away_until_its_timer_has_run_out_and_its_log_is_the_shorter(
+    monkeypatch, lag_s, old_end, healed_s, is_overtaken
+):
+    clock = VirtualClock()
+    groups = [Group("broker-a", ("old", "new"), ())]
+
+    def sent():
+        return clock.ns // 100_000_000
+
+    monkeypatch.setattr("lab.run.faults.present_state.PresentState.leader", lambda *_: "new")
+    cluster = SimpleNamespace(
+        plan=build_plan({}, "test"),
+        roles=SimpleNamespace(used_groups=lambda: groups, replicas=lambda _: 2, last={}),
+        topology=SimpleNamespace(groups=groups),
+        system=SimpleNamespace(claims=lambda _: Claims(lag_s=lag_s)),
+        last_views=lambda _: {
+            "old": SimpleNamespace(leads=True, end=old_end),
+            "new": SimpleNamespace(leads=True, end=sent()),
+        },
+    )
+    watch = ServiceWatch(cluster, lambda: [SimpleNamespace(acknowledged={"lab/broker-a/0": sent()})], print)
+    fault = SimpleNamespace(id="f1", verified=Verified.TRUE, targets=("old",))
+    reaction = asyncio.run(watch.reaction(clock, "overtaken", fault, frozenset({("broker-a", "old")}), 60 * 10**9))
+    assert reaction["overtaken"] is is_overtaken
+    assert healed_s <= clock.ns / 1e9 < healed_s + 3
 
 
 def faults_of(folder: Path, *steps, **cluster):
