@@ -52,7 +52,7 @@ def _message_story(facts: Facts, row: MessageRow, send: int) -> Iterator[str]:
     position = "" if row.position is None else f", {history.meta.words.position} {row.position:,}"
     causes = blames(facts, np.array([send]))[0].faults if row.fault else ()
     steps = [
-        (row.sent_s, f"client {row.client} sends it" + (f" to {row.queue}" if row.queue else "")),
+        (row.sent_s, f"process {row.client} sends it" + (f" to {row.queue}" if row.queue else "")),
         _answer_step(row, position),
         *_read_steps(history, message),
         *_receipt_steps(history, message),
@@ -72,7 +72,7 @@ def _operation_story(facts: Facts, row: OperationRow) -> Iterator[str]:
     argument = "" if row.argument is None else clipped(json_text(row.argument))
     result = f", with the result {clipped(json_text(row.result))}" if row.outcome == "ok" else ""
     yield f"{row.id} is {row.operation}({argument})" + ("." if row.key is None else f" on {row.key}.")
-    request = (row.sent_s, f"client {row.client} sends it")
+    request = (row.sent_s, f"process {row.client} sends it")
     yield from _timeline([request, _answer_step(row, result), *_fault_steps(facts, row, causes=())])
 
 
@@ -96,7 +96,7 @@ def _read_steps(history: History, message: int) -> Iterator[_Step]:
     nodes = node_names(history)
     for entry in np.flatnonzero(history.entries.value == message):
         read = history.entries.read[entry]
-        client = f"client {reads.process[read]}"
+        client = f"process {reads.process[read]}"
         if reads.group[read] >= 0:
             client += f" of the group {history.groups[reads.group[read]]}"
         place = f" from {nodes[reads.node[read]]}" if reads.node[read] >= 0 else ""
@@ -114,11 +114,11 @@ def _receipt_steps(history: History, message: int) -> Iterator[_Step]:
     """Yield a message's deliveries to consumers that know no positions, and all consumers' acknowledgements of it."""
     received = deliveries_to(history, RECEIVERS)
     for event in received.event[received.value == message]:
-        yield seconds(history.time_of(event)), f"client {history.events.process[event]} gets it"
+        yield seconds(history.time_of(event)), f"process {history.events.process[event]} gets it"
     for ack in operations_of(history, "ack"):
         if ack.argument == history.values[message]:
             verb = "acknowledges" if ack.type == "ok" else "tries to acknowledge"
-            yield seconds((ack.returned or ack.invoked).time), f"client {ack.process} {verb} it"
+            yield seconds((ack.returned or ack.invoked).time), f"process {ack.process} {verb} it"
 
 
 def _fault_steps(facts: Facts, row: MessageRow | OperationRow, causes: tuple[str, ...]) -> Iterator[_Step]:

@@ -99,10 +99,10 @@ def _figures(summary: Summary, affected: str, avoided: GroupOutage | None) -> It
     if summary.redelivered:
         yield f"{summary.redelivered:,}", "redelivered", False
     if summary.rto_s is not None:
-        label = f"longest outage ({affected})" if affected else "longest outage after a fault"
+        label = f"longest downtime ({affected})" if affected else "longest downtime after a fault"
         yield outage_text(summary.rto_s), label, summary.rto_s[1] is None
     if avoided is not None:
-        yield f"{avoided.seconds:.1f} s", f"outage of the group {avoided.group}", False
+        yield f"{avoided.seconds:.1f} s", f"downtime of the group {avoided.group}", False
     # Consumers that only waited for the same outage need no figure of their own.
     outage_s = (summary.rto_s[1] or summary.rto_s[0]) if summary.rto_s else 0.0
     standstill = summary.longest_standstill_s

@@ -288,10 +288,10 @@ def _outages(verdict: Verdict) -> Table:
         verdict.words.queue if verdict.has_messages else "writes",
         "certainly down",
         "possibly down",
-        "outage",
+        "downtime",
     )
     note = "An outage that overlaps several faults stands beside each of them, so the rows do not add up."
-    return Table("Longest outage of each fault", head, tuple(table_rows), note=note)
+    return Table("Downtime of each fault", head, tuple(table_rows), note=note)
 
 
 def _failed_sends(verdict: Verdict) -> Table:

@@ -170,7 +170,7 @@ def _render_faults(verdict: Verdict, width: int) -> list[str]:
                 NO_RISK_CELL if fault.no_risk else loss_text(fault.rpo, verdict.words),
             ]
         )
-    head = ["fault", "on", "when", "proof", "outage (RTO)", *(["lost"] if verdict.has_messages else [])]
+    head = ["fault", "on", "when", "proof", "downtime", *(["lost"] if verdict.has_messages else [])]
     return ["Faults", *_render_table(head, [row[: len(head)] for row in rows]), ""]
 
 

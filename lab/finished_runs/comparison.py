@@ -126,7 +126,7 @@ def _figures(first: Outcome, second: Outcome) -> Iterator[Figure]:
     yield Figure("acknowledged", "acknowledged", (first.acknowledged, second.acknowledged))
     yield Figure("lost", "of these lost", (first.lost, second.lost))
     yield Figure("undecided", "of these undecided", (first.undecided, second.undecided))
-    yield Figure("rto_s", "longest downtime (RTO)", (first.rto_s, second.rto_s))
+    yield Figure("rto_s", "longest downtime", (first.rto_s, second.rto_s))
     faults = [{fault.id: fault for fault in outcome.faults} for outcome in (first, second)]
     for name in faults[0] | faults[1]:
         same_fault = [faults_by_id[name] for faults_by_id in faults if name in faults_by_id]

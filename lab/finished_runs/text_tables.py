@@ -19,7 +19,7 @@ from lab.finished_runs.listing import StoredRun
 from lab.finished_runs.settings import settings_text
 from lab.finished_runs.stored_comparisons import StoredComparison
 
-HEAD: Final = ("run", "when", "verdict", "lost", "RTO", "changed")
+HEAD: Final = ("run", "when", "verdict", "lost", "downtime", "changed")
 ASSESSMENTS_HEAD: Final[tuple[str, ...]] = ("assessment", "when", "verdict", "runs", "result")
 RIGHT: Final = (3, 4)
 LAST_CELL_WIDTH: Final = 80

@@ -81,8 +81,8 @@ def test_a_group_that_producers_avoid_gets_a_sentence(is_avoided):
 
 def test_the_figures_tell_the_outage_of_the_topic_from_that_of_a_group():
     figures = {label: text for text, label, _ in _first_screen(with_outage(B, is_avoided=True), None).figures}
-    assert figures["longest outage (topic)"].startswith("≤")
-    assert float(figures[f"outage of the group {B}"].split()[0]) == pytest.approx(8, abs=0.5)
+    assert figures["longest downtime (topic)"].startswith("≤")
+    assert float(figures[f"downtime of the group {B}"].split()[0]) == pytest.approx(8, abs=0.5)
 
 
 def after_removal(*, refusing_until=2, is_proven=True, other_fails=False):

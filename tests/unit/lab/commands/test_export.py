@@ -133,7 +133,7 @@ def test_the_story_of_a_lost_message_names_its_send_and_its_fault():
     run = LOSS
     row = next(row for row in exported(run) if row["lost"])
     story = lab("show", run, row["id"]).stdout
-    assert f"client {row['client']} sends it to {row['queue']}" in story
+    assert f"process {row['client']} sends it to {row['queue']}" in story
     assert re.search(rf"fault {row['fault']}: .*causes the loss", story)
     assert lab("show", run, "no/such/message").exit_code == 2
 
