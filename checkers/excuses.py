@@ -21,7 +21,7 @@ LISTED: Final = 32
 
 
 class ExcuseKind(StrEnum):
-    """What an excuse allows, and on which evidence."""
+    """What an excuse allows, and on which evidence. The reference prints the first sentence of each."""
 
     MAY_REMOVE = "may-remove"
     """Messages are gone that a recorded command was allowed to remove. If another step could have lost them, the
@@ -51,8 +51,8 @@ class ExcuseKind(StrEnum):
     EMPTIED_NODE = "emptied-node"
     """The final read leaves out a node that a proven fault has destroyed or removed."""
     CRASH_DAMAGE = "crash-damage"
-    """A node does not start, or a topic or a group has vanished, in one of the cases of the next table. A failed start
-    still leaves the run unknown."""
+    """A node does not start, or a topic or a group has vanished, and the plan or the settings account for it.
+    `checkers.facts.crash_outcomes.Excuse` has the cases. A failed start still leaves the run unknown."""
     NODE_EXIT = "node-exit"
     """A node exits while its disk fails or its memory is limited, or a user's fault ends it. A supervised node may exit
     during or shortly after any fault that may have disturbed it."""
@@ -74,11 +74,13 @@ class ExcuseKind(StrEnum):
     """A lock that nobody released is granted again. Its stated lease had ended, no fault can have erased it, or a lock
     that was no older expired without a fault."""
     CLOCK = "clock"
-    """A delayed message comes too early. While it waited, the clock of a node that may have led its group was wrong by
-    at least that much."""
+    """A delayed message comes too early because of a wrong clock. While it waited, the clock of a node that may have
+    led its group was wrong by at least that much."""
     BACKLOG = "backlog"
-    """A queue waits while one of its consumers works off other messages, and neither goes on fetching much newer ones
-    nor skips the queue's usual turns. A remark says that its delivery was not tested for that time. Beyond
+    """A queue waits while one of its consumers works off other messages. That consumer must neither go on fetching
+    much newer ones nor skip the queue's usual turns.
+
+    A remark says that its delivery was not tested for that time. Beyond
     `consumer_rto_s`, all consumers must be busy, and one of them must get no newer messages at all."""
     PREFETCH = "prefetch"
     """A message comes again after its confirmed acknowledgement, from a client that may have held it since before: no

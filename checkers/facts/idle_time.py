@@ -3,7 +3,7 @@
 Such a step is no fault. Nobody asks for the service meanwhile, so idle time counts neither as downtime nor as uptime.
 All times are nanoseconds.
 
-docs/reference/verdicts.md publishes what follows from that:
+These rules follow from that:
 
 * The load is idle during a step `idle`, and in an experiment before and after `cluster.load()`. The run is unknown if
   such a step is missing or not proven, or if sends began during it. The charts show idle time as a grey band.

@@ -1,7 +1,7 @@
 """Finds the outages in a sequence of operations, and tells which of them belong to a fault.
 
 The outages are found without regard to the faults' ends, so that one outage has one length, however many faults
-overlap it. All times are nanoseconds. docs/reference/verdicts.md publishes these rules:
+overlap it. All times are nanoseconds. These are the rules:
 
 * A send is *unserved* if it is refused or gets no answer, or if it waits for half a second while nothing is
   acknowledged.

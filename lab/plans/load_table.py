@@ -146,7 +146,12 @@ class Load(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     ] = ""
     route_poll: Annotated[
         Duration,
-        key_doc("how often clients ask for routes (RocketMQ's pollNameServerInterval)", "1s", least=MIN_ROUTE_POLL),
+        key_doc(
+            "how often clients ask for routes (RocketMQ's pollNameServerInterval); the lab's own producers "
+            "also ask after each failure, unless routing is as-java",
+            "1s",
+            least=MIN_ROUTE_POLL,
+        ),
     ] = Duration.seconds(30)
     wait_store_msg_ok: Annotated[
         bool, key_doc("false: brokers answer before a message is flushed or replicated (WAIT=false)", False)

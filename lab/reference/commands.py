@@ -1,29 +1,37 @@
 """The reference of all installed commands, from the same definitions as their `--help`."""
 
 from argparse import ArgumentParser
-from collections.abc import Iterable, Iterator
+from collections import Counter
+from collections.abc import Collection, Iterable, Iterator
 from typing import Final
 
 import click
 
 from lab.commands.cli import SECTIONS, main
 from lab.reference.docstrings import docstring_markdown, escaped_prose
-from lab.reference.table import Section, code, table_markdown
+from lab.reference.table import Section, code, codes, table_markdown
 from nodes.commands.admin import mqadmin
 from nodes.commands.servers import broker_parser, namesrv_parser, proxy_parser
 from nodes.commands.shutdown import mqshutdown
 
 _INTRODUCTION: Final = """\
 `lab COMMAND --help` prints the same text as this page, and `lab --version` prints the version and the commit.
-The commands of `lab` share their [exit codes](exit-codes.md). The package also installs
+The commands of `lab` share their [exit codes](exit-codes.md). `--flaw` and the other
+[options that test the lab itself](../extending.md#a-planted-flaw) are not listed. The package also installs
 [programs with RocketMQ's names](#programs-of-our-nodes), including [`mqadmin`](#mqadmin)."""
+_COMMON_FROM: Final = 10
+"""An option that so many commands share is explained only once."""
+
+HelpRow = tuple[str, str]
+"""An option as it is typed, and its meaning."""
 
 
 class MarkdownHelp(click.HelpFormatter):
     """Collects the help that Click writes as blocks of Markdown, so that sections which a command adds appear, too."""
 
-    def __init__(self) -> None:
+    def __init__(self, common_options: Collection[HelpRow] = ()) -> None:
         super().__init__()
+        self._common_options = common_options
         self.blocks: list[str] = []
         self._heading = ""
 
@@ -40,21 +48,39 @@ class MarkdownHelp(click.HelpFormatter):
         self.blocks.append(docstring_markdown(text))
 
     def write_dl(self, rows: Iterable[tuple[str, str]], col_max: int = 30, col_spacing: int = 2) -> None:
-        """Add a table of terms and their meanings."""
-        cells = [(code(term), escaped_prose(meaning)) for term, meaning in rows]
-        head = (self._heading.lower().removesuffix("s"), "meaning")
-        self.blocks.append(table_markdown(head, cells))
+        """Add a table of terms and their meanings, and a line that names the common options among them."""
+        rows = list(rows)
+        if own_rows := [row for row in rows if row not in self._common_options]:
+            self.blocks.append(_meanings_table(self._heading.lower().removesuffix("s"), own_rows))
+        if names := [row[0].split()[0].rstrip(",") for row in rows if row in self._common_options]:
+            self.blocks.append(f"[Common options](#common-options): {codes(names)}")
+
+
+def _meanings_table(heading: str, rows: Iterable[HelpRow]) -> str:
+    return table_markdown((heading, "meaning"), [(code(term), escaped_prose(meaning)) for term, meaning in rows])
+
+
+def _option_rows(command: click.Command) -> Iterator[HelpRow]:
+    """Yield the visible options of a command and of its subcommands."""
+    context = click.Context(command)
+    yield from filter(None, (parameter.get_help_record(context) for parameter in command.params))
+    if isinstance(command, click.Group):
+        for _, subcommand in sorted(command.commands.items()):
+            yield from _option_rows(subcommand)
 
 
 def sections() -> Iterator[Section]:
     """Yield an overview, the commands of `lab` in the order of its help, and then the programs of our nodes."""
     yield Section("Overview", f"{_INTRODUCTION}\n\n{_overview_table()}")
+    counts = Counter([*_option_rows(main), *_option_rows(mqadmin)])
+    common = [row for row, count in counts.items() if count >= _COMMON_FROM]
+    yield Section("Common options", _meanings_table("option", common))
     for title, names in SECTIONS.items():
-        entries = [command_entry(f"lab {name}", main.commands[name]) for name in names]
+        entries = [command_entry(f"lab {name}", main.commands[name], common_options=common) for name in names]
         yield Section(title, "\n\n".join(entries))
     programs = [_server_entry(parser) for parser in (namesrv_parser(), broker_parser(), proxy_parser())]
     programs.append(command_entry("mqshutdown", mqshutdown))
-    programs.append(command_entry("mqadmin", mqadmin))
+    programs.append(command_entry("mqadmin", mqadmin, common_options=common))
     yield Section("Programs of our nodes", "\n\n".join(programs))
 
 
@@ -66,11 +92,11 @@ def _overview_table() -> str:
     return table_markdown(("command", "purpose"), rows)
 
 
-def command_entry(name: str, command: click.Command, level: int = 3) -> str:
+def command_entry(name: str, command: click.Command, level: int = 3, common_options: Collection[HelpRow] = ()) -> str:
     """Return the Markdown for a command and its subcommands. `name` is what users type, and `level` is the depth of
-    the heading."""
+    the heading. `common_options` are only named."""
     context = click.Context(command, info_name=name, help_option_names=[])
-    formatter = MarkdownHelp()
+    formatter = MarkdownHelp(common_options)
     command.format_usage(context, formatter)
     command.format_help_text(context, formatter)
     click.Command.format_options(command, context, formatter)  # a group's method would also list its subcommands
@@ -79,7 +105,7 @@ def command_entry(name: str, command: click.Command, level: int = 3) -> str:
     if isinstance(command, click.Group):
         for word, subcommand in sorted(command.commands.items()):
             if not subcommand.hidden:
-                blocks.append(command_entry(f"{name} {word}", subcommand, level + 1))
+                blocks.append(command_entry(f"{name} {word}", subcommand, level + 1, common_options))
     return "\n\n".join(blocks)
 
 

@@ -2,7 +2,6 @@
 
 import ast
 import inspect
-import re
 from enum import Enum
 from itertools import pairwise
 from pathlib import Path
@@ -32,12 +31,6 @@ def value_meanings(kind: type) -> dict[str, str]:
     docstrings = attribute_docstrings(kind)
     members = kind.__members__ if issubclass(kind, Enum) else vars(kind)
     return {str(value): docstrings[name] for name, value in members.items() if name.isupper()}
-
-
-def docstring_items(module: ModuleType) -> list[str]:
-    """Return the items of the lists in a module's docstring, each in a single line."""
-    items = re.findall(r"^\* (.*(?:\n  .*)*)", module.__doc__ or "", re.MULTILINE)
-    return [" ".join(item.split()) for item in items]
 
 
 def dictionary_keys(package: ModuleType, enumeration: type[Enum]) -> set[str]:

@@ -41,6 +41,13 @@ def test_an_entry_has_subcommands_and_visible_options():
     assert "--secret" not in entry
 
 
+def test_an_entry_explains_a_common_option_only_if_its_meaning_differs():
+    options = [click.Option([name], is_flag=True, help="Own.") for name in ("--same", "--other")]
+    common = [("--same", "Own."), ("--other", "Common.")]
+    entry = command_entry("go", click.Command("go", params=options), common_options=common)
+    assert entry.endswith("|---|\n| `--other` | Own. |\n\n[Common options](#common-options): `--same`")
+
+
 def test_a_docstring_keeps_its_examples_and_has_no_accidental_markup():
     markdown = docstring_markdown("With --all, <b>\nand ``a*b``.\n\n\b\nlab run\nlab open")
     assert markdown == "With `--all`, \\<b> and `a*b`.\n\n```text\nlab run\nlab open\n```"

@@ -5,7 +5,6 @@ import asyncio
 import dataclasses
 import re
 from pathlib import Path
-from types import ModuleType
 
 import pytest
 
@@ -16,7 +15,7 @@ from checkers.summary import ExitCode, Summary
 from lab.reference import system_files
 from lab.reference.nodes import served_requests
 from lab.reference.pages import FOLDER, MARK, PAGES, render_page
-from lab.reference.source_code import attribute_docstrings, docstring_items, value_meanings
+from lab.reference.source_code import attribute_docstrings, value_meanings
 from lab.systems.system_files.method_signatures import (
     CLIENT_METHODS,
     CONSUMER_METHODS,
@@ -57,11 +56,6 @@ def test_a_constant_without_a_docstring_stops_its_table():
     assert value_meanings(DrainRule)["D7"] == "The log of every replica is read."
     with pytest.raises(KeyError, match="VALID"):
         value_meanings(ExitCode)
-
-
-def test_the_items_of_a_docstring_become_single_lines():
-    module = ModuleType("rules", "A summary with 2 * 3.\n\n* The first\n  rule.\n* The second.\n\nA further paragraph.")
-    assert docstring_items(module) == ["The first rule.", "The second."]
 
 
 def test_the_reference_explains_every_key_of_a_verdict():
