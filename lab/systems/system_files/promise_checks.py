@@ -17,6 +17,7 @@ BOOLEAN_FIELDS: Final = (
     "all_in_sync",
     "restarted_need_leader",
     "atomic",
+    "assigns_partitions",
 )
 ADVICE_FIELDS: Final = ("to_sync", "to_write", "to_copy", "to_stop_eviction", "to_acknowledge_late", "to_keep_progress")
 
@@ -66,6 +67,7 @@ def _type_mistakes(promise: Promise) -> Iterator[str]:
     atomicity_advice = promise.to_be_atomic
     tables: dict[str, object] = {
         "untried_faults": promise.untried_faults,
+        "to_drop_followers_sooner": promise.to_drop_followers_sooner,
         "to_be_atomic": atomicity_advice.settings if isinstance(atomicity_advice, Remedy) else atomicity_advice,
     }
     for name, table in tables.items():
