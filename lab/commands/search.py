@@ -25,6 +25,7 @@ PLAN_OPTIONS: Final = (
     "settings",
     "nemesis",
     "workload",
+    "client",
     "rate",
     "time_limit",
     "aging",
@@ -105,6 +106,7 @@ def _duration(_: click.Context, option: click.Parameter, value: str | None) -> "
     help="Draw faults from these and those of the plan; repeatable.",
 )
 @click.option("--workload", help="What clients do, as for `lab run`.")
+@click.option("--client", help="Library of the clients, as for `lab run`.")
 @click.option("--rate", type=int, metavar="N", help="Sends a second; fewer make a seed cheaper.")
 @click.option("--time-limit", metavar="TIME", help="How long the load of each run lasts.")
 @click.option(

@@ -38,6 +38,9 @@ TOOLS_POM: Final = """<project xmlns="http://maven.apache.org/POM/4.0.0">
 """
 TOOLS_FOLDER: Final = "tools"
 """Holds the jar of Kafka's scripts below those of the server, so that it is not on the server's class path."""
+NEEDED_LIBRARIES: Final = ("kafka-clients", "scala-library")
+"""Every release has them. Gradle's core/build/libs has only the server's own jar."""
+LOGGING_JAR: Final = "logging.jar"
 LOG_SETTINGS: Final = {
     "log4j.properties": (
         "log4j.rootLogger=INFO,err log4j.appender.err=org.apache.log4j.ConsoleAppender "
@@ -67,13 +70,24 @@ def _recognize(path: Path) -> UsersServer:
     home = path.parent.parent if path.is_file() else path  # of bin/kafka-server-start.sh
     jars = sorted(home.glob("libs/*.jar")) or sorted(home.glob("*.jar"))
     releases = [found[1] for jar in jars if (found := re.match(r"kafka_2\.\d+-(\d+(?:\.\d+)+)", jar.name))]
-    if not releases:
-        raise PlanError(f"{path} is not an unpacked release of Kafka: it has no libs/kafka_2.13-VERSION.jar")
+    missing = [] if releases else ["kafka_2.13"]
+    missing += [name for name in NEEDED_LIBRARIES if not any(jar.name.startswith(f"{name}-") for jar in jars)]
+    if missing:
+        raise PlanError(
+            f"{path} is not an unpacked release of Kafka: it has no libs/{missing[0]}-VERSION.jar. In a checkout, run "
+            "`./gradlew releaseTarGz`, and unpack the archive from core/build/distributions"
+        )
+    links = {jar.name: jar for jar in jars}
+    # A file would be written through a link of the same name, into the user's folder.
+    return UsersServer("kafka", releases[0], links, {} if LOGGING_JAR in links else {LOGGING_JAR: _logging_jar()})
+
+
+def _logging_jar() -> bytes:
     log_settings = io.BytesIO()
     with zipfile.ZipFile(log_settings, "w") as archive:
         for name, settings in LOG_SETTINGS.items():
             archive.writestr(name, "\n".join(settings.split()))
-    return UsersServer("kafka", releases[0], {jar.name: jar for jar in jars}, {"logging.jar": log_settings.getvalue()})
+    return log_settings.getvalue()
 
 
 def _oldest_java(version: str) -> int:

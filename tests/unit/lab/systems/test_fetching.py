@@ -138,6 +138,22 @@ def test_mavens_reason_has_its_cause_and_no_login():
     assert ToolFailed(output).reason == "Not resolved: https://mirror.test: PKIX"
 
 
+KAFKA_LIBRARIES = ("kafka-clients-3.8.1.jar", "scala-library-2.13.14.jar")
+
+
+def test_kafkas_jar_without_its_libraries_is_refused(tmp_path):
+    jar = script(tmp_path / "core/build/libs/kafka_2.13-4.5.0-SNAPSHOT.jar")
+    with pytest.raises(PlanError, match=r"kafka-clients.*releaseTarGz"):
+        version_named("kafka", str(jar.parent))
+
+
+def test_no_jar_of_a_users_kafka_is_overwritten(tmp_path):
+    for name in ("kafka_2.13-3.8.1.jar", "logging.jar", *KAFKA_LIBRARIES):
+        (tmp_path / name).write_bytes(b"own")
+    version_named("kafka", str(tmp_path))
+    assert (tmp_path / "logging.jar").read_bytes() == b"own"
+
+
 @pytest.mark.parametrize(
     ("system", "file", "answer", "release", "linked"),
     [
@@ -153,6 +169,8 @@ def test_a_path_names_the_users_own_server(programs, tmp_path, system, file, ans
     with pytest.raises(PlanError):
         version_named(system, str(programs))
     own = script(tmp_path / "build 7" / file, f"echo {answer}")
+    for library in KAFKA_LIBRARIES if system == "kafka" else ():
+        own.with_name(library).touch()
     version = apply_options({}, RunOptions(system=system, version="./build 7"))["cluster"]["version"]
     assert version.startswith(f"{release}+own-")
     assert version_numbers(version) == version_numbers(release)
