@@ -42,6 +42,7 @@ METHOD: Final = """\
 topic on all brokers of a group, except for RabbitMQ's classic queue. The producers always wait for an acknowledgement,
 and Kafka's client is librdkafka. With the advice, [only some events](../assess.md#the-advice) ran again, each with the
 step that concerns it. The advice can lengthen stalls: with an fsync for each message, a slow disk may stop all sends.
+RocketMQ's pairs also need [a shorter connect timeout](../rocketmq.md#producers), which the measured advice lacks.
 
 The runs for the verdicts shared their machine, so this page shows none of their stalls. `brokers.json`, beside this
 page, has the date, machine, load and assumptions of each assessment, and the cause of each loss."""
