@@ -39,7 +39,8 @@ class Read(NamedTuple):
     """What one read returned from one queue."""
 
     queue: int
-    entries: list[tuple[int, int]]  # offset and message
+    offsets: list[int]
+    messages: list[int]
     is_by_consumer: bool
     has_consumed: bool  # a handler succeeded, or the consumers have none
     is_final: bool
@@ -126,14 +127,14 @@ class Recount:
 
     def _add(self, read: Read) -> None:
         """Add the messages of a read to the sets."""
-        messages = {message for _, message in read.entries}
+        messages = set(read.messages)
         self.ever_read |= messages
         if read.is_by_consumer:
             self.received |= messages
             if read.has_consumed:
                 self.consumed |= messages
         if self.claims.limits:
-            for offset, message in read.entries:
+            for offset, message in zip(read.offsets, read.messages, strict=True):
                 if self.queue_of.get(message) == read.queue:
                     self.highest_offset[message] = max(offset, self.highest_offset[message])
         if read.is_final:
@@ -200,9 +201,9 @@ def _reads(history: History) -> Iterator[Read]:
         is_final |= kind == DRAIN and history.meta.traits.from_programs  # a user's test may read at any time
         if is_final or stop > start:
             is_complete = bool(complete) and outcome == OK
-            entries = list(zip(offsets[start:stop].tolist(), messages[start:stop].tolist(), strict=True))
+            entries = offsets[start:stop].tolist(), messages[start:stop].tolist()
             has_consumed = (kind, outcome) == (HANDLE, OK) or not has_handlers
-            yield Read(queue, entries, group >= 0, has_consumed, is_final, is_complete, history.time_of(invoked))
+            yield Read(queue, *entries, group >= 0, has_consumed, is_final, is_complete, history.time_of(invoked))
 
 
 def _last_removing_commands(history: History) -> dict[str, int]:

@@ -48,6 +48,8 @@ def fork_traces(facts: Facts, read_logs: Callable[[str], Sequence[LogEntry]]) ->
 def differences(facts: Facts, left: Dump, right: Dump) -> list[int]:
     """Return the offset at which each difference between two logs begins. It ends at their next equal record.
     Records at the end of only one log count if they include an acknowledged message."""
+    if np.array_equal(left.offset, right.offset) and np.array_equal(left.digest, right.digest):
+        return []
     shared, in_left, in_right = np.intersect1d(left.offset, right.offset, return_indices=True)
     if not len(shared):
         return []

@@ -126,10 +126,9 @@ def _groups_with_several_masters(history: History, queue_groups: Sequence[str], 
     """Return the groups in which more than one node has acknowledged sends. `queue_groups` has each queue's group."""
     sends = history.sends
     names_queue_and_node = is_acknowledged & (sends.queue >= 0) & (sends.node >= 0)
-    pairs = np.stack([sends.queue[names_queue_and_node], sends.node[names_queue_and_node]])
-    queues, nodes = np.unique(pairs, axis=1).tolist()
+    queues, nodes = sends.queue[names_queue_and_node].tolist(), sends.node[names_queue_and_node].tolist()
     masters: dict[str, set[int]] = {}
-    for queue, node in zip(queues, nodes, strict=True):
+    for queue, node in set(zip(queues, nodes, strict=True)):
         masters.setdefault(queue_groups[queue], set()).add(node)
     return {group for group in masters if len(masters[group]) > 1}
 

@@ -294,7 +294,7 @@ class History:
 
     def time_of(self, index: int) -> int:
         """Return the time of an event in nanoseconds since the run began, NEVER for -1."""
-        return int(self.events.time[index]) if index >= 0 else int(NEVER)
+        return int(self.events.time.item(index)) if index >= 0 else int(NEVER)
 
     def lab(self, f: str) -> Sequence[Event]:
         """Return the events of one kind that have no columns, in their order: of the lab, or of a rare operation."""

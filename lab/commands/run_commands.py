@@ -4,8 +4,6 @@ They import the heavy modules themselves, so that `lab --help` is quick.
 """
 
 import contextlib
-import gc
-import os
 from collections.abc import Mapping, Sequence
 from dataclasses import fields
 from functools import partial
@@ -21,6 +19,7 @@ from lab.commands.option_help import SectionedCommand
 from lab.commands.pipeline_commands import simulated_option, times_option
 from lab.commands.preparation import downloads_allowed, prepared_by
 from lab.errors import ExitCode, PlanError
+from lab.finished_runs.cpu_tuning import tuned_for_computing
 from lab.plans.system_names import names_text
 from lab.workload_catalogue.lookup import workload_names
 
@@ -156,7 +155,7 @@ def run(plan: Path | None, out: Path, verbose: bool, as_json: bool, dry_run: boo
     With --vary or --seeds the result is a table of several runs, and the exit code is that of the worst.
     """
     if dry_run:
-        _tune_for_computing()
+        click.get_current_context().with_resource(tuned_for_computing())
     from lab.commands.comparison_cells import varied_by_plan
     from lab.commands.run_and_judge import run_and_report, tables_to_run
     from lab.plan_checks.options import RunOptions
@@ -250,7 +249,7 @@ def show(run: str | None, check: str | None, model: str | None, check_files: tup
     from lab.commands.run_and_judge import parse_show_arguments, show_run
     from lab.recording.rundir import RunDir
 
-    _tune_for_computing()
+    click.get_current_context().with_resource(tuned_for_computing())
     try:
         path, shown_check = parse_show_arguments(run, check)
     except PlanError as error:  # the last argument is no run and no check, but it may be a message
@@ -334,6 +333,7 @@ def replay(folder: Path, times: int, out: Path, verbose: bool, as_json: bool, ye
     end(*verdict_output(result.verdict, result.folder, result.plan, as_json=as_json, verbose=verbose))
 
 
+@tuned_for_computing()
 def check_any(
     path: Path, only: Sequence[str], judging: Mapping[str, Any], *, as_json: bool, verbose: bool = False
 ) -> tuple[ExitCode, str]:
@@ -352,7 +352,6 @@ def check_any(
         from lab.commands.run_and_judge import check_history
 
         return check_history(path, only, as_json=as_json, verbose=verbose)
-    _tune_for_computing()
     from lab.commands.check_model import CheckOptions, check_model
     from lab.commands.run_models import meta_of_calls
 
@@ -373,9 +372,3 @@ def _history(path: Path) -> Path:
     from lab.commands.run_and_judge import HISTORY, history_of
 
     return path if find_history(path) and not (path / HISTORY).exists() else history_of(path)
-
-
-def _tune_for_computing() -> None:
-    """Save CPU time in a command that starts no cluster, whose clients and programs would inherit these settings."""
-    os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")  # no check uses BLAS threads, and they take time to start
-    gc.set_threshold(100_000)  # imports and judging make many objects and little garbage

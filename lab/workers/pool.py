@@ -4,6 +4,7 @@ dies."""
 import asyncio
 import atexit
 import contextlib
+import gc
 import multiprocessing
 import os
 import signal
@@ -335,4 +336,5 @@ def _child(
 ) -> None:
     for lab_end in inherited:
         lab_end.close()  # or other workers would not notice that the lab has ended
+    gc.freeze()  # no collection needs to search the objects that the worker has inherited
     main(pipe, lab_pid)

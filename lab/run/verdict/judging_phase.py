@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final
 
 from lab.errors import InterruptedJudgingError
+from lab.finished_runs.cpu_tuning import tuned_for_computing
 from lab.finished_runs.trusted_code import TrustedCode
 from lab.recording.merge import merge_journals, remove_journals
 from lab.recording.rundir import RunDir
@@ -17,6 +18,7 @@ if TYPE_CHECKING:
 SHOWN_AFTER_S: Final = 2.0  # the steps of a shorter judging are not shown
 
 
+@tuned_for_computing()
 def judge_recording(folder: RunDir, sizes: Mapping[str, int], trusted: TrustedCode, show: Show) -> "Verdict":
     """Merge a finished run's journals into one history, run the checks, and return the verdict.
 

@@ -1,0 +1,21 @@
+"""Settings of Python and NumPy that save CPU time while no cluster runs, whose clients would inherit them."""
+
+import gc
+import os
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from typing import Final
+
+_BLAS_THREADS: Final = "OPENBLAS_NUM_THREADS"
+
+
+@contextmanager
+def tuned_for_computing() -> Iterator[None]:
+    """Collect garbage less often inside the block, and let NumPy start no threads if it is first imported there."""
+    with ExitStack() as undo:
+        undo.callback(gc.set_threshold, *gc.get_threshold())
+        gc.set_threshold(100_000)  # imports and judging make many objects and little garbage
+        if _BLAS_THREADS not in os.environ:
+            os.environ[_BLAS_THREADS] = "1"  # no check uses these threads, and they take time to start
+            undo.callback(os.environ.pop, _BLAS_THREADS, None)
+        yield
