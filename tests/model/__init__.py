@@ -18,6 +18,7 @@
 | `excuses` | the property that such an addition neither hides harm nor fails a sound run |
 | `logs` | retries and lagging readers, and the wrong statements of the line about linearizability |
 | `timing` | delays, slow tails, timeouts and stalls, and the wrong figures of a comparison |
+| `machine` | a pause of the machine or a stall of its disk, and the wrong verdicts and schedules after it |
 | `trial`, `commands`, `__main__` | one seed from its scenario to its wrong statements, and the command for many |
 
 A new behaviour or defect is a field of `Scenario`, a few lines of the model that write its effect into the `Record`,

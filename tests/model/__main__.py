@@ -10,6 +10,7 @@ import click
 from tests.model.commands import assessment_of, try_of
 from tests.model.excuses import MOST_UNKNOWN, has_failed, pair_of
 from tests.model.logs import logs_of
+from tests.model.machine import machine_of
 from tests.model.timing import timing_of
 from tests.model.trial import trial_of
 from tests.model.truth import KEPT
@@ -21,9 +22,10 @@ COMMANDS = {
     "excuses": pair_of,
     "logs": logs_of,
     "timing": timing_of,
+    "machine": machine_of,
     "run": trial_of,
 }
-EVERY = {"assess": 10, "try": 5, "excuses": 3, "logs": 4, "timing": 5, "run": 1}
+EVERY = {"assess": 10, "try": 5, "excuses": 3, "logs": 4, "timing": 5, "machine": 7, "run": 1}
 """A seed has the commands by whose numbers it can be divided."""
 VERDICTS = ("valid", "invalid", "unknown")
 
@@ -98,6 +100,9 @@ def lines_of_totals(totals):
         yield f"latencies and failed sends: {verdicts(totals, 'timing')}"
     if any(totals[f"logs {word}"] for word in VERDICTS):
         yield f"linearizability of logs: {verdicts(totals, 'logs')}"
+    if any(totals[f"{kind} {word}"] for kind in ("stalled", "stalled sound") for word in VERDICTS):
+        yield f"sound runs on a machine that stalls: {verdicts(totals, 'stalled sound')}"
+        yield f"  other runs on it: {verdicts(totals, 'stalled')}"
     if totals["pairs"]:
         yield f"{totals['pairs']:,} runs with an added step or limit"
         yield f"  that must not be valid: {verdicts(totals, 'harmed')}"

@@ -95,7 +95,8 @@ class Broker:
 
     def server(self, host, partition):
         """Return the node that accepts a message from this host now, or None."""
-        return None if self._stalls(partition.number) else partition.server(host)
+        awaits_disk = self.scenario.syncs_first and self.record.machine_stall.overlaps(self.now, self.now)
+        return None if self._stalls(partition.number) or awaits_disk else partition.server(host)
 
     def store(self, node, message, body):
         """Store a message; return its entry, or None if the producer gets no answer."""

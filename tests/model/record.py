@@ -122,6 +122,7 @@ class Record:
     defects: dict[str, Period] = field(default_factory=dict)
     damaged: dict[tuple[str, str], Hit] = field(default_factory=dict)  # the crash, by its defect and node
     load: Period = field(default_factory=lambda: Period(inf))
+    machine_stall: Period = field(default_factory=lambda: Period(inf))
     ended_s: float = 0.0  # the end of the whole run
     brokers: frozenset[str] = frozenset()
     consumer_hosts: set[str] = field(default_factory=set)

@@ -270,10 +270,15 @@ class Truth:
 
         begin_s = max(clock_s(self._first_wait_s(kind, period)), clock_s(self.first_load_s) + GRACE_S)
         longest_s = 0.0
-        end_s = clock_s(min(period.end_s, self.record.load.begin_s + self.scenario.time_limit_s))
-        for hit in self.record.hits:
-            longest_s = max(longest_s, min(clock_s(hit.at_s), end_s) - begin_s)
-            begin_s = max(begin_s, clock_s(hit.until_s) + GRACE_S + after_faults_s)
+        load_end_s = self.record.load.begin_s + self.scenario.time_limit_s
+        excused = [(clock_s(hit.at_s), clock_s(hit.until_s) + GRACE_S + after_faults_s) for hit in self.record.hits]
+        if (stall := self.record.machine_stall).begin_s < load_end_s:  # it prolongs the load, and has no grace period
+            load_end_s += stall.length_s
+            excused.append((clock_s(stall.begin_s), clock_s(stall.end_s)))
+        end_s = clock_s(min(period.end_s, load_end_s))
+        for since_s, until_s in sorted(excused):
+            longest_s = max(longest_s, min(since_s, end_s) - begin_s)
+            begin_s = max(begin_s, until_s)
         return max(longest_s, end_s - begin_s)
 
     def _first_wait_s(self, kind, period):
