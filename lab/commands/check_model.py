@@ -100,6 +100,11 @@ def _describe(path: Path, options: CheckOptions, result: ModelResult, model: Any
 
     checked = CheckedHistory(result.history, model, result.decision, judging)
     result.example = counter_example(checked, result.small)
+    can_be_read_again = path.is_file() and not path.is_relative_to("/dev")
+    if result.history.format == "lab" and checked.model_name == "append-log" and can_be_read_again:
+        from checkers.report.history_page.run_result import run_result
+
+        result.run = run_result(checked, partial(_logs_of_run, path.parent))
     if options.report is None:
         return
     from checkers.report.history_page.page import render_page
@@ -113,7 +118,7 @@ def _describe(path: Path, options: CheckOptions, result: ModelResult, model: Any
         commands=[interpretation_command(path, options, reading) for reading in result.decision.readings],
         fields=Fields.of(options.fields),
         notes=[LAB_NOTE] if result.history.format == "lab" else [],
-        judge_logs=partial(_logs_of_run, path.parent),
+        run=result.run,
     )
     with _report_write_errors(options.report):
         replace_file(options.report, page)

@@ -25,6 +25,7 @@ from lab.commands.check_model_options import CheckOptions
 
 if TYPE_CHECKING:
     from checkers.report.history_page.counter_example import CounterExample
+    from checkers.report.history_page.run_result import RunResult
 
 
 WITNESS_SHOWN = 12
@@ -48,6 +49,12 @@ class ModelResult:
     small_decision: Decision | None = None
     small_path: Path | None = None
     ordered: bool = False
+    run: RunResult | None = None  # what the report says, if the history is that of one of the lab's runs
+
+    @property
+    def shown_example(self) -> CounterExample | None:
+        """The example of the run's report, unless a minimal history was asked for or there is no such report."""
+        return self.run.example if self.run and self.run.example and self.small is None else self.example
 
 
 def _diagram(result: ModelResult) -> picture.Diagram:
@@ -55,7 +62,7 @@ def _diagram(result: ModelResult) -> picture.Diagram:
     if result.small is not None:
         proof = witness_operations(result.small_decision) if result.small_decision is not None else []
         return picture.diagram(result.small.operations, proof)
-    proof = [] if result.example is None else list(result.example.operations)
+    proof = [] if result.shown_example is None else list(result.shown_example.operations)
     if len(proof) > picture.SHOWN_MAX:
         return picture.diagram(proof, proof)
     return picture.diagram(picture.around(result.history.operations, proof), proof)
@@ -63,7 +70,8 @@ def _diagram(result: ModelResult) -> picture.Diagram:
 
 def svg_text(path: Path, result: ModelResult) -> str:
     """Return the picture of an invalid history as SVG."""
-    anomaly = f"not {result.decision.promise}" if result.example is None else result.example.finding.name
+    example = result.shown_example
+    anomaly = f"not {result.decision.promise}" if example is None else example.finding.name
     title = f"{result.decision.model}: {anomaly}"
     operations_text = f"{len(result.history)} operations of {path.name}"
     subtitle = (
@@ -149,9 +157,13 @@ def result_text(path: Path, options: CheckOptions, result: ModelResult) -> str:
     decision = result.decision
     verdict = decision.verdict
     loss = picture.clean(_loss_text(decision), 3000)
-    out = [f"{verdict}: {f'{loss}; ' if loss else ''}{_verdict_text(decision)}"]
-    if (example := result.example) is not None:
-        key = f" of key {example.key}" if example.key else ""
+    logs = result.run.logs if result.run and result.small is None else None
+    if logs is None:
+        out = [f"{verdict}: {f'{loss}; ' if loss else ''}{_verdict_text(decision)}"]
+    else:
+        out = [f"{verdict}: not {decision.promise} as {decision.model}", picture.clean(logs.line, 600)]
+    if (example := result.shown_example) is not None:
+        key = f" of key {example.key}" if example.key and example is result.example else ""
         out.append(picture.clean(f"anomaly:  {example.finding.name}{key}: {example.finding.sentence}", 2000))
         out.append("witness:")
         out.extend(_example_text(example))
@@ -161,7 +173,7 @@ def result_text(path: Path, options: CheckOptions, result: ModelResult) -> str:
             f"  {reading.verdict} if {picture.clean(reading.means, 600)}:",
             f"    {interpretation_command(path, options, reading)}",
         ]
-    if verdict == "invalid":
+    if verdict == "invalid" and logs is None:
         out.extend(_prefix_text(decision))
         out.extend(_anomalies_text(decision))
     out.append(f"history:  {path} ({result.history.format}): {_counts_text(result.history)}")

@@ -19,7 +19,7 @@ from checkers.report.history_page.labels import label, lines_text
 from checkers.report.history_page.viewer_data import OPERATIONS_MAX, Excerpt, ViewerData
 
 if TYPE_CHECKING:
-    from checkers.report.history_page.run_result import LogJudge, RunResult
+    from checkers.report.history_page.run_result import RunResult
 
 DATA_BYTES_MAX: Final = 9_000_000
 """The size of the packed data, so that a page stays below 10 MB. A page that would be larger shows fewer operations."""
@@ -35,18 +35,19 @@ def render_page(
     commands: Sequence[str] = (),
     fields: Fields | None = None,
     notes: Sequence[str] = (),
-    judge_logs: LogJudge | None = None,
+    run: RunResult | None = None,
 ) -> bytes:
     """Return the page of a checked history and its counter-example.
 
     `command` is the command line that checked it, and `commands` has one for each interpretation that the decision
     lists. `fields` are the names of the members in its file, and `notes` further remarks for its readers.
-    `judge_logs` gives the history of one of the lab's runs the result that its report has.
+    `run` is the result that the report has, if the history is that of one of the lab's runs.
     """
     history = checked.history
     decision = checked.decision
     faults = read_faults(history, fields or Fields())
-    run = _run_result(checked, judge_logs) if history.format == "lab" and faults is not None else None
+    if run is None and history.format == "lab" and faults is not None:
+        run = _run_result(checked)
     picture = example_picture(example, checked.model_name) if example else None
     if run and run.logs and run.example:
         example, picture = run.example, run.logs.picture
@@ -83,10 +84,10 @@ def render_page(
     return page.encode(errors="replace")
 
 
-def _run_result(checked: CheckedHistory, judge_logs: LogJudge | None) -> RunResult:
+def _run_result(checked: CheckedHistory) -> RunResult:
     from checkers.report.history_page.run_result import run_result  # only the lab's own histories need its imports
 
-    return run_result(checked, judge_logs)
+    return run_result(checked, None)
 
 
 def _verdict_text(decision: Decision) -> str:

@@ -10,6 +10,7 @@ import pytest
 
 from checkers.facts.facts import Facts, gather
 from checkers.history.builder import load_history
+from checkers.judgement import judge
 from checkers.report.history_page import run_queues
 from tests.released.programs import typed
 from tests.unit.checkers.story import QUEUE, Story
@@ -90,3 +91,14 @@ def test_the_command_and_the_page_agree(name, tmp_path):
     assert done.code == {"valid": 0, "invalid": 1, "unknown": 3}[verdict], done
     assert [queue.verdict for queue in section.queues] == ([] if verdict == "unknown" else [verdict])
     assert section.not_judged in done.output
+
+
+def test_the_command_has_the_words_and_the_example_of_the_run(tmp_path):
+    story = Story().tell("0>s(a) 0<s(a)@0 0>s(b) 0<s(b)@0").at(70).drain("[b]")
+    path = tmp_path / "history.jsonl"
+    path.write_bytes(msgspec.json.Encoder().encode_lines(story.events))
+    of_run = judge(path).linearizable
+    output = typed("lab", "check", str(path), "--model", "append-log").output
+    assert of_run.render() in output
+    assert of_run.worst.text in output
+    assert "clash" not in output
