@@ -25,7 +25,7 @@ from checkers.report.terminal import (
 )
 from checkers.summary import Summary, undelivered_text
 from checkers.text.escaping import visible, visible_line
-from checkers.text.formatting import many
+from checkers.text.formatting import listed, many
 from checkers.verdict import Validity, Verdict
 from lab.commands.output_device import NAME_COLUMNS, Screen, cut
 from lab.commands.result_faults import fault_lines
@@ -43,6 +43,7 @@ WHY_ROWS: Final = 8
 WHY_LEAST: Final = 3
 SENTENCES_OF_LOSS: Final = 3
 """They say when the messages were sent, what took them, and which setting allowed that."""
+DEFECT_ROWS: Final = 4
 CRASH_ROWS: Final = 2
 LOGGED_ROWS: Final = 3
 PROMPT: Final = 1
@@ -59,6 +60,7 @@ class _Layout:
     has_blank_lines: bool = True
     is_brief: bool = False  # shortens the promise, the remarks, and the evidence of a known defect
     is_minimal: bool = False  # also leaves out the lines that only name a fault's nodes, and a defect's log lines
+    is_folded: bool = False  # only counts the remarks on measurements, and shortens the description of a defect
 
 
 _LAYOUTS: Final = (
@@ -68,6 +70,8 @@ _LAYOUTS: Final = (
     *(_Layout(rows, has_blank_lines=False, is_brief=True) for rows in range(WHY_ROWS, WHY_LEAST - 1, -1)),
     _Layout(SENTENCE_ROWS, has_blank_lines=False, is_brief=True, is_minimal=True),
 )
+_FOLDED_LAYOUTS: Final = tuple(replace(layout, is_folded=True) for layout in _LAYOUTS if layout.is_brief)
+"""The last resort on a terminal. A log keeps every remark, since its reader may not have the run's folder."""
 
 
 def result_text(verdict: Verdict, folder: RunDir | None, *, verbose: bool = False, expected: str = "") -> str:
@@ -97,7 +101,7 @@ def render_screen(
         return result.complete_text()
     # A log does not scroll, so it gives the same reasons on a troubled machine as on a sound one.
     added_rows = 0 if screen.is_terminal else result.rows_about_machine()
-    for layout in _LAYOUTS:
+    for layout in _LAYOUTS + (_FOLDED_LAYOUTS if screen.is_terminal else ()):
         text = result.text(layout)
         if screen.rows(text.splitlines()) <= ROWS - PROMPT + added_rows:
             return text
@@ -121,7 +125,7 @@ class _Result:
         """Return all sentences and rows in full, without the faults."""
         reasons = [line for sentence in self.why for line in self.screen.wrapped(sentence)]
         rows = measured_rows(self.verdict, self.summary) | further_rows(self.verdict, self.summary)
-        parts = (self._head(), reasons, self.example, self._advice(), self._footer(rows, None, is_brief=False))
+        parts = (self._head(), reasons, self.example, self._advice(), self._footer(rows, None, _Layout()))
         return "\n\n".join("\n".join(part) for part in parts if part)
 
     def text(self, layout: _Layout) -> str:
@@ -137,6 +141,8 @@ class _Result:
         # The first reason of an unknown verdict ends with what would decide the next run.
         first_rows = reason_rows if self.verdict.valid is Validity.UNKNOWN else SENTENCE_ROWS
         reasons = _fitting_reasons(why, screen, reason_rows, first_rows)
+        if layout.is_folded:
+            defects = tuple(" ".join(_shorten_reason(text, screen, DEFECT_ROWS)) for text in defects)
         evidence = [line for text in (*onset, " ".join(defects)) if text for line in screen.wrapped(text)]
         if not (layout.is_minimal and defects):
             evidence += _quoted_lines(summary, screen)[: 1 if layout.is_brief and defects else None]
@@ -148,7 +154,7 @@ class _Result:
         hidden = len(why) - len(reasons)
         findings = f"{many(hidden, 'further finding')}, " if hidden else ""
         rows["more"] = f"lab show ({findings}all checks and measurements)"
-        footer = self._footer(rows, SENTENCE_ROWS if layout.is_brief else PROMISE_ROWS, is_brief=layout.is_brief)
+        footer = self._footer(rows, SENTENCE_ROWS if layout.is_brief else PROMISE_ROWS, layout)
         reason_lines = [line for reason in reasons for line in reason]
         faults = fault_lines(self.verdict, screen, is_minimal=layout.is_minimal)
         parts = (self._head(), reason_lines, evidence, self._advice(), faults, footer)
@@ -187,7 +193,7 @@ class _Result:
         lines += [line for command in summary.advice for line in (heading, *_command_lines(screen, command))]
         return lines + [line for text in self.verdict.needed_releases for line in screen.wrapped(text, "  ")]
 
-    def _footer(self, more_rows: Rows, promise_rows: int | None, *, is_brief: bool) -> list[str]:
+    def _footer(self, more_rows: Rows, promise_rows: int | None, layout: _Layout) -> list[str]:
         """Return the last lines: the promise, linearizability, the remarks, `more_rows`, and the report."""
         verdict, summary = self.verdict, self.summary
         lines = []
@@ -196,9 +202,10 @@ class _Result:
         if summary.linearizable is not None:
             line = visible_line(summary.linearizable.render())
             lines += textwrap.wrap(line, self.screen.columns, subsequent_indent=" " * NAME_COLUMNS)
-        lines += self._labelled("remarks", self._remark_lines(is_brief=is_brief))
-        rows: Rows = {"try it": verdict.vendor_differences.command if verdict.vendor_differences else None}
-        rows["assumed"] = None if is_brief and not verdict.valid else claims_text(verdict)
+        lines += self._labelled("remarks", self._remark_lines(layout))
+        differences = None if layout.is_folded and layout.is_minimal else verdict.vendor_differences
+        rows: Rows = {"try it": differences.command if differences else None}
+        rows["assumed"] = None if layout.is_brief and not verdict.valid else claims_text(verdict)
         if self.expected:
             outcome = decode_outcome(verdict.encode())
             unmet = f"{expectation_text(self.expected)} was expected{unmet_text(outcome, self.expected)}"
@@ -209,12 +216,21 @@ class _Result:
             lines += self._labelled(name, [visible(_with_relative_path(text))] if text else [])
         return lines
 
-    def _remark_lines(self, *, is_brief: bool) -> list[str]:
-        """Render every remark. Those about the machine are never shortened, since they may be the result's cause."""
+    def _remark_lines(self, layout: _Layout) -> list[str]:
+        """Render the remarks. Those about the machine are never shortened, since they may be the result's cause."""
+        indent = " " * NAME_COLUMNS
         lines = []
+        folded = []
         for remark in self.remarks:
-            rows = SENTENCE_ROWS if is_brief and remark.kind is not RemarkKind.MACHINE else None
-            lines += self.screen.wrapped(remark.text, " " * NAME_COLUMNS, rows)
+            if remark.kind is RemarkKind.MACHINE:
+                lines += self.screen.wrapped(remark.text, indent)
+            elif layout.is_folded and remark.figures:
+                folded.append(remark)
+            else:
+                lines += self.screen.wrapped(remark.text, indent, SENTENCE_ROWS if layout.is_brief else None)
+        if folded:
+            figures = listed(sorted({figure.value for remark in folded for figure in remark.figures}))
+            lines += self.screen.wrapped(f"lab show has {many(len(folded), 'remark')} on the {figures}.", indent)
         return lines
 
     def _labelled(self, name: str, lines: Sequence[str]) -> list[str]:

@@ -12,7 +12,7 @@ import pytest
 from click import unstyle
 from click.testing import CliRunner
 
-from checkers.remarks import Remark, RemarkKind
+from checkers.remarks import Figure, Remark, RemarkKind
 from checkers.summary import Cause, LoggedKind, Summary
 from checkers.verdict import Validity, Verdict
 from lab.commands.cli import main
@@ -64,6 +64,16 @@ def test_a_result_fits_one_screen(faults: int, sentences: int, text: str) -> Non
         assert lines[0] == "invalid: 5 of 9 acknowledged messages are lost."
         assert all(len(line) <= COLUMNS for line in lines if advice[0] not in line)
         assert f"  {advice[0]}" in lines, "a command is copied whole"
+
+
+@pytest.mark.parametrize("is_terminal", [True, False])
+def test_a_full_terminal_only_counts_the_remarks_on_measurements(is_terminal):
+    on_load = [Remark(RemarkKind.LOAD, f"Limit {number}.", (Figure.RATE,)) for number in range(ROWS)]
+    kept = [Remark(RemarkKind.NO_FAILOVER, "No failover."), Remark(RemarkKind.MACHINE, "Busy.", (Figure.RATE,))]
+    limited = replace(verdict(Validity.VALID), remarks=(*on_load, *kept))
+    shown = render_screen(limited, summary(Validity.VALID, "Fine."), Screen(is_terminal=is_terminal))
+    assert all(remark.text in shown for remark in kept)
+    assert (len(shown.splitlines()) < ROWS) == ("24 remarks on the rate" in shown) == is_terminal
 
 
 @pytest.mark.parametrize("kind", RemarkKind)
