@@ -21,6 +21,7 @@ _LEVEL: Final = re.compile(r"""(?x)
 _ERROR: Final = re.compile(
     r"\b(?:ERR|FTL|ERROR|SEVERE|CRITICAL|FATAL|(?i:panic))\b|\[(?:error|critical)\]|\w(?:Exception|Error)\b"
 )
+_EXCEPTION: Final = re.compile(r"\w(?:Exception|Error): ([A-Za-z][A-Za-z ]*[A-Za-z])(?= ?\(|$)")
 _CONNECTION: Final = re.compile(r"(?i)connect|socket|channel|broken pipe|timed? ?out|unreachable|no route to host")
 
 
@@ -45,3 +46,9 @@ def is_error(warning: str) -> bool:
 def is_about_connection(line: str) -> bool:
     """Tell whether a line speaks of a connection or a timeout, as sound servers do in nearly every fault."""
     return _CONNECTION.search(line[:LINE_CHARS]) is not None
+
+
+def exception_message(line: str) -> str:
+    """Return the words of the exception with which a line ends, such as "No space left on device"; empty if none."""
+    found = _EXCEPTION.search(line[:LINE_CHARS])
+    return found[1] if found else ""

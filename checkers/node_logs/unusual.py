@@ -12,7 +12,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
-from checkers.node_logs.kinds import is_about_connection, is_error, is_warning
+from checkers.node_logs.kinds import exception_message, is_about_connection, is_error, is_warning
 from checkers.node_logs.reading import LogEntry
 from checkers.summary import LoggedKind
 
@@ -49,8 +49,8 @@ def unusual_lines(
 ) -> list[LoggedKind]:
     """Return each unusual kind of line once for each node, with its first line and its count, the most telling first.
 
-    The kinds of the lines in `evidence` come first and are always included. A kind that another node has logged as
-    well follows the other kinds. `calm_until` is when the first fault or harm began. In `restarts`, nodes repeat
+    The kinds of the lines in `evidence` come first and are always included. A line with the kind or the exception of
+    a better one follows all others. `calm_until` is when the first fault or harm began. In `restarts`, nodes repeat
     the lines of their first start. The texts may hold passwords.
     """
     proving = {(entry.node, entry.kind): entry for entry in reversed(list(evidence))}
@@ -108,8 +108,9 @@ def _ranked(weighted: Iterable[tuple[int, str, LoggedKind]]) -> list[LoggedKind]
     keyed = []
     seen: set[str] = set()
     for _, kind, line in sorted(weighted, key=lambda one: (-one[0], one[2].first_s is None, one[2].first_s or 0)):
-        keyed.append(((not line.is_evidence, not line.is_warning, kind in seen), line))
-        seen.add(kind)
+        subjects = {kind, exception_message(line.text) or kind}
+        keyed.append(((not line.is_evidence, not line.is_warning, not seen.isdisjoint(subjects)), line))
+        seen |= subjects
     return [line for _, line in sorted(keyed, key=lambda pair: pair[0])]
 
 

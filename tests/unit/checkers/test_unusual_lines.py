@@ -11,8 +11,9 @@ from checkers.explanation.loss_sentences import NO_KNOWN_CAUSE
 from checkers.facts.facts import gather
 from checkers.judgement import judge
 from checkers.node_logs.kinds import is_warning
+from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import LossTrace, Recognized
-from checkers.node_logs.unusual import KINDS_PER_NODE
+from checkers.node_logs.unusual import KINDS_PER_NODE, unusual_lines
 from checkers.reasons import Sentence, SentenceKind
 from checkers.report.html import render_html
 from checkers.report.terminal import render_text
@@ -182,3 +183,9 @@ def test_messages_that_a_defect_explains_have_no_unknown_cause(tmp_path):
 def test_a_crash_of_the_recognition_leaves_the_result(tmp_path):
     verdict = judge(losing(), tmp_path, recognize=lambda trace: 1 / 0)
     assert (verdict.summary.lost, verdict.sentences[-1].kind) == (1, SentenceKind.CRASH)
+
+
+def test_one_exception_does_not_take_all_the_first_quotes():
+    texts = [f"ERROR cannot {step} java.io.IOException: Read only" for step in ("sync", "append")] + ["WARN skipped"]
+    entries = [LogEntry("a", 5 * 10**9, text) for text in texts]
+    assert [line.text for line in unusual_lines({"a": entries}, [], [], 0, [])] == [texts[0], texts[2], texts[1]]
