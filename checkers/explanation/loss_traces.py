@@ -183,7 +183,13 @@ def traced_fault(fault: Window) -> TracedFault:
         fault.heal_end,
         lost_names(fault.evidence),
         unsynced_files(fault.evidence),
+        asked_version(fault.asked),
     )
+
+
+def asked_version(asked: str) -> str:
+    """Return the release to which a fault with these options upgrades or downgrades; empty for any other fault."""
+    return next((part.removeprefix("version=") for part in asked.split(",") if part.startswith("version=")), "")
 
 
 def _crashes(facts: Facts, nodes: Sequence[str]) -> tuple[TracedCrash, ...]:
@@ -241,6 +247,8 @@ def _trace(facts: Facts, loss: _Messages, read_logs: Callable[[str], Sequence[Lo
         last_ack=last_ack,
         messages=len(loss.rows),
         rows=loss.rows.tolist(),
+        ack_times=time[sends.returned[loss.rows]].tolist(),
+        last_sent=int(time[sends.invoked[loss.rows]].max()),
         acknowledgers=frozenset(filter(None, (node_of(facts, number) for number in named))),
         claims=meta.claims,
         is_topic_gone=loss.is_topic_gone,

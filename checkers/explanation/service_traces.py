@@ -60,6 +60,7 @@ def redelivery_traces(facts: Facts, verdict: Verdict, read_logs: _LogReader) -> 
     if record is None or not _violations(verdict, delivery_to_consumer_groups.NAME, EXCEEDED):
         return
     history = facts.history
+    bound = history.meta.bounds.redelivered or 0
     for consumer_group in dict.fromkeys(row["group"] for row in record.details[BY_FAULT]):
         again = deliveries_to(history, consumer_group).repetitions()
         for group in history.meta.groups:
@@ -77,6 +78,7 @@ def redelivery_traces(facts: Facts, verdict: Verdict, read_logs: _LogReader) -> 
                 claims=history.meta.claims,
                 faults=tuple(map(traced_fault, faults)),
                 logs={node: read_logs(node) for node in members},
+                exceeded_at=int(np.sort(times)[bound]) if len(times) > bound else None,
                 rollbacks=list(_rollbacks(facts, consumer_group, group)),
             )
 

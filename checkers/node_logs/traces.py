@@ -72,6 +72,7 @@ class TracedFault:
     """By node, the paths in its store that a power cut has removed because their folder was not synced."""
     unsynced_files: Mapping[str, Sequence[str]] = field(default_factory=dict, hash=False)
     """By node, all paths whose name or data was not synced at a power cut with a crash state."""
+    version: str = ""  # the release with which it has restarted its targets, if that is another
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,6 +143,8 @@ class LossTrace:
     last_ack: int
     messages: int = 0
     rows: Sequence[int] = field(default=(), repr=False)  # of their sends
+    ack_times: Sequence[int] = field(default=(), repr=False)  # likewise
+    last_sent: int = 0
     acknowledgers: frozenset[str] = frozenset()  # empty if answers name no node
     claims: Claims = field(default_factory=Claims)
     is_topic_gone: bool = False
@@ -159,6 +162,7 @@ class LossTrace:
     peer_logs: Mapping[str, Sequence[LogEntry]] = field(default_factory=dict)  # likewise: of its groups' other nodes
     routes: Sequence[TracedRoute] = field(default=(), repr=False)  # only with `STALLED`
     rollbacks: Sequence[OffsetRollback] = ()  # only with `REDELIVERED`
+    exceeded_at: int | None = None  # likewise: when this trace's redeliveries alone exceeded the bound
     is_between_filters: bool = False  # all were sent before their label moved from one consumer group to another
     not_ready_at: int | None = None  # only with `UNREACHABLE`: when the lab gave up waiting for the group to be ready
     last_served: int = 0  # likewise: when the last send began that the group has stored
@@ -168,6 +172,11 @@ class LossTrace:
     regression: Regression | None = None  # only with `REGRESSED`
     lagging: frozenset[str] = frozenset()  # only with `TERMS_DIFFER`: the replicas that lack the last records
     leaders: Mapping[int, set[str]] = field(default_factory=dict)  # only with `SHARED_TERMS`: by term
+
+    def is_acknowledged_within(self, spans: Sequence[tuple[float, float]]) -> bool:
+        """Tell whether every message was acknowledged in one of these spans of time."""
+        times = self.ack_times or (self.first_sent, self.last_ack)
+        return all(any(begin <= time <= end for begin, end in spans) for time in times)
 
     def logged(self, node: str, pattern: re.Pattern[str]) -> Iterator[tuple[int, re.Match[str], LogEntry]]:
         """Yield the time, the match and the entry of each line of a node that has a time and contains the pattern."""

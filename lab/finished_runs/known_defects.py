@@ -2,14 +2,16 @@
 have only a symptom as candidates."""
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
 from checkers.check_names import name_of
+from checkers.explanation.loss_traces import asked_version
 from checkers.facts.earlier_faults import effects_by_name
 from checkers.history.meta import Meta
+from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import DAMAGE_OUTCOMES, LossTrace, Recognized, Recognizer
 from checkers.reasons import Sentence, SentenceKind, texts_of
 from checkers.text.formatting import listed
@@ -18,6 +20,7 @@ from lab.finished_runs.outcome import decode_outcome
 from lab.finished_runs.symptoms import has_symptom
 from lab.plans.system_names import ENTRIES
 from lab.systems.downloads.users_servers import OWN_VERSION
+from lab.systems.interface.index_gaps import IndexGaps, explain_all_messages
 from lab.systems.interface.known_loss_texts import category_noun, naming_sentences
 from lab.systems.interface.known_losses import KnownLoss
 from lab.systems.interface.reproductions import Symptom
@@ -35,26 +38,48 @@ def recognizer_for(meta: Meta) -> Recognizer:
     """
 
     def recognize(trace: LossTrace) -> Sequence[Recognized]:
-        possible = (loss for loss in _possible_losses(meta) if loss.damages or trace.outcome not in DAMAGE_OUTCOMES)
-        matches = ((loss, loss.evidence(trace)) for loss in possible if loss.evidence is not None)
+        versions = {fault.version for fault in trace.faults if fault.begin <= max(trace.last_ack, trace.end)}
+        losses = _possible_losses(meta, versions)
+        possible = (loss for loss in losses if loss.damages or trace.outcome not in DAMAGE_OUTCOMES)
         return [
             Recognized(
                 loss.id, naming_sentences(loss), lines, loss.loses_messages, loss.shifts_positions, loss.removes_topic
             )
-            for loss, lines in matches
-            if lines is not None
+            for loss, lines in _matches(possible, trace)
         ]
 
     return recognize
 
 
-def _possible_losses(meta: Meta) -> list[KnownLoss]:
-    """Return the entries that fit the release and the mode of a run."""
+def _matches(losses: Iterable[KnownLoss], trace: LossTrace) -> Iterator[tuple[KnownLoss, Sequence[LogEntry]]]:
+    """Yield the defects that explain a whole trace, alone or together, each with the lines that show it."""
+    found = [(loss, loss.evidence(trace)) for loss in losses if loss.evidence is not None]
+    gaps = [gap for _, evidence in found if isinstance(evidence, IndexGaps) for gap in evidence.gaps]
+    for loss, evidence in found:
+        if isinstance(evidence, IndexGaps):
+            if explain_all_messages(gaps, trace):
+                yield loss, evidence.gaps[0].lines
+        elif evidence is not None:
+            yield loss, evidence
+
+
+def _possible_losses(meta: Meta, later_versions: Iterable[str]) -> list[KnownLoss]:
+    """Return the entries that fit the mode of a run, and a release of its servers or its client library.
+
+    `later_versions` are those of upgrades and downgrades.
+    """
     name, _, build = meta.system.lower().partition(" ")
     found = _VERSION.search(build)
     version = found[0] if found and not OWN_VERSION.search(build) else ""
     losses = () if meta.flaws else known_losses_of(name)
-    return [loss for loss in losses if version in loss.affects and loss.fits_mode(meta.mode)]
+    of_servers = [version, *filter(_VERSION.fullmatch, later_versions)]
+
+    def fits_release(loss: KnownLoss) -> bool:
+        of_library = rf"{re.escape(loss.library)} ({_VERSION.pattern})"
+        releases = re.findall(of_library, meta.client) if loss.library else of_servers
+        return any(release in loss.affects for release in releases)
+
+    return [loss for loss in losses if fits_release(loss) and loss.fits_mode(meta.mode)]
 
 
 def with_candidates(verdict: Verdict, meta: Meta, folder: Path) -> Verdict:
@@ -69,8 +94,8 @@ def with_candidates(verdict: Verdict, meta: Meta, folder: Path) -> Verdict:
 
 def candidates(verdict: Verdict, meta: Meta, folder: Path) -> list[KnownLoss]:
     """Return the defects without `evidence` whose symptom a run has, unless a named defect or a setting explains it."""
-    # The release of a client library is not that of the servers.
-    losses = [loss for loss in _possible_losses(meta) if loss.evidence is None and not loss.library]
+    versions = {asked_version(fault.asked) for fault in verdict.fault_rows}
+    losses = [loss for loss in _possible_losses(meta, versions) if loss.evidence is None]
     if not any(loss.symptom for loss in losses):
         return []
     outcome = replace(decode_outcome(verdict.encode()), folder=str(folder))
@@ -80,17 +105,23 @@ def candidates(verdict: Verdict, meta: Meta, folder: Path) -> list[KnownLoss]:
 
     def is_open(symptom: Symptom) -> bool:
         if not symptom.fails_check:
-            return not outcome.known_losses
+            return not outcome.known_losses and not (symptom.figure and outcome.causes)  # a delay explains no loss
         is_specific = bool(symptom.cause or symptom.logged)
         has_own_sentence = any(sentence.check == name_of(symptom.check) for sentence in verdict.sentences)
         return name_of(symptom.check) in open_checks and (is_specific or has_own_sentence or not are_settings_blamed)
+
+    def is_shown(symptom: Symptom) -> bool:
+        if not symptom.fault:
+            return has_symptom(outcome, symptom)
+        figures = (symptom.figure.replace(f" {symptom.fault} ", f" {fault.id} ") for fault in verdict.fault_rows)
+        return any(has_symptom(outcome, replace(symptom, figure=figure)) for figure in figures)
 
     return [
         loss
         for loss in losses
         if loss.same_as not in outcome.known_losses and meta.claims.replicas >= loss.least_replicas
         if not loss.needs_effect or loss.needs_effect in effects
-        if loss.symptom is not None and is_open(loss.symptom) and has_symptom(outcome, loss.symptom)
+        if loss.symptom is not None and is_open(loss.symptom) and is_shown(loss.symptom)
     ]
 
 

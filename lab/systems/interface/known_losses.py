@@ -10,6 +10,7 @@ from checkers.claims import Claims
 from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import LossTrace
 from checkers.remedy import Remedy
+from lab.systems.interface.index_gaps import IndexGaps
 from lab.systems.interface.reproductions import Control, ControlKind, Frequency, Symptom
 from lab.systems.interface.versions import version_numbers
 
@@ -120,9 +121,9 @@ class KnownLoss:
     mechanism: str = ""  # a sentence with the mistake in the server's code, if that is known
     mitigation: str = ""  # a sentence about what lowers the risk or repairs the damage, and avoids nothing for certain
     breaks: Promise | None = None  # None if it is by design, or if no setting promises otherwise
-    evidence: Callable[[LossTrace], Sequence[LogEntry] | None] | None = None
-    """Returns None unless a loss shows this defect, and else the log lines that do, if any. Without it, no verdict
-    names the defect, but a run with its `symptom` offers it as a candidate."""
+    evidence: Callable[[LossTrace], Sequence[LogEntry] | IndexGaps | None] | None = None
+    """Returns None unless this defect explains the place and the size of a loss, and else the log lines that show it,
+    if any. Without it, no verdict names the defect, but a run with its `symptom` offers it as a candidate."""
     operation: str = ""  # a clause about the usual step of operators that causes it, of which the audit warns
     least_replicas: int = 1  # smaller groups cannot have the loss
     loses_messages: bool = True

@@ -26,6 +26,8 @@ class Symptom:
     """The limit of the `figure`. Of an interval, the lower end counts."""
     fails_check: bool = True
     """False if the defect breaks no promise, so that the check stays valid, and only `figure` or `logged` shows it."""
+    fault: str = ""
+    """The id of the plan's fault in the name of the `figure`. In a run of another plan, any fault counts."""
 
     def __post_init__(self) -> None:
         """Raise ValueError for a symptom that no run could show."""

@@ -97,14 +97,14 @@ def _lines_of_early_commit(trace: LossTrace, leadership: _Leadership) -> list[Lo
 
 
 def _vote_for_shorter_log(trace: LossTrace, leadership: _Leadership, since: int) -> LogEntry | None:
-    """Return the line in which a follower, after the time ``since``, voted for a candidate that lacked committed
-    entries. A vote does not count if a fault in between may have taken those entries from a log."""
+    """Return the line in which a follower, after the time ``since``, voted for a candidate that lacked a committed
+    entry for each lost message. A vote does not count if a fault in between may have taken those entries from a log."""
     # Matches "granting vote ... {17,3} for term": the index and term of the candidate's last entry.
     vote_pattern = rf"granting vote .* \{{(?P<index>\d+),{leadership.term}\}} for term"
     for voted_at, vote, vote_line in _follower_lines(trace, leadership, vote_pattern):
         if voted_at <= since:
             continue
-        lacks_committed_entries = int(vote["index"]) < leadership.commit_index
+        lacks_committed_entries = leadership.commit_index - int(vote["index"]) >= max(trace.messages, 1)
         faults_between = [fault for fault in trace.faults if since <= fault.begin <= voted_at]
         are_logs_intact = all(fault.effects.isdisjoint(_LOG_SHORTENING_EFFECTS) for fault in faults_between)
         if lacks_committed_entries and are_logs_intact:

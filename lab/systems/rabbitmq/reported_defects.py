@@ -13,6 +13,7 @@ from lab.systems.interface.reproductions import Frequency
 
 _STORE_REBUILT: Final = re.compile(r'msg_store_persistent": rebuilding indices from scratch')
 _JOURNAL_SUFFIX: Final = "/journal.jif"
+_SMALLEST_JOURNAL_ENTRY_BYTES: Final = 24  # a sequence number and a message id
 _INDEX_SEGMENT_SUFFIX: Final = ".idx"
 _FIRST_STORE_FILE: Final = "/msg_store_persistent/0.rdq"
 
@@ -31,7 +32,7 @@ def _journal_overlooked(trace: LossTrace) -> Sequence[LogEntry] | None:
             continue
         rebuilt_at, entry = rebuilds[0]
         earlier_crashes = [crash for crash in trace.crashes if crash.node == node and crash.time <= rebuilt_at]
-        if _had_bodies_indexed_only_by_journal(earlier_crashes):
+        if _had_bodies_indexed_only_by_journal(earlier_crashes, trace.messages):
             return [entry]
     return None
 
@@ -47,16 +48,17 @@ def _should_be_on_disk(trace: LossTrace) -> bool:
     return is_written_before_ack and all(fault.effects.isdisjoint(destructive_effects) for fault in trace.faults)
 
 
-def _had_bodies_indexed_only_by_journal(crashes: Sequence[TracedCrash]) -> bool:
+def _had_bodies_indexed_only_by_journal(crashes: Sequence[TracedCrash], messages: int) -> bool:
     """Return whether these crashes left message bodies in RabbitMQ's store that only the queue's journal refers to.
 
-    That needs a non-empty journal, no segment file of the queue index, and a non-empty store. With an empty store, the
-    bodies are in the journal itself.
+    That needs journals with room for so many `messages`, no segment file of the queue index, and a non-empty store.
+    With an empty store, the bodies are in the journal itself.
     """
     size_by_path: dict[str, int] = {}
     for crash in crashes:
         size_by_path.update(crash.file_sizes)
-    has_journal = any(path.endswith(_JOURNAL_SUFFIX) and size for path, size in size_by_path.items())
+    journal_bytes = sum(size for path, size in size_by_path.items() if path.endswith(_JOURNAL_SUFFIX))
+    has_journal = journal_bytes >= max(messages, 1) * _SMALLEST_JOURNAL_ENTRY_BYTES
     has_segment = any(path.endswith(_INDEX_SEGMENT_SUFFIX) for path in size_by_path)
     is_store_empty = any(path.endswith(_FIRST_STORE_FILE) and not size for path, size in size_by_path.items())
     return has_journal and not has_segment and not is_store_empty

@@ -3,6 +3,7 @@
 from typing import Final
 
 from checkers.check_names import CheckCode
+from checkers.facts.fault_effects import Effect
 from lab.systems.interface.known_losses import KnownLoss, Versions
 from lab.systems.interface.reproductions import Control, ControlKind, Frequency, Symptom
 
@@ -20,7 +21,10 @@ COMMITS_DELAY_ROUTES: Final = KnownLoss(
     "overdue rounds of commits come before the next request for routes.",
     loses_messages=False,
     reports=("#2763",),
-    symptom=Symptom(CheckCode.RECOVERY_TIME, figure="consumer RTO silent s", above=45, fails_check=False),
+    needs_effect=Effect.CUTS_NETWORK,
+    symptom=Symptom(
+        CheckCode.RECOVERY_TIME, figure="consumer RTO silent s", fault="silent", above=45, fails_check=False
+    ),
     control=Control(ControlKind.RELEASE, "--client-version 5.5.1"),
     frequency=Frequency(1, 1),
 )
@@ -35,7 +39,8 @@ SILENT_NAMESRV_KEPT: Final = KnownLoss(
     "connection is closed.",
     loses_messages=False,
     reports=("#9290",),
-    symptom=Symptom(CheckCode.RECOVERY_TIME, figure="RTO lost s", above=45, fails_check=False),
+    needs_effect=Effect.CUTS_NETWORK,
+    symptom=Symptom(CheckCode.RECOVERY_TIME, figure="RTO lost s", fault="lost", above=45, fails_check=False),
     control=Control(ControlKind.RELEASE, "--client-version 4.9.7"),
     frequency=Frequency(1, 1),
 )

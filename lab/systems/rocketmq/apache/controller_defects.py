@@ -3,6 +3,7 @@
 Each function returns the lines that show its defect, or None.
 """
 
+import math
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
@@ -46,8 +47,10 @@ class _Term:
 
 def unapproved_shrink(trace: LossTrace) -> Sequence[LogEntry] | None:
     """A master dropped a slave without the controllers' approval, and they appointed that slave. Either the master
-    acknowledged the lost messages after that, or consumers read others at the offsets of the successor's messages."""
+    acknowledged all lost messages after that, or consumers read others at the offsets of the successor's messages."""
     terms = sorted(_terms(trace), key=lambda term: term.epoch)
+    lines: list[LogEntry] = []
+    spans: list[tuple[float, float]] = []
     for term, successor in pairwise(terms):
         if successor.node == term.node or successor.broker_id is None:
             continue
@@ -55,12 +58,15 @@ def unapproved_shrink(trace: LossTrace) -> Sequence[LogEntry] | None:
         is_lost = is_promised and successor.node not in trace.copies
         if successor.broker_id in term.dropped:
             dropped_at, drop = term.dropped[successor.broker_id]
-            is_skipped = trace.cause == "position-reused" and successor.covers(trace)
-            if (is_lost and dropped_at <= trace.last_ack) or is_skipped:
+            if trace.cause == "position-reused" and successor.covers(trace):
                 return drop, successor.appointment
+            if is_lost and dropped_at <= trace.last_ack:
+                lines += (drop, successor.appointment)
+                spans.append((dropped_at - _SLACK_NS, math.inf if term.end is None else term.end + _SLACK_NS))
         if is_lost and term.last_drop is not None and _was_acknowledged_in_handover(trace, term, successor):
-            return term.last_drop, successor.appointment
-    return None
+            lines += (term.last_drop, successor.appointment)
+            spans.append((trace.last_ack - _SLACK_NS, trace.last_ack))
+    return lines if trace.is_acknowledged_within(spans) else None
 
 
 def _was_acknowledged_in_handover(trace: LossTrace, term: _Term, successor: _Term) -> bool:
@@ -85,7 +91,8 @@ def waiting_sends_confirmed(trace: LossTrace) -> Sequence[LogEntry] | None:
     for term in (term for term in _terms(trace) if term.covers(trace)):
         sizes = [len(ids) for _, ids, _ in term.approvals]
         for size_before, (time, ids, approval) in zip(sizes, term.approvals[1:], strict=False):
-            if len(ids) < trace.claims.min_in_sync <= size_before and abs(time - trace.last_ack) <= _SLACK_NS:
+            moment = (time - _SLACK_NS, time + _SLACK_NS)
+            if len(ids) < trace.claims.min_in_sync <= size_before and trace.is_acknowledged_within([moment]):
                 return (approval,)
     return None
 

@@ -163,7 +163,9 @@ DEFECTS_WITHOUT_LOSS: Final = (
         mode="master-slave",
         loses_messages=False,
         reports=("#2728",),
-        symptom=Symptom(CheckCode.RECOVERY_TIME, figure="listed after silent s", above=90, fails_check=False),
+        symptom=Symptom(
+            CheckCode.RECOVERY_TIME, figure="listed after silent s", fault="silent", above=90, fails_check=False
+        ),
         frequency=Frequency(4, 4),
         category=Category.PITFALL,
     ),

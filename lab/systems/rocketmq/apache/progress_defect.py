@@ -121,10 +121,12 @@ def _distinct_record_counts(trace: LossTrace, node: str) -> set[int]:
 
 
 def _promotions_during_lag(trace: LossTrace) -> Iterator[tuple[str, int]]:
-    """Yield (node, time of its first status as master) for each slave that took over while it lagged."""
+    """Yield (node, time of its first status as master) for each slave that took over while it lagged, and after the
+    last of the messages was sent."""
     for node, reports in trace.bounds.items():  # its reported log ends and roles, in the order of time
         for as_slave, as_master in pairwise(reports):
-            if as_master.leads and not as_slave.leads and _is_behind_master(trace, as_slave):
+            has_taken_over = as_master.leads and not as_slave.leads
+            if has_taken_over and trace.last_sent <= as_master.time and _is_behind_master(trace, as_slave):
                 yield node, as_master.time
 
 

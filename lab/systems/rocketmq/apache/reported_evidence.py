@@ -1,4 +1,4 @@
-"""Recognizes the defects of `reported_defects`. Each function returns the lines that show its defect, or None.
+"""Recognizes the defects of `reported_defects`. Each function returns the evidence of its defect, or None.
 
 Several of them leave the same symptom, such as a redelivery. So each function also demands
 the step that leads to it.
@@ -14,6 +14,7 @@ from checkers.facts.restarts import FAILED_START
 from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import REDELIVERED, STALLED, UNREACHABLE, LossTrace, TracedFault
 from checkers.node_logs.unusual import RESOLUTION_NS
+from lab.systems.interface.index_gaps import IndexGap, IndexGaps
 
 _MADE_MASTER: Final = re.compile(r"updateBrokerConfig, new config: .*\bbrokerRole=A?SYNC_MASTER")
 _OFFSET_TAKEN: Final = re.compile(r"Build +consume queue repeatedly, expectLogicOffset")
@@ -29,18 +30,19 @@ _ROUTE_SEEN_NS: Final = 5_000_000_000
 """How long after a registration the lab has asked for the route."""
 
 
-def reconfigured_slave(trace: LossTrace) -> Sequence[LogEntry] | None:
-    """Return the log lines that show that a slave, made master without a restart, acknowledged messages that its queues
-    dropped; otherwise None.
-
-    Before its next start, the broker must have acknowledged a missing message, and logged that a queue already had the
-    offset.
-    """
+def reconfigured_slave(trace: LossTrace) -> IndexGaps | None:
+    """Return the unindexed messages that a slave acknowledged after it was made master without a restart, and before
+    its next stop. It must have logged meanwhile that a queue already had an offset."""
+    gaps = []
     for node in sorted(trace.acknowledgers):
-        for time, _, update in trace.logged(node, _MADE_MASTER):
-            if refusal := _refused_entry(trace, node, time):
-                return update, refusal
-    return None
+        unindexed = [copy for copy in trace.copies.get(node, ()) if not copy.is_indexed]
+        for since, _, update in trace.logged(node, _MADE_MASTER):
+            stops = (stop.begin for stop in _stops(trace, node) if stop.begin > since + RESOLUTION_NS)
+            until = min(stops, default=math.inf)
+            if refusals := [entry for time, _, entry in trace.logged(node, _OFFSET_TAKEN) if since <= time <= until]:
+                refused = [copy for copy in unindexed if since <= copy.sent < until]
+                gaps.append(IndexGap(node, refused, (update, refusals[0])))
+    return IndexGaps.of(gaps)
 
 
 def slave_behind_retention(trace: LossTrace) -> Sequence[LogEntry] | None:
@@ -79,7 +81,8 @@ def master_with_old_offsets(trace: LossTrace) -> Sequence[LogEntry] | None:
         has_stopped_since = any(
             rollback.committed_at <= stop.begin <= rollback.fetched_at for stop in _stops(trace, rollback.committed_to)
         )
-        if is_of_other_node and was_down and not has_stopped_since and rollback.fetched_at <= promoted:
+        is_in_time = rollback.fetched_at <= min(promoted, _excess_time(trace))
+        if is_of_other_node and was_down and not has_stopped_since and is_in_time:
             return ()
     return None
 
@@ -88,14 +91,14 @@ def offset_beyond_end(trace: LossTrace) -> Sequence[LogEntry] | None:
     """Return the log lines that show that a broker reset a consumer to offset 0, because it asked for an offset beyond
     the end of a queue with messages; otherwise None.
 
-    The reset must precede the last redelivery.
+    The reset must precede the redelivery that exceeded the bound.
     """
     if trace.outcome != REDELIVERED:
         return None
     for node in trace.logs:
         overflows = {match["asked"]: entry for _, match, entry in trace.logged(node, _BEYOND_END)}
         for time, match, correction in trace.logged(node, _MOVED_TO_0):
-            if match["asked"] in overflows and time <= trace.last_ack:
+            if match["asked"] in overflows and time <= _excess_time(trace):
                 return overflows[match["asked"]], correction
     return None
 
@@ -127,15 +130,9 @@ def empty_log_file(trace: LossTrace) -> Sequence[LogEntry] | None:
     return [entry for time, _, entry in refusals if time >= trace.begin - RESOLUTION_NS] or None
 
 
-def _refused_entry(trace: LossTrace, node: str, since: int) -> LogEntry | None:
-    """Return the first line in which a node refused a queue entry from an instant until its next stop. None unless it
-    has a missing message from that time in its log, and not in its queue."""
-    stops = (stop.begin for stop in _stops(trace, node) if stop.begin > since + RESOLUTION_NS)
-    until = min(stops, default=math.inf)
-    unindexed = (copy for copy in trace.copies.get(node, ()) if not copy.is_indexed)
-    if not any(since <= copy.sent < until for copy in unindexed):
-        return None
-    return next((entry for time, _, entry in trace.logged(node, _OFFSET_TAKEN) if since <= time <= until), None)
+def _excess_time(trace: LossTrace) -> int:
+    """Return when the redeliveries had become too many. Nothing that happened later explains that."""
+    return trace.exceeded_at or trace.last_ack
 
 
 def _stops(trace: LossTrace, node: str) -> Iterator[TracedFault]:

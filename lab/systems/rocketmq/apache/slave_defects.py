@@ -118,10 +118,11 @@ def _last_bounds_until(trace: LossTrace, node: str, time: int) -> LogBounds | No
 def _may_lie_before(trace: LossTrace, position: int) -> bool:
     """Return whether the lost messages can lie before a position of the log.
 
-    They can if a node that acknowledged them had not reported a log up to that position before the first was sent.
+    They can if a node that acknowledged them had not reported a log up to that position before the last was sent.
     """
+    asked_by = max(trace.first_sent, trace.last_sent - RESOLUTION_NS)  # a report may be newer than its request
     for node in trace.acknowledgers:
-        earlier = _last_bounds_until(trace, node, trace.first_sent)
+        earlier = _last_bounds_until(trace, node, asked_by)
         if earlier is None or earlier.end < position:
             return True
     return False

@@ -1,9 +1,10 @@
-"""Recognizes the known defects of RocketMQ's store. Each function returns the lines that show its defect, or None.
+"""Recognizes the known defects of RocketMQ's store. Each function returns the evidence of its defect, or None.
 
 A line alone proves nothing: every killed member logs a recovery, and every full disk logs errors. So each function
 compares the positions in such lines with those of the lost messages in that node's log.
 """
 
+import math
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
@@ -13,8 +14,9 @@ from checkers.explanation.loss_explanations import UNKNOWN
 from checkers.facts.fault_effects import TAKES_STORE, Effect
 from checkers.facts.restarts import FAILED_START
 from checkers.node_logs.reading import LogEntry
-from checkers.node_logs.traces import LOST, UNREACHABLE, LossTrace, StoredCopy
+from checkers.node_logs.traces import LOST, UNREACHABLE, LossTrace, StoredCopy, TracedFault
 from checkers.node_logs.unusual import RESOLUTION_NS
+from lab.systems.interface.index_gaps import IndexGap, IndexGaps
 
 _FAILED_ENTRY: Final = re.compile(r"\[BUG\]put commit log position info to \S+ (?P<offset>\d+) failed")
 _SKIPPED_RETRY: Final = re.compile(r"build consume queue repeatedly maxPhysicOffset=\d+ phyOffset=(?P<offset>\d+)")
@@ -23,8 +25,13 @@ _FAULTED_REQUEST: Final = re.compile(rf"process request exception.*{_FAULTED_WRI
 _RECOVERED: Final = re.compile(r"dledger recover physics file end, \S*?(?P<file>\d{20}) pos=(?P<position>\d+)")
 _QUEUES_CUT: Final = re.compile(r"dledger maxPhyOffsetOfConsumeQueue\(\d+\) >= processOffset\((?P<end>\d+)\)")
 _TRUNCATED: Final = re.compile(r"\[TRUNCATE\].* truncatePos=(?P<kept>\d+) != maxPos=(?P<end>\d+)")
+_INDEXED_UP_TO: Final = re.compile(
+    r"(?:maxPhysicalPosInLogicQueue=|maxPhyOffsetOfConsumeQueue\(\d+\) >= processOffset\()(?P<end>\d+)"
+)
 _EMPTY_FILE: Final = re.compile(r"dledger-[^/]+/(?:data|index)/\d{20}\s+0 length not matched")
 _READ_BEYOND_END_BYTES: Final = 56  # a recovery logs its position after it has read the headers of a missing entry
+_SMALLEST_RECORD_BYTES: Final = 91
+_UNSYNCED_QUEUE_NS: Final = 65_000_000_000  # a broker syncs all queues once a minute
 _SAME_START_NS: Final = 5_000_000_000
 _ENTRY_HEADER_BYTES: Final = (0, 48)
 """Without and with DLedger. A copy's offset is that of its entry, and the broker logs that of the message in it."""
@@ -51,15 +58,17 @@ def empty_log_file(trace: LossTrace) -> Sequence[LogEntry] | None:
     return [entry for time, _, entry in refusals if time >= trace.begin - RESOLUTION_NS] or None
 
 
-def skipped_queue_write(trace: LossTrace) -> Sequence[LogEntry] | None:
-    """The write of a missing message's queue entry failed, and its retry was taken for a repetition."""
+def skipped_queue_write(trace: LossTrace) -> IndexGaps | None:
+    """The write of each missing message's queue entry failed, and its retry was taken for a repetition."""
+    gaps = []
     for node, copies in _unindexed(trace):
-        offsets = {copy.log_offset + header for copy in copies for header in _ENTRY_HEADER_BYTES}
+        by_offset = {copy.log_offset + header: copy for copy in copies for header in _ENTRY_HEADER_BYTES}
         failed = {int(match["offset"]): entry for _, match, entry in trace.logged(node, _FAILED_ENTRY)}
-        for _, match, retry in trace.logged(node, _SKIPPED_RETRY):
-            if (offset := int(match["offset"])) in offsets and offset in failed:
-                return failed[offset], retry
-    return None
+        retried = {int(match["offset"]): entry for _, match, entry in trace.logged(node, _SKIPPED_RETRY)}
+        if skipped := sorted(by_offset.keys() & failed.keys() & retried.keys()):
+            lines = (failed[skipped[0]], retried[skipped[0]])
+            gaps.append(IndexGap(node, [by_offset[offset] for offset in skipped], lines))
+    return IndexGaps.of(gaps)
 
 
 def faulted_mapped_write(trace: LossTrace) -> Sequence[LogEntry] | None:
@@ -75,29 +84,38 @@ def faulted_mapped_write(trace: LossTrace) -> Sequence[LogEntry] | None:
     else:
         return None
     for node in nodes:
+        lines: list[LogEntry] = []
+        spans = []
         for fault in trace.faults:
             is_during = fault.begin <= trace.last_ack and trace.first_sent <= fault.end
             if Effect.FAILS_DISK in fault.effects and node in fault.targets and is_during:
                 begin = fault.begin - RESOLUTION_NS
                 if faulted := [entry for time, _, entry in trace.logged(node, pattern) if begin <= time <= fault.end]:
-                    return faulted[:1]
+                    lines += faulted
+                    # The next start deletes all of the log after a damaged record.
+                    next_stop = next((stop.end for stop in _stops(trace, node) if stop.begin > fault.end), fault.end)
+                    spans.append((begin, next_stop + RESOLUTION_NS))
+        if lines and (trace.outcome == UNREACHABLE or trace.is_acknowledged_within(spans)):
+            return lines[:1]
     return None
 
 
-def miscounted_log(trace: LossTrace) -> Sequence[LogEntry] | None:
-    """A recovery cut the queues back to less than the end of the log that it had read, and a missing message from
-    before the crash lies between the two."""
+def miscounted_log(trace: LossTrace) -> IndexGaps | None:
+    """A recovery cut the queues back to less than the end of the log that it had read, and missing messages from
+    before the crash lie between the two."""
+    gaps = []
     for node, copies in _unindexed(trace):
         for recovery in _recoveries(trace, node):
-            dropped = (copy for copy in copies if recovery.queues_end <= copy.log_offset < recovery.log_end)
+            dropped = [copy for copy in copies if recovery.queues_end <= copy.log_offset < recovery.log_end]
             if any(copy.sent < recovery.stopped for copy in dropped):
-                return recovery.lines
-    return None
+                gaps.append(IndexGap(node, dropped, recovery.lines, shifts_positions=True))
+    return IndexGaps.of(gaps)
 
 
-def indexed_uncommitted(trace: LossTrace) -> Sequence[LogEntry] | None:
-    """A leader truncated the log of a recovered member to less than that recovery had left in the queues, and a missing
-    message from after the crash follows that position."""
+def indexed_uncommitted(trace: LossTrace) -> IndexGaps | None:
+    """A leader truncated the log of a recovered member to less than that recovery had left in the queues. That explains
+    as many missing messages from after the crash and behind that position as fit into the truncated part."""
+    gaps = []
     for node, copies in _unindexed(trace):
         truncations = list(trace.logged(node, _TRUNCATED))
         for recovery in _recoveries(trace, node):
@@ -108,10 +126,28 @@ def indexed_uncommitted(trace: LossTrace) -> Sequence[LogEntry] | None:
                 # A member that leads briefly after its start has appended further entries by its first truncation.
                 is_first_cut = number == 0 and kept < recovery.log_end - _READ_BEYOND_END_BYTES
                 is_of_recovered_log = former_end <= recovery.log_end or is_first_cut
-                is_followed = any(copy.sent > recovery.stopped and copy.log_offset >= kept for copy in copies)
-                if is_of_recovered_log and kept < recovery.queues_end and is_followed:
-                    return truncation, *recovery.lines
-    return None
+                if is_of_recovered_log and kept < recovery.queues_end:
+                    behind = [copy for copy in copies if copy.sent > recovery.stopped and copy.log_offset >= kept]
+                    most = math.ceil((recovery.queues_end - kept) / _SMALLEST_RECORD_BYTES)
+                    gaps.append(IndexGap(node, behind[:most], (truncation, *recovery.lines)))
+    return IndexGaps.of(gaps)
+
+
+def unevenly_synced_queues(trace: LossTrace) -> IndexGaps | None:
+    """The start after a power cut indexed the log only from the newest entry of any queue on, and missing messages
+    from the last minute before the cut precede that entry."""
+    gaps = []
+    for node, copies in _unindexed(trace):
+        started = 0
+        for stop in _stops(trace, node):
+            start = next((line for line in trace.logged(node, _INDEXED_UP_TO) if line[0] >= stop.begin), None)
+            if Effect.LOSES_UNSYNCED in stop.effects and start is not None:
+                time, match, entry = start
+                since = max(started, stop.begin - _UNSYNCED_QUEUE_NS)
+                skipped = [copy for copy in copies if since <= copy.sent < time and copy.log_offset < int(match["end"])]
+                gaps.append(IndexGap(node, skipped, (entry,), shifts_positions=True))
+            started = stop.end
+    return IndexGaps.of(gaps)
 
 
 def _has_lost_store(trace: LossTrace, node: str) -> bool:
@@ -139,5 +175,10 @@ def _recoveries(trace: LossTrace, node: str) -> Iterator[_Recovery]:
 
 def _stopped(trace: LossTrace, node: str, recovered: int) -> int:
     """Return when the fault began that had ended a node's process before a recovery, or else the recovery's time."""
+    return max((stop.begin for stop in _stops(trace, node) if stop.begin <= recovered), default=recovered)
+
+
+def _stops(trace: LossTrace, node: str) -> list[TracedFault]:
+    """Return the faults that ended a node's process, in the order of time."""
     ending = (fault for fault in trace.faults if Effect.ENDS_PROCESS in fault.effects and node in fault.targets)
-    return max((fault.begin for fault in ending if fault.begin <= recovered), default=recovered)
+    return sorted(ending, key=lambda fault: fault.begin)

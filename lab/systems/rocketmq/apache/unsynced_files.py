@@ -13,6 +13,7 @@ from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import NOT_INDEXED, LossTrace, TracedFault
 from checkers.node_logs.unusual import RESOLUTION_NS
 from checkers.remedy import Remedy
+from lab.systems.interface.index_gaps import IndexGap, IndexGaps
 from lab.systems.interface.known_losses import UNBOUNDED, UNREPORTED, Avoidance, KnownLoss, Promise, Versions
 from lab.systems.interface.reproductions import Control, ControlKind, Frequency, Symptom
 
@@ -82,13 +83,13 @@ def damaged_config(trace: LossTrace) -> Sequence[LogEntry] | None:
     return [entry for time, _, entry in refusals if time >= trace.begin - RESOLUTION_NS] or None
 
 
-def early_checkpoint(trace: LossTrace) -> Sequence[LogEntry] | None:
-    """Return the lines of a recovery after a power cut that found a gap in a queue, and that began at a later file of
-    the commit log than that of a message which the queues lack; otherwise None."""
+def early_checkpoint(trace: LossTrace) -> IndexGaps | None:
+    """Return the unindexed messages that precede the log file at which a recovery after a power cut began, if it found
+    a gap in a queue."""
     return _late_recovery(trace, is_at_limit=False)
 
 
-def recovery_limit(trace: LossTrace) -> Sequence[LogEntry] | None:
+def recovery_limit(trace: LossTrace) -> IndexGaps | None:
     """Like `early_checkpoint`, for a recovery that began so late because it may read only a number of files."""
     return _late_recovery(trace, is_at_limit=True)
 
@@ -100,45 +101,48 @@ def _began_at_limit(trace: LossTrace, node: str, recovery: _Recovery, first_file
     return sum(file >= first_file for file in loaded) in limits
 
 
-def _late_recovery(trace: LossTrace, *, is_at_limit: bool) -> Sequence[LogEntry] | None:
-    """Return the lines of a recovery after a power cut that skipped the log file of an unindexed message, or None.
+def _late_recovery(trace: LossTrace, *, is_at_limit: bool) -> IndexGaps | None:
+    """Return the unindexed messages whose log files a recovery after a power cut has skipped.
     `is_at_limit` chooses between recoveries that `commitLogRecoverMaxNum` has limited, and the others."""
+    gaps = []
     for node, copies in trace.copies.items():
         unindexed = [copy for copy in copies if not copy.is_indexed]
         for recovery in _recoveries(trace, node):
             beginnings = _lines_of_start(trace, node, _RECOVERY_BEGINS, recovery)
-            gaps = _lines_of_start(trace, node, _MISPLACED_ENTRY, recovery)
-            if not (recovery.is_after_power_cut and beginnings and gaps):
+            misplaced = _lines_of_start(trace, node, _MISPLACED_ENTRY, recovery)
+            if not (recovery.is_after_power_cut and beginnings and misplaced):
                 continue
             match, beginning = beginnings[-1]
-            _, first_gap = gaps[0]
+            _, first_misplaced = misplaced[0]
             first_file = int(match["file"])
-            has_skipped = any(copy.log_offset < first_file for copy in unindexed)
-            if has_skipped and _began_at_limit(trace, node, recovery, first_file) == is_at_limit:
-                return beginning, first_gap
-    return None
+            skipped = [copy for copy in unindexed if copy.log_offset < first_file]
+            if _began_at_limit(trace, node, recovery, first_file) == is_at_limit:
+                gaps.append(IndexGap(node, skipped, (beginning, first_misplaced), shifts_positions=True))
+    return IndexGaps.of(gaps)
 
 
-def unsynced_queue_file(trace: LossTrace) -> Sequence[LogEntry] | None:
-    """Return the lines of two recoveries, or None unless a broker wrote a message that its queue lacks and was killed,
-    and its start after a later power cut skipped the queue files of that time."""
+def unsynced_queue_file(trace: LossTrace) -> IndexGaps | None:
+    """Return the unindexed messages that a broker wrote before a kill, if its start after a later power cut skipped the
+    queue files of that time."""
+    gaps = []
     for node, copies in trace.copies.items():
         recoveries = list(_recoveries(trace, node))
         log_ends = [0, *(recovery.log_end for recovery in recoveries)]
         for place, (log_begin, log_end) in enumerate(pairwise(log_ends)):
             after_kill = recoveries[place]
-            has_gap = any(not copy.is_indexed and log_begin <= copy.log_offset < log_end for copy in copies)
+            unsynced = [copy for copy in copies if not copy.is_indexed and log_begin <= copy.log_offset < log_end]
             after_power_cut = next((later for later in recoveries[place:] if later.is_after_power_cut), None)
-            if not has_gap or after_kill.is_after_power_cut or after_power_cut is None:
+            if not unsynced or after_kill.is_after_power_cut or after_power_cut is None:
                 continue
             if _has_skipped_older_files(trace, node, after_kill, after_power_cut):
-                return after_kill.line, after_power_cut.line
-    return None
+                gaps.append(IndexGap(node, unsynced, (after_kill.line, after_power_cut.line)))
+    return IndexGaps.of(gaps)
 
 
-def checkpoint_after_kill(trace: LossTrace) -> Sequence[LogEntry] | None:
-    """Return the lines of two recoveries, or None unless a power cut took queue entries that the start after a kill had
-    read, and the next recovery skipped the log file of a message from before the kill that its queue lacks."""
+def checkpoint_after_kill(trace: LossTrace) -> IndexGaps | None:
+    """Return the unindexed messages from before a kill whose log files the recovery after the next power cut skipped,
+    if that cut took queue entries which the start after the kill had read."""
+    gaps = []
     for node, copies in trace.copies.items():
         if trace.outcome != NOT_INDEXED and node not in trace.acknowledgers:
             continue  # a slave's queues do not explain what its master has lost
@@ -148,10 +152,10 @@ def checkpoint_after_kill(trace: LossTrace) -> Sequence[LogEntry] | None:
                 continue
             match, beginning = beginnings[-1]
             skipped_end = min(int(match["file"]), after_kill.log_end)
-            has_gap = any(not copy.is_indexed and copy.log_offset < skipped_end for copy in copies)
-            if has_gap and _has_shorter_queue(trace, node, after_kill, after_power_cut):
-                return after_kill.line, beginning
-    return None
+            skipped = [copy for copy in copies if not copy.is_indexed and copy.log_offset < skipped_end]
+            if skipped and _has_shorter_queue(trace, node, after_kill, after_power_cut):
+                gaps.append(IndexGap(node, skipped, (after_kill.line, beginning), shifts_positions=True))
+    return IndexGaps.of(gaps)
 
 
 def _has_shorter_queue(trace: LossTrace, node: str, first: _Recovery, second: _Recovery) -> bool:

@@ -1,5 +1,7 @@
 """Without a known cause, a result says when the harm began, and offers the defects that fit."""
 
+from dataclasses import replace
+
 import pytest
 
 from checkers.explanation.harm_onsets import onsets_of
@@ -54,3 +56,20 @@ def test_a_candidate_fits_the_release_and_the_faults_and_is_no_known_loss(system
     assert [loss.id for loss in candidates(verdict, history.meta, tmp_path)] == offered
     assert len(verdict.summary.sentences_of(SentenceKind.CANDIDATES)) == len(offered)
     assert verdict.known_losses == ()
+
+
+@pytest.mark.parametrize(
+    ("client", "down_s", "is_offered"),
+    [
+        ("Java client 4.9.0", 60, True),
+        ("Java client 4.9.0", 9, False),
+        ("Java client 4.9.7", 60, False),
+        ("", 60, False),
+    ],
+)
+def test_a_defect_of_a_library_fits_the_release_of_the_client(client, down_s, is_offered, tmp_path):
+    history = after_fault("blackhole", system="rocketmq 5.5.1", client=client).at(70).drain("[a]").history()
+    verdict = judge(history)
+    downtime = replace(verdict.record("recovery-time"), metrics={"RTO f1 s": (down_s, down_s)})
+    offered = candidates(replace(verdict, records=(downtime,)), history.meta, tmp_path)
+    assert [loss.id for loss in offered] == ["silent-namesrv-kept"] * is_offered

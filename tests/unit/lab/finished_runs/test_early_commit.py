@@ -31,6 +31,8 @@ def edited(node, old, new):
     ("trace", "is_named"),
     [
         (SHOWN, True),
+        (replace(SHOWN, messages=21), True),
+        (replace(SHOWN, messages=22), False),  # the successor lacked only 21 entries
         (replace(SHOWN, faults=(fault(POWER, "b", 15, 16),)), True),
         (replace(SHOWN, faults=(fault(POWER, "b", 23, 24),)), False),  # the follower may not have synced
         (replace(SHOWN, first_sent=15 * S), False),
