@@ -273,6 +273,8 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     """With it, `lag_s` is a few seconds, and ends before a failover does. It changes no promise."""
     assigns_partitions: bool = False
     """A partition belongs to one consumer of a group, which loses it after a silence of `redelivery_s`."""
+    to_confirm_progress: Remedy = msgspec.field(default_factory=Remedy)
+    """With it, the server confirms each acknowledgement of a consumer, and promises to keep it."""
     consumers_can_reject: bool = False
     """The load's consumers can reject a message, and the system promises to deliver it again."""
     rerouting_s: float = 0.0
@@ -338,6 +340,7 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
         del stored["outlook"], stored["leads_after_restart"], stored["spreads_leaders"], stored["consumer_timer"]
         del stored["replaces_former_store"], stored["topic_copy_s"], stored["return_procedure"]
         del stored["to_retry_safely"], stored["to_redeliver_sooner"], stored["consumers_can_reject"]
+        del stored["to_confirm_progress"]
         del stored["rerouting_s"], stored["start_needs_last_node"]
         del stored["to_drop_followers_sooner"], stored["assigns_partitions"]
         optional = ("ephemeral", "may_split", "followers_restart_empty", "idle_limit", "groups_expire", "repairs")

@@ -10,6 +10,7 @@ from checkers.explanation.loss_sentences import pronoun
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
 from checkers.facts.leaderships import Leadership, leaderships
+from checkers.facts.transactions import lists_only_committed
 from checkers.text.formatting import at, joined
 
 SHOWN_FAULTS: Final = 4
@@ -58,7 +59,8 @@ def course_text(facts: Facts, loss: Loss) -> str:
         lacks_all = has_log and leader.node not in copies_in_logs(facts, loss)
         is_unchanged = leader.node == loss.holder and leader.first <= loss.last_ack
         led = "still led" if is_unchanged else f"had led since {at(leader.first)}"
-        sentences.append(f"By then {leader.node} {led}{f', and its final log lacks {them}' if lacks_all else ''}.")
+        lacks = "has no commit of" if lists_only_committed(facts) else "lacks"
+        sentences.append(f"By then {leader.node} {led}{f', and its final log {lacks} {them}' if lacks_all else ''}.")
     return " ".join(sentences)
 
 

@@ -15,6 +15,7 @@ from checkers.explanation.result_limits import (
     nobody_read_text,
 )
 from checkers.facts.facts import Facts
+from checkers.facts.hung_clients import hung_calls
 from checkers.facts.load_shortfall import shortfall_of
 from checkers.reasons import SentenceKind
 from checkers.remarks import Figure, Remark, RemarkKind
@@ -74,6 +75,14 @@ def _untested_deliveries(_facts: Facts, verdict: Verdict) -> Iterator[Remark]:
     yield Remark(RemarkKind.UNTESTED, text, general_text=general_text)
 
 
+def _hung_clients(facts: Facts, _verdict: Verdict) -> Iterator[Remark]:
+    hangs = hung_calls(facts)
+    for call in dict.fromkeys(hang.call for hang in hangs):
+        names = joined(sorted({hang.name for hang in hangs if hang.call == call}), 3)
+        ending = f"hung in the call {call}() while the cluster answered others, and had to be replaced."
+        yield Remark(RemarkKind.LOAD, f"The client of {names} {ending}", (Figure.DOWNTIME,), f"A client {ending}")
+
+
 def _missing_recount(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
     survival = verdict.record(CheckCode.ACKNOWLEDGED_SURVIVE)
     if survival is not None and survival.details.get("recounted") is False and not facts.history.breaches:
@@ -96,6 +105,7 @@ _SOURCES: Final[tuple[Callable[[Facts, Verdict], Iterator[Remark]], ...]] = (
     _vendor_differences,
     _untested_parts,
     _untested_deliveries,
+    _hung_clients,
     missing_failover,
     downtime_conditions,
     latency_conditions,

@@ -13,6 +13,7 @@ from checkers.export.rows import MessageRow, MessageRows, OperationRow, node_nam
 from checkers.facts.facts import Facts
 from checkers.facts.fates import Fate
 from checkers.facts.group_deliveries import RECEIVERS, deliveries_to
+from checkers.facts.transactions import lists_only_committed
 from checkers.history.columns import DRAIN, FAIL, HANDLE, OK, History
 from checkers.history.rare_operations import operations_of
 from checkers.text.escaping import clipped, visible_line
@@ -65,7 +66,8 @@ def _message_story(facts: Facts, row: MessageRow, send: int) -> Iterator[str]:
     if holders := sorted({dump.node for dump in dumps if message in dump.value}):
         yield f"at the end  in the log of {', '.join(holders)}"
     elif dumps:
-        yield f"at the end  not in the log of {', '.join(sorted({dump.node for dump in dumps}))}"
+        absent = "not committed" if lists_only_committed(facts) else "not"
+        yield f"at the end  {absent} in the log of {', '.join(sorted({dump.node for dump in dumps}))}"
 
 
 def _operation_story(facts: Facts, row: OperationRow) -> Iterator[str]:

@@ -38,6 +38,12 @@ class Transaction:
         return any(part.is_there for part in self.parts) and any(part.is_missing for part in self.parts)
 
 
+def lists_only_committed(facts: Facts) -> bool:
+    """Tell whether the replicas' dumps leave out the records of aborted and open transactions."""
+    meta = facts.history.meta
+    return meta.has_transactions and meta.claims.transactions != "checked-back"
+
+
 def transactions_of(facts: Facts) -> list[Transaction]:
     """Return the transactions in the order of their beginnings, without those that were aborted on purpose."""
     events = facts.history.lab("transaction")

@@ -14,6 +14,7 @@ import numpy as np
 from checkers.explanation.loss_faults import blames
 from checkers.facts.facts import Facts
 from checkers.facts.fates import KEPT_FATES, LOST_FATES, REMOVED_FATES, Fate
+from checkers.facts.transactions import lists_only_committed
 from checkers.history.columns import FAIL, INFO, INVOKE, OK, History, Int, Mask
 from checkers.history.rare_operations import operations_of
 from checkers.report.call_columns import call_columns
@@ -180,6 +181,7 @@ def _sends(facts: Facts, rows: Int, fate: Int, place: Int) -> dict[str, Any]:
         "cause": cause[rows],
         "held": held[sends.value[rows]],
         "replicas": nodes,
+        **({"committed": True} if lists_only_committed(facts) else {}),  # "held" then leaves out aborted records
     }
 
 

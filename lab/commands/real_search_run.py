@@ -22,7 +22,7 @@ from lab.batch.real_search.coverage import Scope
 from lab.batch.real_search.examined_run import examine
 from lab.batch.real_search.file_coverage import CrashSeeds
 from lab.batch.real_search.known_defects import acceptance_remarks, accepted_defects, with_avoidances
-from lab.batch.real_search.loads import LoadMaker, with_named_consumers
+from lab.batch.real_search.loads import LoadMaker, with_named_consumers, without_named_situations
 from lab.batch.real_search.result import RealSearchResult, Subject, result_of
 from lab.batch.real_search.result_files import write_result
 from lab.batch.real_search.result_text import render_spared, render_subject, spared_by
@@ -70,6 +70,7 @@ class _Setup:
     draw: Draw
     scope: Scope
     assumed: tuple[str, ...] = ()
+    situations: tuple[str, ...] = ()  # that the user has named; `checked` lacks them
 
 
 def run_real_search(
@@ -114,7 +115,7 @@ def run_real_search(
     first = check_plan(setup.draw(limits.first, (), ()).plan)
     demand = _demand(first) if jobs is None and scheduler is None else None
     asks_for = "" if file_moments is CrashSeeds.SOME else f" {file_moments}"
-    asks_for += "".join(f" {defect}" for defect in limits.accepted)
+    asks_for += "".join(f" {name}" for name in (*limits.accepted, *setup.situations))
     asks_for += f" {sorted(base.written.paths)}"  # the search chooses the other keys
     asked = hashlib.sha256(f"{plan_digest(base)} {as_written}{asks_for}".encode()).hexdigest()[:8]
     parent = out / SEARCH / f"{base.name}-{asked}"
@@ -217,7 +218,7 @@ def _drawing_setup(
     def envelope(plan: Plan) -> Envelope:
         return _possible_here(envelope_of(plan), plan) if is_here else envelope_of(plan)
 
-    tables = with_named_consumers(tables)
+    tables, situations = without_named_situations(with_named_consumers(tables))
     user_plan = check_tables(tables, source, _as_searched).plan
     checked = check(tables)
     if accepted and not is_compose_file(checked.plan.cluster.system):  # that runs as it is
@@ -226,13 +227,17 @@ def _drawing_setup(
         checked = check(tables)
     loads = LoadMaker(check, envelope).loads(tables, checked)
     crash_seeds, remarks = _crash_seeds(file_moments, loads.plain.base, loads.plain.envelope, is_here=is_here)
-    chooser = RunChooser(loads, crash_seeds, checked.seed)
+    chooser = RunChooser(loads, crash_seeds, checked.seed, situations)
+    for name in situations:
+        if reason := chooser.scope.situations[name]:
+            raise PlanError(f"nemesis.situations: the situation {name} cannot be tested: {reason}")
     return _Setup(
         checked=checked,
         user_plan=user_plan,
         envelope=loads.plain.envelope,
         draw=chooser.next_run,
         scope=chooser.scope,
+        situations=situations,
         assumed=(*dict.fromkeys(assumed), *loads.assumed, *remarks),
     )
 

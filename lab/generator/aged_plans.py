@@ -19,6 +19,18 @@ LONGEST_PERIOD_S: Final = 60
 """No rarer checkpoint is awaited unless the plan asks for it."""
 WITHIN: Final = Duration.seconds(3 * FILL_S + LONGEST_PERIOD_S)
 MESSAGES_PER_FILE: Final = 4  # at least, since a system may refuse a message that does not fit into a file
+HEADER_BYTES: Final = 512
+"""At most, for each stored message. RocketMQ adds 91 bytes, the name of the topic, and the properties."""
+
+
+def batch_bytes(plan: Plan, message_bytes: int) -> int:
+    """Return the room that one of the plan's batches needs in a log, with messages of this size."""
+    return plan.load.send_batch * (message_bytes + HEADER_BYTES)
+
+
+def fits_into_file(plan: Plan, sign: AgingSign, message_bytes: int) -> bool:
+    """Return whether a small file holds several messages of this size, and a whole batch of them."""
+    return max(MESSAGES_PER_FILE * message_bytes, batch_bytes(plan, message_bytes)) <= sign.file_bytes
 
 
 def drawn_milestone(base: Plan, signs: AgingSigns, seed: int, *, restarts: bool) -> str:
@@ -55,17 +67,23 @@ def fitting_sizes(
     """Return the sizes of messages for a run with this milestone: those that roll a file in time, or else the smallest,
     with which a store has the most entries for its size."""
     if milestone == ROLLED_FILE:
-        return [size for size in sizes if _fills_files(base, sign, size, rate_for(size))] or [max(sizes)]
+        fitting = [size for size in sizes if fits_into_file(base, sign, size)] or sizes
+        return [size for size in sizes if _fills_files(base, sign, size, rate_for(size))] or [max(fitting)]
     return [min(sizes)]
 
 
 def _fills_files(base: Plan, sign: AgingSign, message_bytes: int, rate: int) -> bool:
     bytes_of_group = FILL_S * rate * message_bytes / len(topology_of(base).groups)
-    return MESSAGES_PER_FILE * message_bytes <= sign.file_bytes <= bytes_of_group
+    return fits_into_file(base, sign, message_bytes) and sign.file_bytes <= bytes_of_group
 
 
 def aged(plan: Plan, milestone: str, sign: AgingSign) -> Plan:
-    """Return the plan that awaits this milestone, with the settings that bring it sooner. The plan's own keys stay."""
+    """Return the plan that awaits this milestone, with the settings that bring it sooner. The plan's own keys stay.
+
+    It stays as it is if those settings would make the files too small for one batch.
+    """
+    if sign.sooner and 0 < sign.file_bytes < batch_bytes(plan, plan.load.message_bytes):
+        return plan
     messages = plan.aging.messages or (FILL_S * plan.load.rate if milestone == CHECKPOINT else 0)
     within = plan.aging.within if plan.aging.is_wanted or plan.sets("aging.within") else WITHIN
     aging = Aging(messages=messages, until=milestone, within=within)

@@ -6,7 +6,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from lab.generator.admin_operations import ROUND
-from lab.generator.aged_plans import MESSAGES_PER_FILE
+from lab.generator.aged_plans import fits_into_file
 from lab.generator.crash_episodes import topic_changes
 from lab.generator.search_plans import MESSAGE_BYTES, NO_SIGNS, largest_at_rate, rate_in, search_plan
 from lab.generator.tolerated_faults import Envelope, Reach
@@ -69,10 +69,9 @@ def _make_files_roll(base: Plan, sign: AgingSign) -> Plan:
     """
     load = base.load
     groups = len(topology_of(base).groups)
-    largest = min(largest_at_rate(base), sign.file_bytes // MESSAGES_PER_FILE)
-    fitting = [size for size in MESSAGE_BYTES if size <= largest]
+    fitting = [size for size in MESSAGE_BYTES if size <= largest_at_rate(base) and fits_into_file(base, sign, size)]
     if fitting and not base.sets("load.message_bytes"):
         filling = (size for size in fitting if ROLL_S * rate_in(base, size) * size >= groups * sign.file_bytes)
         load = replace(load, message_bytes=next(filling, max(fitting)))
-    sooner = sign.sooner if MESSAGES_PER_FILE * load.message_bytes <= sign.file_bytes else {}
+    sooner = sign.sooner if fits_into_file(base, sign, load.message_bytes) else {}
     return replace(base, load=load, broker={**sign.smaller_files, **sooner, **base.broker})

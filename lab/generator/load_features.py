@@ -1,4 +1,4 @@
-"""Mixes batches, compression, bursts and poison messages into the load of a search's run. Pure."""
+"""Mixes batches, compression, bursts, poison messages and undecided transactions into a search's load. Pure."""
 
 from collections.abc import Collection
 from typing import Any, Final
@@ -15,15 +15,17 @@ BATCH_MESSAGES: Final = 4
 BATCH_BYTES: Final = 300_000  # at most; well below the brokers' default limits for one request
 BURST_PERIOD: Final = Duration.seconds(3)
 POISON_SHARE: Final = 0.02
+UNDECIDED_SHARE: Final = 0.05
 
 
 def with_load_features(plan: Plan, run_number: int, free_keys: Collection[str], needs: Collection[LoadNeed]) -> Plan:
     """Return the plan with the features whose turn it is. `run_number` counts a search's runs from 0.
 
     Only `free_keys` of [load] are set. `needs` are those of the run's situations. The periods of the features have no
-    common divisor with that of the kinds of runs, so each kind also comes without each feature.
+    common divisor with that of the kinds of runs, so each kind also comes without each feature. Few runs have
+    transactions, so all of those leave some undecided.
     """
-    values: dict[str, Any] = {}
+    values: dict[str, Any] = {"undecided_share": UNDECIDED_SHARE}
     if run_number % 7 < 5:
         values["send_batch"] = max(1, min(BATCH_MESSAGES, BATCH_BYTES // plan.load.message_bytes))
     if run_number % 3 == 1 and _may_compress(plan, needs):

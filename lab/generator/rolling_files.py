@@ -9,7 +9,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from lab.generator.aged_plans import MESSAGES_PER_FILE
+from lab.generator.aged_plans import batch_bytes, fits_into_file
 from lab.generator.search_plans import MESSAGE_BYTES, RATE, largest_bytes, rate_for
 from lab.plans.aging_table import ROLLED_FILE, Aging, AgingSign
 from lab.plans.duration import Duration
@@ -32,7 +32,7 @@ def with_rolling_files(plan: Plan, user_plan: Plan, sign: AgingSign, *, may_resi
     It stays as it is if `user_plan` sets the size of the files, or if its messages would not fit into small ones.
     """
     given = {*user_plan.broker, *user_plan.master, *user_plan.slave}
-    if not given.isdisjoint(sign.sooner) or MESSAGES_PER_FILE * plan.load.message_bytes > sign.file_bytes:
+    if not given.isdisjoint(sign.sooner) or not fits_into_file(plan, sign, plan.load.message_bytes):
         return plan
     if may_resize_messages:
         plan = replace(plan, load=replace(plan.load, message_bytes=_filling_message_bytes(plan, sign)))
@@ -43,6 +43,19 @@ def with_rolling_files(plan: Plan, user_plan: Plan, sign: AgingSign, *, may_resi
     if user_plan.aging.is_wanted or not rolls_in_time(plan, sign, plan.load.message_bytes):
         return plan
     return with_filled_files(plan, FILL_S)
+
+
+def with_batches_within_files(plan: Plan, user_plan: Plan, sign: AgingSign) -> Plan:
+    """Return the plan whose drawn batches, or else drawn messages, are small enough for files of the user's size."""
+    tables = (user_plan.broker, user_plan.master, user_plan.slave)
+    given = [str(table[key]) for table in tables for key in sign.sooner if key in table and sign.least_file_bytes]
+    file_bytes = min((int(text) for text in given if text.isdecimal()), default=math.inf)
+    if batch_bytes(plan, plan.load.message_bytes) > file_bytes:
+        plan = replace(plan, load=replace(plan.load, send_batch=user_plan.load.send_batch))
+    if batch_bytes(plan, plan.load.message_bytes) <= file_bytes or user_plan.sets("load.message_bytes"):
+        return plan
+    fitting = (size for size in MESSAGE_BYTES if batch_bytes(plan, size) <= file_bytes)
+    return replace(plan, load=replace(plan.load, message_bytes=max(fitting, default=min(MESSAGE_BYTES))))
 
 
 def _has_kills_and_power_cuts(plan: Plan) -> bool:
@@ -70,17 +83,18 @@ def _filling_message_bytes(plan: Plan, sign: AgingSign) -> int:
     """Return the least size that fills files in time, from the plan's own on and without a lower rate; else the
     largest such size."""
     drawn = plan.load.message_bytes
-    limit = min(largest_bytes(plan), sign.file_bytes // MESSAGES_PER_FILE)
-    sizes = [drawn, *(size for size in MESSAGE_BYTES if drawn < size <= limit and rate_for(size) == RATE)]
+    larger = (size for size in MESSAGE_BYTES if drawn < size <= largest_bytes(plan) and rate_for(size) == RATE)
+    sizes = [drawn, *(size for size in larger if fits_into_file(plan, sign, size))]
     return next((size for size in sizes if rolls_in_time(plan, sign, size)), sizes[-1])
 
 
 def _file_bytes(plan: Plan, sign: AgingSign) -> int:
     """Return the size of a file that the load fills in about `WANTED_ROLL_S`, as a power of two.
 
-    At a low rate it still has room for `RATE` messages, and so for any batch.
+    At a low rate it still has room for `RATE` messages, and for a whole batch with its headers.
     """
-    wanted = max(WANTED_ROLL_S * _group_rate(plan), RATE, plan.load.send_batch) * plan.load.message_bytes
+    size = plan.load.message_bytes
+    wanted = max(WANTED_ROLL_S * _group_rate(plan) * size, RATE * size, batch_bytes(plan, size))
     return min(sign.file_bytes, max(sign.least_file_bytes, 1 << math.ceil(math.log2(wanted))))
 
 

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from lab.errors import PlanError
 from lab.generator.admin_operations import Operation, drawn_operations, is_operation, with_promotion_keys
-from lab.generator.aged_plans import aged, drawn_milestone, fitting_sizes, milestone_for_copy
+from lab.generator.aged_plans import aged, batch_bytes, drawn_milestone, fitting_sizes, milestone_for_copy
 from lab.generator.faults import EVERY, spec_of
 from lab.generator.full_disks import with_real_full_disks
 from lab.generator.tolerated_faults import SLOW_DISK, Envelope
@@ -23,6 +23,7 @@ from lab.plans.aging_table import AgingSigns
 from lab.plans.duration import Duration
 from lab.plans.plan import NOISE, Nemesis, Plan
 from lab.plans.topology import topology_of
+from lab.plans.workload_needs import MAX_BATCH_BYTES
 from lab.recording.randomness import random_stream
 from nemesis.catalogue import effects_of, kind_of
 from nemesis.effects import Effect
@@ -154,8 +155,9 @@ def largest_bytes(plan: Plan) -> int:
 
 
 def largest_at_rate(plan: Plan) -> int:
-    """Return the largest of `MESSAGE_BYTES` that the plan's rate allows."""
-    fitting = (size for size in MESSAGE_BYTES if size * rate_in(plan, size) <= MAX_BYTES_PER_S)
+    """Return the largest of `MESSAGE_BYTES` that the plan's rate and batches allow."""
+    in_batches = (size for size in MESSAGE_BYTES if batch_bytes(plan, size) <= MAX_BATCH_BYTES)
+    fitting = (size for size in in_batches if size * rate_in(plan, size) <= MAX_BYTES_PER_S)
     return max(fitting, default=min(MESSAGE_BYTES))
 
 

@@ -196,6 +196,10 @@ class Load(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
             most=Duration.seconds(5),
         ),
     ] = Duration(0)
+    undecided_share: Annotated[
+        Share,
+        key_doc("the share of transactions that [end late or never](search-details.md#undecided-transactions)", 0.05),
+    ] = 0.0
     delay_by: Annotated[
         str,
         key_doc(

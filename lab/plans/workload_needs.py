@@ -16,6 +16,7 @@ NEED_BY_KEY: Final = {
     "compress": ClientNeed.COMPRESSION,
     "burst_every": ClientNeed.BURSTS,
     "poison_share": ClientNeed.POISON,
+    "undecided_share": ClientNeed.UNDECIDED,
 }
 MAX_BATCH_BYTES: Final = 1_000_000
 
@@ -63,6 +64,8 @@ def _ruled_out_by_workload(load: Load) -> dict[ClientNeed, str]:
         reasons[ClientNeed.BATCHES] = f"{workload} sends single messages"
     if load.traits.in_transactions:
         reasons[ClientNeed.BURSTS] = f"{workload} sends at the pace of its transactions"
+    else:
+        reasons[ClientNeed.UNDECIDED] = f"{workload} has none"
     if not load.consumes:
         reasons[ClientNeed.POISON] = "the plan has no consumers"
     elif load.traits.is_ordered:

@@ -38,6 +38,7 @@ class ClientNeed(Enum):
     COMPRESSION = "compresses bodies"
     BURSTS = "sends in bursts"
     POISON = "rejects some messages at every delivery"
+    UNDECIDED = "leaves some transactions open"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -23,11 +23,13 @@ from lab.workloads.load_clock import LoadClock
 from lab.workloads.outcomes import TIMEOUT, Completion
 from lab.workloads.pacing import due_operations
 from lab.workloads.sending import count_send
-from lab.workloads.values import body_of, value_of
+from lab.workloads.values import Ending, body_of, ending_of, value_of
 
 MESSAGES: Final = 2
 ABORT_SHARE: Final = 0.5
 """A late request shows only where it ends a transaction otherwise than that one's producer does."""
+LATE_END_S: Final = 1.0
+"""Readers wait behind an open transaction, so a longer time would stall them for much of the run."""
 RETRY_PAUSE_S: Final = 0.2
 SPARE_INPUTS_S: Final = 60
 """A pipeline has inputs for so long after the time limit, since faults may prolong the load."""
@@ -210,7 +212,9 @@ class TransactionLoop:
         context = self._context
         transactor = self._transactor
         messages = self._messages(op) if inputs is None else self._messages(op)[: len(inputs)]
-        f = "rollback" if inputs is None and self._rng.random() < ABORT_SHARE else "send"
+        ending = ending_of(messages[0].value, self._load.undecided_share)
+        aborts = inputs is None and self._rng.random() < ABORT_SHARE
+        f = "rollback" if aborts or ending is Ending.NEVER else "send"
         together = {"name": transactor.name, "values": [message.value for message in messages]}
         context.journal.write(LAB, "info", "transaction", together if inputs is None else together | {"inputs": inputs})
         tears = f == "send" and self._shows(ClientFlaw.COMMIT_HALF)
@@ -232,6 +236,11 @@ class TransactionLoop:
                 if inputs and message is messages[-1] and not self._shows(ClientFlaw.FORGET_PROGRESS):
                     await transactor.consumed(inputs[-1] + 1)
                 await clock.sleep_unless_stopped(self._load.transaction_time.s / len(messages))
+            if ending is Ending.NEVER:
+                self._start_anew()  # the next producer with this name aborts the transaction
+                return
+            if ending is Ending.LATE:
+                await clock.sleep_unless_stopped(LATE_END_S)
             asked_commit = f == "send"
             await (transactor.commit() if self._commits(f) else transactor.abort())
             if self._shows(ClientFlaw.FORGET_PROGRESS):  # planted: FORGET_PROGRESS

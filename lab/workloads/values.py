@@ -3,6 +3,7 @@
 import base64
 import hashlib
 import zlib
+from enum import Enum, auto
 from typing import Final
 
 SEPARATOR: Final = b" "
@@ -29,6 +30,25 @@ def is_poison(value: str, share: float) -> bool:
     """Return whether a message is among the ``share`` that every consumer rejects. Member.java has the same rule."""
     numbers = thread_and_counter(value)
     return numbers is not None and zlib.crc32(b"%d/%d" % numbers) < share * 2**32
+
+
+class Ending(Enum):
+    """When a producer tells the broker the outcome of a transaction."""
+
+    AT_ONCE = auto()
+    LATE = auto()
+    NEVER = auto()
+
+
+def ending_of(value: str, undecided_share: float) -> Ending:
+    """Return the ending of the transaction that begins with this message. All hosts get the same result."""
+    numbers = thread_and_counter(value) if undecided_share else None
+    if numbers is None:
+        return Ending.AT_ONCE
+    drawn = zlib.crc32(b"%d/%d ends" % numbers) / 2**32
+    if drawn >= undecided_share:
+        return Ending.AT_ONCE
+    return Ending.LATE if drawn < undecided_share / 2 else Ending.NEVER
 
 
 def body_of(value: str, size: int, *, noise: bool = False) -> bytes:

@@ -101,6 +101,7 @@ class Transactions:
     workload: str
     is_atomic: bool
     open_s: float  # how long each stays open
+    undecided_share: float = 0.0
 
 
 @dataclass(frozen=True)
@@ -238,7 +239,7 @@ class Scenario:
         gates = {"send_ok": 20, "warm_send_ok": 0, "recovered_send_ok": 2, "attempts_per_fault": 0}
         if self.transactions:
             load |= {"workload": self.transactions.workload, "transaction_time": _duration(self.transactions.open_s)}
-            load |= {"clients": 2 * shape.hosts}
+            load |= {"clients": 2 * shape.hosts, "undecided_share": self.transactions.undecided_share}
             gates |= {"send_ok": 10}
         bounds = {"never_handled": self.never_handled_bound} if self.never_handled_bound else {}
         tables = {

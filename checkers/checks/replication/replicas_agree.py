@@ -34,6 +34,7 @@ from checkers.facts.drain import group_scopes
 from checkers.facts.facts import Facts
 from checkers.facts.replica_dumps import Dump
 from checkers.facts.text import names_text, value_text
+from checkers.facts.transactions import lists_only_committed
 from checkers.history.columns import Int, Mask, mask_of
 from checkers.history.meta import GroupMeta
 from checkers.verdict import Anomaly, Findings, Record, Severity, kept_per_type
@@ -167,11 +168,12 @@ def _report_under_replicated(
     facts: Facts, copies: _Copies, send_rows: Int, severity: Severity, findings: Findings
 ) -> None:
     """Report sends whose message has too few copies. Those after the first `kept_per_type` are only counted."""
+    is_stored = "is committed" if lists_only_committed(facts) else "is"
     for send in send_rows[: kept_per_type()].tolist():
         message = value_text(facts.history, int(facts.history.sends.value[send]))
         text = (
             f"{message} was acknowledged as on {int(copies.required[send])} replica(s) of {copies.group} and "
-            f"is on {int(copies.found[send])} replica(s)"
+            f"{is_stored} on {int(copies.found[send])} replica(s)"
         )
         events = facts.history.sends.events_of(send)
         findings.found(

@@ -21,6 +21,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.queue_logs import rerouted
 from checkers.facts.replica_dumps import Dump
 from checkers.facts.text import value_text
+from checkers.facts.transactions import lists_only_committed
 from checkers.history.columns import NEVER, Int, Mask, mask_of
 from checkers.history.event import DAMAGED
 from checkers.verdict import Anomaly, Findings, Severity, kept_per_type
@@ -77,7 +78,8 @@ def _missing_tail_anomaly(facts: Facts, left: Dump, right: Dump) -> Anomaly:
     """
     shorter, longer = sorted((left, right), key=len)
     group = left.group
-    text = f"{shorter.node} has only the first {len(shorter)} of the {len(longer)} messages of {group} on {longer.node}"
+    kind = "committed messages" if lists_only_committed(facts) else "messages"
+    text = f"{shorter.node} has only the first {len(shorter)} of the {len(longer)} {kind} of {group} on {longer.node}"
     must_be_equal = _must_have_caught_up(facts, group, shorter, lacked_values=longer.value[len(shorter) :])
     severity = _violation_if_caught_up(facts, group) if must_be_equal else Severity.NOTE
     dump_events = (left.index, right.index)
@@ -92,7 +94,8 @@ def _first_difference_text(facts: Facts, left: Dump, right: Dump, equal_count: i
         f"{int(dump.queue_offset[equal_count])}"
         for dump in (left, right)
     ]
-    return f"after {equal_count} equal messages of {left.group}, {' and '.join(held)}"
+    kind = "committed messages" if lists_only_committed(facts) else "messages"
+    return f"after {equal_count} equal {kind} of {left.group}, {' and '.join(held)}"
 
 
 def _must_have_caught_up(facts: Facts, group: str, replica: Dump, lacked_values: Int) -> bool:
@@ -353,14 +356,19 @@ def _read_but_not_stored_anomaly(facts: Facts, group: str, dumps: Sequence[Dump]
     queue = facts.queue_name(int(facts.logs.queue[row]))
     value = value_text(facts.history, int(facts.logs.value[row]))
     offset = int(facts.logs.offset[row])
-    text = (
-        f"readers found {value} at {offset} of {queue} in the end, and no replica of {group} holds a record of it there"
-    )
+    text = f"readers found {value} at {offset} of {queue} in the end, and {_absence_text(facts, group)}"
     dump_events = {dump.index for dump in dumps}
     ops = tuple(sorted(dump_events.union(_final_read_events(facts, row))))
     return Anomaly(
         "index-mismatch", Severity.VIOLATION, text, scope=group, values=(value,), offsets=(offset,), ops=ops, core=ops
     )
+
+
+def _absence_text(facts: Facts, group: str) -> str:
+    """Return what the dumps of a group say about a message that none of them lists."""
+    if lists_only_committed(facts):
+        return f"no replica of {group} counts it as committed there; the record of an aborted message stays in the log"
+    return f"no replica of {group} holds a record of it there"
 
 
 def _is_stored_damaged(facts: Facts, rows: Int, dumps: Sequence[Dump]) -> Mask:

@@ -155,14 +155,14 @@ class OperationDetails {
 
   // The replicas that held the message when all logs were read at the end.
   ending(row) {
-    const { replicas, held, fate } = this.run.sends;
+    const { replicas, held, fate, committed } = this.run.sends;
     if (!replicas.length || fate[row] === FATE.failed) return [];
     const holders = replicas.filter((_, bit) => held[row] & (1 << bit));
     const others = replicas.filter((_, bit) => !(held[row] & (1 << bit)));
     const words = [];
     if (holders.length) words.push(`held by ${holders.join(", ")}`);
     if (others.length) words.push(`${holders.length ? "not by" : "on none of"} ${others.join(", ")}`);
-    return [{ at: Infinity, kind: holders.length ? "final" : "gone", text: `at the end ${words.join(", ")}` }];
+    return [{ at: Infinity, kind: holders.length ? "final" : "gone", text: `at the end ${committed ? "as a committed message " : ""}${words.join(", ")}` }];
   }
 
   // --- a call of a workload without messages

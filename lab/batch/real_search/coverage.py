@@ -1,14 +1,26 @@
-"""Counts the situations and the workloads that a search has tested. Only runs with a verdict count."""
+"""Counts the situations, the workloads and the checks of a search. Only runs with a verdict count."""
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Final
 
 import msgspec
 
+from checkers.check_names import NAMES, CheckCode
 from lab.batch.real_search.search_runs import SearchRun
 from lab.generator.situations.catalogue import SITUATIONS
+
+_CHECKS_OF_OTHER_RUNS: Final = (
+    CheckCode.INVARIANTS_HOLD,
+    CheckCode.SET_KEEPS_ELEMENTS,
+    CheckCode.SET_ELEMENTS_STAY,
+    CheckCode.REGISTERS_LINEARIZABLE,
+    CheckCode.MONITORING_NOTICES,
+    CheckCode.PROGRAMS_GO_ON,
+)
+"""These judge simulations, imported histories or the user's own programs, so a search on servers does not lack them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,6 +60,13 @@ def situation_counts(runs: Sequence[SearchRun]) -> Counter[str]:
         if run.outcome.is_decided:
             counts.update(run.outcome.situations)
     return counts
+
+
+def check_counts(runs: Sequence[SearchRun]) -> dict[str, int]:
+    """Count for each check, by its name, the runs in which it ran. The result is empty if no run lists its checks."""
+    counts = Counter(name for run in runs if run.outcome.is_decided for name in run.outcome.checks)
+    never = {name: 0 for code, name in NAMES.items() if code not in _CHECKS_OF_OTHER_RUNS}
+    return {**never, **counts} if counts else {}
 
 
 def situation_coverage(scope: Scope, runs: Sequence[SearchRun]) -> tuple[SituationCoverage, ...]:

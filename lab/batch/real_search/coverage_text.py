@@ -42,14 +42,16 @@ def render_omission(workload: WorkloadCoverage) -> str:
 
 
 def limit_sentences(result: RealSearchResult) -> Iterator[str]:
-    """Yield what else the search has not tested: consumers, uses of the store, large messages, and faults that it
-    stopped drawing."""
+    """Yield what else the search has not tested: consumers, uses of the store, checks, large messages, and faults
+    that it stopped drawing."""
     tried = result.tried
     if result.subject.sends_messages and not any(workload.with_consumers for workload in tried.workloads):
         reason = f": {tried.why_no_consumers}" if tried.why_no_consumers else ""
         yield f"Consumers, their offsets and their acknowledgements were not tested{reason}."
     if result.subject.sends_messages and (unseen := [USES[use] for use, runs in tried.uses.items() if not runs]):
         yield f"Never seen in a run with a verdict: {listed(unseen)}."
+    if idle_checks := [name for name, runs in tried.checks.items() if not runs]:
+        yield f"Checks that never ran: {', '.join(idle_checks)}. `lab show CHECK` says when each runs."
     if tried.refused_message_bytes:
         yield f"{render_refused_size(tried.refused_message_bytes).capitalize()}, so the search drew smaller ones."
     for fault, defect in tried.dropped_faults.items():

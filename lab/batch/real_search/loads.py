@@ -12,9 +12,11 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
+from checkers.check_names import CheckCode, name_of
 from checkers.claims import Claims
 from lab.errors import PlanError, SetupError
 from lab.generator.search_plans import RATE, narrowed
+from lab.generator.situations.catalogue import BY_ID
 from lab.generator.tolerated_faults import Envelope
 from lab.plan_checks.checked_plan import CheckedPlan
 from lab.plan_checks.remedied import with_changes
@@ -72,6 +74,16 @@ class SearchLoad:
     def workload(self) -> str:
         """The name or the file of its workload."""
         return self.base.load.workload
+
+    @property
+    def own_checks(self) -> frozenset[str]:
+        """The checks that have something to judge only with such a workload."""
+        load = self.base.load
+        is_active = {
+            CheckCode.HANDLED_IN_ORDER: load.traits.is_ordered,
+            CheckCode.HELD_MESSAGES_RELEASED: load.traits.is_delayed,
+        }
+        return frozenset((*load.declared.checks, *(name_of(code) for code in is_active if is_active[code])))
 
     @property
     def has_rejections(self) -> bool:
@@ -132,12 +144,13 @@ class LoadMaker:
         """
         plain = _Draft(tables, checked)
         consuming, why_no_consumers = self._with_consumers(plain)
-        retrying = self._with_safe_retries(consuming)
+        confirming = self._with_confirmed_progress(consuming)
+        retrying = self._with_safe_retries(confirming)
         rejecting = self._with_rejections(plain) or consuming  # ordinary consumers, if none can reject
         others, left_out = self._other_workloads(plain)
         return Loads(
             plain=self._to_search_load(plain),
-            with_consumers=self._to_search_load(consuming),
+            with_consumers=self._to_search_load(confirming),
             with_retries=self._to_search_load(retrying),
             with_rejections=self._to_search_load(rejecting),
             with_retention=self._with_retention(plain, consuming),
@@ -146,6 +159,13 @@ class LoadMaker:
             why_no_consumers=why_no_consumers,
             assumed=self._remarks_on_added_settings(),  # tells the user which settings the search has added
         )
+
+    def _with_confirmed_progress(self, draft: _Draft) -> _Draft:
+        """Return the load with consumers whose acknowledgements the server confirms, so that a check can demand that it
+        keeps them. The loads with retention or another workload test the library's default instead."""
+        if not draft.plan.load.consumes:
+            return draft
+        return self._with_settings(draft, draft.claims.to_confirm_progress.settings)
 
     def _with_safe_retries(self, draft: _Draft) -> _Draft:
         """Return a copy of the load (`draft`) with the settings that deduplicate retried sends, where possible.
@@ -320,6 +340,19 @@ def with_named_consumers(tables: Tables) -> Tables:
     if mistakes or not _requests_consumer_fault(plan) or plan.load.consumes:
         return tables
     return {**tables, "load": {**_LAGGING_CONSUMERS, **tables.get("load", {})}}
+
+
+def without_named_situations(tables: Tables) -> tuple[Tables, tuple[str, ...]]:
+    """Return the user's tables without the situations that they name, and those names. The user's own load need not
+    suit them, since the search chooses a load for each. A plan with mistakes or with faults is left as it is."""
+    plan, mistakes = plan_from_tables(tables)
+    if mistakes or narrowed(plan).nemesis.faults or not plan.nemesis.adaptive:
+        return tables, ()
+    names = plan.nemesis.situations
+    if not names or not BY_ID.keys() >= set(names):
+        return tables, ()
+    nemesis = {key: value for key, value in tables["nemesis"].items() if key not in ("situations", "adaptive")}
+    return {**tables, "nemesis": nemesis}, names
 
 
 def _requests_consumer_fault(plan: Plan) -> bool:

@@ -21,6 +21,7 @@ from lab.batch.real_search.coverage import (
     Scope,
     SituationCoverage,
     WorkloadCoverage,
+    check_counts,
     situation_coverage,
     workload_coverage,
 )
@@ -132,6 +133,7 @@ class Tried(msgspec.Struct, frozen=True, kw_only=True):
     dropped_faults: dict[str, str] = {}  # each with the known defect that it kept showing
     repaired_seeds: tuple[int, ...] = ()  # of the runs in which the lab ran the vendor's repair for a node
     uses: dict[str, int] = {}  # the runs with a verdict that had batches, a recovery of several files, and the like
+    checks: dict[str, int] = {}  # likewise, in which each check ran
 
 
 class RealSearchResult(msgspec.Struct, frozen=True, kw_only=True):
@@ -332,6 +334,7 @@ def _tried(all_runs: Sequence[SearchRun], scope: Scope) -> Tried:
         situations=situation_coverage(scope, runs),
         workloads=workload_coverage(scope, runs),
         uses={use: sum(use in run.outcome.uses for run in runs if run.outcome.is_decided) for use in USES},
+        checks=check_counts(runs),
         why_no_consumers=scope.why_no_consumers,
         refused_message_bytes=min(refused_sizes, default=None),
         dropped_faults=dropped_faults(runs) if scope.drops_faults else {},

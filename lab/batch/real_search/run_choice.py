@@ -18,9 +18,10 @@ from lab.batch.real_search.known_defects import dropped_faults, without_faults
 from lab.batch.real_search.loads import Loads, SearchLoad
 from lab.batch.real_search.search_runs import Choice, DrawnRun, Purpose, SearchRun
 from lab.generator.admin_operations import PROMOTE, ROUND, drawn_operations, operations_among
+from lab.generator.aged_plans import batch_bytes
 from lab.generator.consumer_faults import CONSUMER_FAULTS, with_consumer_faults
 from lab.generator.load_features import with_load_features
-from lab.generator.rolling_files import with_filled_files, with_rolling_files
+from lab.generator.rolling_files import with_batches_within_files, with_filled_files, with_rolling_files
 from lab.generator.search_plans import MESSAGE_BYTES, largest_at_rate, largest_bytes, search_plan
 from lab.generator.situations.catalogue import BY_ID, SITUATIONS
 from lab.generator.situations.declaration import LoadNeed, Situation, rate_without_consumer_hosts
@@ -29,11 +30,14 @@ from lab.generator.timers import with_short_timers
 from lab.plan_checks.deployments import why_impossible
 from lab.plans.aging_table import CHECKPOINT, ROLLED_FILE
 from lab.plans.plan import Plan
+from lab.plans.workload_needs import MAX_BATCH_BYTES
 from nemesis.catalogue import kind_of
 
 MAX_URGENT_TRIES: Final = 2
 """A situation that has not occurred precedes all else until so many runs have tried it."""
 CYCLE: Final = (Purpose.RANDOM_FAULTS, Purpose.RARE_SITUATIONS, Purpose.RANDOM_FAULTS, Purpose.OTHER_WORKLOAD)
+ALL_CHECKS_WITHIN_RUNS: Final = 12
+"""The last of so many runs go to the workloads whose own checks have not run yet."""
 NO_RETRIES_EVERY_NTH_SEED: Final = 3
 TRANSACTIONS_EVERY_NTH_RUN: Final = 3
 """Until each workload with atomic transactions has had a run. No other run reaches the code of their coordinator."""
@@ -59,15 +63,18 @@ class _Progress:
 class RunChooser:
     """Draws the plans of one search, whose seeds begin with ``first``."""
 
-    def __init__(self, loads: Loads, crash_seeds: CrashSeeds, first: int) -> None:
+    def __init__(self, loads: Loads, crash_seeds: CrashSeeds, first: int, situations: tuple[str, ...] = ()) -> None:
         """Prepare to choose among these `loads`, and work out which scripted fault scenarios (situations) can run.
 
         The mode `crash_seeds` says which runs crash nodes at file operations. `first` is the seed of the first run.
+        `situations` are those that the user has named, if the loads lack them.
         """
         self._loads = loads
         self._crash_seeds = crash_seeds
         self._first_seed = first
         self._requested = loads.plain.base.nemesis  # the faults and situations that the user's plan names
+        if situations:
+            self._requested = replace(self._requested, situations=situations)
         self._wants_only_crashes = crash_seeds is CrashSeeds.ALL
         # Unless the user has chosen the faults, the search stops using those that keep triggering a known defect.
         self._may_drop_faults = not self._requested.faults
@@ -136,6 +143,8 @@ class RunChooser:
         runs rotate through random faults, the least tried scenarios, and other workloads.
         """
         situations = self._rarest_situations(progress)
+        if overdue := self._loads_with_overdue_checks(progress):
+            return self._choose_workload(situations, progress, overdue)
         if with_transactions := self._choose_untried_transactions(situations, progress):
             return with_transactions
         if urgent := _urgent_situations(situations, progress):
@@ -167,6 +176,14 @@ class RunChooser:
             if wanted := pending or deposing:
                 return load, Choice(purpose=Purpose.MISSING_SITUATIONS, situations=_ids(_of_one_run(wanted, load)))
         return None
+
+    def _loads_with_overdue_checks(self, progress: _Progress) -> list[SearchLoad]:
+        """Return a load for each check that no run has had, once they need all that is left of the first runs."""
+        loads = (self._loads.plain, *self._loads.others)
+        active = {check for load in loads if _run_count_of_workload(load, progress) for check in load.own_checks}
+        by_checks = {load.own_checks: load for load in self._loads.others if load.own_checks - active}
+        is_due = len(progress.choices) + len(by_checks) >= ALL_CHECKS_WITHIN_RUNS
+        return list(by_checks.values()) if is_due and not self._wants_only_crashes else []
 
     def _possible_purpose(self, wanted: Purpose, *, has_situations: bool) -> Purpose:
         """Return what the next run tests: the `wanted` purpose, unless it is unavailable or the user has ruled it out.
@@ -263,13 +280,15 @@ class RunChooser:
             return loads.with_retries
         return _least_used_load([other for other in loads.others if _fits(situation, other)], progress)
 
-    def _choose_workload(self, rarest: Sequence[Situation], progress: _Progress) -> tuple[SearchLoad, Choice]:
-        """Return the least used workload other than the user's own, and what its next run tests.
+    def _choose_workload(
+        self, rarest: Sequence[Situation], progress: _Progress, among: Sequence[SearchLoad] = ()
+    ) -> tuple[SearchLoad, Choice]:
+        """Return the least used workload `among` some, or of all but the user's own, and what its next run tests.
 
         Its runs 0, 2, 4, … get some of the least tried (`rarest`) fault scenarios. The others get no scenarios
         (situations), which means random faults.
         """
-        load = _least_used_load(self._loads.others, progress)
+        load = _least_used_load(among or self._loads.others, progress)
         fitting = [situation for situation in rarest if _fits(situation, load)]
         if not _run_count_of_workload(load, progress):  # it begins with those that only such a workload can test
             fitting.sort(key=lambda situation: LoadNeed.WAITING_MESSAGES not in situation.needs)
@@ -309,7 +328,9 @@ class RunChooser:
         run_number = seed - self._first_seed
         if load.has_short_retention or (run_number + 1) % USUAL_FILES_EVERY_NTH_RUN:
             plan = _with_several_files(plan, load, needs)
-        return with_load_features(plan, run_number, load.free_keys, needs)
+        plan = with_load_features(plan, run_number, load.free_keys, needs)
+        sign = load.signs.get(ROLLED_FILE)
+        return plan if sign is None else with_batches_within_files(plan, load.base, sign)
 
     def _plan_with_faults(self, load: SearchLoad, choice: Choice, seed: int, runs: Sequence[SearchRun]) -> Plan:
         """Return the plan of a run: the chosen fault scenarios (situations), or else random faults.
@@ -435,7 +456,8 @@ def _missing_load_feature(situation: Situation, load: SearchLoad) -> str:
     if LoadNeed.LARGE_MESSAGES in needs and not load.base.load.sends_messages:
         return "the workload sends no messages"
     if LoadNeed.LARGE_MESSAGES in needs and largest_at_rate(load.base) < max(MESSAGE_BYTES):
-        return f"load.rate = {load.base.load.rate} is too high for large messages"
+        key = "send_batch" if batch_bytes(load.base, max(MESSAGE_BYTES)) > MAX_BATCH_BYTES else "rate"
+        return f"load.{key} = {getattr(load.base.load, key)} is too high for large messages"
     if LoadNeed.LARGE_MESSAGES in needs and largest_bytes(load.base) < max(MESSAGE_BYTES):
         return "the workload gets no large messages"
     if LoadNeed.REJECTIONS in needs and not load.has_rejections:

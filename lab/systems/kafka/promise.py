@@ -67,7 +67,8 @@ def promise_of(settings: Settings, brokers: int) -> Promise:
         redelivery_setting=f"{_session_prefix(values)}session.timeout.ms",
         to_acknowledge_late=_to_acknowledge_late(values),
         to_keep_progress=_to_keep_progress(values),
-        keeps_progress=waits and not is_unclean and _commits_each_message(values),
+        keeps_progress=waits and not is_unclean and not _to_commit_each_message(values),
+        to_confirm_progress=_to_commit_each_message(values) if waits and not is_unclean else {},
         resends=_resends(values),
         to_retry_safely={"enable.idempotence": "true"} if waits and not _rules_out_ids(values) else {},
         to_redeliver_sooner=_to_redeliver_sooner(values),
@@ -79,9 +80,11 @@ def promise_of(settings: Settings, brokers: int) -> Promise:
     )
 
 
-def _commits_each_message(values: Resolved) -> bool:
-    """Return whether an acknowledgement is a synchronous commit. The Java consumer commits once for each poll."""
-    return not is_java(values) and not is_on(values, "enable.auto.commit")
+def _to_commit_each_message(values: Resolved) -> dict[str, str]:
+    """Return the settings that are lacking for each acknowledgement to be a synchronous commit. The Java consumer
+    commits once for each poll."""
+    one_for_each_poll = {"client.max.poll.records": "1"} if is_java(values) else {}
+    return values.lacking({"enable.auto.commit": "false", **one_for_each_poll})
 
 
 def replica_count(values: Resolved) -> int:

@@ -284,6 +284,8 @@ class Promise:
     if they are set already; the user's values stay."""
     assigns_partitions: bool = False
     """True if a partition belongs to one consumer of a group. A search then pauses a consumer beyond `redelivery_s`."""
+    to_confirm_progress: Mapping[str, str] = field(default_factory=dict)
+    """The consumers' settings with which `keeps_progress` holds. A search uses them like `to_retry_safely`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -419,7 +421,8 @@ class Transactor(Protocol):
     """A producer of transactions. Its methods repeat their requests after a timeout, as the library's manual asks.
 
     After an exception the lab closes it, and makes a new one with the same name. That must abort what the old one has
-    left open. `send` takes the partition's number as its last argument in a system with ``partitioned = True``.
+    left open. The lab does the same if a call hangs while the cluster answers others for 15 s, or for five timeouts if
+    that is longer. `send` takes the partition's number as its last argument in a system with ``partitioned = True``.
 
     The workload pipeline needs two more methods. ``consumed(topic, position)`` adds to the open transaction that the
     consumer group with the transactor's name has processed partition 0 of a topic up to this position, which is the

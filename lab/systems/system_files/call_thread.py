@@ -15,6 +15,11 @@ class NoReturnError(TimeoutError):
     """A call has not returned in time, and may still occupy its thread."""
 
 
+def call_name(method: Callable[..., Any]) -> str:
+    """Return the name of a system file's method, for a message."""
+    return str(getattr(method, "__name__", type(method).__name__))
+
+
 def _done_or_timeout(result: asyncio.Future[Any], timeout_s: float) -> asyncio.Future[None]:
     """Return a future that is done as soon as ``result`` is, or after the timeout. Every send waits here, and
     `asyncio.wait` would lower the highest rate."""

@@ -102,6 +102,7 @@ def promised_claims(promise: Promise, plan: Plan, replicas: int, successor: Succ
         to_acknowledge_late=_table(promise.to_acknowledge_late if consumes else {}),
         to_keep_progress=_table(promise.to_keep_progress if consumes else {}),
         to_retry_safely=_remedy(promise.to_retry_safely),
+        to_confirm_progress=_remedy(promise.to_confirm_progress),
         to_redeliver_sooner=_remedy(promise.to_redeliver_sooner),
         to_drop_followers_sooner=_remedy(promise.to_drop_followers_sooner),
         assigns_partitions=bool(promise.assigns_partitions),

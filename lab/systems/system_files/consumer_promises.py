@@ -36,7 +36,7 @@ def inheritable(promise: Promise) -> Promise:
 
 
 def _without_consumer_claims(promise: Promise) -> Promise:
-    return replace(promise, keeps_progress=False, can_reject=False)
+    return replace(promise, keeps_progress=False, can_reject=False, to_confirm_progress={})
 
 
 def _is_shipped(method: object) -> bool:

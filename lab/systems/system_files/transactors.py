@@ -5,12 +5,13 @@ import contextlib
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
+from checkers.facts.hung_clients import CLIENT_HUNG
 from lab.errors import SetupError
 from lab.plans.plan import Plan
 from lab.plans.topology import Queue
 from lab.recording.event import LAB
 from lab.systems.system_files.api import Node, NotStored
-from lab.systems.system_files.call_thread import CallThread
+from lab.systems.system_files.call_thread import CallThread, NoReturnError, call_name
 from lab.systems.system_files.connection import CLOSE_S, Connection, is_position
 from lab.systems.system_files.method_signatures import PIPELINE_METHODS, TRANSACTOR_METHODS
 from lab.systems.system_files.present_brokers import present_brokers
@@ -21,6 +22,10 @@ from lab.workloads.values import body_of
 
 CALL_S: Final = 90.0
 """A call repeats its requests, so it may last as long as a fault. After this time the lab makes a new transactor."""
+HANG_S: Final = 15.0
+"""A call hangs if all partitions have answered another client for so long, and for `HANG_TIMEOUTS` of its requests."""
+HANG_TIMEOUTS: Final = 5
+PROBE_PAUSE_S: Final = 3.0
 INPUT_S: Final = 10.0
 
 
@@ -126,9 +131,8 @@ class FileTransactor:
                 self.drop()
 
     async def _call(self, method: Callable[..., Any], *arguments: object) -> Any:
-        self._thread = self._thread or CallThread()
         try:
-            return await self._thread.call(lambda: method(*arguments), CALL_S)
+            return await self._result_unless_hung(method, arguments)
         except Exception as error:
             failure = self._file.failure(error, method)
             if failure.is_mistake and not self._context.tally.ok:  # later it may follow from a fault
@@ -136,6 +140,55 @@ class FileTransactor:
             raise TransactionError(
                 str(failure), is_certain=isinstance(error, NotStored), code=failure.code, is_refusal=failure.is_refusal
             ) from None
+
+    async def _result_unless_hung(self, method: Callable[..., Any], arguments: Sequence[object]) -> Any:
+        """Return the result of a call. If it hangs while the cluster answers, record that and raise NoReturnError."""
+        self._thread = self._thread or CallThread()
+        call = self._thread.call(lambda: method(*arguments), CALL_S)
+        if self._own is None:  # a transactor that is still being made could later fence its successor
+            return await call
+        answered_since: list[int] = []
+        try:
+            async with asyncio.timeout(None) as limit:
+
+                async def end_hung_call() -> None:
+                    answered_since.append(await self._await_steady_answers())
+                    limit.reschedule(0)
+
+                watch = asyncio.ensure_future(end_hung_call())
+                try:
+                    return await call
+                finally:
+                    watch.cancel()
+        except TimeoutError:
+            if not limit.expired():
+                raise
+        hang = {"name": self.name, "call": call_name(method), "t_since": answered_since[0], "probed": True}
+        self._context.journal.write(LAB, "info", CLIENT_HUNG, hang)
+        raise NoReturnError("it did not return, although the cluster answered other requests")
+
+    async def _await_steady_answers(self) -> int:
+        """Wait until the cluster has answered for so long that an open call hangs, and return when that began."""
+        wanted_s = max(HANG_S, HANG_TIMEOUTS * self._context.plan.load.operation_timeout.s)
+        times: list[int] = []
+        while (len(times) - 1) * PROBE_PAUSE_S < wanted_s:
+            await asyncio.sleep(PROBE_PAUSE_S)
+            times = [*times, self._context.journal.now()] if await self._do_partitions_answer() else []
+        return times[0]
+
+    async def _do_partitions_answer(self) -> bool:
+        """Return whether a new client learns the ends of all partitions, or can connect if they have no positions."""
+        connection = Connection(self._file, self._nodes, 0)
+        try:
+            async with asyncio.timeout(PROBE_PAUSE_S):
+                await connection.open()
+                for partition in self._partitions.values() if self._file.has_positions else ():
+                    await connection.ends(self._context.plan.load.topic, partition)
+        except (CallFailedError, TimeoutError):
+            return False
+        finally:
+            self._context.close_in_background(connection.close())
+        return True
 
     def _checked(self, method: Callable[..., Any], position: Any) -> int:
         if not is_position(position):

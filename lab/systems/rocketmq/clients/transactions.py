@@ -6,6 +6,7 @@ rolled back on purpose is the operation `rollback`, since a failed send would co
 """
 
 import asyncio
+from collections import deque
 from collections.abc import Awaitable, Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
@@ -24,12 +25,14 @@ from lab.workloads.flaws import ClientFlaw
 from lab.workloads.outcomes import Completion
 from lab.workloads.pacing import due_operations
 from lab.workloads.sending import count_send
-from lab.workloads.values import body_of, value_in, value_of
+from lab.workloads.values import Ending, body_of, ending_of, value_in, value_of
 
 _COMMITTED: Final = Mark.PROMISED  # a committed message is one that must be delivered
 ROLLBACK_SHARE: Final = 0.1
 SILENT_SHARE: Final = 0.1
 """The share of transactions whose producer says nothing, so that the broker has to ask."""
+LATE_END_S: Final = 9.0
+"""By then the broker has asked once, with the default of transactionTimeOut."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,6 +56,16 @@ class TransactionCalls:
     """Returns the context in which one whole transaction runs."""
 
 
+@dataclass(frozen=True, slots=True)
+class _Decision:
+    """The outcome of a local transaction, which the broker is to be told from `due_s` on."""
+
+    transaction: OpenTransaction
+    value: str
+    commits: bool
+    due_s: float
+
+
 class LocalTransactions:
     """Decides the transactions of one worker, and answers check-backs about those of all workers."""
 
@@ -61,6 +74,7 @@ class LocalTransactions:
         self._load = context.plan.load
         self._state = state
         self._loop = asyncio.get_running_loop()
+        self._asked_about: set[str] = set()  # of the undecided transactions
 
     def decision_about(self, body: bytes) -> str:
         """Answer a broker that asks about a half message (check-back): "commit", "rollback", or "unknown" while the
@@ -71,12 +85,21 @@ class LocalTransactions:
             answer = "commit"
         elif self._state.has(Mark.ROLLED_BACK, message_id):
             answer = "rollback"
+        if self._withholds_decision(message_id):
+            answer = "unknown"
         # A deliberate bug that tests the checks.
         if ClientFlaw.CONTRARY_CHECK_BACK in self._context.plan.client_flaws:  # planted: CONTRARY_CHECK_BACK
             answer = {"commit": "rollback", "rollback": "commit"}.get(answer, answer)
         note = {"value": message_id, "answer": answer}
         self._loop.call_soon_threadsafe(self._context.journal.write, LAB, "info", "check-back", note)
         return answer
+
+    def _withholds_decision(self, value: str) -> bool:
+        """Return True for this worker's first check-back about an undecided transaction, while the load runs."""
+        if ending_of(value, self._load.undecided_share) is Ending.AT_ONCE or value in self._asked_about:
+            return False
+        self._asked_about.add(value)
+        return not self._context.is_load_stopped
 
     async def send_loop(
         self, process: ClientProcess, calls: TransactionCalls, clocks: Clocks, schedule: Iterator[Op]
@@ -88,6 +111,7 @@ class LocalTransactions:
         worker_context = self._context
         rng = random_stream(worker_context.seed, "transactions", process.thread)
         schedule = self._roll_back_after_killed_worker(process.thread, clocks, schedule)  # returns the same sends
+        late: deque[_Decision] = deque()  # the broker has to ask about those that are left in the end
         async for op in due_operations(clocks.load, schedule, worker_context.tally):
             message_id = value_of(worker_context.run, process.thread, op.counter)
             commits = rng.random() >= ROLLBACK_SHARE
@@ -95,10 +119,15 @@ class LocalTransactions:
             operation_name = "send" if commits else "rollback"
             process.invoke(operation_name, message_id, queue=str(op.queue), intended=clocks.zero_ns + op.at_ns)
             with calls.context():
-                completion = await self._transact(calls, op.queue, message_id, commits=commits, is_silent=is_silent)
+                completion = await self._transact(
+                    calls, op.queue, message_id, late, commits=commits, is_silent=is_silent
+                )
             process.complete(operation_name, message_id, completion, queue=str(op.queue), attempts=calls.attempts)
             if commits:  # an intended rollback does not count as a send
                 count_send(worker_context, completion, op.queue)
+            if late and late[0].due_s <= self._loop.time():
+                with calls.context():
+                    await self._tell_broker(calls, late.popleft())
 
     def _roll_back_after_killed_worker(self, thread: int, clocks: Clocks, schedule: Iterator[Op]) -> Iterator[Op]:
         """If this worker replaces a killed one, roll back the transactions that the killed worker may have left open.
@@ -122,12 +151,19 @@ class LocalTransactions:
                 self._state.add(Mark.ROLLED_BACK, message_id)
 
     async def _transact(
-        self, calls: TransactionCalls, queue: Queue, value: str, *, commits: bool, is_silent: bool
+        self,
+        calls: TransactionCalls,
+        queue: Queue,
+        value: str,
+        late: deque[_Decision],
+        *,
+        commits: bool,
+        is_silent: bool,
     ) -> Completion:
         """Run one transaction for the message with the id ``value``, and return its outcome for the history.
 
         Send the message uncommitted (RocketMQ's half message), wait, store the decision locally, and tell the broker.
-        With ``is_silent``, the broker is not told and has to ask.
+        With ``is_silent``, the broker is not told and has to ask. A decision to be told later is added to ``late``.
         """
         body = body_of(value, self._load.message_bytes, noise=self._load.bodies == NOISE)
         transaction = await calls.begin(queue, body)
@@ -136,10 +172,16 @@ class LocalTransactions:
             return transaction
         await asyncio.sleep(self._load.transaction_time.s)
         self._state.add(_COMMITTED if commits else Mark.ROLLED_BACK, value)
-        if not is_silent:
-            try:
-                await transaction.end(commits)
-            except Exception as error:  # the local decision stands, and the broker will ask for it
-                self._context.journal.write(LAB, "info", "end-failed", {"value": value, **calls.error_of(error)})
+        ending = ending_of(value, self._load.undecided_share)
+        if ending is Ending.LATE:
+            late.append(_Decision(transaction, value, commits, self._loop.time() + LATE_END_S))
+        elif ending is Ending.AT_ONCE and not is_silent:
+            await self._tell_broker(calls, _Decision(transaction, value, commits, self._loop.time()))
         outcome_of_commit = transaction.committed
         return outcome_of_commit if commits else Completion("ok")  # an intended rollback is a success
+
+    async def _tell_broker(self, calls: TransactionCalls, decision: _Decision) -> None:
+        try:
+            await decision.transaction.end(decision.commits)
+        except Exception as error:  # the local decision stands, and the broker will ask for it
+            self._context.journal.write(LAB, "info", "end-failed", {"value": decision.value, **calls.error_of(error)})

@@ -4,10 +4,11 @@ from dataclasses import replace
 
 import pytest
 
+from lab.batch.real_search.coverage import check_counts
 from lab.batch.real_search.examined_run import ExaminedRun
 from lab.batch.real_search.file_coverage import CrashSeeds
 from lab.batch.real_search.known_defects import dropped_faults
-from lab.batch.real_search.loads import LoadMaker
+from lab.batch.real_search.loads import LoadMaker, without_named_situations
 from lab.batch.real_search.run_choice import RunChooser
 from lab.batch.real_search.search_runs import Choice, Purpose, SearchRun
 from lab.plan_checks.checked_plan import NOWHERE, check_plan, check_tables
@@ -301,3 +302,37 @@ def test_a_dropped_fault_is_in_no_later_plan(chooser):
     for earlier, is_drawn in (([], True), ([paused, paused], False)):
         plans = [run.plan for run in side_by_side(chooser, 24, earlier)]
         assert any("pause" in map(kind_of, plan.nemesis.faults) for plan in plans) == is_drawn
+
+
+@pytest.mark.parametrize(
+    "tables",
+    [
+        {"load": {"send_batch": 100, "message_bytes": 256, "rate": 50}},
+        {"load": {"send_batch": 300}},
+        {"load": {"send_batch": 20}, "broker": {"mappedFileSizeCommitLog": 65536}},
+        {"load": {"message_bytes": 30_000}, "broker": {"mappedFileSizeCommitLog": 65536}},
+    ],
+)
+def test_a_batch_with_its_headers_fits_into_a_request_and_a_file(tables):
+    for run in side_by_side(RunChooser(loads_of({**RAFT, **tables}), CrashSeeds.SOME, first=1), 14):
+        load = check_plan(run.plan).plan.load
+        assert load.send_batch * (load.message_bytes + 200) < int(run.plan.broker.get("mappedFileSizeCommitLog", 2**30))
+
+
+def test_each_workload_with_a_check_of_its_own_comes_within_twelve_runs(chooser):
+    loads = {run.choice.workload: run.plan.load for run in side_by_side(chooser, 12)}
+    assert loads.keys() >= {"timers", "transactions", "ordered"}
+    assert [name for name, load in loads.items() if load.undecided_share] == ["transactions"]
+
+
+def test_the_checks_that_never_ran_are_counted_with_zero():
+    counts = check_counts([finished(checks=("delivery",))])
+    assert (counts["delivery"], counts["consumer-offsets-kept"]) == (1, 0)
+    assert check_counts([finished()]) == {}  # a run that an older release has stored
+
+
+@pytest.mark.parametrize("name", ["consumers-hold-messages", "backlog-at-crash", "pending-at-crash"])
+def test_a_situation_that_is_named_alone_gets_its_load(name):
+    tables, names = without_named_situations({**RAFT, "nemesis": {"adaptive": True, "situations": [name]}})
+    (run,) = side_by_side(RunChooser(loads_of(tables), CrashSeeds.SOME, 1, names), 1)
+    assert check_plan(run.plan).plan.nemesis.situations == (name,)

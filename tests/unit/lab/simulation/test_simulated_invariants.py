@@ -11,6 +11,7 @@ from lab.commands.search_run import SearchOptions, run_search
 from lab.plan_checks.options import RunOptions
 from lab.plans.planfile import build_plan
 from lab.simulation.invariants.trial_crashes import CrashChooser
+from lab.systems.rocketmq.clients.transactions import LocalTransactions
 from lab.systems.rocketmq.variations import FILLING_TOPICS, variant
 from nodes.broker.visibility.pop_progress import Changed, QueueProgress, Taken
 from nodes.replication.dledger.state import GroupFiles
@@ -161,6 +162,17 @@ def test_pop_loads_are_simulated_and_judged_by_their_checks(workload, flaws, fai
     records = {record.name: record for record in verdict.records}
     assert records["received-until-acknowledged"].counts["acknowledged"] > 100
     assert bool(verdict) if failing is None else records[failing].valid.word == "invalid", verdict.why
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("asks_again", "word"), [(True, "valid"), (False, "invalid")])
+def test_a_broker_must_ask_again_about_an_undecided_transaction(monkeypatch, asks_again, word):
+    if not asks_again:  # as if it took "unknown" for a rollback
+        usual = LocalTransactions.decision_about
+        monkeypatch.setattr(LocalTransactions, "decision_about", lambda *a: usual(*a).replace("unknown", "rollback"))
+    load = {**SMALL["load"], "workload": "transactions", "rate": 25, "undecided_share": 0.2}
+    verdict = judged(load=load, time_limit="16s", fault=[], simulation={})
+    assert verdict.valid.word == word, verdict.why
 
 
 @pytest.mark.slow

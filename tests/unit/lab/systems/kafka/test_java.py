@@ -118,3 +118,16 @@ def test_a_jvm_is_started_before_the_load_and_its_failure_is_left_to_the_load(li
     context = SimpleNamespace(plan=plan_with(load={"client": library}))
     asyncio.run(clients.FileClients(SimpleNamespace(context=context, threads=(), overtime_ns=0), None, [], {}).start())
     assert made == calls
+
+
+@pytest.mark.parametrize("library", ["java", "python"])
+def test_progress_is_promised_with_the_settings_that_confirm_it(library):
+    load = CONSUMING | {"client": library}
+    usual = promise(load=load)
+    assert not usual.keeps_progress
+    assert promise(usual.to_confirm_progress, load=load).keeps_progress
+
+
+def test_a_commit_for_each_poll_confirms_no_single_message():
+    client = {"enable.auto.commit": False, "consumer.max.poll.records": 2}
+    assert not promise(load=CONSUMING, client=client).keeps_progress
