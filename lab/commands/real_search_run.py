@@ -48,6 +48,7 @@ from lab.recording.rundir import SEARCH
 from lab.run.foreign_programs import render_before_batch
 from lab.show import Show
 from lab.systems import envelope_of
+from lab.systems.downloads.users_servers import OWN_VERSION
 from lab.systems.registry import product_of
 
 RUNS: Final = "runs"
@@ -325,7 +326,8 @@ def _subject(checked: Plan, envelope: Envelope | None, command: str) -> Subject:
     cluster = checked.cluster
     product = product_of(checked)
     name = product.title(checked)
-    is_release = product.download() is not None and not names_folder(cluster.version)
+    has_releases = product.download() is not None
+    is_own_build = has_releases and (names_folder(cluster.version) or OWN_VERSION.search(cluster.version) is not None)
     return Subject(
         system=" ".join(filter(None, (name, cluster.version, cluster.mode and f"in mode {cluster.mode}"))),
         nodes=sum(cluster.nodes),
@@ -334,7 +336,8 @@ def _subject(checked: Plan, envelope: Envelope | None, command: str) -> Subject:
         spared="" if envelope is None else spared_by(envelope),
         versions=checked.versions,
         command=command,
-        fetch=f"lab fetch {cluster.system} {cluster.version}" if is_release else "",
+        fetch=f"lab fetch {cluster.system} {cluster.version}" if has_releases and not is_own_build else "",
+        is_own_build=is_own_build,
         system_file=Path(cluster.system).name if Path(cluster.system).is_absolute() else "",
         workload_file=Path(checked.load.workload).name if checked.load.has_workload_file else "",
         sends_messages=checked.load.sends_messages,

@@ -116,7 +116,8 @@ def render_markdown(finding: FailureGroup, subject: Subject) -> str:
         ),
         *(f"It needs the file {markdown_cell(name)} in the same folder." for name in needed_files if name),
         f"Put passwords of your own in place of `{MASK}`." if MASK in finding.plan_text else "",
-        _fenced(f"{subject.fetch}\nlab run {plan}\nlab replay {plan} --times 10", "sh"),
+        "The server was not a published release. BUILD is the path of your build." if subject.is_own_build else "",
+        _fenced(_repeating_commands(subject, plan), "sh"),
         markdown_cell(result_text.render_names(finding)),
         _fenced(finding.plan_text, "toml"),
         *(
@@ -139,6 +140,13 @@ def _timeline(finding: FailureGroup) -> str:
 
 def _items(sentences: tuple[str, ...]) -> str:
     return "\n".join(f"* {markdown_cell(sentence)}" for sentence in sentences)
+
+
+def _repeating_commands(subject: Subject, plan: str) -> str:
+    """Return the commands that repeat a finding on another machine, from the name of its plan's file."""
+    if subject.is_own_build:
+        return f"lab run {plan} --version BUILD\nlab replay latest --times 10"
+    return f"{subject.fetch}\nlab run {plan}\nlab replay {plan} --times 10"
 
 
 def _fenced(code: str, language: str) -> str:

@@ -115,6 +115,17 @@ def test_a_bug_report_stands_alone_and_only_its_plan_has_the_password(played, se
 
 
 @pytest.mark.slow
+def test_the_bug_report_of_a_users_build_asks_for_that_build(played, search, tmp_path):
+    (server := tmp_path / "nats-server").write_text("#!/bin/sh\necho nats-server: v2.12.1\n")
+    server.chmod(0o755)
+    played.rule, played.drawn = lambda plan: LOSS, lambda seed: ("kill:all",)
+    called = search(f"--system nats --version {server} --no-shrink --repeats 0 --json")
+    markdown = Path(json.loads(called.stdout)["findings"][0]["markdown"]).read_text()
+    assert "lab run seed-1.toml --version BUILD" in markdown
+    assert "lab fetch" not in markdown
+
+
+@pytest.mark.slow
 def test_shrinking_begins_with_the_faults_beside_which_messages_were_lost(played, search):
     played.drawn = lambda seed: ("pause:broker-a-0",) * 25 + ("kill:all",) + ("pause:broker-a-0",) * 14
     played.rule = lambda plan: LOSS if has(plan, "kill:all") else "valid"
