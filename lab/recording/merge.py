@@ -19,7 +19,7 @@ from lab.errors import SetupError
 from lab.recording.event import Event, encode_line
 from lab.recording.rundir import RunDir
 
-ZSTD_LEVEL = 3
+ZSTD_LEVEL = 1  # on histories and dumps it is faster than the default, and its files are smaller
 BATCH_BYTES = 1 << 18  # for one call of the compressor
 
 
