@@ -23,14 +23,17 @@ async def poll(world: World, shows: Callable[[], Awaitable[bool]], timeout_s: fl
 
 class RepeatUntilTimeout:
     """Polling as a loop: the body of ``async for _ in RepeatUntilTimeout(world, 5.0)`` runs at least once, and again
-    after each short pause until the time is over."""
+    after each short pause until the time is over. Stalls of the machine do not count."""
 
     def __init__(self, world: World, timeout_s: float) -> None:
-        self._now = asyncio.get_running_loop().time
+        self._stalled_s = world.stalled_s
         self._timeout_s = timeout_s
         self._deadline = self._now() + timeout_s
         self._pause_s = world.patience.poll_s
         self._is_first_iteration = True
+
+    def _now(self) -> float:
+        return asyncio.get_running_loop().time() - self._stalled_s()
 
     def restart(self) -> None:
         """Count the timeout from now."""

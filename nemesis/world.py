@@ -408,6 +408,7 @@ class World:
     clients_stay_connected: bool = False  # a partition cuts clients off only if it says so
     consumers: Consumers | None = None  # None: the load is not the lab's own
     user_faults: UserFaults | None = None  # None: no plan with faults of the user's own is running
+    stalled_s: Callable[[], float] = field(default=lambda: 0.0)  # for how long the machine has stalled so far
 
 
 # Names of earlier releases, by which other programs import these classes.

@@ -11,6 +11,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.leaderships import leaderships
 from checkers.facts.load_shortfall import skipped_operations
+from checkers.facts.machine import recorded_stalls
 from checkers.fault_row import FaultRow
 from checkers.latency_names import LAB_WAIT, LONG_WAIT_MS, quantile_ms
 from checkers.remarks import Figure, Remark, RemarkKind
@@ -103,7 +104,9 @@ def latency_conditions(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
         yield Remark(RemarkKind.TIMER_SLACK, text, (Figure.LATENCY,))
     record = verdict.record(CheckCode.LATENCY)
     wait_ms, _ = quantile_ms(record.metrics if record else {}, LAB_WAIT, "p50") or (0.0, None)
-    skipped = skipped_operations(facts.history)
+    stalls = recorded_stalls(facts)
+    due_in_stalls = (meta.rate or 0) * sum(stall.settled_at - stall.begin for stall in stalls) / 1e9
+    skipped = max(0, skipped_operations(facts.history) - round(due_in_stalls))
     if skipped or wait_ms >= LONG_WAIT_MS:
         template = "The lab {} " + f"{meta.send_word}s because its clients were busy; load.clients sets their number."
         text = template.format(f"skipped {skipped:,}" if skipped else "delayed")

@@ -63,7 +63,7 @@ class PlayedFaults(FaultRecorder):
         planned = tuple(fault.plan for fault in self._aimed.values())
         self.scheduler = FaultScheduler(
             with_leader(planned, cluster.plan.nemesis.first_leader, next(iter(self._leaders()), "")),
-            replace(cluster.world(journal.now), sends=self._counts),
+            replace(cluster.world(journal.now), sends=self._counts, stalled_s=self._machine.meter.stalled_s),
             self,
             make=self._fault_of,
             after_permanent=self._replace_destroyed,

@@ -148,15 +148,21 @@ class WorkerPool:
                 self._lost(host)
 
     async def collect(
-        self, kind: type[Kind], timeout_s: float, on_read: Callable[[int], None] = lambda _count: None
+        self,
+        kind: type[Kind],
+        timeout_s: float,
+        on_read: Callable[[int], None] = lambda _count: None,
+        stalled_s: Callable[[], float] = lambda: 0.0,
     ) -> list[Kind]:
         """Wait for one answer of this kind from every worker that no fault keeps from answering; return them.
 
         Whenever a final read gets a batch, the timeout begins anew, and ``on_read`` gets the number of its messages.
+        It also does after a stall of the machine, which shows as a rise of ``stalled_s``.
         Raises LabBugError if a worker died, SetupError if the machine made it fail, and TimeoutError.
         """
         deadline = self.clock.monotonic() + timeout_s
         last_batch_ns = self._last_batch_ns()
+        stalled_before_s = stalled_s()
         answers: dict[str, Kind] = {}
         expected = [host for host in self._pipes if host not in (*self._killed, *self._starting, *self.paused)]
         while True:
@@ -182,6 +188,10 @@ class WorkerPool:
                 async with asyncio.timeout(max(0.0, deadline - self.clock.monotonic())):
                     await self._answered.wait()
             except TimeoutError:
+                if stalled_before_s < stalled_s():
+                    stalled_before_s = stalled_s()
+                    deadline = self.clock.monotonic() + timeout_s
+                    continue
                 missing = ", ".join(host for host in expected if host not in answers)
                 raise TimeoutError(f"the client worker on {missing} did not answer within {timeout_s:.0f} s") from None
 

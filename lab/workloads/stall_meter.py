@@ -78,6 +78,11 @@ class StallMeter:
                 stopped_before_ns -= end - max(begin, instant)
             return instant - stopped_before_ns
 
+    def stalled_s(self) -> float:
+        """Return for how long the clock has stood still so far, including a pause that has only just ended."""
+        self.beat()
+        return self.stopped_ns / 1e9
+
     def hold_if_unsettled(self) -> bool:
         """Return whether a fault must still wait because of a stall. The clock then stops for that wait."""
         with self._lock:

@@ -9,6 +9,7 @@ from checkers.checks.service.consumer_standstill import STALL_THRESHOLD_NS, Stan
 from checkers.excuses import LISTED, Excuse, ExcuseKind, span_s
 from checkers.facts.facts import Facts
 from checkers.facts.group_members import handlings_during
+from checkers.facts.machine import BoundDoubts, excused_ns
 from checkers.facts.outages import Outage, ScopeOperations, outages
 from checkers.facts.passed_over_queues import Silence, was_passed_over
 from checkers.facts.text import seconds_text
@@ -29,7 +30,9 @@ def report_long_waits(facts: Facts, waits: Sequence[ScopeOperations], allowed_s:
             if excuse := _backlog_excuse(facts, standstills.for_scope(scope), scope, wait, harm):
                 findings.excuses.append(excuse)
             else:
-                text = f"{harm}, allowed are {allowed_s:g} s (neither a fault nor a backlog is shown to be the cause)"
+                doubt = BoundDoubts(facts).text(*wait.certain_span, excess_s=waited_s - allowed_s)
+                doubt = doubt or "neither a fault nor a backlog is shown to be the cause"
+                text = f"{harm}, allowed are {allowed_s:g} s ({doubt})"
                 findings.found(Anomaly("rto-exceeded", Severity.UNDECIDED, text, scope=scope.name))
 
 
@@ -54,7 +57,7 @@ def busy_waits(facts: Facts, waits: Sequence[ScopeOperations], standstills: Stan
         numbers = [facts.history.queue_numbers[queue]] if queue in facts.history.queue_numbers else []
         for wait in outages(scope, facts.windows, (facts.span.load_begin, facts.span.load_end)):
             waited_ns = wait.certain_end - wait.certain_begin
-            if waited_ns <= min(window_ns, bound_ns):
+            if waited_ns - excused_ns(facts, *wait.certain_span) <= min(window_ns, bound_ns):
                 continue
             if not of_scope.are_all_busy(scope, wait) and of_scope.caused_by_faults([wait]):
                 continue  # it is that fault's downtime

@@ -34,7 +34,11 @@ GRACE_S: Final = (
 class ClientWorkers:
     """Sends each command to all workers, and combines their answers."""
 
-    def __init__(self, pool: WorkerPool, plan: Plan, waits: Waits | None = None) -> None:
+    def __init__(
+        self, pool: WorkerPool, plan: Plan, waits: Waits | None = None, stalled_s: Callable[[], float] = lambda: 0.0
+    ) -> None:
+        """``stalled_s`` tells for how long the machine has stalled so far. No worker is to blame for that time."""
+        self._stalled_s = stalled_s
         self._waits = waits or Waits(pool.clock)
         self._pool = pool
         self._plan = plan
@@ -45,7 +49,7 @@ class ClientWorkers:
         description."""
         self._pool.send(StopLoad())
         try:
-            await self._pool.collect(LoadEnded, self._operation_max_s())
+            await self._pool.collect(LoadEnded, self._operation_max_s(), stalled_s=self._stalled_s)
         except TimeoutError:
             return False, "operations were still outstanding long after the operation timeout"
         return True, "load stopped, nothing outstanding"
@@ -117,7 +121,7 @@ class ClientWorkers:
         """Return one answer of this kind from every worker. Raises SetupError for a worker that is stuck, because the
         last operations of its clients are then not known."""
         try:
-            return await self._pool.collect(kind, self._answer_timeout_s(deadline_ns), on_read)
+            return await self._pool.collect(kind, self._answer_timeout_s(deadline_ns), on_read, self._stalled_s)
         except TimeoutError as error:
             raise SetupError(
                 f"{error}: the worker hangs, or the machine is overloaded; nothing was judged: run again"

@@ -30,6 +30,7 @@ from lab.workloads.client_process import Sentinel
 _PlacedAndMissing = tuple[Sequence[Sentinel], Sequence[Queue]]
 READY_POLL_S: Final = 0.1
 WHOLE_CLUSTER: Final = "*"
+MARKER_IDS: Final = 1_000_000  # each round of end markers has so many message ids of its own
 LAST_TRY_TIMEOUT: Final = Duration.seconds(5)
 """How long the lab still tries to use a group that did not become Ready, or to read a topic that no replica has."""
 MIN_RECOVERY_WAIT_S: Final = 10.0
@@ -123,6 +124,7 @@ class DrainPhase:
         record_vanished: Callable[[float], Awaitable[None]] | None = None,
         read_keys: Callable[[int, int], Awaitable[tuple[bool, str]]] | None = None,
         is_brief: bool = False,
+        stalled_s: Callable[[], float] = lambda: 0.0,
     ) -> None:
         """Prepare the last phase of a run, which heals all faults and reads all messages back.
 
@@ -138,6 +140,7 @@ class DrainPhase:
         self._consuming_removes = consumes and consuming_removes
         self._retention_settings = limits
         self._clock = clock
+        self._stalled_s = stalled_s  # for how long the machine has stalled so far
         self._waits = waits or Waits(clock)  # shows the user what is being waited for
         self._readiness = ReadinessPoller(
             topology=topology,
@@ -337,9 +340,11 @@ class DrainPhase:
     async def _read_messages(self, outcome: Outcome, time_limit: Duration, marker_limit_s: float) -> None:
         """Append an end marker to each queue within `marker_limit_s`, and read up to it. `time_limit` covers both."""
         now_ns = self._clock.monotonic_ns()
+        stalled_before_s = self._stalled_s()
         marker_limit_ns = min(time_limit.ns, int(marker_limit_s * 1e9))
         await self._place_end_markers(outcome, deadline_ns=now_ns + marker_limit_ns)
-        await self._read_queues_and_replicas(outcome, deadline_ns=now_ns + time_limit.ns)
+        stalled_ns = round((self._stalled_s() - stalled_before_s) * 1e9)
+        await self._read_queues_and_replicas(outcome, deadline_ns=now_ns + time_limit.ns + stalled_ns)
 
     async def _read_queues_and_replicas(self, outcome: Outcome, deadline_ns: int) -> None:
         """Read all queues as a client, and dump the replicas' logs once they have caught up."""
@@ -378,12 +383,23 @@ class DrainPhase:
             self._record_step(DrainRule.END_MARKER, ok=False, detail=detail, scope=str(queue))
 
     async def _send_markers_to_ready(self, ready: Mapping[str, bool], deadline_ns: int) -> _PlacedAndMissing:
-        """Send an end marker (sentinel) to each queue of a ready group; return (placed markers, failed queues)."""
-        queues = [queue for queue in self._topology.queues if ready.get(queue.group)]
-        self._waits.note("a last message is not acknowledged", deadline_ns)
-        if not queues:
-            return (), ()
-        return await self._clients.place_sentinels(queues, deadline_ns, self._marker_counter)
+        """Send an end marker (sentinel) to each queue of a ready group; return (placed markers, failed queues).
+
+        If the machine stalls meanwhile, the deadline moves by that time.
+        """
+        missing = tuple(queue for queue in self._topology.queues if ready.get(queue.group))
+        placed: tuple[Sentinel, ...] = ()
+        while missing:
+            self._waits.note("a last message is not acknowledged", deadline_ns)
+            stalled_before_s = self._stalled_s()
+            markers, missing = await self._clients.place_sentinels(missing, deadline_ns, self._marker_counter)
+            placed += markers
+            stalled_ns = round((self._stalled_s() - stalled_before_s) * 1e9)
+            if not stalled_ns:
+                break
+            self._marker_counter += MARKER_IDS
+            deadline_ns += stalled_ns
+        return placed, missing
 
     async def _send_markers_to_unready(self, ready: Mapping[str, bool], deadline_ns: int) -> _PlacedAndMissing:
         """Try briefly to send end markers (sentinels) to groups that are not ready, but may still accept them.
@@ -400,7 +416,7 @@ class DrainPhase:
 
     def _record_end_markers(self, outcome: Outcome, placed: Sequence[Sentinel]) -> None:
         """Add acknowledged end markers (sentinels) to the `outcome`, and record each in the history."""
-        self._marker_counter += 1_000_000  # so that later end markers get other message ids
+        self._marker_counter += MARKER_IDS
         for sentinel in placed:
             outcome.sentinels[sentinel.queue] = sentinel
             offset_text = "" if sentinel.offset is None else f" at offset {sentinel.offset}"

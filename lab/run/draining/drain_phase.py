@@ -113,7 +113,8 @@ def _drain_phase(load: LoadPhase, bounds: Bounds, retention_settings: Sequence[s
     cluster = load.cluster
     abilities = cluster.system.abilities
     record = load.recording.record
-    workers = PhaseRecordingWorkers(load.pool, cluster.plan, record, load.waits)
+    stalled_s = load.recording.machine.meter.stalled_s
+    workers = PhaseRecordingWorkers(load.pool, cluster.plan, record, load.waits, stalled_s)
     return DrainPhase(
         cluster.topology,
         bounds,
@@ -130,6 +131,7 @@ def _drain_phase(load: LoadPhase, bounds: Bounds, retention_settings: Sequence[s
         record_vanished=None if is_brief else load.holdings.record_vanished,
         read_keys=_key_reader(cluster, workers, load.recording.run_id),  # None unless it is a key-value workload
         is_brief=is_brief,
+        stalled_s=stalled_s,
         poll_s=cluster.plan.poll_pause_s(READY_POLL_S),
     )
 

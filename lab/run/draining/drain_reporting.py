@@ -1,6 +1,6 @@
 """Writes the progress of the drain to the history and to the screen."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
 from checkers.drain_rules import DrainRule
@@ -17,8 +17,10 @@ from lab.workers.pool import WorkerPool
 class PhaseRecordingWorkers(ClientWorkers):
     """Records the end of the load at the moment when no operation is outstanding any more."""
 
-    def __init__(self, pool: WorkerPool, plan: Plan, record: LabJournal, waits: Waits) -> None:
-        super().__init__(pool, plan, waits)
+    def __init__(
+        self, pool: WorkerPool, plan: Plan, record: LabJournal, waits: Waits, stalled_s: Callable[[], float]
+    ) -> None:
+        super().__init__(pool, plan, waits, stalled_s)
         self._record = record
 
     async def stop_load(self) -> tuple[bool, str]:

@@ -246,6 +246,7 @@ class LoadPhase:
         load = self.cluster.plan.load
         return dataclasses.replace(
             world,
+            stalled_s=self.recording.machine.meter.stalled_s,
             processes=NodesAndWorkers(world.processes, self.pool),
             sends=JournalSends(self._client_journals(), reads=self._read_operations()),
             producers=WorkerProducers(self.pool),
