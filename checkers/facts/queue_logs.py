@@ -20,7 +20,12 @@ import numpy.typing as npt
 from checkers.facts.drain import Drain, promises
 from checkers.facts.fault_windows import Window
 from checkers.facts.recreations import Recreation, find_recreations
-from checkers.facts.truncations import outside_leader_changes, sent_after_disk_losses, truncatable_queues
+from checkers.facts.truncations import (
+    Lifetimes,
+    outside_possible_truncations,
+    outside_recorded_changes,
+    truncatable_queues,
+)
 from checkers.history.columns import ALIAS_TOPICS, FAIL, NEVER, OK, History, Int, Mask, mask_of
 
 
@@ -61,6 +66,7 @@ class QueueLogs:
     alias: Mask
     rewound: Mask
     revocable: Mask
+    revocable_without_evidence: Mask  # only an unrecorded change of the leader can have truncated the row
     clashes: Int
     recreations: Sequence[Recreation] = ()  # the rows from before them are disowned
 
@@ -318,23 +324,23 @@ class _ReportedOffsets:
         is_legitimate: Mask = has_moved_by_row & ~was_told_offset_by_value[self.rows.value]
         return is_legitimate
 
-    def truncatable_rows(self, faults: tuple[Window, ...], is_truncatable_queue: Mask) -> Mask:
-        """Mark the rows (queue, offset, value) that a legitimate log truncation, as after a failover, may have removed.
+    def truncatable_rows(self, faults: tuple[Window, ...], is_truncatable_queue: Mask) -> tuple[Mask, Mask]:
+        """Mark the rows (queue, offset, value) that a legitimate log truncation, as after a failover, may have removed,
+        and in a second mask those of them for which no event suggests one.
 
-        If readers see only committed messages, only the loss of disks can remove one. Messages that were sent after the
-        last such loss are then not marked. `is_truncatable_queue` marks the queues in which a truncation was possible
-        at all.
+        `is_truncatable_queue` marks the queues in which a truncation was possible at all.
         """
+        history = self.history
         is_truncatable: Mask = is_truncatable_queue[self.rows.queue]
-        if not is_truncatable.any() or not len(self.history.sends):
-            return is_truncatable
-        send_row = np.where(self.rows.value >= 0, self.send_by_value[self.rows.value], -1)  # -1: no known send
-        if self.history.meta.abilities.reads_committed:
-            is_truncatable &= ~sent_after_disk_losses(self.history, faults, self.rows.queue, send_row)
-        else:
-            replaced_at = self._replacement_times()
-            is_truncatable &= ~outside_leader_changes(self.history, faults, self.rows.queue, send_row, replaced_at)
-        return is_truncatable
+        lacks_evidence = np.zeros_like(is_truncatable)
+        if is_truncatable.any() and len(history.sends):
+            send_row = np.where(self.rows.value >= 0, self.send_by_value[self.rows.value], -1)  # -1: no known send
+            sent_at = np.where(send_row >= 0, history.events.time[history.sends.invoked[send_row]], -1)
+            lifetimes = Lifetimes(self.rows.queue, sent_at, self._replacement_times())
+            is_truncatable &= ~outside_possible_truncations(history, faults, lifetimes)
+            if not history.meta.abilities.reads_committed:
+                lacks_evidence = is_truncatable & outside_recorded_changes(history, faults, lifetimes)
+        return is_truncatable, lacks_evidence
 
     def _replacement_times(self) -> Int:
         """Return for each row when another message, which the final read found there, was acknowledged with its
@@ -354,6 +360,7 @@ class _OffsetGuarantees:
 
     is_acknowledged_by_row: Mask
     is_truncatable_by_row: Mask
+    lacks_evidence_by_row: Mask
     is_truncatable_by_queue: Mask
 
     def revoke(self, recreation: Recreation, rows: _LogRows) -> None:
@@ -364,6 +371,7 @@ class _OffsetGuarantees:
         predates_deletion = np.isin(rows.value, recreation.former_values)
         self.is_acknowledged_by_row[predates_deletion] = False
         self.is_truncatable_by_row[predates_deletion] = True
+        self.lacks_evidence_by_row[predates_deletion] = False
         self.is_truncatable_by_queue[recreation.queue] = True  # its offsets start again, as after a truncation
 
 
@@ -373,9 +381,11 @@ def _offset_guarantees(
     """Return which of the (queue, offset, message) rows that clients saw were acknowledged, and which rows and queues a
     legitimate log truncation may have hit, as after a failover."""
     is_truncatable_queue = truncatable_queues(reports.history, faults)
+    is_truncatable, lacks_evidence = reports.truncatable_rows(faults, is_truncatable_queue)
     guarantees = _OffsetGuarantees(
         is_acknowledged_by_row=reports.acknowledged_rows(),
-        is_truncatable_by_row=reports.truncatable_rows(faults, is_truncatable_queue),
+        is_truncatable_by_row=is_truncatable,
+        lacks_evidence_by_row=lacks_evidence,
         is_truncatable_by_queue=is_truncatable_queue,
     )
     for recreation in recreations:  # a queue was deleted and created again, so its old messages need not stay
@@ -455,6 +465,7 @@ def _as_queue_logs(
         holds_promise=guarantees.is_acknowledged_by_row,
         in_drain=reports.in_final_read_by_row,
         revocable=guarantees.is_truncatable_by_row,
+        revocable_without_evidence=guarantees.lacks_evidence_by_row,
         # By message (value number):
         promised=reports.is_acknowledged_by_value,
         attempted=_mask_at(sends.value, value_count),

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from itertools import pairwise
+from typing import NamedTuple
 
 import numpy as np
 
@@ -58,55 +60,99 @@ def _faults_of_leaders(history: History, faults: tuple[Window, ...], group: str,
     ]
 
 
-def outside_leader_changes(
-    history: History, faults: tuple[Window, ...], queue: Int, send_row: Int, replaced_at: Int
+class Lifetimes(NamedTuple):
+    """For each message its queue, when it was sent (-1: by nobody), and by when another had its offset (or NEVER)."""
+
+    queue: Int
+    sent_at: Int
+    replaced_at: Int
+
+
+def outside_possible_truncations(history: History, faults: tuple[Window, ...], messages: Lifetimes) -> Mask:
+    """Mark the messages whose log nothing can have truncated in their lifetime. If readers see only committed
+    messages, that takes the loss of a disk; otherwise a change of the leader is enough."""
+    if history.meta.abilities.reads_committed:
+        return _outside_spans(history, messages, partial(_disk_loss_spans, history, faults), delay_ns=0)
+    return _outside_spans(history, messages, partial(_possible_change_spans, history, faults), _recovery_ns(history))
+
+
+def outside_recorded_changes(history: History, faults: tuple[Window, ...], messages: Lifetimes) -> Mask:
+    """Mark the messages in whose lifetime no fault, exit, report or answer suggests that the leader changed."""
+    return _outside_spans(history, messages, partial(_recorded_change_spans, history, faults), _recovery_ns(history))
+
+
+def _recovery_ns(history: History) -> int:
+    return MAX_EFFECT_DELAY_NS + round(history.meta.progress.grace_s * 1e9)
+
+
+def _outside_spans(
+    history: History, messages: Lifetimes, spans_of: Callable[[str], Iterator[tuple[int, int]]], delay_ns: int
 ) -> Mask:
-    """Mark the messages whose group kept one undisturbed leader from their send until `replaced_at`. The arrays have an
-    element for each message; the row is -1 if nobody sent it."""
-    sent_at = history.events.time[history.sends.invoked[send_row]]
-    recovery_ns = MAX_EFFECT_DELAY_NS + round(history.meta.progress.grace_s * 1e9)
+    """Mark the sent messages whose lifetime meets no span of their group, nor the `delay_ns` after one."""
+    queue, sent_at, replaced_at = messages
     queue_groups = np.array([split_queue(name).group for name in history.queues])
-    is_outside = np.zeros(len(queue), dtype=bool)
+    is_outside: Mask = sent_at >= 0
     for group in set(queue_groups.tolist()):
-        if spans := sorted(_leader_change_spans(history, faults, group)):
+        if spans := sorted(spans_of(group)):
             begins, ends = np.array(spans, dtype=np.int64).T
-            rows = np.flatnonzero((queue_groups == group)[queue] & (send_row >= 0))
+            rows = np.flatnonzero((queue_groups == group)[queue] & is_outside)
             last_begun = np.searchsorted(begins, np.maximum(sent_at[rows], replaced_at[rows]), side="right") - 1
             last_end = np.maximum.accumulate(ends)[last_begun]
-            is_outside[rows] = (last_begun < 0) | (last_end < sent_at[rows] - recovery_ns)
+            is_outside[rows] = (last_begun < 0) | (last_end < sent_at[rows] - delay_ns)
     return is_outside
 
 
-def _leader_change_spans(history: History, faults: tuple[Window, ...], group: str) -> Iterator[tuple[int, int]]:
+def _disk_loss_spans(history: History, faults: tuple[Window, ...], name: str) -> Iterator[tuple[int, int]]:
+    """Yield the injection of each fault that destroyed records on a node of a group."""
+    if (group := history.meta.groups.get(name)) is None:
+        return
+    for fault in faults:
+        if _destroys_records(fault, group) and fault.touches({*group.nodes, *group.electors}):
+            yield fault.disturbs_from, fault.inject_end
+
+
+def _possible_change_spans(history: History, faults: tuple[Window, ...], group: str) -> Iterator[tuple[int, int]]:
     """Yield the spans in which a group's leader may have changed.
 
-    Without reports of leaders, or where a replaced master may go on taking messages, nothing shows when a change ended.
+    Without reports of leaders, or where a replaced master may go on taking messages, a change has no certain end.
     """
-    reports = _leader_reports(history, group)
-    if not reports or history.meta.abilities.acknowledgements_name_node:
-        begins = [fault.disturbs_from for fault in faults] + [event.time for event in history.lab("node-exit")]
-        begins += _first_send_times(history, group)[1:]
-        yield min(begins, default=0), int(NEVER)
+    if _leader_reports(history, group) and not history.meta.abilities.acknowledgements_name_node:
+        yield from _recorded_change_spans(history, faults, group)
         return
-    leaders = {node for _, node in reports}
+    begins = [fault.disturbs_from for fault in faults] + [event.time for event in history.lab("node-exit")]
+    begins += [until for _, until in _changes_of_answering_node(history, group)]
+    yield min(begins, default=0), int(NEVER)
+
+
+def _recorded_change_spans(history: History, faults: tuple[Window, ...], group: str) -> Iterator[tuple[int, int]]:
+    """Yield the spans in which a group's leader changed, exited or had a fault. Without reports of leaders, any server
+    may be the leader, and one that an operator has replaced may go on to the end."""
+    meta = history.meta
+    reports = _leader_reports(history, group)
     for (since, earlier), (until, later) in pairwise(reports):
         if earlier != later:
             yield since, until
-    for fault in _faults_of_leaders(history, faults, group, leaders):
-        yield fault.disturbs_from, end_of(fault)
+    if meta.abilities.acknowledgements_name_node:
+        yield from _changes_of_answering_node(history, group)
+    leaders = {node for _, node in reports}
+    for fault in _faults_of_leaders(history, faults, group, leaders) if leaders else faults:
+        if fault.may_disturb_service():
+            yield fault.disturbs_from, int(NEVER) if fault.has(Effect.PROMOTES) and not leaders else end_of(fault)
     for event in history.lab("node-exit"):
-        if isinstance(event.value, dict) and str(event.value.get("node")) in leaders:
+        node = str(event.value.get("node")) if isinstance(event.value, dict) else ""
+        if node in leaders or not (leaders or node in meta.clients):
             yield event.time, event.time
 
 
-def _first_send_times(history: History, group: str) -> list[int]:
-    """Return when each node that has answered sends to a group got its first one, in ascending order."""
+def _changes_of_answering_node(history: History, group: str) -> list[tuple[int, int]]:
+    """Return the times of each two successive sends to a group that went to different nodes."""
     sends = history.sends
     queues = [number for number, queue in enumerate(history.queues) if split_queue(queue).group == group]
-    names_node = (sends.node >= 0) & np.isin(sends.queue, queues)
-    nodes = sends.node[names_node]
-    sent_at = history.events.time[sends.invoked[names_node]]
-    return sorted(int(sent_at[nodes == node].min()) for node in np.unique(nodes))
+    rows = np.flatnonzero((sends.node >= 0) & np.isin(sends.queue, queues))
+    rows = rows[np.argsort(sends.invoked[rows])]
+    sent_at = history.events.time[sends.invoked[rows]]
+    changes = np.flatnonzero(np.diff(sends.node[rows]))
+    return list(zip(sent_at[changes].tolist(), sent_at[changes + 1].tolist(), strict=True))
 
 
 def _has_fault_replaced_log(history: History, faults: tuple[Window, ...], group: str) -> bool:
@@ -184,27 +230,3 @@ def _may_lose_committed_records(history: History, faults: tuple[Window, ...], na
     quorum_overlap = 2 * group.votes - len(group.electors)  # the fewest nodes that two quorums of size `votes` share
     every_quorum_has_intact_copy = history.meta.elects(name) == "majority" and quorum_overlap > len(damaged)
     return bool(damaged) and not every_quorum_has_intact_copy
-
-
-def sent_after_disk_losses(history: History, faults: tuple[Window, ...], queue: Int, send_row: Int) -> Mask:
-    """Mark the messages that were sent after their group last lost a disk. `queue` and `send_row` have an element for
-    each message; the row is -1 if nobody sent it."""
-    if not len(history.sends):
-        return np.zeros(len(queue), dtype=bool)
-    sent_at = history.events.time[history.sends.invoked[send_row]]
-    disk_lost_at = _last_disk_losses(history, faults)[queue]
-    is_sent_later: Mask = (send_row >= 0) & (sent_at > disk_lost_at)
-    return is_sent_later
-
-
-def _last_disk_losses(history: History, faults: tuple[Window, ...]) -> Int:
-    """Return for each queue when a fault last destroyed records on a node of its group; -1 if none did."""
-    last_loss_by_queue = np.full(len(history.queues), -1, dtype=np.int64)
-    for number, name in enumerate(history.queues):
-        group_name = split_queue(name).group
-        group = history.meta.groups.get(group_name)
-        if group is not None:
-            members = {*group.nodes, *group.electors}
-            losses = [fault for fault in faults if _destroys_records(fault, group) and fault.touches(members)]
-            last_loss_by_queue[number] = max((loss.inject_end for loss in losses), default=-1)
-    return last_loss_by_queue

@@ -138,16 +138,19 @@ def _by_kind_and_severity(facts: Facts, missing: Int, is_replaced: Mask) -> Iter
     """Classify the messages that were read and are `missing` now. Yield (type of finding, severity, their log rows).
 
     `is_replaced` marks those whose offset has another message now. All are violations, except unacknowledged messages
-    that a fault was allowed to discard.
+    that a fault was allowed to discard. These are undecided if no event suggests that it did.
     """
     is_acknowledged = facts.logs.is_acknowledged_by_row[missing]
     may_be_discarded = facts.logs.revocable[missing]
+    lacks_evidence = facts.logs.revocable_without_evidence[missing]
     kinds = {"dirty-read": is_replaced, "vanished-read": ~is_replaced}
     for kind, is_of_kind in kinds.items():
         yield kind, Severity.VIOLATION, missing[is_of_kind & is_acknowledged]
     for kind, is_of_kind in kinds.items():
-        yield "unacked-" + kind, Severity.NOTE, missing[is_of_kind & ~is_acknowledged & may_be_discarded]
-        yield "unacked-" + kind, Severity.VIOLATION, missing[is_of_kind & ~is_acknowledged & ~may_be_discarded]
+        is_unacknowledged = is_of_kind & ~is_acknowledged
+        yield "unacked-" + kind, Severity.NOTE, missing[is_unacknowledged & may_be_discarded & ~lacks_evidence]
+        yield "unacked-" + kind, Severity.UNDECIDED, missing[is_unacknowledged & lacks_evidence]
+        yield "unacked-" + kind, Severity.VIOLATION, missing[is_unacknowledged & ~may_be_discarded]
 
 
 def _offset_keys(facts: Facts, rows: Any) -> Any:
@@ -177,6 +180,8 @@ def _dirty_read_anomaly(
         text += ", and nothing of it is left"
     if severity is Severity.NOTE:
         text += _excuse_text(facts)
+    elif severity is Severity.UNDECIDED:
+        text += f"; it was not acknowledged, but nothing shows that the {history.meta.words.leader} changed then"
     ops = (int(reads.invoked[read]), int(reads.returned[read]))
     return Anomaly(kind, severity, text, scope=queue, values=(value,), offsets=(offset,), ops=ops, core=ops)
 
