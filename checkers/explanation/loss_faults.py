@@ -15,7 +15,7 @@ from checkers.explanation.loss_parts import loss_parts
 from checkers.explanation.loss_story import LossExplanation
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import TAKES_COPIES
-from checkers.facts.loss_causes import UNATTRIBUTED, Cause, loss_causes
+from checkers.facts.loss_causes import UNATTRIBUTED, Cause, loss_causes, nearest_fault
 from checkers.history.columns import Int
 
 
@@ -93,9 +93,10 @@ def _explained(facts: Facts) -> _Explained:
 def _by_time(facts: Facts, part: Loss, cause: Cause) -> Blame:
     """Return the fault for messages whose explanation names none. It is proven if they are known to have been in a log
     that its change of term replaced or that it shortened, or on the only disk."""
-    fault = next((window for window in facts.windows if window.id == cause.fault), None)
-    if fault is None or fault.inject_begin > part.gone_by:
-        return _NO_FAULT
+    early_enough = {window.id: window for window in facts.windows if window.inject_begin <= part.gone_by}
+    if (fault := early_enough.get(cause.fault)) is None:
+        nearest = nearest_fault(facts, int(part.rows[-1]))
+        return Blame((nearest,), is_proven=False) if cause.at and nearest in early_enough else _NO_FAULT
     was_read = part.last_read >= 0
     group = facts.history.meta.groups.get(part.group)
     is_replaced = cause.at is not None and cause.at[0] <= part.gone_by and (was_read or part.is_displaced)

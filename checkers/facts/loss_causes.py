@@ -13,6 +13,7 @@ import numpy as np
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_groups import groups_hit
+from checkers.facts.fault_sizes import FaultSize
 from checkers.facts.fault_windows import Window
 from checkers.facts.term_leaders import LOG, Term, acknowledgements, claims, timeline
 from checkers.history.columns import Int
@@ -55,6 +56,11 @@ def loss_causes(facts: Facts, rows: Int) -> list[Cause]:
     return causes
 
 
+def nearest_fault(facts: Facts, row: int) -> str:
+    """Return the id of the fault that the time of a lost send suggests, whatever ended its term; or `UNATTRIBUTED`."""
+    return _SuspectedFaults(facts, facts.group_of(int(facts.send_queue[row])), ()).cause_by_time(row).fault
+
+
 class _SuspectedFaults:
     """The faults that may have caused the losses of one group. Commands are left to the explanation of a loss."""
 
@@ -92,13 +98,13 @@ class _SuspectedFaults:
 
 def _direct_faults(facts: Facts, group: str) -> list[Window]:
     """Return the faults that targeted a broker group or its nodes, without operators' commands. The promotion of a
-    follower counts only if there is no other fault."""
+    follower, or a mild fault, counts only if there is no other."""
     names = {group}
     if group in facts.history.meta.groups:
         names.update(facts.history.meta.groups[group].nodes)
     faults = [window for window in facts.windows if not window.is_command and window.touches(names)]
-    without_promotions = [fault for fault in faults if not fault.has_only(Effect.PROMOTES)]
-    return without_promotions or faults
+    strong = [fault for fault in faults if fault.size is not FaultSize.MILD]
+    return [fault for fault in strong if not fault.has_only(Effect.PROMOTES)] or strong or faults
 
 
 def _faults_affecting_group(facts: Facts, group: str) -> list[Window]:

@@ -7,6 +7,7 @@ from functools import cached_property
 from typing import Final
 
 from checkers.check_names import CheckCode
+from checkers.facts.loss_causes import UNATTRIBUTED
 from checkers.fault_row import Proof
 from checkers.latency_names import LAB_WAIT, SEND, SKIPPED, UNDISTURBED_SEND, quantile_ms
 from checkers.linearizability_result import NO, READS, SENDS, UNKNOWN, YES
@@ -31,6 +32,7 @@ class Figure:
 
 
 LOST: Final = Figure("lost", "lost messages", is_count=True)
+_LOST_WITHOUT_FAULT: Final = Figure("lost_unattributed", "  by no known fault", is_count=True, shown_from=1)
 NEVER_HANDLED: Final = Figure("never_handled", "never handled", is_count=True, shown_from=1)
 DOWNTIME: Final = Figure("rto_s", "longest downtime, s", subject=Subject.DOWNTIME)
 MEDIAN: Final = Figure("undisturbed_p50_ms", "median latency, ms", subject=Subject.LATENCY)
@@ -87,6 +89,8 @@ class Run:
         if outcome.lost is not None:
             figures[LOST] = (outcome.lost, outcome.lost + (outcome.undecided or 0))
             figures.update(_losses_of_faults(outcome))
+            least, most = outcome.check(CheckCode.LOSS_PER_FAULT).figure(f"RPO {UNATTRIBUTED} messages") or (0, 0)
+            figures[_LOST_WITHOUT_FAULT] = (least, most)
         if outcome.rto_s is not None:
             figures[DOWNTIME] = outcome.rto_s
         for figure, (quantity, quantile) in _QUANTILE_OF_FIGURE.items():
@@ -212,7 +216,8 @@ class Comparison:
         """All figures in the order of the table, with one for each fault of any decided run."""
         of_faults = (figure for run in self.runs if run.is_decided for figure in run.figures if figure.fault)
         of_service = (DOWNTIME, _FAILOVER, _FAILED_SENDS, _SKIPPED_SENDS, _REDELIVERED)
-        return [LOST, *dict.fromkeys(of_faults), NEVER_HANDLED, *of_service, *_QUANTILE_OF_FIGURE, RATE]
+        losses = (LOST, *dict.fromkeys(of_faults), _LOST_WITHOUT_FAULT)
+        return [*losses, NEVER_HANDLED, *of_service, *_QUANTILE_OF_FIGURE, RATE]
 
     @cached_property
     def linearizable_subjects(self) -> list[str]:

@@ -21,7 +21,7 @@ from lab.batch.comparison.page import write_files
 from lab.batch.comparison.table import render_text
 from lab.commands.cli import main
 from lab.errors import ExitCode
-from lab.finished_runs.outcome import Fault, Outcome, read_outcome
+from lab.finished_runs.outcome import Check, Fault, Outcome, read_outcome
 from lab.plan_checks.options import RunOptions
 from lab.plans.planfile import tables_text
 from tests.simulated import SMALL
@@ -158,6 +158,12 @@ def test_a_range_includes_what_may_be_lost_and_an_outage_without_an_end():
 def fault(title, lost, *, is_cause=True, proof="true", no_risk=None):
     rpo = {"rpo_count": [lost, lost], "proven": is_cause}
     return Fault(title=title, rpo=rpo, injection_proof=proof, no_risk=no_risk)
+
+
+def test_a_loss_that_belongs_to_no_fault_has_a_row_of_its_own():
+    losses = Check(checker="C16", metrics={"RPO unattributed messages": [7, 7]})
+    figures = cell_of(VALID, replace(LOSING, faults=(fault("kill", 0),), records=(losses,)))["figures"]
+    assert (figures["lost:kill"], figures["lost_unattributed"]) == ([0, 0], [0, 7])
 
 
 def test_faults_are_matched_by_title_and_only_tested_ones_count_as_harmless():
