@@ -102,8 +102,7 @@ class ExcuseKind(StrEnum):
     """A route is wrong while a fault hits the name server, the leader or the link between them, or for the time of a
     registration afterwards. Routes also differ for that long after queues were added, or a replaced master returned."""
     DISTURBED_NODES = "disturbed-nodes"
-    """A node is slow after a fault that can change its work, or grows only during such faults and the warm-up after
-    them."""
+    """A node is slow, or grows, only during faults that can change its work and the warm-up after them."""
     MACHINE_STALL = "machine-stall"
     """A silence, a timeout, a stale route or a gap between polls lies in a recorded pause of the lab or stall of its
     disk, or in an election that began with it. The rest of a silence must be within the window."""
@@ -118,6 +117,7 @@ _REMEDY_BY_KIND: Final = {
     ExcuseKind.DEGRADED_NODE: "Run again without that fault, or with `pause` in its place.",
     ExcuseKind.LEASE: "Set locks_expire in the workload to the lease in seconds.",
     ExcuseKind.KEPT_KEY: "Set kept_keys in the workload: True if such keys must last, or else False.",
+    ExcuseKind.DISTURBED_NODES: "Run again without faults.",
     ExcuseKind.CLOCK: "Run again without that step.",
     ExcuseKind.PREFETCH: "Run again with a shorter load.handling.",
     ExcuseKind.OLDER_COMMIT: "Run again with one consumer.",

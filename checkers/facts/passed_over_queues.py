@@ -67,18 +67,18 @@ def _possible_consumers(facts: Facts, members: Members, silence: Silence) -> Mas
     receipt_times = [one.received_at[np.isin(one.queue, silence.queues)] for one in members.received]
     last_receipt = max(int(times[times <= silence.begin].max(initial=0)) for times in receipt_times)
     has_received = np.array([(times >= min(last_receipt, silence.due_since)).any() for times in receipt_times])
-    if has_received.any() and not _have_members_changed(facts, silence):
+    if has_received.any() and not have_members_changed(facts, silence.begin, silence.end):
         return has_received
     return np.ones_like(has_received)
 
 
-def _have_members_changed(facts: Facts, silence: Silence) -> bool:
-    """Tell whether a fault stopped or started clients during a silence, or within the recovery time before it."""
-    since = silence.begin - allowed_recovery_ns(facts.history.meta)
+def have_members_changed(facts: Facts, begin: int, end: int) -> bool:
+    """Tell whether a fault stopped or started clients during a span, or within the recovery time before it."""
+    since = begin - allowed_recovery_ns(facts.history.meta)
     return any(
         absent_hosts(facts.history, fault) or fault.has(Effect.CHANGES_CONSUMERS)
         for fault in facts.windows
-        if fault.inject_begin < silence.end and since < fault.heal_end
+        if fault.inject_begin < end and since < fault.heal_end
     )
 
 

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
+from itertools import chain
 from typing import Any, Final, NamedTuple
 
 import numpy as np
@@ -180,7 +181,7 @@ def _compare_with_peers(run: _Run, reporter: NodeFindings, all_times: Sequence[R
     reporter.findings.details["answers ms"] = [_median_row(times) for times in with_enough_answers(all_times)]
     middle_ns = _middle_of_load_ns(run.facts)
     second_half = [times.later(middle_ns) for times in all_times]
-    _report_slower(run, reporter, [*slow_nodes(all_times), *slow_nodes(second_half)])
+    _report_slower(run, reporter, [all_times, second_half])
 
 
 def _middle_of_load_ns(facts: Facts) -> int:
@@ -460,13 +461,24 @@ def _median_row(times: ResponseTimes) -> dict[str, Any]:
     return {"node": times.node, "what": times.kind, "median": median_ms, "answers": len(times.asked_at)}
 
 
-def _report_slower(run: _Run, reporter: NodeFindings, comparisons: Iterable[PeerComparison]) -> None:
-    """Report nodes that are slower than their peers, only once for each node and kind of request."""
+def _report_slower(run: _Run, reporter: NodeFindings, periods: Sequence[Sequence[ResponseTimes]]) -> None:
+    """Report nodes that are slower than their peers in one of these `periods`, once for each kind of request."""
     first: dict[tuple[str, str], PeerComparison] = {}
-    for comparison in comparisons:
+    for comparison in chain.from_iterable(map(slow_nodes, periods)):
         first.setdefault((comparison.times.node, comparison.times.kind), comparison)
     for (node, _kind), comparison in first.items():
-        reporter.report("slower", node, comparison.text(), lacked_cpu=has_lacked_cpu(run.cpu_times, comparison))
+        lacked_cpu = has_lacked_cpu(run.cpu_times, comparison)
+        is_slow_anyway = any(_is_slow_without_faults(run, reporter, comparison.times, period) for period in periods)
+        is_explained = lacked_cpu or not is_slow_anyway
+        reporter.report("slower", node, comparison.text(), lacked_cpu=lacked_cpu, is_cause_proven=is_explained)
+
+
+def _is_slow_without_faults(
+    run: _Run, reporter: NodeFindings, slow: ResponseTimes, all_times: Sequence[ResponseTimes]
+) -> bool:
+    """Tell whether a node is also slower than its peers outside the faults and the warm-ups after them."""
+    undisturbed = [times.only(~_disturbed_times(run, reporter, slow.node, times.asked_at)) for times in all_times]
+    return any((one.times.node, one.times.kind) == (slow.node, slow.kind) for one in slow_nodes(undisturbed))
 
 
 CHECKER: Final = Checker(

@@ -72,9 +72,12 @@ class ResponseTimes:
 
     def later(self, since: int) -> ResponseTimes:
         """Return the response times of the requests that were sent at `since` or later."""
-        first = int(np.searchsorted(self.asked_at, since))
+        return self.only(self.asked_at >= since)
+
+    def only(self, is_kept: Mask) -> ResponseTimes:
+        """Return the response times of the marked requests."""
         return replace(
-            self, asked_at=self.asked_at[first:], answered_at=self.answered_at[first:], host=self.host[first:]
+            self, asked_at=self.asked_at[is_kept], answered_at=self.answered_at[is_kept], host=self.host[is_kept]
         )
 
 

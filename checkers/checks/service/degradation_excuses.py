@@ -9,10 +9,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
+import numpy as np
+
 from checkers.checks.service.changed_consumers import vacancy_excuse
 from checkers.checks.service.owed_progress import last_send, participants
+from checkers.checks.service.queue_stalls import queue_stalls
 from checkers.checks.service.stall_search import GroupSends, stalls_of_all_readers
 from checkers.checks.service.stalls import Stall, is_machines_stall
+from checkers.checks.service.waiting_consumers import reads_under_load
 from checkers.excuses import LISTED, Excuse, ExcuseKind, span_s
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import DEGRADES, Effect
@@ -56,7 +60,7 @@ def _stalls_despite(facts: Facts, group: str, counted: Sequence[Window]) -> list
     stalls = [*sends.stalls(), *stalls_of_all_readers(facts, group, sends.allowed_silence_ns, [])]
     return [
         stall
-        for stall in stalls
+        for stall in (*stalls, *queue_stalls(facts, group, sends.allowed_silence_ns, stalls, []))
         if stall.what != "idle"
         and not is_machines_stall(facts, stall, sends.allowed_silence_ns)
         and not vacancy_excuse(facts, group, stall.consumer_group, (stall.begin, stall.end))
@@ -119,16 +123,24 @@ def _spares_needed_links(facts: Facts, fault: Window, stall: Stall) -> bool:
 
 
 def _unused_client_links(facts: Facts, stall: Stall) -> set[frozenset[str]]:
-    """Return the links between clients and replicas that never led, if sends stall and name servers route them.
+    """Return the links between clients and the replicas that never served them, if name servers route the clients.
 
-    On other systems a client may reach the leader through a follower, and on any system a consumer may read from one.
+    On other systems a client may reach the leader through a follower.
     """
     meta = facts.history.meta
     leaders = {period.node for period in leaderships(facts, stall.group)}
-    if stall.what != "send" or not meta.abilities.has_name_servers or not leaders:
+    serving = leaders if stall.what == "send" else _nodes_read_from(facts)
+    if not (meta.abilities.has_name_servers and leaders and serving):
         return set()
-    followers = set(meta.groups[stall.group].nodes) - leaders
+    followers = set(meta.groups[stall.group].nodes) - leaders - serving
     return {frozenset((meta.host_of(node), client)) for node in followers for client in meta.clients}
+
+
+def _nodes_read_from(facts: Facts) -> set[str]:
+    """Return the nodes that the reads of the load name. Some client libraries name none."""
+    history = facts.history
+    numbers = np.unique(history.reads.node[reads_under_load(facts)]).tolist()
+    return {node for number in numbers if number >= 0 and (node := history.meta.node_at(history.nodes[number]))}
 
 
 def _needed_hosts(facts: Facts, stall: Stall) -> set[str]:
@@ -169,7 +181,7 @@ def _excuse(stall: Stall, faults: Sequence[Window], *, is_explained: bool) -> Ex
     return Excuse(
         kind=ExcuseKind.DEGRADED_NODE,
         source=joined([f"{fault.title} ({fault.id})" for fault in faults], 3),
-        harm=f"{(stall.end - stall.onset) / 1e9:.1f} s without {missing} from {stall.group}",
+        harm=f"{(stall.end - stall.onset) / 1e9:.1f} s without {missing} from {stall.queue or stall.group}",
         evidence=tuple(proofs[:LISTED]) if is_explained else (),
         steps=tuple(fault.id for fault in faults),
         span_s=span_s(stall.onset, stall.end),

@@ -25,6 +25,7 @@ from checkers.checks.service.owed_progress import (
     Obligation,
     last_send,
 )
+from checkers.checks.service.queue_stalls import queue_stalls
 from checkers.checks.service.repeated_grace import repeated_grace_excuses
 from checkers.checks.service.stall_search import (
     GroupSends,
@@ -304,6 +305,7 @@ def _report_group_stalls(facts: Facts, group: str, findings: Findings) -> tuple[
     stalls = [*sends.stalls(), *stalls_of_all_readers(facts, group, sends.allowed_silence_ns, findings.excuses)]
     stalls = [stall for stall in stalls if not is_machines_stall(facts, stall, sends.allowed_silence_ns)]
     with_requests = [stall for stall in stalls if stall.what != "idle"]  # "idle": clients requested nothing
+    with_requests += queue_stalls(facts, group, sends.allowed_silence_ns, stalls, findings.excuses)
     _report_longest_first(facts, with_requests, findings)
     findings.excuses += degradation_excuses(facts, group, reported=with_requests)
     findings.excuses += repeated_grace_excuses(facts, group, reported=with_requests)
@@ -338,6 +340,7 @@ def _other_cause_text(facts: Facts, stall: Stall, pauses: Sequence[Span]) -> str
         or machine_pause_excuse(facts, stall, pauses)
         or overload_excuse(facts, stall)
         or rebalance_text(facts, stall.group, stall.consumer_group, (stall.begin, stall.end))
+        or ("; but other queues delivered, so the client may be the reason" if stall.queue else "")
     )
 
 

@@ -60,7 +60,7 @@ def stalls_of_all_readers(
         allowed_ns += round((meta.claims.redelivery_s or 0) * 1e9)
     for readers in readers_of(facts, queues_of(facts, group)):
         usual_read_ns = readers.usual_ns
-        yield from _delivery_stalls(facts, group, readers, allowed_ns + usual_read_ns, excuses, owed)
+        yield from delivery_stalls(facts, group, readers, allowed_ns + usual_read_ns, excuses, owed)
 
 
 class GroupSends:
@@ -127,7 +127,7 @@ def _strictly_between(sorted_times: Int, begin: int, end: int) -> Int:
     return sorted_times[np.searchsorted(sorted_times, begin, side="right") : np.searchsorted(sorted_times, end)]
 
 
-def _delivery_stalls(
+def delivery_stalls(
     facts: Facts, group: str, readers: Readers, allowed_ns: int, excuses: list[Excuse], owed: list[Obligation] | None
 ) -> Iterator[Stall]:
     """Yield the stalls in which a broker group had to deliver, but its waiting readers got nothing.
@@ -145,10 +145,10 @@ def _delivery_stalls(
                 if readers.were_passed_over(due_since, gap_end, allowed_ns):
                     yield replace(stall, were_consumers_busy=True)
                 else:
-                    excuses += _backlog_excuses(facts, stall)
+                    excuses += backlog_excuses(facts, stall)
 
 
-def _backlog_excuses(facts: Facts, stall: Stall) -> Iterator[Excuse]:
+def backlog_excuses(facts: Facts, stall: Stall) -> Iterator[Excuse]:
     """Yield the excuse for a stall in which consumers were busy. Those that neither worked nor asked need none."""
     if handlings := handlings_during(facts.history, stall.begin, stall.end):
         yield Excuse(

@@ -44,6 +44,7 @@ class Stall:
     has_ended: bool = True
     onset: int = 0
     were_consumers_busy: bool = False  # with messages of other groups
+    queue: str = ""  # set if only this queue of the group stalled
 
 
 def fault_of_stall(facts: Facts, stall: Stall) -> str | None:
@@ -72,7 +73,8 @@ def _symptom_text(meta: Meta, stall: Stall) -> str:
     """Return what clients saw of a stall, such as "broker-a acknowledged none of 12 sends"."""
     if stall.what != "send":
         receiver = f" to the consumer group {stall.consumer_group}" if stall.consumer_group else ""
-        return f"nothing was delivered from {stall.group}{receiver} although {stall.count} acknowledged messages waited"
+        source = stall.queue or stall.group
+        return f"nothing was delivered from {source}{receiver} although {stall.count} acknowledged messages waited"
     if meta.words.acknowledgement:
         return f"{stall.group} answered none of {stall.count} sends with {meta.words.acknowledgement}"
     return f"{stall.group} acknowledged none of {stall.count} {meta.send_word}s"

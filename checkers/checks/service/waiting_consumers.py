@@ -74,6 +74,11 @@ class Readers:
         topics = {split_queue(history.queues[queue]).topic for queue in np.unique(self.queue).tolist()}
         return members_of(history, member_threads(history.meta, self.consumer_group, topics))
 
+    @property
+    def may_be_busy_unseen(self) -> bool:
+        """Whether handling takes time, and nothing records when these readers asked for more messages."""
+        return bool(self.facts.history.meta.handling_ns) and self.asked is None and not self._members.occupied
+
     def waited(self, low: int, high: int, window: int) -> tuple[int, int]:
         """Return since when a reader waited in vain (`high` if none did), and how many messages were due.
 

@@ -16,6 +16,7 @@ import numpy as np
 from checkers.check_names import CheckCode
 from checkers.checks.declaration import Checker
 from checkers.checks.soundness.disturbed_runs import lack_of_load_text
+from checkers.checks.soundness.scattered_timeouts import scattered_timeout_excuses
 from checkers.checks.soundness.unanswered_operations import UNANSWERED_LEAST as UNANSWERED_LEAST
 from checkers.checks.soundness.unanswered_operations import inside_windows as inside_windows
 from checkers.checks.soundness.unanswered_operations import operations as operations
@@ -177,6 +178,7 @@ def _check_activity(facts: Facts, findings: Findings) -> None:
         _require_calls(facts, require)
     _require_attempts(facts, require)
     _require_answers(facts, require)
+    findings.excuses += scattered_timeout_excuses(facts)
     _require_planned_faults(facts, require)
 
 

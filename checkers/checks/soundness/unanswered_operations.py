@@ -75,9 +75,9 @@ def _undisturbed_operations(facts: Facts, invoked: Int) -> tuple[Mask, list[Mask
     and the sends of the whole run.
     """
     history = facts.history
-    ended_at = _end_times(history, invoked)
+    ended_at = end_times(history, invoked)
     is_send = np.isin(invoked, history.sends.invoked[history.sends.is_from_workload])
-    is_undisturbed = _is_outside_faults(facts, invoked, ended_at, is_send)
+    is_undisturbed = is_outside_faults(facts, invoked, ended_at, is_send)
     # A queue without offsets must first take back the previous reader's messages, so a final read (drain) may time out.
     # That is ignored if its retry succeeded.
     if not history.meta.abilities.has_positions:
@@ -85,7 +85,7 @@ def _undisturbed_operations(facts: Facts, invoked: Int) -> tuple[Mask, list[Mask
     return is_undisturbed, _early_and_all_send_masks(facts, invoked, ended_at, is_send=is_undisturbed & is_send)
 
 
-def _end_times(history: History, invoked: Int) -> Int:
+def end_times(history: History, invoked: Int) -> Int:
     """Return when the operations with these invocation events ended; NEVER for one that did not."""
     completions = history.events.partner[invoked]  # event indices; -1 without a completion
     return np.where(completions >= 0, history.events.time[completions], NEVER)
@@ -123,7 +123,7 @@ def _set_with_most_unanswered(is_unanswered: Mask, whole: Mask, subsets: list[Ma
     return max([whole, *significant], key=lambda members: (is_unanswered & members).sum() / max(members.sum(), 1))
 
 
-def _is_outside_faults(facts: Facts, invoked: Int, end: Int, is_send: Mask) -> Mask:
+def is_outside_faults(facts: Facts, invoked: Int, end: Int, is_send: Mask) -> Mask:
     """Mark the operations that overlap neither a fault of the cluster or of their client, nor the time allowed for the
     recovery from it. `invoked` has their event indices, and `end` the times of their answers."""
     events = facts.history.events

@@ -322,6 +322,17 @@ def test_a_node_much_slower_than_its_fellow_is_found_unless_it_had_no_processor(
     assert types(late) == {("slower", A)}, "most of its answers came soon"
 
 
+@pytest.mark.parametrize(
+    ("slow_s", "expected"), [((0, 16), Validity.UNKNOWN), ((8, 16), Validity.UNKNOWN), ((8, 14), Validity.VALID)]
+)
+def test_a_fault_explains_a_slow_node_only_until_it_has_warmed_up_again(slow_s, expected):
+    def took(node, number):
+        return 12 if node == A and slow_s[0] <= number / RATE < slow_s[1] else 1
+
+    record = steady(ops=8000, took=took, fault="pause", fault_s=(8, 10))
+    assert (record.valid, record.counts["slower (note)"]) == (expected, 1)
+
+
 def test_answers_that_slow_down_with_the_whole_machine_are_no_growth() -> None:
     """Clients wait ever longer for a CPU, and the node does not. One that has more and more to do is found."""
     busy = client(24, turns=lambda t: t // MS, delayed_ns=lambda t: t / S * t / 6)  # 8 ms at each turn in the end

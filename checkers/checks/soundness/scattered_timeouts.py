@@ -1,0 +1,81 @@
+"""Finds sends that keep going unanswered during a fault too small to explain that. A part of C0.
+
+The gate `info_ratio` counts only operations outside faults. A series of unanswered sends is an outage, which other
+checks judge. What remains are single unanswered sends between quick acknowledgements.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import Final
+
+import numpy as np
+
+from checkers.checks.bystander_faults import hits_only_bystanders
+from checkers.checks.soundness.unanswered_operations import UNANSWERED_LEAST, end_times, is_outside_faults
+from checkers.excuses import Excuse, ExcuseKind, span_s
+from checkers.facts.facts import Facts
+from checkers.facts.fault_effects import DEGRADES
+from checkers.facts.fault_sizes import FaultSize
+from checkers.facts.fault_windows import Window
+from checkers.facts.rivals import faults_during
+from checkers.history.columns import INFO, OK, Int, Mask
+from checkers.text.formatting import joined
+
+QUICK_SHARE_OF_TIMEOUT: Final = 0.5
+
+
+def scattered_timeout_excuses(facts: Facts) -> Iterator[Excuse]:
+    """Yield an excuse without evidence if such sends exceed `info_ratio` while only small faults act."""
+    small = [fault for fault in facts.cluster_windows if _is_small(facts, fault)]
+    if not small:
+        return
+    history = facts.history
+    invoked, rows = np.unique(history.sends.invoked, return_index=True)  # a batch counts once
+    ended_at = end_times(history, invoked)
+    is_load = history.sends.is_from_workload[rows]
+    without_small = replace(facts, windows=tuple(fault for fault in facts.windows if fault not in small))
+    is_counted = is_load & is_outside_faults(without_small, invoked, ended_at, is_load)
+    is_counted &= ~is_outside_faults(facts, invoked, ended_at, is_load)
+    sent_at = history.events.time[invoked[is_counted & _are_scattered(facts, rows, ended_at)]]
+    total = np.count_nonzero(is_counted)
+    if len(sent_at) < UNANSWERED_LEAST or len(sent_at) <= history.meta.gate_values().info_ratio * total:
+        return
+    first, last = int(sent_at[0]), int(sent_at[-1])
+    suspects = faults_during(small, first, last) or small
+    yield Excuse(
+        kind=ExcuseKind.DEGRADED_NODE,
+        source=joined([f"{fault.title} ({fault.id})" for fault in suspects], 3),
+        harm=f"that sends kept going unanswered between quick answers (at least {len(sent_at):,} of {total:,})",
+        evidence=(),
+        steps=tuple(fault.id for fault in suspects),
+        span_s=span_s(first, last),
+    )
+
+
+def _is_small(facts: Facts, fault: Window) -> bool:
+    """Tell whether a fault is a moderate delay, or has an unknown size and leaves all leaders alone."""
+    if fault.size is FaultSize.UNKNOWN:
+        return fault.has_only(*DEGRADES) and hits_only_bystanders(facts, fault)
+    return fault.size is FaultSize.MODERATE
+
+
+def _are_scattered(facts: Facts, rows: Int, ended_at: Int) -> Mask:
+    """Mark the unanswered sends whose client's previous and next send to that queue were acknowledged quickly.
+
+    The first one of each client and queue is not marked, since one election explains it. `rows` are in order of time.
+    """
+    history = facts.history
+    sends = history.sends
+    thread = sends.process[rows] % max(history.meta.threads, 1)
+    thread_and_queue = (facts.send_queue[rows].astype(np.int64) + 1) * 2**32 + thread
+    took_ns = ended_at - history.events.time[sends.invoked[rows]]
+    is_quick = (sends.type[rows] == OK) & (took_ns < QUICK_SHARE_OF_TIMEOUT * history.meta.operation_timeout_ns)
+    order = np.argsort(thread_and_queue, kind="stable")
+    previous, current, following = order[:-2], order[1:-1], order[2:]
+    is_enclosed = is_quick[previous] & is_quick[following] & (thread_and_queue[previous] == thread_and_queue[following])
+    single = current[is_enclosed & (sends.type[rows[current]] == INFO)]
+    is_scattered = np.zeros(len(rows), dtype=bool)
+    is_scattered[single[1:]] = np.diff(thread_and_queue[single]) == 0
+    return is_scattered
