@@ -5,6 +5,7 @@ A row has a method `run(seed, step, folder)`, which returns an `Outcome`; `step`
 
 from dataclasses import dataclass
 from enum import StrEnum
+from pathlib import Path
 
 from checkers.history.files import read_events
 from checkers.judgement import judge
@@ -12,9 +13,13 @@ from checkers.verdict import Validity
 from lab.campaigns.flawtable import FIRST_SEED
 from lab.errors import PlanError
 from lab.recording.merge import merge_journals, remove_journals
-from tests.matrix.rewritten_faults import injected_step, rewritten
+from tests.matrix.rewritten_faults import injected_step, rewritten, without_step
+from tests.matrix.steps import LASTING_STEPS
 
 SEEDS = range(FIRST_SEED, FIRST_SEED + 6)
+REPETITIONS = 12
+REPETITION_OFFSET = 1_000_000
+"""Each repetition of a cell adds this to its seed, and keeps the load."""
 
 
 class Cell(StrEnum):
@@ -33,6 +38,7 @@ class Outcome:
     verdict: Validity
     by_check: dict[str, Validity]
     has_recorded_harm: bool = False
+    history: Path | None = None
 
     @property
     def failed_checks(self):
@@ -49,7 +55,8 @@ def outcome_of(run, step):
     history = run.folder.history if injected_step(step) == step else rewritten(read_events(run.folder.history), step)
     verdict = judge(history, run.folder.path)
     run.folder.verdict.write_bytes(verdict.encode())
-    return Outcome(verdict.valid, {record.name: record.valid for record in verdict.records})
+    by_check = {record.name: record.valid for record in verdict.records}
+    return Outcome(verdict.valid, by_check, history=run.folder.history)
 
 
 def cells_of(flaw, steps, folder):
@@ -57,9 +64,30 @@ def cells_of(flaw, steps, folder):
     seed, alone = _caught_alone(flaw, folder)
     for step in steps:
         try:
-            yield step, cell_of(alone, _outcome(flaw, seed, step, folder)) if alone else Cell.NOT_CAUGHT
+            yield step, _cell(flaw, seed, alone, step, folder) if alone else Cell.NOT_CAUGHT
         except PlanError:
             yield step, Cell.REFUSED
+
+
+def _cell(flaw, seed, alone, step, folder):
+    """Run one cell. A lasting step changes the timing, so a flaw that needs a race may do nothing that clients see.
+    Such a run is repeated with other seeds, and the cell stays hidden unless one of them is caught."""
+    for repetition in range(REPETITIONS):
+        outcome = _outcome(flaw, seed + repetition * REPETITION_OFFSET, step, folder)
+        cell = cell_of(alone, outcome)
+        if cell is Cell.NO_HARM and repetition:
+            continue
+        if cell is not Cell.HIDDEN or not _passes_without_step(alone, outcome, injected_step(step)):
+            return cell
+    return Cell.HIDDEN
+
+
+def _passes_without_step(alone, outcome, step):
+    """Tell whether the checks that catch the flaw also pass a run if they do not know of its lasting step."""
+    if step not in LASTING_STEPS:
+        return False
+    verdict = judge(without_step(read_events(outcome.history), step), outcome.history.parent)
+    return all(verdict.record(check).valid is Validity.VALID for check in alone.failed_checks)
 
 
 def _caught_alone(flaw, folder):

@@ -44,7 +44,8 @@ class ModelDefect:
         scenario = _extended(self.scenario, seed, step)
         run, record = recorded_run(scenario, folder)
         truth = (TransactionTruth if scenario.transactions else Truth)(scenario, record)
-        return replace(outcome_of(run, step), has_recorded_harm=bool(truth.why_not_valid()))
+        has_harm = bool(truth.why_not_valid()) or record.have_replicas_diverged
+        return replace(outcome_of(run, step), has_recorded_harm=has_harm)
 
 
 @dataclass(frozen=True)

@@ -31,6 +31,16 @@ def rewritten(events, step):
     return [replace(meta, value=meta.value | {"expected_faults": {}}), *(_changed(event, changes) for event in rest)]
 
 
+def without_step(events, step):
+    """Return the events of a run as if an injected step had not been recorded."""
+    meta, *rest = events
+    ids = {one["id"] for one in _injections(rest) if f"{one['kind']}:{one['asked']}" == step}
+    assert ids, f"{step} was not injected"
+    kept = (event for event in rest if not (_is_of_fault(event) and event.value.get("id") in ids))
+    renumbered = (replace(event, index=index) for index, event in enumerate(kept, 1))
+    return [replace(meta, value=meta.value | {"expected_faults": {}}), *renumbered]
+
+
 def _injections(events):
     values = (event.value for event in events if _is_of_fault(event))
     return [value for value in values if value.get("action") == "inject" and value.get("targets")]

@@ -9,7 +9,7 @@ from lab.plan_checks.checked_plan import check_plan
 from lab.run.runner import record_plan
 from nemesis.effects import Need
 from nemesis.vocabulary import effects_of
-from tests.matrix.cells import SEEDS, outcome_of
+from tests.matrix.cells import REPETITION_OFFSET, SEEDS, outcome_of
 from tests.matrix.rewritten_faults import injected_step
 from tests.matrix.steps import BEFORE_END_S, BUSY, BUSY_SHARE, period_of
 from tests.model.additions import FAULT_S
@@ -46,7 +46,7 @@ class SimulatedFlaw:
     def _tables(self, seed, step):
         """Return the row's tables with a step, and with what that step needs."""
         limit_s = self._time_limit_s(seed)
-        load = LIGHT_LOAD | self.row.tables.get("load", {}) | {"rate": RATE_BY_SEED[seed]}
+        load = LIGHT_LOAD | self.row.tables.get("load", {}) | {"rate": RATE_BY_SEED[seed % REPETITION_OFFSET]}
         load |= LOAD_BY_FLAW.get(self.row.name, {})
         judge = {"gates": GATES} | self.row.tables.get("judge", {})
         if allowed := judge.get("bounds", {}).get("redelivered"):  # the row's bound is meant for the row's rate

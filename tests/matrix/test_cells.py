@@ -33,6 +33,14 @@ def test_a_step_that_resembles_an_excuse_leaves_the_flaw_invalid(flaws, name, st
     assert dict(cells_of(flaws[name], [step], tmp_path)) == {step: Cell.INVALID}
 
 
+def test_a_step_that_does_excuse_the_flaw_gets_no_repetition(flaws, tmp_path, monkeypatch):
+    step = "line:follower,delay=60ms"
+    assert dict(cells_of(flaws["model:silence"], [step], tmp_path / "sound")) == {step: Cell.UNKNOWN}
+    monkeypatch.setattr("checkers.checks.soundness.history_sound.scattered_timeout_excuses", lambda facts: ())
+    assert dict(cells_of(flaws["model:silence"], [step], tmp_path)) == {step: Cell.HIDDEN}
+    assert len(list((tmp_path / step).glob("model/*/verdict.json"))) == 1
+
+
 def test_each_kind_of_fault_has_either_a_column_or_a_reason():
     with_column = {step.partition(":")[0] for step in harmless_steps()}
     assert {kind.word for kind in all_kinds()} - with_column == set(WITHOUT_MILD_FORM)

@@ -255,6 +255,7 @@ class Broker:
                 del self.record.damaged[kind, node]
         hiding = [self.record.damaged.get((HIDE_TOPIC, node)) for node in self.nodes]
         for partition in self.partitions:
+            self.record.have_replicas_diverged |= partition.has_diverged()
             if all(hiding):
                 for entry in partition.entries:
                     entry.message.taken = Fate(frozenset([KILL]), hiding[-1].at_s, frozenset(hiding))

@@ -60,6 +60,11 @@ class Partition:
         self._flush_s = self._rng.uniform(0, self._scenario.behaviour.flush_s)
         self._deposing = frozenset()  # the faults behind the last election
 
+    def has_diverged(self):
+        """Tell whether a replica holds an entry that the leader lacks at that place."""
+        of_leader = list(map(id, self.replicas[self.leader].log))
+        return any(list(map(id, replica.log)) != of_leader[: len(replica.log)] for replica in self.replicas.values())
+
     # --- what clients see
 
     def server(self, host):

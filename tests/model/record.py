@@ -127,6 +127,7 @@ class Record:
     brokers: frozenset[str] = frozenset()
     consumer_hosts: set[str] = field(default_factory=set)
     had_two_leaders: bool = False
+    have_replicas_diverged: bool = False  # in the end
     reads_under_load: int = 0
     handovers: int = 0
     slow_requests: int = 0  # the writes to a slow disk
