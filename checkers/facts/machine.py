@@ -25,6 +25,7 @@ from checkers.history.machine_events import (
     MACHINE_CPU,
     MACHINE_STALL,
     MEMORY_KILL,
+    MIN_STALL_NS,
     CpuReading,
     MachineStall,
     MemoryKill,
@@ -112,6 +113,26 @@ def excused_spans(facts: Facts) -> list[Span]:
 def excused_ns(facts: Facts, begin: int, end: int) -> int:
     """Return how much of the time from `begin` to `end` the rules about time leave out."""
     return sum(until - since for since, until in clip_spans(excused_spans(facts), begin, end))
+
+
+def did_load_ignore(facts: Facts, stall: RecordedStall) -> bool:
+    """Tell whether sends were acknowledged in the middle of a stall of the disk, so that they do not wait for it."""
+    if stall.kind is not StallKind.DISK:
+        return False
+    margin_ns = MIN_STALL_NS // 2
+    acknowledged_at = facts.history.events.time[facts.history.sends.returned[facts.is_acknowledged_by_send]]
+    return bool(((stall.begin + margin_ns < acknowledged_at) & (acknowledged_at < stall.end - margin_ns)).any())
+
+
+def excused_silence_ns(facts: Facts, begin: int, end: int) -> int:
+    """Return how much of a cluster's silence the machine is shown to have caused.
+
+    That is the longest stall in it which held up the load. Stalls do not add up, since a cluster can serve between two.
+    """
+    stalls = recorded_stalls(facts) if facts.excuses_stalls else ()
+    overlapping = (stall for stall in stalls if stall.begin < end and begin < stall.settled_at)
+    spans = merge_spans((stall.begin, stall.settled_at) for stall in overlapping if not did_load_ignore(facts, stall))
+    return max((until - since for since, until in clip_spans(spans, begin, end)), default=0)
 
 
 def is_mostly_stalled(facts: Facts, begin: int, end: int) -> bool:
@@ -272,13 +293,14 @@ def _first_and_last_mb(facts: Facts, node: str, time: int) -> tuple[int, int] | 
 class BoundDoubts:
     """Tells whether the machine may be the reason why a time has exceeded its bound."""
 
-    def __init__(self, facts: Facts) -> None:
+    def __init__(self, facts: Facts, *, with_stalls: bool = True) -> None:
         self._facts = facts
+        self._with_stalls = with_stalls
         self._killed = [killed for killed in killed_nodes(facts) if not killed.has_outgrown_limit]
 
     @cached_property
     def _stalls(self) -> list[Span]:
-        return stalled_spans(self._facts)
+        return stalled_spans(self._facts) if self._with_stalls else []
 
     def text(self, begin: int, end: int, excess_s: float) -> str:
         """Return a clause about the trouble from `begin` to `end` that explains `excess_s` seconds; "" without any."""

@@ -8,6 +8,7 @@ import msgspec
 MACHINE_STALL: Final = "machine-stall"
 MACHINE_CPU: Final = "machine-cpu"
 MEMORY_KILL: Final = "memory-kill"
+STALLED_METRIC: Final = "machine stalled s"  # of the check recovery-time: the sum of the stalls under load
 
 MIN_STALL_NS: Final = 500_000_000
 """Shorter stalls are common on a busy machine, and followers tolerate them."""

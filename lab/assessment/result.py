@@ -192,6 +192,7 @@ class Row:
     timer_spread_s: Mapping[str, float] = field(default_factory=dict, hash=False)  # of each stall, with equal settings
     without_procedure: WithoutProcedure | None = None  # of an event that follows a procedure of the manual
     remarks: tuple[Remark, ...] = ()  # of all its runs
+    machine_stalled_s: float = 0.0  # for so long this machine stalled under load, which a downtime may include
 
     @property
     def downtime_samples(self) -> int:

@@ -23,7 +23,7 @@ from checkers.checks.service.outage_scopes import send_scope
 from checkers.facts.client_absences import disturbed
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
-from checkers.facts.machine import BoundDoubts
+from checkers.facts.machine import BoundDoubts, excused_spans
 from checkers.facts.outages import STABLE_SERVICE_NS, Outage, fault_periods, outages, outages_of
 from checkers.facts.send_answers import PROMISED, REFUSED, UNANSWERED, WEAKER, send_answers
 from checkers.history.columns import DRAIN, NEVER, OK, Int, Mask
@@ -78,10 +78,23 @@ def check_latency(facts: Facts) -> Record:
     due = facts.history.intended_times()
     scheduled = replace(sends, began=due, took=sends.began + sends.took - due)
     bounds = facts.history.meta.bounds
-    _check_bounds(facts, findings, "send", bounds.send_ms, _acknowledgement_quantiles(scheduled))
+    at_best = _acknowledgement_quantiles(_instant_near_stalls(facts, scheduled)) if excused_spans(facts) else None
+    _check_bounds(facts, findings, "send", bounds.send_ms, _acknowledgement_quantiles(scheduled), at_best)
     delivery_quantiles = next(iter(_delivery_rows(facts, scheduled, [])), None) if bounds.delivery_ms else None
     _check_bounds(facts, findings, "delivery", bounds.delivery_ms, delivery_quantiles)
     return findings.record()
+
+
+def _instant_near_stalls(facts: Facts, sends: _TimedSends) -> _TimedSends:
+    """Return the sends with a latency of 0 for those that a stall of the machine, or its backlog, may have delayed."""
+    took = sends.took.copy()
+    for begin, end in excused_spans(facts):
+        caught_up_at = end + (end - begin) + facts.history.meta.operation_timeout_ns
+        took[(sends.began <= caught_up_at) & (sends.began + sends.took >= begin)] = 0
+    is_instant = sends.is_part_of_load & (took == 0)
+    return replace(
+        sends, took=took, acknowledged=sends.acknowledged | is_instant, has_returned=sends.has_returned & ~is_instant
+    )
 
 
 def _load_mode(facts: Facts, sends: _TimedSends) -> str:
@@ -361,34 +374,48 @@ def _histogram(took_ns: Int) -> list[list[float]]:
 
 
 def _check_bounds(
-    facts: Facts, findings: Findings, quantity: str, bounds: Mapping[str, float], row: dict[str, Any] | None
+    facts: Facts,
+    findings: Findings,
+    quantity: str,
+    bounds: Mapping[str, float],
+    row: dict[str, Any] | None,
+    at_best: dict[str, Any] | None = None,
 ) -> None:
     """Compare the measured latency quantiles (`row`) with the plan's limits in ms (`bounds`), such as {"p99": 50}. A
-    limit that cannot be checked makes the check undecided (`doubt`)."""
+    limit that cannot be checked makes the check undecided (`doubt`). `at_best` has the least that the quantiles would
+    be without the machine's stalls."""
     for name, bound in sorted(bounds.items()):
         if name not in QUANTILES:
             findings.doubt(f"there is no quantile {name}; there are {', '.join(QUANTILES)}")
         elif row is None:
             findings.doubt(f"no {quantity} was measured, so whether {name} is within {bound:g} ms is not known")
         else:
-            _check_quantile(facts, findings, label=f"{name} of {quantity}", quantile=row[name], bound_ms=bound)
+            is_exceeded_anyway = at_best is not None and _least_ms(at_best[name]) > bound
+            machine = BoundDoubts(facts, with_stalls=not is_exceeded_anyway)
+            _check_quantile(facts, findings, machine, f"{name} of {quantity}", quantile=row[name], bound_ms=bound)
 
 
-def _check_quantile(facts: Facts, findings: Findings, label: str, quantile: Any, bound_ms: float) -> None:
+def _least_ms(quantile: Any) -> float:
+    return float(quantile[0] if isinstance(quantile, list) else quantile)
+
+
+def _check_quantile(
+    facts: Facts, findings: Findings, machine: BoundDoubts, label: str, quantile: Any, bound_ms: float
+) -> None:
     """Report a quantile that exceeds its bound, or may do so. It is a number, or `[x, None]` for "above x"."""
     is_open_ended = isinstance(quantile, list)
-    least_ms = quantile[0] if is_open_ended else quantile
+    least_ms = _least_ms(quantile)
     relation = "is above" if is_open_ended else "is"
     text = f"{label} {relation} {least_ms:g} ms, allowed are {bound_ms:g} ms"
     if least_ms > bound_ms:
-        findings.found(_exceeded_anomaly(facts, text, excess_ms=least_ms - bound_ms))
+        findings.found(_exceeded_anomaly(facts, machine, text, excess_ms=least_ms - bound_ms))
     elif is_open_ended:
         findings.found(Anomaly("latency-exceeded", Severity.UNDECIDED, text))
 
 
-def _exceeded_anomaly(facts: Facts, text: str, excess_ms: float) -> Anomaly:
+def _exceeded_anomaly(facts: Facts, machine: BoundDoubts, text: str, excess_ms: float) -> Anomaly:
     """Return the violation of a bound. It is undecided if the machine's trouble may explain it."""
-    excuse = BoundDoubts(facts).text(facts.span.load_begin, facts.span.load_end, excess_s=excess_ms / 1e3)
+    excuse = machine.text(facts.span.load_begin, facts.span.load_end, excess_s=excess_ms / 1e3)
     if excuse:
         return Anomaly("latency-exceeded", Severity.UNDECIDED, f"{text} ({excuse})")
     return Anomaly("latency-exceeded", Severity.VIOLATION, text)

@@ -26,6 +26,7 @@ from checkers.facts.group_deliveries import RECEIVERS, deliveries_to, occurrence
 from checkers.facts.group_members import Members, members_of
 from checkers.facts.held_messages import ready_times
 from checkers.facts.idle_time import IdleTime
+from checkers.facts.machine import is_mostly_stalled
 from checkers.facts.outages import (
     MIN_OUTAGE_NS,
     FaultPeriod,
@@ -213,6 +214,7 @@ class Standstills:
         for scope in scopes:
             classifier = self.for_scope(scope)  # considers only the consumers of this scope
             stalls += classifier._unexplained_stalls(scope)
+        stalls = [stall for stall in stalls if not is_mostly_stalled(self._facts, *stall.certain_span)]
         return max(stalls, key=lambda outage: outage.certain_end - outage.certain_begin, default=None)
 
     def _unexplained_stalls(self, scope: ScopeOperations) -> list[Outage]:

@@ -39,7 +39,7 @@ from checkers.facts.fault_windows import Window
 from checkers.facts.group_outages import GroupOutage, group_outages
 from checkers.facts.idle_time import IdleTime
 from checkers.facts.load_shortfall import skipped_operations
-from checkers.facts.machine import BoundDoubts, is_mostly_stalled, longest_processor_wait
+from checkers.facts.machine import BoundDoubts, excused_ns, longest_processor_wait
 from checkers.facts.new_clients import new_clients
 from checkers.facts.outages import (
     MIN_OUTAGE_NS,
@@ -53,6 +53,7 @@ from checkers.facts.send_answers import (
 )
 from checkers.fault_row import Proof
 from checkers.history.columns import NEVER, Int, Mask
+from checkers.history.machine_events import STALLED_METRIC
 from checkers.latency_names import SKIPPED
 from checkers.summary import RECOVERY_VERSION, RecoveryState, outage_text
 from checkers.verdict import Anomaly, Findings, Record, Severity
@@ -96,6 +97,8 @@ def check_recovery_time(facts: Facts) -> Record:
     _drop_figures_of_failed_injections(facts, findings)
     if skipped := skipped_operations(facts.history):
         findings.counts[SKIPPED] = skipped
+    if stalled_ns := excused_ns(facts, facts.span.load_begin, facts.span.load_end):
+        findings.metrics[STALLED_METRIC] = round(stalled_ns / 1e9, 3)
     allowed_s = facts.history.meta.bounds.consumer_rto_s
     if allowed_s is not None and findings.record().valid:  # otherwise a fault's downtime would be reported twice
         report_long_waits(facts, consumer_waits, allowed_s, findings)
@@ -148,8 +151,7 @@ def _record_stall_without_fault(
         findings.details["untested deliveries"] = [
             {"queue": queue, **_stall_json(wait, waits[0].idle)} for queue, wait in untested
         ]
-    found = filter(None, [while_polling, *passed_over])
-    stalls = [stall for stall in found if not is_mostly_stalled(facts, *stall.certain_span)]
+    stalls = filter(None, [while_polling, *passed_over])
     longest_stall = max(stalls, key=lambda stall: stall.certain_end - stall.certain_begin, default=None)
     if longest_stall is None:
         return

@@ -6,10 +6,9 @@ from collections.abc import Iterator
 from typing import Final
 
 from checkers.facts.facts import Facts
-from checkers.facts.machine import RecordedStall, recorded_stalls, stalled_spans
+from checkers.facts.machine import did_load_ignore, recorded_stalls, stalled_spans
 from checkers.facts.spans import subtract_spans
 from checkers.facts.text import seconds_text
-from checkers.history.machine_events import StallKind
 from checkers.verdict import Anomaly, Severity
 
 DISTURBED_FAULT: Final = "disturbed-fault"
@@ -25,7 +24,7 @@ def disturbed_faults(facts: Facts) -> Iterator[Anomaly]:
     for fault in facts.windows:
         for stall in stalls:
             is_near = fault.disturbs_from - DECISIVE_NS < stall.end and stall.begin < fault.inject_end + DECISIVE_NS
-            if is_near and not _did_load_ignore(facts, stall):
+            if is_near and not did_load_ignore(facts, stall):
                 text = (
                     f"{fault.title} ({fault.id}) at {seconds_text(fault.inject_begin)} did not come as planned, since "
                     f"this machine stalled from {seconds_text(stall.begin)} to {seconds_text(stall.end)}; "
@@ -36,21 +35,12 @@ def disturbed_faults(facts: Facts) -> Iterator[Anomaly]:
                 break
 
 
-def _did_load_ignore(facts: Facts, stall: RecordedStall) -> bool:
-    """Tell whether sends were acknowledged in the middle of a stall of the disk, so that they do not wait for it."""
-    if stall.kind is not StallKind.DISK:
-        return False
-    margin_ns = DECISIVE_NS // 4
-    acknowledged_at = facts.history.events.time[facts.history.sends.returned[facts.is_acknowledged_by_send]]
-    return bool(((stall.begin + margin_ns < acknowledged_at) & (acknowledged_at < stall.end - margin_ns)).any())
-
-
 def lack_of_load_text(facts: Facts) -> str:
     """Return a reason if the stalls leave too little of the load to judge; otherwise "".
 
     Enough is `ENOUGH_LOAD_NS` or half of the planned time, in stretches that are no shorter than `DECISIVE_NS`.
     """
-    if all(_did_load_ignore(facts, stall) for stall in recorded_stalls(facts)):
+    if all(did_load_ignore(facts, stall) for stall in recorded_stalls(facts)):
         return ""
     load = (facts.span.load_begin, facts.span.load_end)
     stretches = [end - begin for begin, end in subtract_spans(stalled_spans(facts), *load)]

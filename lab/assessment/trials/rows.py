@@ -8,6 +8,7 @@ from typing import Any, Final, cast
 import msgspec
 
 from checkers.claims import Claims
+from checkers.history.machine_events import STALLED_METRIC
 from checkers.reasons import SentenceKind, distinct_sentences, texts_of
 from checkers.summary import Interval
 from lab.assessment.result import (
@@ -49,7 +50,7 @@ from lab.events.evidence import Proof, evidence_of, missing_proof
 from lab.events.observed import Observed, observed_from, observed_in
 from lab.events.promises import Promised
 from lab.events.row_evidence import Evidence
-from lab.finished_runs.outcome import Outcome
+from lab.finished_runs.outcome import RECOVERY, Outcome
 
 _RESUMED: Final = "This run is from an earlier, interrupted call; --fresh repeats it."
 _RISK_OF_OTHER_RUN: Final = "The early acknowledgements were seen in another run of this event."
@@ -159,6 +160,7 @@ def _measured_row(event: Event, claims: Claims, outcome: Outcome, observed: Obse
         overload=" ".join(texts_of(outcome.sentences_of(SentenceKind.OVERLOAD))),
         notes=tuple(row_notes(event, outcome, observed, claims)),
         remarks=outcome.remarks,
+        machine_stalled_s=outcome.check(RECOVERY).figure(STALLED_METRIC) or 0.0,
         report=None if outcome.report is None else Path(outcome.report),
     )
 

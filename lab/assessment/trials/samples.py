@@ -64,6 +64,7 @@ def _take_longer_downtime(row: Row, other: Row, who: str) -> Row:
         waited_for_healing=tuple(clients for clients in (PRODUCERS, CONSUMERS) if clients in waited),
         until_healing_s={**row.until_healing_s, who: other.until_healing_s.get(who, 0.0)},
         processor_wait_s=max(row.processor_wait_s, other.processor_wait_s),
+        machine_stalled_s=max(row.machine_stalled_s, other.machine_stalled_s),
     )
 
 

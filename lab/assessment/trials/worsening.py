@@ -40,7 +40,7 @@ def what_got_worse(before: Row, after: Row) -> Worsening | None:
         if not down_before or not down_after:
             continue
         spread_s = max(row.timer_spread_s.get(who, 0.0) for row in (before, after))
-        if _is_much_longer(down_after[0] - after.processor_wait_s, down_before, spread_s):
+        if _is_much_longer(down_after[0] - after.processor_wait_s - after.machine_stalled_s, down_before, spread_s):
             clause = f"{who} stalled for {outage_text(down_after, 1)} instead of {outage_text(down_before, 1)}"
             return Worsening(Worse.LONGER_DOWNTIME, clause)
     return None

@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from checkers.claims import Claims
+from checkers.history.machine_events import STALLED_METRIC
 from checkers.reasons import Reason, ReasonKind, Sentence, SentenceKind, check_sentence
 from checkers.summary import Cause
 from lab.assessment.rendering.phrases import shown_row
@@ -16,6 +17,7 @@ from lab.errors import PlanError
 from lab.events import Target
 from lab.events.faults import OPERATOR
 from lab.finished_runs.formatting import cell
+from lab.finished_runs.outcome import RECOVERY, Check
 from lab.plans.planfile import build_plan
 from lab.plans.topology import topology_of
 from nemesis.levers.restarting import Handover
@@ -47,6 +49,14 @@ def test_a_standstill_that_this_machine_prolonged_is_not_blamed_on_the_advice():
     assert "broker-a-1 waited for a CPU during 46 s" in waited.notes[0]
     assert not what_got_worse(row(), waited)
     assert what_got_worse(row(), row(outcome=slow)).kind is Worse.LONGER_DOWNTIME
+
+
+@pytest.mark.parametrize(("stalled_s", "exceeds"), [(50.0, False), (5.0, True)])
+def test_a_stall_of_the_machine_does_not_count_against_the_downtime(stalled_s, exceeds):
+    recovery = Check(RECOVERY, True, metrics={STALLED_METRIC: stalled_s})
+    slow = row(outcome=replace(SURVIVED, rto_s=(55.0, 55.3), records=(recovery, *SURVIVED.records)), downtime_s=20)
+    assert (slow.exceeds_downtime, slow.may_exceed_downtime) == (exceeds, not exceeds)
+    assert bool(what_got_worse(row(), slow)) is exceeds
 
 
 def test_the_advice_is_blamed_only_for_a_stall_that_it_brings():
