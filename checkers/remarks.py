@@ -61,6 +61,11 @@ class Remark:
     figures: tuple[Figure, ...] = ()
     general_text: str = ""
 
+    @property
+    def footnote(self) -> str:
+        """The text, after an asterisk if it explains the figures that are `marked`."""
+        return f"* {self.text}" if self.kind is RemarkKind.MACHINE and self.figures else self.text
+
     def to_json(self) -> dict[str, Any]:
         """Return the remark as plain JSON values."""
         figures = [figure.value for figure in self.figures]
@@ -89,6 +94,17 @@ class SharedRemark:
     def to_json(self) -> dict[str, Any]:
         """Return the remark and its labels as plain JSON values."""
         return {"remark": self.remark.to_json(), "labels": list(self.labels), "concerns_all": self.concerns_all}
+
+
+def is_remarked(sentence: str, remarks: Iterable[Remark]) -> bool:
+    """Tell whether a sentence of a verdict stands in one of its remarks, so that a result need not repeat it."""
+    return any(sentence in remark.text for remark in remarks)
+
+
+def marked(text: str, figure: Figure, remarks: Iterable[Remark]) -> str:
+    """Return the text of a measurement, with an asterisk if the machine's trouble may have inflated it."""
+    is_inflated = any(remark.kind is RemarkKind.MACHINE and figure in remark.figures for remark in remarks)
+    return f"{text} *" if is_inflated else text
 
 
 def system_remarks(system: str, *, is_simulated: bool) -> Iterator[Remark]:

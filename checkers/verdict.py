@@ -25,7 +25,7 @@ from checkers.excuses import Excuse
 from checkers.fault_row import FaultRow, parse_fault_rows
 from checkers.linearizability_result import Linearizability
 from checkers.reasons import Reason, ReasonKind, Sentence, json_of, texts_of
-from checkers.remarks import Remark
+from checkers.remarks import Remark, is_remarked
 from checkers.summary import (
     VERDICT_EXIT,
     Cause,
@@ -409,6 +409,7 @@ class Verdict:
     def __str__(self) -> str:
         """Return the result, its explanation, the advice, the remarks and the run's folder, as lines of text."""
         result, *reasons = self.told or self.why or (self.headline,)
+        reasons = [reason for reason in reasons if not is_remarked(reason, self.remarks)]
         lines = [f"{self.valid.word}: {result}", *reasons, *self.edits]
         lines += (f"Try: {command}" for command in self.advice)
         lines += self.needed_releases

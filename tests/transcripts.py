@@ -15,7 +15,9 @@ FILE_NAME = re.compile(r"# (\w+\.\w+)\n")
 PROMPT = re.compile(r"^\$ ", re.MULTILINE)
 OMISSION = "…"
 NUMBER = r"\d+(?:,\d{3})*(?:\.\d+)?"
-MACHINE_REMARK = re.compile(r" This machine disturbed the run: .*?\.(?= |$)(?: [\w ]+ may be too high\.)?")
+MACHINE_REMARK = re.compile(
+    r" \*(?=[ ,;]|$)| This machine disturbed the run: .*?\.(?= |$)(?: [\w ]+ may be too high\.)?"
+)
 VARYING = {
     "<time>": re.compile(r"\d{8}T\d{6}Z(?:-\d+)?"),
     "<digest>": re.compile(r"\b[0-9a-f]{8}(?=/)"),

@@ -6,10 +6,12 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from checkers.facts.facts import Facts
+from checkers.facts.load_shortfall import shortfall_of
 from checkers.facts.machine import cpu_shortage, killed_nodes, recorded_stalls, stalled_spans
 from checkers.facts.serving_conditions import Span
 from checkers.facts.spans import clip_spans, total_seconds
 from checkers.history.machine_events import StallKind
+from checkers.reasons import Sentence, SentenceKind
 from checkers.remarks import Figure, Remark, RemarkKind
 from checkers.text.formatting import at
 
@@ -18,21 +20,31 @@ GENERAL_TEXT: Final = "The machine stalled or was overloaded, which distorts tim
 _STALL_PHRASES: Final = {StallKind.PAUSE: "the lab was paused", StallKind.DISK: "its disk stalled"}
 
 
-def machine_remark(facts: Facts) -> Remark:
-    """Return the remark with the figures that the trouble may have distorted. Its text is empty on a sound machine."""
-    lasting = [*_kill_clauses(facts), *_cpu_clauses(facts)]
-    clauses = [*_stall_clauses(facts), *lasting]
-    if not clauses:
-        return Remark(RemarkKind.MACHINE, "")
-    text = f"This machine disturbed the run: {'; '.join(clauses)}."
+def machine_remark(facts: Facts, sentences: Sequence[Sentence] = ()) -> Remark:
+    """Return the remark with the figures that the trouble may have distorted. Its text is empty on a sound machine.
+
+    It includes those of the verdict's `sentences` that tell of an overload or of a node's wait for a CPU.
+    """
+    slowing = {SentenceKind.OVERLOAD, SentenceKind.CPU_WAIT}
+    if (shortfall := shortfall_of(facts)) and shortfall.lacks_clients:
+        slowing.remove(SentenceKind.OVERLOAD)
+    effects = [sentence.text for sentence in sentences if sentence.kind in slowing]
+    figures = tuple(Figure) if effects else _distorted_figures(facts)
+    if figures and not effects:
+        effects = [f"{'Downtimes and latencies' if Figure.DOWNTIME in figures else 'Latencies'} may be too high."]
+    return Remark(RemarkKind.MACHINE, " ".join([_trouble_text(facts), *effects]).strip(), figures, GENERAL_TEXT)
+
+
+def _trouble_text(facts: Facts) -> str:
+    clauses = [*_stall_clauses(facts), *_kill_clauses(facts), *_cpu_clauses(facts)]
+    return f"This machine disturbed the run: {'; '.join(clauses)}." if clauses else ""
+
+
+def _distorted_figures(facts: Facts) -> tuple[Figure, ...]:
     under_load = clip_spans(stalled_spans(facts), facts.span.load_begin, facts.span.load_end)
-    if not lasting and not under_load:
-        return Remark(RemarkKind.MACHINE, text, general_text=GENERAL_TEXT)
-    if _may_prolong_downtimes(facts, under_load):
-        return Remark(
-            RemarkKind.MACHINE, f"{text} Downtimes and latencies may be too high.", tuple(Figure), GENERAL_TEXT
-        )
-    return Remark(RemarkKind.MACHINE, f"{text} Latencies may be too high.", (Figure.LATENCY, Figure.RATE), GENERAL_TEXT)
+    if not (under_load or any(_kill_clauses(facts)) or any(_cpu_clauses(facts))):
+        return ()
+    return tuple(Figure) if _may_prolong_downtimes(facts, under_load) else (Figure.LATENCY, Figure.RATE)
 
 
 def _may_prolong_downtimes(facts: Facts, stalls: Sequence[Span]) -> bool:
@@ -44,8 +56,8 @@ def _may_prolong_downtimes(facts: Facts, stalls: Sequence[Span]) -> bool:
 
 
 def machine_sentence(facts: Facts) -> str:
-    """Return the remark's text for the explanation of a verdict; empty if the machine only lacked CPU time."""
-    return machine_remark(facts).text if any(_stall_clauses(facts)) or any(_kill_clauses(facts)) else ""
+    """Return the remark's first sentence for a verdict's explanation; empty if the machine only lacked CPU time."""
+    return _trouble_text(facts) if any(_stall_clauses(facts)) or any(_kill_clauses(facts)) else ""
 
 
 def _stall_clauses(facts: Facts) -> Iterator[str]:

@@ -8,7 +8,7 @@ from typing import Final
 from checkers.check_names import CheckCode
 from checkers.explanation.declared_remarks import declared_remarks
 from checkers.explanation.figure_remarks import downtime_conditions, latency_conditions, missing_failover
-from checkers.explanation.machine_remark import GENERAL_TEXT, machine_remark
+from checkers.explanation.machine_remark import machine_remark
 from checkers.explanation.result_limits import (
     idle_power_cut_text,
     no_fault_text,
@@ -16,7 +16,6 @@ from checkers.explanation.result_limits import (
 )
 from checkers.facts.facts import Facts
 from checkers.facts.hung_clients import hung_calls
-from checkers.facts.load_shortfall import shortfall_of
 from checkers.reasons import SentenceKind
 from checkers.remarks import Figure, Remark, RemarkKind
 from checkers.text.crashes import crash_text
@@ -92,12 +91,7 @@ def _missing_recount(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
 
 
 def _machine_trouble(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
-    slowing = {SentenceKind.OVERLOAD, SentenceKind.CPU_WAIT}
-    if (shortfall := shortfall_of(facts)) and shortfall.lacks_clients:
-        slowing.remove(SentenceKind.OVERLOAD)
-    yield machine_remark(facts)
-    consequences = (sentence.text for sentence in verdict.sentences if sentence.kind in slowing)
-    yield from (Remark(RemarkKind.MACHINE, text, tuple(Figure), GENERAL_TEXT) for text in consequences)
+    yield machine_remark(facts, verdict.sentences)
 
 
 _SOURCES: Final[tuple[Callable[[Facts, Verdict], Iterator[Remark]], ...]] = (

@@ -11,7 +11,7 @@ from typing import Final
 
 from checkers.facts.group_outages import GroupOutage
 from checkers.reasons import SentenceKind
-from checkers.remarks import RemarkKind
+from checkers.remarks import Figure, RemarkKind, is_remarked, marked
 from checkers.summary import Summary, outage_text
 
 CHARS: Final = 460
@@ -46,11 +46,11 @@ def first_screen(
     `affected` says what was down in the longest outage. `avoided` is the longest outage of a group during which
     producers used the others."""
     first, *others = summary.why or (_WORDS[summary.verdict],)
-    remarks = tuple(one.text for one in summary.remarks if one.kind is not RemarkKind.SYSTEM and one.text != first)
+    remarks = [one for one in summary.remarks if one.kind is not RemarkKind.SYSTEM and one.text != first]
     # Without a loss, these tell more than the findings of the checks.
     kinds = () if summary.lost else (SentenceKind.KNOWN_DEFECT, SentenceKind.ONSET)
     leading = [sentence.text for sentence in summary.sentences if sentence.kind in kinds][:2]
-    why = (first, *leading, *(text for text in others if text not in (*remarks, *leading)))
+    why = (first, *leading, *(text for text in others if text not in leading and not is_remarked(text, remarks)))
     shown = next((count for count in range(len(why), 1, -1) if sum(map(len, why[1:count])) <= CHARS), 1)
     return FirstScreen(
         first=why[0],
@@ -59,7 +59,7 @@ def first_screen(
         advice=tuple(_without_local_path(command, folder) for command in summary.advice),
         figures=tuple(_figures(summary, affected, avoided)),
         edits=tuple(tuple(edit.split("`")) for edit in summary.edits),
-        remarks=remarks,
+        remarks=tuple(remark.footnote for remark in remarks),
     )
 
 
@@ -100,12 +100,16 @@ def _figures(summary: Summary, affected: str, avoided: GroupOutage | None) -> It
         yield f"{summary.redelivered:,}", "redelivered", False
     if summary.rto_s is not None:
         label = f"longest downtime ({affected})" if affected else "longest downtime after a fault"
-        yield outage_text(summary.rto_s), label, summary.rto_s[1] is None
+        yield marked(outage_text(summary.rto_s), Figure.DOWNTIME, summary.remarks), label, summary.rto_s[1] is None
     if avoided is not None:
-        yield f"{avoided.seconds:.1f} s", f"downtime of the group {avoided.group}", False
+        yield (
+            marked(f"{avoided.seconds:.1f} s", Figure.DOWNTIME, summary.remarks),
+            f"downtime of the group {avoided.group}",
+            False,
+        )
     # Consumers that only waited for the same outage need no figure of their own.
     outage_s = (summary.rto_s[1] or summary.rto_s[0]) if summary.rto_s else 0.0
     standstill = summary.longest_standstill_s
     if standstill is not None and (summary.consumer_standstill_s or standstill[0] > outage_s + 1):
         is_bad = standstill[1] is None or standstill == summary.consumer_standstill_s
-        yield outage_text(standstill), "consumers stalled", is_bad
+        yield marked(outage_text(standstill), Figure.DOWNTIME, summary.remarks), "consumers stalled", is_bad

@@ -24,6 +24,7 @@ from checkers.fault_row import FaultRow
 from checkers.history.builder import load_history
 from checkers.history.columns import History
 from checkers.history.meta import Meta, StartedSetting
+from checkers.remarks import Figure, marked
 from checkers.report.assets import assets, pack_data, templates
 from checkers.report.charts import timeline
 from checkers.report.cluster_data import cluster_data
@@ -317,6 +318,7 @@ def render_html(
             summary=_first_screen(verdict, folder),
             promised=_promised(verdict),
             fate_columns=fate_columns(_promised(verdict)),
+            downtime_heading=marked("downtime", Figure.DOWNTIME, verdict.remarks),
             faults=[_fault(fault, verdict.words, folder) for fault in verdict.fault_rows],
             checks=[_check(history, record) for record in verdict.records],
             facts=_run_properties(history, verdict, description, changed),

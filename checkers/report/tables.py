@@ -9,6 +9,7 @@ from typing import Any, Final
 
 from checkers.check_names import CheckCode
 from checkers.latency_names import ABOVE
+from checkers.remarks import Figure, marked
 from checkers.summary import idle_suffix, outage_text, time_away
 from checkers.text.formatting import term_text
 from checkers.verdict import Verdict
@@ -203,7 +204,8 @@ def _latency(verdict: Verdict) -> Table:
          str(row["censored"]) if row["censored"] else "–")
         for row in _details(verdict, CheckCode.LATENCY).get("quantiles ms", ())
     ]  # fmt: skip
-    head = ("latency, ms", "phase", "count", *LATENCY_COLUMNS, "never arrived")
+    subject = marked("latency, ms", Figure.LATENCY, verdict.remarks)
+    head = (subject, "phase", "count", *LATENCY_COLUMNS, "never arrived")
     if not verdict.has_messages:
         of_writes = tuple((row[0].replace("send", "write"), *row[1:-1]) for row in table_rows)
         return Table("Latency", head[:-1], of_writes, (2, 3, 4, 5, 6, 7))

@@ -11,7 +11,7 @@ from checkers.check_names import CheckCode, is_check_file, name_of
 from checkers.excuses import Excuse
 from checkers.facts.downtime import downtime_of
 from checkers.fault_row import FaultRow, Proof
-from checkers.remarks import OWN_NODES
+from checkers.remarks import OWN_NODES, Figure, marked
 from checkers.report.tables import fate_columns, tables
 from checkers.risk import NO_RISK_CELL
 from checkers.summary import IDLE_CELL, RecoveryState, idle_suffix, outage_text, time_away
@@ -170,7 +170,8 @@ def _render_faults(verdict: Verdict, width: int) -> list[str]:
                 NO_RISK_CELL if fault.no_risk else loss_text(fault.rpo, verdict.words),
             ]
         )
-    head = ["fault", "on", "when", "proof", "downtime", *(["lost"] if verdict.has_messages else [])]
+    downtime = marked("downtime", Figure.DOWNTIME, verdict.remarks)
+    head = ["fault", "on", "when", "proof", downtime, *(["lost"] if verdict.has_messages else [])]
     return ["Faults", *_render_table(head, [row[: len(head)] for row in rows]), ""]
 
 

@@ -9,6 +9,7 @@ from checkers.facts.downtime import downtime_of
 from checkers.facts.earlier_faults import effects_by_name
 from checkers.facts.fault_effects import TAKES_COPIES
 from checkers.fault_row import FaultRow
+from checkers.remarks import Figure, marked
 from checkers.report.terminal import (
     served_until_text,
 )
@@ -18,7 +19,6 @@ from checkers.text.escaping import visible, visible_line
 from checkers.text.formatting import many
 from checkers.text.tables import column_widths
 from checkers.verdict import Verdict
-from checkers.words import Words
 from lab.commands.output_device import Screen, cut
 
 FAULTS_SHOWN: Final = 10
@@ -33,7 +33,7 @@ def fault_lines(verdict: Verdict, screen: Screen, *, is_minimal: bool) -> list[s
     With `is_minimal`, nodes that need a line of their own are left out.
     """
     with_losses = _faults_with_losses(verdict)
-    rows = [_fault_line(fault, with_losses, verdict.words) for fault in verdict.fault_rows]
+    rows = [_fault_line(fault, with_losses, verdict) for fault in verdict.fault_rows]
     return _fault_table(rows, screen, "lost" if verdict.has_messages else "", is_minimal=is_minimal)
 
 
@@ -107,11 +107,12 @@ class _FaultLine:
     affected: str = ""
 
 
-def _fault_line(fault: FaultRow, faults_with_losses: Collection[str], words: Words) -> _FaultLine:
+def _fault_line(fault: FaultRow, faults_with_losses: Collection[str], verdict: Verdict) -> _FaultLine:
     begin = fault.injection.begin_s
     end = fault.healing.end_s
     period = f"{begin:.1f}–{end:.1f} s" if fault.is_healed else f"{begin:.1f} s"
     recovery, seconds = _recovery_text(fault.rto)
+    recovery = marked(recovery, Figure.DOWNTIME, verdict.remarks) if seconds else recovery
     proven = fault.injection_proof.holds
     low, high = fault.rpo["rpo_count"] if fault.rpo and fault.id in faults_with_losses else (0, 0)
     lost = f"{low:,}" if low == high else f"{low:,}–{high:,}"
@@ -120,7 +121,7 @@ def _fault_line(fault: FaultRow, faults_with_losses: Collection[str], words: Wor
     title = visible(fault.title) + (", outcome unknown" if fault.has_unknown_outcome else "")
     cells = (period, title, recovery if proven else "not proven", lost if high else no_loss)
     downtime = None if served_until_text(fault.rto) else downtime_of(fault.rto)
-    affected = visible_line(downtime.label(words)) if downtime and proven else ""
+    affected = visible_line(downtime.label(verdict.words)) if downtime and proven else ""
     return _FaultLine(cells, _targets_text(fault), (high, not proven, seconds, -begin), affected)
 
 

@@ -4,6 +4,7 @@ from collections import Counter
 from typing import Final
 
 from checkers.latency_names import LAB_WAIT, LONG_WAIT_MS, UNDISTURBED_SEND, quantile_ms
+from checkers.remarks import Figure, marked
 from checkers.report.terminal import (
     JUDGED_NOTHING,
     count_label,
@@ -103,6 +104,7 @@ def _latency_text(verdict: Verdict) -> str | None:
     if median is None or tail is None:
         return None
     text = f"median {cell(median, ' ms')}, 99th percentile {cell(tail, ' ms')}"
+    text = marked(text, Figure.LATENCY, verdict.remarks)
     text += ", before the first fault" if verdict.fault_rows else ""
     wait = quantile_ms(metrics, LAB_WAIT, "p50")
     return f"{text}; median {LAB_WAIT} {cell(wait, ' ms')}" if wait and wait[0] >= LONG_WAIT_MS else text

@@ -16,7 +16,7 @@ from checkers.explanation.explain_verdict import LOSSES_EXPLAINED
 from checkers.explanation.loss_explanations import UNKNOWN
 from checkers.facts.restarts import FAILED_START
 from checkers.reasons import SentenceKind, texts_of
-from checkers.remarks import RemarkKind
+from checkers.remarks import RemarkKind, is_remarked
 from checkers.report.terminal import (
     claims_text,
     example_lines,
@@ -118,7 +118,7 @@ class _Result:
         self.expected = expected
         self.headline, *why = summary.why or (verdict.headline,)
         self.remarks = [remark for remark in verdict.remarks if remark.text != self.headline]
-        self.why = [text for text in why if all(text != remark.text for remark in self.remarks)]
+        self.why = [text for text in why if not is_remarked(text, self.remarks)]
         self.example = example_lines(summary.operations) if verdict.valid is Validity.INVALID else []
 
     def complete_text(self) -> str:
@@ -171,7 +171,7 @@ class _Result:
 
     def rows_about_machine(self) -> int:
         """Return how many rows the remarks on the machine take."""
-        texts = [remark.text for remark in self.remarks if remark.kind is RemarkKind.MACHINE]
+        texts = [remark.footnote for remark in self.remarks if remark.kind is RemarkKind.MACHINE]
         return sum(len(self.screen.wrapped(text, " " * NAME_COLUMNS)) for text in texts)
 
     def _head(self) -> list[str]:
@@ -223,7 +223,7 @@ class _Result:
         folded = []
         for remark in self.remarks:
             if remark.kind is RemarkKind.MACHINE:
-                lines += self.screen.wrapped(remark.text, indent)
+                lines += self.screen.wrapped(remark.footnote, indent)
             elif layout.is_folded and remark.figures:
                 folded.append(remark)
             else:

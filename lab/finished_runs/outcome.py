@@ -11,6 +11,7 @@ import msgspec
 from checkers.check_names import CheckCode, name_of
 from checkers.history import older_verdicts
 from checkers.reasons import SentenceKind, texts_of
+from checkers.remarks import is_remarked
 from checkers.safe_files import read_regular
 from checkers.summary import RECOVERY_VERSION, Interval, RecoveryState, Summary, worst_recovery
 from checkers.text.escaping import markdown_cell
@@ -101,8 +102,7 @@ class Outcome(Summary):
         """
         if self.verdict == "valid":
             return ""
-        remarks = {remark.text for remark in self.remarks}
-        reasons = [sentence for sentence in self.sentences[1:] if sentence.text not in remarks]
+        reasons = [sentence for sentence in self.sentences[1:] if not is_remarked(sentence.text, self.remarks)]
         story = [sentence for sentence in reasons if sentence.kind in _LOSS_KINDS]
         texts = [self.reason, *texts_of(story or reasons[:1])]
         if self.known_losses:

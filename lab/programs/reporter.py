@@ -5,7 +5,7 @@ from pathlib import Path
 from typing import Final
 
 from checkers.reasons import SentenceKind
-from checkers.remarks import Remark
+from checkers.remarks import Remark, is_remarked
 from checkers.summary import Summary
 from checkers.verdict import Verdict
 from lab.finished_runs.trusted_code import TrustedCode
@@ -66,7 +66,8 @@ class Reporter:
         self.report = self._folder.report
         advice = (f"try: {command}" for command in summary.advice)
         self._judged_remarks = summary.remarks
-        sentences = dict.fromkeys((*summary.why, *(remark.text for remark in summary.remarks)))
+        reasons = (text for text in summary.why[1:] if not is_remarked(text, summary.remarks))
+        sentences = dict.fromkeys((*summary.why[:1], *reasons, *(remark.text for remark in summary.remarks)))
         lines = [f"verdict: {summary.verdict}", *sentences, *summary.edits, *advice, f"report: {self.report}"]
         self.verdict_text = visible("\n".join(lines))
 
@@ -141,8 +142,7 @@ class Reporter:
         path."""
         self.report = self._folder.report
         self._judged_remarks = summary.remarks
-        remarks = {remark.text for remark in summary.remarks}
         reasons = [sentence.text for sentence in summary.sentences if has_loss and sentence.kind not in _NO_CAUSES]
-        causes = [text for text in reasons if text not in remarks]
+        causes = [text for text in reasons if not is_remarked(text, summary.remarks)]
         advice = [f"try: {command}" for command in summary.advice]
         self._judgement = [*causes, *summary.edits, f"report: {self.report}", *advice]

@@ -84,6 +84,15 @@ def test_a_remark_is_printed_once(kind, complete):
     assert shown.count("One limit.") == shown.count("Another.") == 1
 
 
+@pytest.mark.parametrize(("figure", "is_marked"), [(Figure.DOWNTIME, True), (Figure.LATENCY, False)])
+def test_a_downtime_that_the_machine_may_have_inflated_is_marked(figure, is_marked):
+    remarks = (Remark(RemarkKind.MACHINE, "Paused.", (figure,)),)
+    paused = replace(verdict(Validity.VALID), faults=(fault(1),), remarks=remarks)
+    shown = render_screen(paused, summary(Validity.VALID, "Fine."), Screen())
+    assert "* Paused." in shown
+    assert ("0.7 s *" in shown) is is_marked
+
+
 def test_a_full_screen_still_says_why_a_run_is_unknown_and_all_about_the_machine():
     remarks = tuple(Remark(kind, f"{kind} " * 70 + "end.") for kind in (RemarkKind.CAVEAT, RemarkKind.MACHINE))
     found = summary(Validity.UNKNOWN, "It proves nothing.", *(one.text for one in remarks), "Too few sends.", LONG)
