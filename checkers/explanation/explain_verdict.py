@@ -63,8 +63,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.fates import Fate
 from checkers.facts.fault_effects import Effect
 from checkers.facts.held_messages import stuck_messages
-from checkers.facts.load_shortfall import shortfall_of
-from checkers.facts.machine import processor_wait_text
+from checkers.facts.machine import processor_wait_text, shortfall_of
 from checkers.facts.restarts import FAILED_START
 from checkers.history.columns import History
 from checkers.history.meta import Meta

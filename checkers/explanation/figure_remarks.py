@@ -10,8 +10,7 @@ from checkers.check_names import CheckCode
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.leaderships import leaderships
-from checkers.facts.load_shortfall import skipped_operations
-from checkers.facts.machine import recorded_stalls
+from checkers.facts.machine import recorded_stalls, skipped_operations
 from checkers.fault_row import FaultRow
 from checkers.latency_names import LAB_WAIT, LONG_WAIT_MS, quantile_ms
 from checkers.remarks import Figure, Remark, RemarkKind

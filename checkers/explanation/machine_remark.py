@@ -6,8 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from checkers.facts.facts import Facts
-from checkers.facts.load_shortfall import shortfall_of
-from checkers.facts.machine import cpu_shortage, killed_nodes, recorded_stalls, stalled_spans
+from checkers.facts.machine import cpu_shortage, killed_nodes, recorded_stalls, shortfall_of, stalled_spans
 from checkers.facts.serving_conditions import Span
 from checkers.facts.spans import clip_spans, total_seconds
 from checkers.history.machine_events import StallKind

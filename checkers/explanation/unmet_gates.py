@@ -16,9 +16,8 @@ from checkers.facts.client_waits import SECOND, ClientWaits
 from checkers.facts.ended_service import groups_without_service
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
-from checkers.facts.load_shortfall import shortfall_text
 from checkers.facts.lost_leaders import LOST_LEADER, LostLeader
-from checkers.facts.machine import stalled_spans
+from checkers.facts.machine import shortfall_text, stalled_spans
 from checkers.facts.restarts import recorded_values
 from checkers.facts.serving_conditions import Span
 from checkers.facts.subscriptions import queues_of_topic

@@ -13,6 +13,9 @@ from checkers.history.columns import History, Int
 
 Float: TypeAlias = npt.NDArray[np.float64]
 
+LAB: Final = -2
+"""Stands for the lab's own process where others have the number of a client host's process."""
+
 EVENT: Final = "node-samples"
 
 

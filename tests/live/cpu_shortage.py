@@ -1,8 +1,7 @@
 """Finds in the recording of a run whether it lacked CPU time. Nothing else entitles a test to repeat it."""
 
 from checkers.facts.facts import gather
-from checkers.facts.load_shortfall import Bottleneck, shortfall_of
-from checkers.facts.machine import longest_processor_wait, stalled_spans
+from checkers.facts.machine import Bottleneck, longest_processor_wait, shortfall_of, stalled_spans
 from checkers.facts.spans import total_seconds
 from checkers.history import load_history
 

@@ -4,7 +4,7 @@ peers?
 Memory, open files, threads, waiting requests and latency must not grow with the number of operations (`growth.py`). No
 request may end by its timeout while the node that has its answer serves others (`response_times.py`). No node may be
 much slower than those that do the same. What a fault can explain is a note. So is what a shortage of CPUs
-explains (`cpu_shortage.py`), and what other systems than the lab's own nodes do, such as RocketMQ releases, whose pools
+explains (`CpuTimes`), and what other systems than the lab's own nodes do, such as RocketMQ releases, whose pools
 grow until they are full.
 """
 
@@ -19,7 +19,6 @@ import numpy as np
 
 from checkers.check_names import CheckCode
 from checkers.checks.declaration import Checker, has_events
-from checkers.checks.performance.cpu_shortage import CpuTimes
 from checkers.checks.performance.delivery_delay import deliveries, held_back_messages
 from checkers.checks.performance.growth import (
     FIGURES,
@@ -49,7 +48,7 @@ from checkers.checks.performance.response_times import (
 from checkers.facts.facts import Facts
 from checkers.facts.fault_sizes import FaultSize
 from checkers.facts.fault_windows import Window
-from checkers.facts.machine import cpu_shortage, excused_spans
+from checkers.facts.machine import CpuTimes, cpu_shortage, excused_spans
 from checkers.facts.node_samples import EVENT as SAMPLES
 from checkers.facts.node_samples import Float, NodeSamples, all_samples
 from checkers.facts.rivals import end_of
@@ -290,7 +289,7 @@ def _cpu_cost_trend(run: _Run, samples: NodeSamples) -> Iterator[_JudgedTrend]:
     """Yield a line fitted to a node's CPU time per operation after the warm-up, with whether it grows too much. Yield
     nothing unless the node was sampled all that time."""
     if _was_sampled_throughout(samples, run.ends_after_warm_up):
-        times_ns, ms_per_operation = run.cpu_times.costs(samples, run.ends_after_warm_up)
+        times_ns, ms_per_operation = run.cpu_times.costs(samples, run.ends_after_warm_up, BLOCKS)
         yield from _fit_and_judge(
             samples.node, figure=CPU_COST, progress=run.progress_at(times_ns), values=ms_per_operation
         )
@@ -426,7 +425,11 @@ def _report_latency_growth(run: _Run, reporter: NodeFindings, times: ResponseTim
     request_starts_ns = times.asked_at[is_covered_by_line]
     cpu = cpu_shortage(run.facts, int(np.median(request_starts_ns)), int(request_starts_ns[-1]))
     lacked_cpu = run.cpu_times.explains_growth(
-        times, request_starts_ns, grown_ms=judged.fitted.rise, is_machine_short=cpu.is_busy or cpu.is_throttled
+        times.node,
+        set(times.host.tolist()),
+        request_starts_ns,
+        grown_ms=judged.fitted.rise,
+        is_machine_short=cpu.is_busy or cpu.is_throttled,
     )
     causes = _causes_of_slowdown(run, reporter, judged)
     reporter.report(judged.figure.finding, judged.node, _growth_text(judged), lacked_cpu=lacked_cpu, causes=causes)

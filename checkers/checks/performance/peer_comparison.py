@@ -7,12 +7,12 @@ from typing import Final, NamedTuple
 
 import numpy as np
 
-from checkers.checks.performance.cpu_shortage import DEARER, CpuTimes
 from checkers.checks.performance.response_times import (
     FOLLOWING,
     LEADING,
     ResponseTimes,
 )
+from checkers.facts.machine import DEARER, CpuTimes
 
 SLOW_RATIO: Final = 4.0
 VERY_SLOW_RATIO: Final = 8.0

@@ -12,8 +12,9 @@ from typing import Any, Final, NamedTuple
 
 import numpy as np
 
-from checkers.checks.performance.response_times import LAB, ResponseTimes
+from checkers.checks.performance.response_times import ResponseTimes
 from checkers.facts.facts import Facts
+from checkers.facts.node_samples import LAB
 from checkers.facts.observations import as_integer
 from checkers.history.columns import Int, Mask
 

@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 import numpy as np
 
 from checkers.facts.facts import Facts
-from checkers.facts.node_samples import Float, client_hosts
+from checkers.facts.node_samples import LAB, Float, client_hosts
 from checkers.facts.observations import SIDE_CHANNEL, Route, Status
 from checkers.history.columns import INFO, INVOKE, MODE_ASSIGN, OK, POLL, Int, Mask, Reads, Sends
 from checkers.history.event import Event
@@ -26,8 +26,6 @@ PARTS_PER_WAIT: Final = 4
 MIN_TIMEOUT_NS: Final = 400_000_000
 """A request that ended sooner was refused, and did not time out."""
 
-LAB: Final = -2
-"""Stands for the lab's own process where others have the number of a client host's process."""
 
 _UNKNOWN_NODE: Final = "a broker"
 

@@ -38,8 +38,7 @@ from checkers.facts.fault_groups import has_independent_groups
 from checkers.facts.fault_windows import Window
 from checkers.facts.group_outages import GroupOutage, group_outages
 from checkers.facts.idle_time import IdleTime
-from checkers.facts.load_shortfall import skipped_operations
-from checkers.facts.machine import BoundDoubts, excused_ns, longest_processor_wait
+from checkers.facts.machine import BoundDoubts, excused_ns, longest_processor_wait, skipped_operations
 from checkers.facts.new_clients import new_clients
 from checkers.facts.outages import (
     MIN_OUTAGE_NS,

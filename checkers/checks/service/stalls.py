@@ -12,8 +12,7 @@ from checkers.checks.service.owed_progress import (
     participants,
 )
 from checkers.facts.facts import Facts
-from checkers.facts.load_shortfall import shortfall_text
-from checkers.facts.machine import excused_ns, starved
+from checkers.facts.machine import excused_ns, shortfall_text, starved
 from checkers.facts.serving_conditions import Span, merge_spans
 from checkers.facts.spans import subtract_spans, total_seconds
 from checkers.facts.text import seconds_text

@@ -12,7 +12,7 @@ from click.testing import CliRunner
 
 from checkers.explanation.explain_verdict import command_with
 from checkers.facts.facts import gather
-from checkers.facts.load_shortfall import Bottleneck, shortfall_of, shortfall_text
+from checkers.facts.machine import Bottleneck, shortfall_of, shortfall_text
 from checkers.history.meta import Meta, Started
 from checkers.judgement import judge
 from checkers.remedy import Remedy

@@ -7,7 +7,7 @@ from checkers.checks.service.progress_with_quorum import check_progress
 from checkers.checks.service.recovery_time import check_recovery_time
 from checkers.explanation.explain_verdict import explain
 from checkers.facts.facts import gather
-from checkers.facts.older_pauses import inferred_pauses
+from checkers.facts.machine.older_pauses import inferred_pauses
 from checkers.facts.spans import subtract_spans, total_seconds
 from checkers.verdict import Validity
 from tests.unit.checkers.raft import SERVERS, A, RaftStory

@@ -9,8 +9,7 @@ from checkers.checks.soundness.processes_healthy import check_process_health
 from checkers.excuses import ExcuseKind
 from checkers.explanation.machine_remark import machine_remark
 from checkers.facts.facts import gather
-from checkers.facts.load_shortfall import Bottleneck, shortfall_of
-from checkers.facts.machine import BoundDoubts
+from checkers.facts.machine import Bottleneck, BoundDoubts, shortfall_of
 from checkers.facts.observations import sampling_gaps
 from checkers.machine_excuse import judge_with_stalls
 from checkers.remarks import Figure

@@ -5,15 +5,13 @@ from dataclasses import replace
 import numpy as np
 import pytest
 
-from checkers.checks.performance.cpu_shortage import CpuTimes
 from checkers.checks.performance.delivery_delay import Delivered, held_back_messages
 from checkers.checks.performance.growth import Limit, Trend, growth, trend
 from checkers.checks.performance.nodes_stay_steady import outside_faults
-from checkers.checks.performance.response_times import LAB, ResponseTimes, served_meanwhile
-from checkers.facts.load_shortfall import Bottleneck, shortfall_of
-from checkers.facts.machine import BoundDoubts, longest_processor_wait, starved
-from checkers.facts.node_samples import NodeSamples
-from checkers.facts.older_pauses import PollSchedule, inferred_pauses
+from checkers.checks.performance.response_times import ResponseTimes, served_meanwhile
+from checkers.facts.machine import Bottleneck, BoundDoubts, CpuTimes, longest_processor_wait, shortfall_of, starved
+from checkers.facts.machine.older_pauses import PollSchedule, inferred_pauses
+from checkers.facts.node_samples import LAB, NodeSamples
 from checkers.facts.spans import clip_spans
 from tests.unit.checkers.limits.parts import facts_of, fault, instants, ns, span, status
 from tests.unit.checkers.raft import A, B, C
@@ -103,8 +101,7 @@ def test_waits_for_a_cpu_explain_ten_times_their_growth_unless_the_node_computes
         samples("client", 3, (1, 4)),
     ]
     machine = CpuTimes(lives, asked, ["client"])
-    times = ResponseTimes(A, "sends", asked, asked, np.full(len(asked), host))
-    assert machine.explains_growth(times, asked, grown_ms) is is_explained
+    assert machine.explains_growth(A, [host], asked, grown_ms) is is_explained
     assert machine.explains(A, *span(20, 30)) == pytest.approx(30)
     assert machine.cost(A, *span(20, 29)) == pytest.approx(90 * cpu_s[1])
     assert machine.cost(A, *span(20.1, 20.2)) == pytest.approx(10 * cpu_s[1])

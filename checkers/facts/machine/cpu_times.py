@@ -1,4 +1,4 @@
-"""What does a shortage of CPUs explain, and what not? A part of C22."""
+"""Tells from the samples of processes whether a node got slower for lack of a CPU, or by computing more."""
 
 from __future__ import annotations
 
@@ -8,8 +8,7 @@ from typing import Final
 
 import numpy as np
 
-from checkers.checks.performance.response_times import BLOCKS, LAB, ResponseTimes
-from checkers.facts.node_samples import Float, NodeSamples
+from checkers.facts.node_samples import LAB, Float, NodeSamples
 from checkers.facts.serving_conditions import Span
 from checkers.history.columns import Int
 
@@ -42,26 +41,26 @@ class CpuTimes:
         self._operation_ends = done
 
     def explains_growth(
-        self, times: ResponseTimes, asked: Int, grown_ms: float, *, is_machine_short: bool = False
+        self, node: str, hosts: Collection[int], asked: Int, grown_ms: float, *, is_machine_short: bool = False
     ) -> bool:
-        """Tell whether a shortage of CPUs explains why a node's response `times` grew by `grown_ms`.
+        """Tell whether a shortage of CPUs explains why a node's response times grew by `grown_ms`.
 
         It does if the added waits for a CPU cover the growth, and the node does not compute more than before. `asked`
-        has the start times of the requests. If the machine is recorded as short of CPUs, starved clients explain any
-        growth, since the answers queue up in them.
+        has the start times of the requests, and `hosts` the indices of their processes. If the machine is recorded as
+        short of CPUs, starved clients explain any growth, since the answers queue up in them.
         """
-        added_wait_ms = self._added_cpu_wait_ms(times, request_times=asked)
+        added_wait_ms = self._added_cpu_wait_ms(node, hosts, request_times=asked)
         _, second_half = _spans_of_halves(asked)
-        waiting_shares = [samples.rate("delayed_ns", *second_half) for samples in self._samples_of_requesters(times)]
+        waiting_shares = [samples.rate("delayed_ns", *second_half) for samples in self._samples_of_requesters(hosts)]
         are_clients_starved = is_machine_short and max(waiting_shares, default=0.0) >= STARVED_SHARE
-        has_more_work = self._computes_more(times.node, request_times=asked, grown_ms=grown_ms)
+        has_more_work = self._computes_more(node, request_times=asked, grown_ms=grown_ms)
         return (are_clients_starved or grown_ms <= CPU_WAITS_PER_ANSWER * added_wait_ms) and not has_more_work
 
-    def _added_cpu_wait_ms(self, times: ResponseTimes, request_times: Int) -> float:
+    def _added_cpu_wait_ms(self, node: str, hosts: Collection[int], request_times: Int) -> float:
         """Return how much longer a node and its clients waited for a CPU in the second half of the requests."""
         first_half, second_half = _spans_of_halves(request_times)
-        node_ms = _added_wait_ms(self._samples_by_node.get(times.node, []), first_half, second_half)
-        clients_ms = _added_wait_ms(self._samples_of_requesters(times), first_half, second_half)
+        node_ms = _added_wait_ms(self._samples_by_node.get(node, []), first_half, second_half)
+        clients_ms = _added_wait_ms(self._samples_of_requesters(hosts), first_half, second_half)
         return node_ms + clients_ms
 
     def _computes_more(self, node: str, request_times: Int, grown_ms: float) -> bool:
@@ -82,11 +81,10 @@ class CpuTimes:
         begin_ns, end_ns = after
         return added_cpu_s_per_ns * (end_ns - begin_ns) * 1e3
 
-    def _samples_of_requesters(self, times: ResponseTimes) -> list[NodeSamples]:
-        """Return the CPU samples of the client processes whose requests are measured in `times`."""
-        hosts = set(times.host.tolist())
+    def _samples_of_requesters(self, hosts: Collection[int]) -> list[NodeSamples]:
+        """Return the CPU samples of the client processes with these indices."""
         if LAB in hosts:  # the lab's own process has no CPU samples, so those of the clients stand in
-            hosts |= self._clients
+            hosts = {*hosts, *self._clients}
         return self._samples_of_processes(hosts)
 
     def _samples_of_processes(self, indices: Collection[int]) -> list[NodeSamples]:
@@ -102,26 +100,27 @@ class CpuTimes:
             (process.wait_ms(begin, end) for process in self._samples_by_node.get(node, ())), default=0.0
         )
 
-    def costs(self, samples: NodeSamples, done: Int) -> tuple[Int, Float]:
+    def costs(self, samples: NodeSamples, done: Int, blocks: int) -> tuple[Int, Float]:
         """Return a time series of a node's CPU cost: (times, CPU milliseconds per operation).
 
-        The operations, which ended at the times `done`, are divided into `BLOCKS` blocks of equal count. The cost is
+        The operations, which ended at the times `done`, are divided into so many `blocks` of equal count. The cost is
         corrected for a slowdown of the whole machine, which shows in the clients' CPU time.
         """
-        edges = _block_edges(done)
+        edges = _block_edges(done, blocks)
         ms_per_block = _cpu_ms_between(edges, [samples]) / self._machine_slowdown(edges)
-        ms_per_operation = ms_per_block * BLOCKS / len(done)
+        ms_per_operation = ms_per_block * blocks / len(done)
         return edges[1:], ms_per_operation
 
     def _machine_slowdown(self, block_edges: Int) -> Float:
         """Return by which factor (at least 1) the machine has slowed down in each block of equally many operations.
 
         The clients do the same work in every block, so a rise of their CPU time is blamed on the machine. The baseline
-        is the first quarter of the blocks. `block_edges` has the `BLOCKS` + 1 times that delimit them.
+        is the first quarter of the blocks. `block_edges` has the times that delimit them.
         """
+        blocks = len(block_edges) - 1
         clients_ms = _cpu_ms_between(block_edges, self._samples_of_processes(self._clients))
-        first_quarter_ms = float(np.median(clients_ms[: BLOCKS // 4]))
-        slowdown: Float = np.maximum(clients_ms / first_quarter_ms, 1.0) if first_quarter_ms > 0 else np.ones(BLOCKS)
+        first_quarter_ms = float(np.median(clients_ms[: blocks // 4]))
+        slowdown: Float = np.maximum(clients_ms / first_quarter_ms, 1.0) if first_quarter_ms > 0 else np.ones(blocks)
         return slowdown
 
     def cost(self, node: str, begin: int, end: int) -> float:
@@ -147,9 +146,9 @@ def _least_added_cpu_ms(grown_ms: float, request_count: int) -> float:
     return MIN_CPU_SHARE_OF_DELAY * mean_increase_ms * later_requests
 
 
-def _block_edges(sorted_times: Int) -> Int:
-    """Return the first time, the last, and those between that divide them into `BLOCKS` blocks of equal count."""
-    evenly_spaced_indices = np.linspace(0, len(sorted_times) - 1, BLOCKS + 1).astype(np.int64)
+def _block_edges(sorted_times: Int, blocks: int) -> Int:
+    """Return the first time, the last, and those between that divide them into so many `blocks` of equal count."""
+    evenly_spaced_indices = np.linspace(0, len(sorted_times) - 1, blocks + 1).astype(np.int64)
     return sorted_times[evenly_spaced_indices]
 
 
