@@ -45,14 +45,16 @@ class SimulatedFlaw:
 
     def _tables(self, seed, step):
         """Return the row's tables with a step, and with what that step needs."""
-        limit_s = self._time_limit_s(seed)
+        delay_s = seed // REPETITION_OFFSET % 3  # a repetition meets the timers of the nodes in another phase
+        limit_s = self._time_limit_s(seed) + delay_s
         load = LIGHT_LOAD | self.row.tables.get("load", {}) | {"rate": RATE_BY_SEED[seed % REPETITION_OFFSET]}
         load |= LOAD_BY_FLAW.get(self.row.name, {})
         judge = {"gates": GATES} | self.row.tables.get("judge", {})
         if allowed := judge.get("bounds", {}).get("redelivered"):  # the row's bound is meant for the row's rate
             judge["bounds"] = judge["bounds"] | {"redelivered": allowed * load["rate"] // self.row.plan(seed).load.rate}
         cluster = {"namesrvs": 1} | self.row.tables.get("cluster", {})
-        faults = list(self.row.tables["fault"])
+        planned = zip(self.row.tables["fault"], self.row.plan(seed).fault, strict=True)
+        faults = [table | {"at": f"{fault.at.s + delay_s:g}s"} for table, fault in planned]
         if step == BUSY:
             load["handling"] = f"{round(1000 * BUSY_SHARE * load['consumers'] / load['rate'])}ms"
         elif step:
