@@ -12,7 +12,7 @@ from checkers.checks.service.owed_progress import (
     participants,
 )
 from checkers.facts.facts import Facts
-from checkers.facts.machine import excused_ns, shortfall_text, starved
+from checkers.facts.machine import excused_ns, excused_silence_ns, shortfall_text, starved
 from checkers.facts.serving_conditions import Span, merge_spans
 from checkers.facts.spans import subtract_spans, total_seconds
 from checkers.facts.text import seconds_text
@@ -103,7 +103,8 @@ def starvation_excuse(facts: Facts, stall: Stall) -> str:
 
 def is_machines_stall(facts: Facts, stall: Stall, allowed_ns: int) -> bool:
     """Tell whether a stall has ended, and is within `allowed_ns` without the recorded stalls of the machine."""
-    of_machine_ns = excused_ns(facts, stall.begin, stall.end)
+    excused_part_ns = excused_ns if stall.what == "idle" else excused_silence_ns
+    of_machine_ns = excused_part_ns(facts, stall.begin, stall.end)
     return stall.has_ended and of_machine_ns > 0 and stall.end - stall.begin - of_machine_ns <= allowed_ns
 
 

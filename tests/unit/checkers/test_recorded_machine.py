@@ -3,6 +3,7 @@
 import pytest
 
 from checkers.checks.counted_bounds import judged_excess
+from checkers.checks.performance.latency import check_latency
 from checkers.checks.service.progress_with_quorum import check_progress
 from checkers.checks.soundness.disturbed_runs import disturbed_faults, lack_of_load_text
 from checkers.checks.soundness.processes_healthy import check_process_health
@@ -11,8 +12,9 @@ from checkers.explanation.machine_remark import machine_remark
 from checkers.facts.facts import gather
 from checkers.facts.machine import Bottleneck, BoundDoubts, shortfall_of
 from checkers.facts.observations import sampling_gaps
+from checkers.judgement import judge
 from checkers.machine_excuse import judge_with_stalls
-from checkers.remarks import Figure
+from checkers.remarks import Figure, RemarkKind
 from checkers.verdict import Severity, Validity
 from tests.unit.checkers.raft import A, B, RaftStory
 
@@ -78,6 +80,13 @@ def test_a_stall_includes_only_an_election_that_began_with_it(role, valid):
     assert check_progress(run.until(12, "fail").until(20).facts()).valid is valid
 
 
+def test_slow_syncs_do_not_add_up_to_an_excuse_for_a_long_silence():
+    run = Run().until(12)
+    for second in range(12, 18):
+        run.stalled(second + 0.8, "disk").until(second + 1, "fail")
+    assert check_progress(run.until(30).facts()).valid is Validity.UNKNOWN
+
+
 def test_a_pause_hides_no_shorter_gap_between_polls():
     statuses = Run().at(20).status(A).facts().observed.statuses
     gaps = sampling_gaps(statuses, [A], 0, 27 * SECOND, lambda begin, _end: 0 if begin else 19 * SECOND)
@@ -115,6 +124,19 @@ def test_a_kill_for_lack_of_memory_is_undecided_unless_the_node_has_grown(killed
 @pytest.mark.parametrize(("until", "severity"), [(6.8, Severity.VIOLATION), (9, Severity.UNDECIDED)])
 def test_a_long_stall_may_explain_too_many_failures(until, severity):
     assert judged_excess(Run().until(6).stalled(until).until(12).facts(), "")[0] is severity
+
+
+@pytest.mark.parametrize(("slow_until", "valid"), [(10, Validity.UNKNOWN), (30, Validity.INVALID)])
+def test_a_pause_does_not_explain_the_latency_of_later_sends(slow_until, valid):
+    run = Run(bounds={"send_ms": {"p99": 100}}).until(6).stalled(8).until(slow_until, is_slow=True).until(30)
+    assert check_latency(run.facts()).valid is valid
+
+
+def test_one_remark_has_the_pause_and_the_overload():
+    verdict = judge(Run(rate=50.0).until(6).stalled(9).until(20).facts().history)
+    (remark,) = (remark for remark in verdict.remarks if remark.kind is RemarkKind.MACHINE)
+    assert remark.figures == tuple(Figure)
+    assert [str(verdict).count(words) for words in ("was paused", "Overloaded")] == [1, 1]
 
 
 def test_a_pause_is_no_overload():
