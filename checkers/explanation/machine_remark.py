@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from math import inf
 from typing import Final
 
 from checkers.facts.facts import Facts
 from checkers.facts.machine import cpu_shortage, killed_nodes, recorded_stalls, shortfall_of, stalled_spans
 from checkers.facts.serving_conditions import Span
 from checkers.facts.spans import clip_spans, total_seconds
+from checkers.fault_row import FaultRow
 from checkers.history.machine_events import StallKind
 from checkers.reasons import Sentence, SentenceKind
 from checkers.remarks import Figure, Remark, RemarkKind
@@ -19,7 +21,7 @@ GENERAL_TEXT: Final = "The machine stalled or was overloaded, which distorts tim
 _STALL_PHRASES: Final = {StallKind.PAUSE: "the lab was paused", StallKind.DISK: "its disk stalled"}
 
 
-def machine_remark(facts: Facts, sentences: Sequence[Sentence] = ()) -> Remark:
+def machine_remark(facts: Facts, sentences: Sequence[Sentence] = (), faults: Sequence[FaultRow] = ()) -> Remark:
     """Return the remark with the figures that the trouble may have distorted. Its text is empty on a sound machine.
 
     It includes those of the verdict's `sentences` that tell of an overload or of a node's wait for a CPU.
@@ -28,7 +30,7 @@ def machine_remark(facts: Facts, sentences: Sequence[Sentence] = ()) -> Remark:
     if (shortfall := shortfall_of(facts)) and shortfall.lacks_clients:
         slowing.remove(SentenceKind.OVERLOAD)
     effects = [sentence.text for sentence in sentences if sentence.kind in slowing]
-    figures = tuple(Figure) if effects else _distorted_figures(facts)
+    figures = tuple(Figure) if effects else _distorted_figures(facts, faults)
     if figures and not effects:
         effects = [f"{'Downtimes and latencies' if Figure.DOWNTIME in figures else 'Latencies'} may be too high."]
     return Remark(RemarkKind.MACHINE, " ".join([_trouble_text(facts), *effects]).strip(), figures, GENERAL_TEXT)
@@ -39,19 +41,29 @@ def _trouble_text(facts: Facts) -> str:
     return f"This machine disturbed the run: {'; '.join(clauses)}." if clauses else ""
 
 
-def _distorted_figures(facts: Facts) -> tuple[Figure, ...]:
+def _distorted_figures(facts: Facts, faults: Sequence[FaultRow]) -> tuple[Figure, ...]:
     under_load = clip_spans(stalled_spans(facts), facts.span.load_begin, facts.span.load_end)
     if not (under_load or any(_kill_clauses(facts)) or any(_cpu_clauses(facts))):
         return ()
-    return tuple(Figure) if _may_prolong_downtimes(facts, under_load) else (Figure.LATENCY, Figure.RATE)
+    return tuple(Figure) if _may_prolong_downtimes(facts, under_load, faults) else (Figure.LATENCY, Figure.RATE)
 
 
-def _may_prolong_downtimes(facts: Facts, stalls: Sequence[Span]) -> bool:
+def _may_prolong_downtimes(facts: Facts, stalls: Sequence[Span], faults: Sequence[FaultRow]) -> bool:
     """Tell whether the trouble has met a fault. Busy CPUs alone do not count, since an outage mostly waits for timers;
     C14 reports a node that waited for a CPU during one."""
     if any(_kill_clauses(facts)) or cpu_shortage(facts, facts.span.load_begin, facts.span.load_end).is_throttled:
         return bool(facts.windows)
-    return bool(stalls) and any(fault.inject_begin < stalls[-1][1] for fault in facts.windows)
+    return any(
+        fault.injection.begin_s < end / 1e9 and begin / 1e9 < _last_outage_end_s(fault)
+        for fault in faults
+        for begin, end in stalls
+    )
+
+
+def _last_outage_end_s(fault: FaultRow) -> float:
+    """Return until when the downtimes of a fault may have lasted, for producers or consumers."""
+    spans = (row.get(bound) for row in (fault.rto, fault.consumer_rto) if row for bound in ("certain", "possible"))
+    return max((inf if span[1] is None else float(span[1]) for span in spans if span), default=0.0)
 
 
 def machine_sentence(facts: Facts) -> str:

@@ -91,7 +91,7 @@ def _missing_recount(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
 
 
 def _machine_trouble(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
-    yield machine_remark(facts, verdict.sentences)
+    yield machine_remark(facts, verdict.sentences, verdict.fault_rows)
 
 
 _SOURCES: Final[tuple[Callable[[Facts, Verdict], Iterator[Remark]], ...]] = (

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from checkers.history.machine_events import StallKind
-from checkers.remarks import RemarkKind
+from checkers.remarks import Figure, RemarkKind
 from tests.model.excuses import judged_run
 from tests.model.machine import Stall, machine_of, stalled_run
 from tests.model.power_cut import POWER_CUT
@@ -39,6 +39,12 @@ def test_a_pause_in_the_drain_is_not_taken_for_a_hung_worker():
 def test_a_stalled_disk_excuses_no_broker_that_has_served_without_it(defects, verdict):
     scenario = replace(POWER_CUT, faults=(), defects=defects)
     assert stalled_run(scenario, Stall(StallKind.DISK, 1, 20)).verdict == verdict
+
+
+@pytest.mark.parametrize(("at_s", "is_marked"), [(5.5, True), (9.5, False)])
+def test_only_a_pause_in_an_outage_marks_the_downtime(at_s, is_marked):
+    remarks = stalled_run(SYNCED, Stall(StallKind.PAUSE, at_s, 1)).answer.summary.remarks
+    assert [Figure.DOWNTIME in one.figures for one in remarks if one.kind is RemarkKind.MACHINE] == [is_marked]
 
 
 def test_the_sends_that_a_pause_skips_are_not_blamed_on_busy_clients():
