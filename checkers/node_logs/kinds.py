@@ -21,6 +21,7 @@ _LEVEL: Final = re.compile(r"""(?x)
 _ERROR: Final = re.compile(
     r"\b(?:ERR|FTL|ERROR|SEVERE|CRITICAL|FATAL|(?i:panic))\b|\[(?:error|critical)\]|\w(?:Exception|Error)\b"
 )
+_UNCAUGHT: Final = re.compile(r"Exception in thread |(?:[\w$]+\.)*[\w$]+(?:Exception|Error)(?::|$)|panic: ")
 _EXCEPTION: Final = re.compile(r"\w(?:Exception|Error): ([A-Za-z][A-Za-z ]*[A-Za-z])(?= ?\(|$)")
 _CONNECTION: Final = re.compile(r"(?i)connect|socket|channel|broken pipe|timed? ?out|unreachable|no route to host")
 
@@ -33,9 +34,14 @@ def kind_of_line(line: str) -> str:
 
 
 def is_warning(line: str) -> bool:
-    """Tell whether the first level that a line names is that of a warning or an error."""
+    """Tell whether the first level that a line names is that of a warning or an error, or it `is_uncaught`."""
     level = _LEVEL.search(line[:LINE_CHARS])
-    return level is not None and level["ordinary"] is None
+    return is_uncaught(line) or (level is not None and level["ordinary"] is None)
+
+
+def is_uncaught(line: str) -> bool:
+    """Tell whether a line is an exception that no logger has written, as when it ends a thread or the process."""
+    return _UNCAUGHT.match(line[:LINE_CHARS]) is not None
 
 
 def is_error(warning: str) -> bool:

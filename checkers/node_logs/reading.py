@@ -17,7 +17,7 @@ from typing import Any, Final
 import msgspec
 
 from checkers.node_logs.json_lines import readable_line
-from checkers.node_logs.kinds import kind_of_line
+from checkers.node_logs.kinds import is_warning, kind_of_line
 from checkers.safe_files import open_regular
 
 BYTES_MAX: Final = 32 << 20
@@ -140,12 +140,13 @@ def _own_entries(node: str, lines: Iterable[str], start: Start) -> Iterator[LogE
 
 
 def _server_entries(node: str, lines: Iterable[str], start: Start) -> list[LogEntry]:
-    """Return entries whose times still include the zone. The first Java exception below a line is added to it."""
+    """Return entries whose times still include the zone. The first Java exception below a logger's line is added to
+    it."""
     entries: list[LogEntry] = []
     has_exception = False
     for whole_line in lines:
         line = readable_line(whole_line)[:TEXT_CHARS].rstrip()
-        if entries and _EXCEPTION.match(line):
+        if entries and _EXCEPTION.match(line) and (entries[-1].time is not None or is_warning(entries[-1].text)):
             if not has_exception:
                 entries[-1] = replace(entries[-1], text=f"{entries[-1].text} {line}"[:TEXT_CHARS])
             has_exception = True

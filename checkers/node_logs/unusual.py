@@ -12,7 +12,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
-from checkers.node_logs.kinds import exception_message, is_about_connection, is_error, is_warning
+from checkers.node_logs.kinds import exception_message, is_about_connection, is_error, is_uncaught, is_warning
 from checkers.node_logs.reading import LogEntry
 from checkers.summary import LoggedKind
 
@@ -98,6 +98,8 @@ def _weight(entries: Sequence[LogEntry], foci: Sequence[Focus], *, is_new: bool)
     weight += any(focus.covers(entry) for focus in foci for entry in entries)
     if is_about_connection(first.text):
         return weight - 2
+    if is_uncaught(first.text):  # it has no time, so no focus covers it
+        return weight + 4
     if is_warning(first.text) and is_error(first.text):
         weight += 2 if len(entries) >= REPEATS else 1
     return weight

@@ -11,7 +11,7 @@ from checkers.explanation.loss_sentences import NO_KNOWN_CAUSE
 from checkers.facts.facts import gather
 from checkers.judgement import judge
 from checkers.node_logs.kinds import is_warning
-from checkers.node_logs.reading import LogEntry
+from checkers.node_logs.reading import LogEntry, Start, node_entries
 from checkers.node_logs.traces import LossTrace, Recognized
 from checkers.node_logs.unusual import KINDS_PER_NODE, unusual_lines
 from checkers.reasons import Sentence, SentenceKind
@@ -189,3 +189,11 @@ def test_one_exception_does_not_take_all_the_first_quotes():
     texts = [f"ERROR cannot {step} java.io.IOException: Read only" for step in ("sync", "append")] + ["WARN skipped"]
     entries = [LogEntry("a", 5 * 10**9, text) for text in texts]
     assert [line.text for line in unusual_lines({"a": entries}, [], [], 0, [])] == [texts[0], texts[2], texts[1]]
+
+
+def test_an_uncaught_exception_is_quoted_first_and_alone(tmp_path):
+    exception = "java.lang.IllegalStateException: no epoch"
+    log = tmp_path / "stderr"
+    log.write_text(f"1970-01-01 00:00:05 ERROR no election\nNOTE: Picked up options\n{exception}\n\tat a.B.c\n")
+    entries = node_entries("a", [log], tmp_path, Start(None, 0))
+    assert unusual_lines({"a": entries}, [], [], 0, [])[0].text == exception
