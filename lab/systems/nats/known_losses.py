@@ -17,6 +17,9 @@ from lab.systems.nats.reported_defects import REPORTED_DEFECTS, lines_of_enough_
 
 _CHECKSUM_DIFFERS: Final = re.compile(r"Stream metafile .*checksums do not match")
 _ORPHANED: Final = re.compile(r"Detected orphaned stream '\S+ > (?!brokerlab-other-)")  # the lab deletes those itself
+_RESTORED: Final = re.compile(r"Restored [\d,]+ messages for stream '\S+ > (?!brokerlab-other-)")
+_UNREADABLE: Final = re.compile(r"(?i)metafile|Error recreating stream|Snapshot corrupt")
+_READY: Final = re.compile(r"Server is ready")
 _METADATA_SNAPSHOT_NS: Final = 65_000_000_000
 """A server that has run for this long has replaced its metadata log by a snapshot."""
 _LOSS: Final = Symptom(CheckCode.ACKNOWLEDGED_SURVIVE)
@@ -81,8 +84,8 @@ def _update_hid_creation(trace: LossTrace) -> Sequence[LogEntry] | None:
 
 
 def _orphaned_after_kills(trace: LossTrace) -> Sequence[LogEntry] | None:
-    """Killed servers deleted the stream as an orphan. No fault has changed
-    the stream or harmed files, and no kill waited for a file operation, as the later defects need."""
+    """Killed servers deleted the stream as an orphan, or without a word. No fault has changed the stream or harmed
+    files, and no kill waited for a file operation, as the later defects need."""
     lacks_stream = trace.is_topic_gone or trace.cause == Missing.TOPIC or trace.outcome == UNREACHABLE
     is_changed = any(fault.effects & {Effect.ALTERS_TOPIC, Effect.ADDS_MEMBER} for fault in trace.faults)
     is_aimed = any(crash.operation for crash in trace.crashes)
@@ -90,7 +93,20 @@ def _orphaned_after_kills(trace: LossTrace) -> Sequence[LogEntry] | None:
     if not lacks_stream or not kills or is_changed or is_aimed or _may_have_harmed_files(trace):
         return None
     deletions = [entry for node in trace.logs for time, _, entry in trace.logged(node, _ORPHANED) if time > min(kills)]
-    return lines_of_enough_nodes(trace, deletions)
+    silent = [entry for node in trace.logs if (entry := _restore_before_deletion(trace, node))]
+    return lines_of_enough_nodes(trace, deletions) or lines_of_enough_nodes(trace, deletions + silent)
+
+
+def _restore_before_deletion(trace: LossTrace, node: str) -> LogEntry | None:
+    """Return the line in which a server last restored the stream from intact files, if it has lacked the stream since
+    then, and all faults were kills."""
+    restores = list(trace.logged(node, _RESTORED))
+    are_all_kills = all(fault.effects == {Effect.ENDS_PROCESS} for fault in trace.faults)
+    if not restores or not are_all_kills or any(trace.logged(node, _UNREADABLE)):
+        return None
+    restored_at, _, entry = restores[-1]
+    has_started_without = sum(time >= restored_at for time, _, _ in trace.logged(node, _READY)) > 1
+    return entry if has_started_without or trace.is_topic_gone or trace.cause == Missing.TOPIC else None
 
 
 def _first_early_crash(trace: LossTrace, node: str, since: int) -> int | None:

@@ -400,3 +400,19 @@ def test_typed_topics_explain_that_the_former_master_has_copied_the_empty_table(
     trace = replace(loss(cause=Missing.TOPIC, crash=crash, logs=logs(a=own)), outcome="after crash", last_ack=60 * S)
     trace = replace(trace, peer_logs=logs(b=[NOT_COPIED, TAKES_OVER]))
     assert named(trace, "rocketmq 5.3.3", "controller") == ["typed-topics"] * has_copied
+
+
+@pytest.mark.parametrize(
+    ("later", "changes", "is_named"),
+    [
+        ([], {"is_topic_gone": True}, True),
+        ([], {"is_topic_gone": True, "faults": (CRASH, fault((), "a", 30, 31))}, False),  # a command may delete it
+        ([f"35 {WRONG_SUM}"], {"is_topic_gone": True}, False),
+        ([], {"outcome": UNREACHABLE}, False),
+        (["35 [INF] Server is ready"], {"outcome": UNREACHABLE}, True),
+    ],
+)
+def test_kills_explain_a_stream_that_the_servers_restored_and_then_lacked(later, changes, is_named):
+    lines = ["25 [INF] Restored 100 messages for stream '$G > lab'", "25 [INF] Server is ready", *later]
+    trace = loss(faults=(CRASH,), logs=logs(a=lines, b=lines, c=[]), claims=Claims(replicas=3))
+    assert named(replace(trace, **changes), "nats 2.10.22", "") == ["nats-kills"] * is_named
