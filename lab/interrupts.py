@@ -37,6 +37,25 @@ def sigterm_noted(note: Callable[[], None] = lambda: None) -> Iterator[None]:
         signal.signal(signal.SIGTERM, previous)
 
 
+class _AbandonedError(BaseException):
+    """Ends the block of `abandoned_at_sigterm`."""
+
+
+@contextlib.contextmanager
+def abandoned_at_sigterm() -> Iterator[None]:
+    """Let SIGTERM end the block, whose work is optional, and then pass that signal to the handler outside it."""
+
+    def abandon() -> None:
+        signal.signal(signal.SIGTERM, lambda *_: None)  # a second one would interrupt the block's clean-up
+        raise _AbandonedError
+
+    try:
+        with sigterm_noted(abandon):
+            yield
+    except _AbandonedError:
+        signal.raise_signal(signal.SIGTERM)
+
+
 def treat_hangup_as_sigterm() -> None:
     """From now on, turn SIGHUP into SIGTERM, and discard the output for a terminal that is gone.
 

@@ -16,6 +16,7 @@ from lab.cluster.cleanup.manifest import clean
 from lab.errors import SendsRefusedError, SetupError, storage_refusal
 from lab.finished_runs.trusted_code import code_of_plan
 from lab.infrastructure import Infrastructure
+from lab.interrupts import abandoned_at_sigterm
 from lab.plan_checks.checked_plan import CheckedPlan
 from lab.plans.plan import Plan
 from lab.plans.planfile import write_plan
@@ -72,7 +73,8 @@ def run_plan(
     )
     with ended_run.outlasting_sigterm(), _naming_recording(ended_run.folder, (OSError,)):
         verdict = _judge_and_index(ended_run, out, began)
-    _speed_up_next_start(ended_run, checked.topology.nodes)
+        with abandoned_at_sigterm():
+            _speed_up_next_start(ended_run, checked.topology.nodes)
     return RunResult(verdict, ended_run.folder, checked.plan, ended_run.timings, ended_run.interrupted)
 
 

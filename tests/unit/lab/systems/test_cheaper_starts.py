@@ -1,11 +1,15 @@
 """Class archives and formatted stores. Shell scripts stand in for Java."""
 
+import signal
 import subprocess
 
 import pytest
 
+from lab.interrupts import sigterm_noted
+from lab.run import runner
 from lab.systems.downloads.class_archives import ClassArchive
 from lab.systems.kafka.formatted_stores import formatting_command
+from tests.simulated import SMALL, simulate
 
 DUMP = 'for word; do case $word in *ListFile=*) from=${word#*=};; *ArchiveFile=*) cp "$from" "${word#*=}";; esac; done'
 
@@ -52,3 +56,14 @@ def test_an_equal_store_is_copied_with_a_new_id_and_another_one_is_formatted(tmp
     assert store("b")[1] == ids[1], "a restart keeps the store"
     assert store("e", **{"min.insync.replicas": "2"})[0] == "e"
     assert store("f", cache=tmp_path / "a/bootstrap")[0] == "f", "the cache cannot be written"
+
+
+def test_sigterm_ends_the_archiving_and_the_run_keeps_its_verdict(tmp_path, monkeypatch):
+    def archive(*_):
+        signal.raise_signal(signal.SIGTERM)
+        pytest.fail("the archiving went on")
+
+    monkeypatch.setattr(runner, "_speed_up_next_start", archive)
+    with sigterm_noted(lambda: pytest.fail("the process would have ended without its result")):
+        result = simulate(SMALL, tmp_path)
+    assert (result.verdict.valid.name, result.interrupted) == ("VALID", True)
