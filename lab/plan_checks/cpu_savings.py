@@ -7,9 +7,10 @@ from typing import Any, Final
 from lab.plan_checks.remedied import with_changes
 from lab.plans.plan import Plan
 from lab.settings.resolved import Resolved
+from lab.systems.product import FULL_POLL
 from lab.systems.registry import product_of
 
-BATCHED_POLLS: Final = {"poll_pause": "100ms", "poll_batch": 32}
+BATCHED_POLLS: Final = {"poll_pause": "100ms", "poll_batch": FULL_POLL}
 """With 200 ms, a message was often still unread when its broker failed, which changed the consumers' downtime."""
 
 

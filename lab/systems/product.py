@@ -60,6 +60,8 @@ class Choices(NamedTuple):
     faults: Sequence[str]
 
 
+FULL_POLL: Final = 32
+"""Where polls are costly, a consumer pauses after each one that has fewer messages."""
 ARCHIVED_START: Final = (
     "The downtime includes the start of a node. The lab's JVMs start from a class archive once it has one, so yours "
     "may need some seconds more."

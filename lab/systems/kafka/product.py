@@ -12,7 +12,7 @@ from lab.plans.plan import Load
 from lab.systems.interface.refusals import RefusalLines
 from lab.systems.kafka.modes import NOT_IN_KRAFT, USUAL_ENSEMBLE
 from lab.systems.kafka.settings import COMBINED, CONTROLLER, KRAFT, ZOOKEEPER
-from lab.systems.product import ARCHIVED_START
+from lab.systems.product import ARCHIVED_START, FULL_POLL
 from lab.systems.system_files.product import ShippedProduct
 
 if TYPE_CHECKING:
@@ -68,8 +68,16 @@ class Kafka(ShippedProduct):
 
     def has_costly_polls(self, plan: Plan) -> bool:
         """Java's consumer may commit after every poll, which is a replicated write like a send. Under the lab's light
-        load, a consumer that polls again at once gets one message each time."""
-        return plan.load.client == "java"
+        load, a consumer that polls again at once gets one message each time.
+
+        A consumer that may get only a few messages a poll must not pause, since it would never catch up.
+        """
+        from lab.systems.config_parsing.client_hazards import whole_number
+        from lab.systems.kafka.client_hazards import POLL_RECORDS, USUAL_RECORDS
+
+        if plan.load.client != "java":
+            return False
+        return whole_number(self.resolved_settings(plan), POLL_RECORDS, USUAL_RECORDS) >= FULL_POLL
 
     def assessment_notes(self, plan: Plan) -> Sequence[str]:
         return (REMOVED, SUPERVISED) if plan.cluster.mode == ZOOKEEPER else ()

@@ -131,3 +131,10 @@ def test_progress_is_promised_with_the_settings_that_confirm_it(library):
 def test_a_commit_for_each_poll_confirms_no_single_message():
     client = {"enable.auto.commit": False, "consumer.max.poll.records": 2}
     assert not promise(load=CONSUMING, client=client).keeps_progress
+
+
+@pytest.mark.parametrize(
+    ("client", "pauses"), [({}, True), ({"max.poll.records": 1}, False), ({"consumer.max.poll.records": 2}, False)]
+)
+def test_a_consumer_whose_polls_are_small_does_not_pause_after_each(client, pauses):
+    assert PRODUCT.has_costly_polls(plan_with(client=client, load=CONSUMING)) == pauses
