@@ -81,7 +81,8 @@ def _consumers_text(verdict: Verdict, summary: Summary) -> str | None:
     if count := sum(fault.follower_reads or 0 for fault in verdict.fault_rows):
         parts.append(f"{count:,} from a {verdict.words.follower}")
     if summary.longest_standstill_s is not None:
-        parts.append(f"stalled for {outage_text(summary.longest_standstill_s, digits=1)}")
+        stall = f"stalled for {outage_text(summary.longest_standstill_s, digits=1)}"
+        parts.append(marked(stall, Figure.DOWNTIME, verdict.remarks))
     return ", ".join(parts) or None
 
 

@@ -42,11 +42,11 @@ def drawn(seed, trouble, latest_s):
     return Disturbance(trouble, rng.uniform(0.5, latest_s), 0 if trouble == "half-cpu" else rng.uniform(1, 10))
 
 
-def plan_on(system, seconds):
+def plan_on(system, seconds, rate=30):
     if system == "nats":
         server_or_skip("nats")
     handling = 'handling = "5ms"\n' if system == "nats" else ""
-    return f'time_limit = "{seconds}s"\n[cluster]\n{CLUSTERS[system]}\n[load]\nrate = 30\n{FEW_POLLS}{handling}'
+    return f'time_limit = "{seconds}s"\n[cluster]\n{CLUSTERS[system]}\n[load]\nrate = {rate}\n{FEW_POLLS}{handling}'
 
 
 def assert_is_recorded(judged, disturbance):
@@ -62,7 +62,8 @@ def assert_is_recorded(judged, disturbance):
 @pytest.mark.parametrize(("seed", "trouble"), seeds(30))
 def test_a_sound_run_is_not_invalid(tmp_path, seed, trouble):
     """An unknown run is listed as an expected failure, with its reasons (pytest -rx)."""
-    plan = plan_on("nats" if seed // len(TROUBLES) % 2 else "own", 10) + (KILL if seed % 3 == 0 else "")
+    rate = 300 if trouble == "half-cpu" else 30  # a lower rate hardly reaches the quota
+    plan = plan_on("nats" if seed // len(TROUBLES) % 2 else "own", 10, rate) + (KILL if seed % 3 == 0 else "")
     disturbance = drawn(seed, trouble, latest_s=9)
     with with_others():
         judged = disturbed_run(tmp_path, plan, [disturbance])
