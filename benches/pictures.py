@@ -106,7 +106,8 @@ def _stale_read(browser: Browser) -> bytes:
 
 
 def _assessment(browser: Browser) -> bytes:
-    command = (*LAB, "assess", str(ROOT / "examples/audit/nats"))
+    options = ("--version", "5.5.1", "--only", "power-all", "--no-latency")
+    command = (*LAB, "assess", str(ROOT / "examples/audit/rocketmq"), *options)
     return _first_screen(browser, _page_of("assessment", "runs/*/assessment.html", command), 1100, 650)
 
 

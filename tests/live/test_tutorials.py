@@ -118,5 +118,5 @@ def test_the_whole_first_tutorial(tmp_path):
 @pytest.mark.live("loop-ext4", "fuse")
 @pytest.mark.thorough
 def test_the_whole_second_tutorial(tmp_path):
-    server_or_skip("nats")
+    server_or_skip("rocketmq", "5.5.1")
     follow(AUDIT, tmp_path)
