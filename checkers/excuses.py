@@ -119,7 +119,7 @@ _REMEDY_BY_KIND: Final = {
     ExcuseKind.KEPT_KEY: "Set kept_keys in the workload: True if such keys must last, or else False.",
     ExcuseKind.DISTURBED_NODES: "Run again without faults.",
     ExcuseKind.CLOCK: "Run again without that step.",
-    ExcuseKind.PREFETCH: "Run again with a shorter load.handling.",
+    ExcuseKind.PREFETCH: "Run again with that fault alone, and with consumers that have no backlog.",
     ExcuseKind.OLDER_COMMIT: "Run again with one consumer.",
     ExcuseKind.CRASH_DAMAGE: "Run again with the crash alone.",
     ExcuseKind.COMMAND: "Run again without that command.",

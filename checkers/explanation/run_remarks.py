@@ -19,7 +19,7 @@ from checkers.facts.hung_clients import hung_calls
 from checkers.reasons import SentenceKind
 from checkers.remarks import Figure, Remark, RemarkKind
 from checkers.text.crashes import crash_text
-from checkers.text.formatting import joined
+from checkers.text.formatting import joined, many
 from checkers.verdict import Verdict
 
 
@@ -77,9 +77,9 @@ def _untested_deliveries(_facts: Facts, verdict: Verdict) -> Iterator[Remark]:
 def _hung_clients(facts: Facts, _verdict: Verdict) -> Iterator[Remark]:
     hangs = hung_calls(facts)
     for call in dict.fromkeys(hang.call for hang in hangs):
-        names = joined(sorted({hang.name for hang in hangs if hang.call == call}), 3)
+        clients = many(sum(hang.call == call for hang in hangs), "client")
         ending = f"hung in the call {call}() while the cluster answered others, and had to be replaced."
-        yield Remark(RemarkKind.LOAD, f"The client of {names} {ending}", (Figure.DOWNTIME,), f"A client {ending}")
+        yield Remark(RemarkKind.LOAD, f"{clients} {ending}", (Figure.DOWNTIME,), f"A client {ending}")
 
 
 def _missing_recount(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
