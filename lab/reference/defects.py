@@ -122,7 +122,7 @@ def _control_text(defect: KnownLoss) -> str:
     """Return the run that must not show a defect, or why there is no such run."""
     control = defect.effective_control
     if control.kind is ControlKind.NONE:
-        return f"none. {control.reason}"
+        return f"none. {control.reason}" if defect.control else "none."  # "What to do" says that no remedy is known
     command = f"`lab run {defect.control_run}`" if control.run else f"add {code(control.options)}"
     return _joined(f"{command}.", control.reason)
 

@@ -46,7 +46,8 @@ def test_the_page_has_each_defect_with_its_control_and_no_loss_by_design():
     assert "nats-power" not in entries
     assert "fixed in 2.10.23" in entries["nats-kills"]
     assert "fixed in" not in entries["nats-catch-up"]  # its remedy is an older release
-    assert "**Control:** none. " in entries["nats-bit-flip"]
+    assert "**Control:** none." in entries["nats-bit-flip"]
+    assert "no remedy is known" in entries["nats-bit-flip"]
     categories = dict(re.findall(r"(?m)^\| \[`([\w.-]+)`.* (\w+) \|$", page))
     names = ("nats-catch-up", "nats-hidden-stream", "nats-bit-flip", "dead-host", "nats-kills-2.9")
     assert [categories.get(name) for name in names] == ["found", "rediscovered", "reproduced", "pitfall", None]
