@@ -324,8 +324,9 @@ class ServiceWatch:
     def _is_overtaken(self, group: Group, targets: Collection[str]) -> bool:
         """Return whether another node leads a group, with a log at least as long as a fault's targets last reported."""
         views = self._cluster.last_views(group)
-        old_end = max((view.end or 0 for node, view in views.items() if node in targets), default=0)
-        return any(view.leads and (view.end or 0) >= old_end for node, view in views.items() if node not in targets)
+        ends = {node: view.end or view.amount or 0 for node, view in views.items()}  # Kafka reports only an amount
+        old_end = max((ends.get(node, 0) for node in targets), default=0)
+        return any(view.leads and ends[node] >= old_end for node, view in views.items() if node not in targets)
 
     async def _await_new_leaders(
         self, clock: LoadClock, groups: Collection[Group], fault: Record, deadline_ns: int

@@ -17,6 +17,7 @@ from lab.plans.planfile import build_plan, read_plan, write_plan
 from lab.plans.topology import Group
 from lab.run.loading.service_watch import ServiceWatch, SteadyCounts
 from lab.run.runner import run_plan
+from lab.systems.interface.contract import View
 from nemesis.fault import Verified
 from tests.simulated import SMALL
 
@@ -96,8 +97,9 @@ def test_the_load_goes_on_until_a_group_that_producers_avoid_has_enough_acknowle
 @pytest.mark.parametrize(
     ("lag_s", "old_end", "healed_s", "is_overtaken"), [(6, 200, 20, True), (25, 10, 25, True), (6, 900, 60, False)]
 )
+@pytest.mark.parametrize("field", ["end", "amount"])
 def test_an_old_leader_stays_away_until_its_timer_has_run_out_and_its_log_is_the_shorter(
-    monkeypatch, lag_s, old_end, healed_s, is_overtaken
+    monkeypatch, field, lag_s, old_end, healed_s, is_overtaken
 ):
     clock = VirtualClock()
     groups = [Group("broker-a", ("old", "new"), ())]
@@ -112,8 +114,8 @@ def test_an_old_leader_stays_away_until_its_timer_has_run_out_and_its_log_is_the
         topology=SimpleNamespace(groups=groups),
         system=SimpleNamespace(claims=lambda _: Claims(lag_s=lag_s)),
         last_views=lambda _: {
-            "old": SimpleNamespace(leads=True, end=old_end),
-            "new": SimpleNamespace(leads=True, end=sent()),
+            "old": View("old", leads=True, serves=True, **{field: old_end}),
+            "new": View("new", leads=True, serves=True, **{field: sent()}),
         },
     )
     watch = ServiceWatch(cluster, lambda: [SimpleNamespace(acknowledged={"lab/broker-a/0": sent()})], print)
