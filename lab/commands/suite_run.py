@@ -59,7 +59,7 @@ def run_suite(
     for sentence in dict.fromkeys(sentence for plan in plans for sentence in render_foreign_programs(plan)):
         show.line(sentence)
     if execution.is_admitted:
-        cells = [_with_demand(cell, plan) for cell, plan in zip(cells, plans, strict=True)]
+        cells = tuple(map(_with_demand, cells, plans))
     with TableRuns(out / FILE, suite, out, execution, show) as runs:
         runs.carry_out(cells, plan_of_cell, repeat=repeat)
         runs.finish()
