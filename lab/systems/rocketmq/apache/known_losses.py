@@ -79,7 +79,8 @@ KNOWN_LOSSES: Final = (
         source="#2706, #5235, #9713; fixed by #9714",
         breaks=Promise.SYNCED,
         reports=("#2706", "#5235", "#9713"),
-        symptom=Symptom(CheckCode.ACKNOWLEDGED_SURVIVE, logged="when force data to disk"),
+        evidence=store_defects.ignored_failed_sync,
+        symptom=Symptom(CheckCode.ACKNOWLEDGED_SURVIVE, logged=store_defects.FAILED_SYNC.pattern),
         control=Control(
             ControlKind.RELEASE,
             "--version 5.5.1 --set timerWheelEnable=false",

@@ -22,6 +22,7 @@ _FAILED_ENTRY: Final = re.compile(r"\[BUG\]put commit log position info to \S+ (
 _SKIPPED_RETRY: Final = re.compile(r"build consume queue repeatedly maxPhysicOffset=\d+ phyOffset=(?P<offset>\d+)")
 _FAULTED_WRITE: Final = re.compile(r"InternalError: a fault occurred in (?:a recent|an) unsafe memory access")
 _FAULTED_REQUEST: Final = re.compile(rf"process request exception.*{_FAULTED_WRITE.pattern}")
+FAILED_SYNC: Final = re.compile("when force data to disk")
 _RECOVERED: Final = re.compile(r"dledger recover physics file end, \S*?(?P<file>\d{20}) pos=(?P<position>\d+)")
 _QUEUES_CUT: Final = re.compile(r"dledger maxPhyOffsetOfConsumeQueue\(\d+\) >= processOffset\((?P<end>\d+)\)")
 _TRUNCATED: Final = re.compile(r"\[TRUNCATE\].* truncatePos=(?P<kept>\d+) != maxPos=(?P<end>\d+)")
@@ -97,6 +98,23 @@ def faulted_mapped_write(trace: LossTrace) -> Sequence[LogEntry] | None:
                     spans.append((begin, next_stop + RESOLUTION_NS))
         if lines and (trace.outcome == UNREACHABLE or trace.is_acknowledged_within(spans)):
             return lines[:1]
+    return None
+
+
+def ignored_failed_sync(trace: LossTrace) -> Sequence[LogEntry] | None:
+    """A master that promises to sync acknowledged all lost messages while its syncs failed, and then lost power."""
+    if trace.outcome != LOST or not (trace.claims.synced or trace.claims.leader_synced):
+        return None
+    for node in sorted(trace.acknowledgers - trace.copies.keys()):
+        cuts = [stop for stop in _stops(trace, node) if Effect.LOSES_UNSYNCED in stop.effects]
+        if _has_lost_store(trace, node) or not any(cut.end >= trace.last_ack for cut in cuts):
+            continue
+        for fault in trace.faults:
+            begin, end = fault.begin - RESOLUTION_NS, fault.end + RESOLUTION_NS
+            failures = [entry for time, _, entry in trace.logged(node, FAILED_SYNC) if begin <= time <= end]
+            is_of_disk = Effect.FAILS_DISK in fault.effects and node in fault.targets
+            if is_of_disk and failures and trace.is_acknowledged_within([(fault.begin, end)]):
+                return failures[:1]
     return None
 
 

@@ -61,6 +61,14 @@ LARGER_LOSSES = {
         loss(claims=IN_SYNC, logs=logs(a=[*LEADS, "21 SyncStateSet changed from [1, 2] to [1]"])),
         ALSO_EARLIER,
     ),
+    "failed-sync": (
+        loss(
+            claims=Claims(synced=True),
+            faults=(fault({Effect.FAILS_DISK}, "a", 10, 40), fault(POWER, "a", 23, 25)),
+            logs=logs(a=["20 ERROR Error occurred when force data to disk."]),
+        ),
+        ALSO_EARLIER,
+    ),
     "full-ext4": (
         loss(
             faults=(fault({Effect.FAILS_DISK}, "a", 10, 40),),
