@@ -157,7 +157,8 @@ class _Result:
         footer = self._footer(rows, SENTENCE_ROWS if layout.is_brief else PROMISE_ROWS, layout)
         reason_lines = [line for reason in reasons for line in reason]
         faults = fault_lines(self.verdict, screen, is_minimal=layout.is_minimal)
-        parts = (self._head(), reason_lines, evidence, self._advice(), faults, footer)
+        head = self.verdict_lines() if layout.is_folded and layout.is_minimal else self._head()
+        parts = (head, reason_lines, evidence, self._advice(), faults, footer)
         return ("\n\n" if layout.has_blank_lines else "\n").join("\n".join(part) for part in parts if part)
 
     def verdict_lines(self) -> list[str]:
