@@ -3,6 +3,9 @@
 import pytest
 
 COLLECTED = "collected"
+FINISHED = "finished"
+PROCESS_BEGAN = "began"
+PROCESS_ENDED = "ended"
 
 
 def pytest_addoption(parser):
@@ -18,6 +21,7 @@ class OutcomeLog:
 
     def __init__(self, path):
         self._file = open(path, "ab", buffering=0)  # noqa: SIM115 - it stays open, since tests may replace `open`
+        self._append(PROCESS_BEGAN)
 
     def _append(self, word, count=1):
         self._file.write(f"{word}\n".encode() * count)
@@ -33,5 +37,9 @@ class OutcomeLog:
         if report.when == "call" or not report.passed:
             self._append(report.outcome)
 
+    def pytest_runtest_logfinish(self):
+        self._append(FINISHED)
+
     def pytest_unconfigure(self):
+        self._append(PROCESS_ENDED)
         self._file.close()

@@ -4,7 +4,7 @@ Each process gets its own files. With pytest-xdist, every process would import a
 """
 
 import contextlib
-import os
+import math
 import subprocess
 import sys
 import tempfile
@@ -14,7 +14,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.outcome_log import COLLECTED
+from lab.batch.machine_load import machine_load
+from tests.outcome_log import COLLECTED, FINISHED, PROCESS_BEGAN, PROCESS_ENDED
 
 CLUSTERS = ("live", "interop")
 OF_OTHER_TARGETS = ("compiled", "browser")
@@ -59,8 +60,7 @@ def run(commands, folder):
         for process in running:
             while not _ends_within(process, PROGRESS_S):
                 counts = Counter(log.read_text().split())
-                collected = counts.pop(COLLECTED, 0)
-                progress = f"{counts.total():,} of {collected:,} collected tests; failures: {counts['failed']}"
+                progress = f"{counts[FINISHED]:,} of {counts[COLLECTED]:,} tests; failures: {counts['failed']}"
                 sys.stdout.write(f"{time.monotonic() - began:4.0f} s  {progress}\n")
                 sys.stdout.flush()
         for output in running.values():
@@ -70,6 +70,9 @@ def run(commands, folder):
     counts = Counter(log.read_text().split())
     failed_processes = sum(code not in (pytest.ExitCode.OK, pytest.ExitCode.NO_TESTS_COLLECTED) for code in codes)
     failed = max(counts["failed"], failed_processes)  # one that has crashed reports no failure itself
+    if counts[FINISHED] < counts[COLLECTED] or counts[PROCESS_ENDED] < counts[PROCESS_BEGAN]:
+        sys.stdout.write(f"\nA process ended early; {counts[FINISHED]:,} of {counts[COLLECTED]:,} tests finished.\n")
+        failed = max(failed, 1)  # a test may have exited with 0
     sys.stdout.write(f"{counts['passed']} passed, {failed} failed, {counts['skipped']} skipped\n")
     return counts["passed"] > 0 and not failed
 
@@ -81,7 +84,7 @@ def _ends_within(process, seconds):
 
 
 def main():
-    cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count()
+    cores = math.ceil(machine_load().cpus)  # a container often sees more cores than its quota allows
     with tempfile.TemporaryDirectory(prefix="brokerlab-tests-") as folder:
         sys.exit(not run(commands_for(Path("tests"), cores), Path(folder)))
 

@@ -24,6 +24,9 @@ def test_each_file_runs_once(cores):
         ("pytest.skip()", (1, 0, 1)),
         ("assert False", (1, 1, 0)),
         ("os.kill(os.getpid(), 9)", (1, 1, 0)),
+        ("os._exit(0)", (1, 1, 0)),
+        ("pytest.exit('enough', 0)", (1, 1, 0)),
+        ("pass\nos._exit(0)", (1, 1, 0)),
         ("no syntax", (1, 1, 0)),
     ],
 )
