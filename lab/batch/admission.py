@@ -48,11 +48,11 @@ class Demand:
         return replace(self, cpus=cpus, start_cpus=start.cpus, start_s=start.s / len(starts))
 
 
-def simulations_at_once(load: MachineLoad | None = None) -> int:
+def simulations_at_once(load: MachineLoad | None = None, demands: Sequence[Demand] = (Demand(),)) -> int:
     """Return how many simulated runs the machine has CPUs and memory for. A container often sees more cores than its
     quota allows. Other processes do not count, since they cannot change a result in virtual time."""
     load = load or machine_load()
-    return max(1, min(math.ceil(load.cpus), load.free_bytes // Demand().memory_bytes))
+    return max(1, min(math.ceil(load.cpus), load.free_bytes // max(each.memory_bytes for each in demands)))
 
 
 class Admission:

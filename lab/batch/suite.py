@@ -9,6 +9,7 @@
 """
 
 import time
+from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, wait
 from contextlib import ExitStack, contextmanager
@@ -150,8 +151,12 @@ class TableRuns:
         *,
         repeat: int | None = None,
         describe: Describe | None = _described,
+        in_turns: bool = False,
     ) -> None:
-        """Carry out the runs that these cells lack, in their order. Further calls may add cells with other keys."""
+        """Carry out the runs that these cells lack, in their order. Further calls may add cells with other keys.
+
+        With `in_turns`, the cell with the fewest runs is next, so that a machine that gets busier slows all alike.
+        """
         earlier_keys = {run.key for run in self._earlier}
         first = cells if isinstance(cells, Sequence) else cells.cells()
         if outdated := [cell.scenario for cell in first if cell.key in earlier_keys and not self.of(cell)]:
@@ -166,6 +171,7 @@ class TableRuns:
             show=self._show,
             describe=describe,
             admission=admission,
+            in_turns=in_turns,
         )
 
     @property
@@ -274,6 +280,7 @@ def carry_out_suite(
     show: Show,
     describe: Describe | None = _described,
     admission: Admission | None = None,
+    in_turns: bool = False,
 ) -> None:
     """Carry out all runs that are due, as many at a time as the executor has slots and the admission allows."""
     agenda, cells = (None, cells) if isinstance(cells, Sequence) else (cells, cells.cells())
@@ -286,7 +293,9 @@ def carry_out_suite(
                 admission.sample()
             if admission is not None and isinstance(executor, SharesMachine):
                 _follow_phases(executor, running.values())
-            while len(running) < executor.slots and (run := _next(cells, results, repeat, running.values(), admission)):
+            while len(running) < executor.slots and (
+                run := _next(cells, results, repeat, running.values(), admission, in_turns=in_turns)
+            ):
                 running[_started(executor, plan_of_cell, run)] = run
             for run in running.values():
                 run.had_company |= len(running) > 1 and run.is_under_load and not isinstance(executor, DaskExecutor)
@@ -299,7 +308,8 @@ def carry_out_suite(
                 outcome = _outcome(future)
                 results.add(run.ended(outcome))
                 if describe is not None:
-                    show.line(describe(run.cell, outcome) + ("" if agenda else _to_go_text(cells, results, repeat)))
+                    to_go = "" if agenda or in_turns else _to_go_text(cells, results, repeat)
+                    show.line(describe(run.cell, outcome) + to_go)
                 shown_s = time.monotonic()
             if ended and agenda is not None:
                 cells = agenda.cells()
@@ -340,10 +350,15 @@ def _next(
     repeat: int | None,
     running: Collection[_Running],
     admission: Admission | None,
+    *,
+    in_turns: bool = False,
 ) -> _Running | None:
     """Return the first run that is due and may start now."""
     if any(run.needs_machine for run in running):
         return None
+    if in_turns:
+        begun = Counter(run.key for run in results.results) + Counter(run.cell.key for run in running)
+        cells = sorted(cells, key=lambda cell: begun[cell.key])
     demands = [_present_demand(run, results) for run in running]
     for cell in cells:
         due = _due(cell, results, repeat, running)

@@ -86,7 +86,7 @@ def build_table(
     `render` replaces `render_outcome`."""
     rows: dict[str, tuple[str, dict[str, TableCell]]] = {}
     for cell in cells:
-        runs = runs_of(cell)
+        runs = sorted(runs_of(cell), key=lambda run: run.seed)  # parallel runs end in any order
         run = worst_run(runs) if runs else None
         verdict = run.outcome.verdict if run else ""
         table_cell = TableCell(

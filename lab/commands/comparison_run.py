@@ -11,7 +11,7 @@ from checkers.text.escaping import visible_line
 from checkers.text.formatting import many
 from checkers.text.passwords import masked_command
 from lab.assessment.trials.costs import plan_demand
-from lab.batch.admission import Demand
+from lab.batch.admission import Demand, simulations_at_once
 from lab.batch.attempts import plan_digest
 from lab.batch.comparison.combinations import Combination
 from lab.batch.comparison.data import render_csv, render_json
@@ -40,6 +40,7 @@ from lab.plan_checks.options import RunOptions
 from lab.plans.plan import Plan
 from lab.plans.system_names import release_text
 from lab.run.foreign_programs import may_share_resources, render_foreign_programs
+from lab.run.run_size import JUDGING_BYTES, MB, run_size
 from lab.settings.sentences import shown_settings
 from lab.show import progress_display
 
@@ -86,6 +87,8 @@ def run_comparison(
     cells = _checked_cells(drafts, asked.seed_count, runs_here=runs_here)
     if execution.is_admitted and any(_needs_own_machine(cell.first_plan) for cell in cells):
         execution = replace(execution, jobs=1)
+    elif is_simulated and asked.jobs is None:
+        execution = replace(execution, jobs=simulations_at_once(demands=[cell.demand for cell in cells]))
     comparison = Comparison(
         plan=cells[0].first_plan.name,
         seeds=list(cells[0].plans),
@@ -153,8 +156,15 @@ def _checked_cell(draft: Draft, seeds: Sequence[int], *, runs_here: bool) -> _Ch
         (*draft.notes, *checked.remarks),
         notices,
         _settings(checked),
-        plan_demand(checked),
+        _demand(checked),
     )
+
+
+def _demand(checked: CheckedPlan) -> Demand:
+    """Return what a run needs at its end. It starts small, so no measurement shows that memory in time."""
+    usual = plan_demand(checked)
+    growth_bytes = run_size(checked.plan).memory_mb * MB - JUDGING_BYTES
+    return replace(usual, memory_bytes=usual.memory_bytes + growth_bytes)
 
 
 def _settings(checked: CheckedPlan) -> dict[str, str]:
@@ -218,7 +228,7 @@ def _with_runs(comparison: Comparison, cells: Sequence[_CheckedCell], execution:
 
     fingerprints = [cell.fingerprint for cell in cells]
     with sigterm_as_interrupt(), TableRuns(file, fingerprints, file.parent, execution, show) as runs:
-        runs.carry_out(_InTurns(list(checked_of), runs), plan_of_cell, repeat=len(comparison.seeds), describe=describe)
+        runs.carry_out(list(checked_of), plan_of_cell, repeat=len(comparison.seeds), describe=describe, in_turns=True)
         if all(run.outcome.ran for run in runs.ended):  # otherwise the next call tries only the others again
             runs.finish()
     results = [
@@ -226,17 +236,3 @@ def _with_runs(comparison: Comparison, cells: Sequence[_CheckedCell], execution:
         for cell, checked in checked_of.items()
     ]
     return replace(comparison, cells=results)
-
-
-@dataclass(frozen=True, slots=True)
-class _InTurns:
-    """An `Agenda` in which the cells take turns, so that a machine that gets busier slows all of them alike."""
-
-    all_cells: Sequence[Cell]
-    runs: TableRuns
-
-    def cells(self) -> Sequence[Cell]:
-        return sorted(self.all_cells, key=lambda cell: len(self.runs.of(cell)))
-
-    def note_running(self, running: Sequence[Cell]) -> None:
-        """The order does not depend on them."""

@@ -1,6 +1,7 @@
 """Comparisons and suites use the whole machine, unless that can change a verdict, and say so where times suffer."""
 
 import signal
+from concurrent.futures import Future
 from contextlib import nullcontext
 from dataclasses import replace
 
@@ -8,11 +9,12 @@ import pytest
 from click.testing import CliRunner
 
 from checkers.remarks import Figure, RemarkKind
-from lab.batch import suite
+from lab.batch import admission, suite
 from lab.batch.admission import simulations_at_once
 from lab.batch.machine_load import CpuBudget, MachineLoad
 from lab.batch.suite import Execution, TableRuns
 from lab.batch.suite_cells import Cell, CellRun
+from lab.batch.suite_table import build_table
 from lab.batch.termination import Terminated
 from lab.commands import comparison_run
 from lab.commands.cli import main
@@ -34,16 +36,18 @@ def test_simulations_take_all_cores_within_the_limits_of_a_container(quota, free
         ([], None),
         (["--set", "judge.bounds.rto_s=30"], 1),
         (["--monitor", "true"], 1),
-        (["--set", "judge.bounds.rto_s=30", "--simulated"], None),
+        (["--set", "judge.bounds.rto_s=30", "--simulated"], 16),
+        (["--time-limit", "30m", "--rate", "400", "--simulated"], 2),
     ],
 )
-def test_real_runs_take_turns_where_company_could_change_the_verdict(arguments, jobs, tmp_path, monkeypatch):
+def test_fewer_runs_go_on_at_once_where_company_could_change_the_verdict(arguments, jobs, tmp_path, monkeypatch):
     executions = []
 
     def with_runs(comparison, cells, execution, file):
         executions.append(execution)
         return comparison
 
+    monkeypatch.setattr(admission, "machine_load", lambda: MachineLoad({"machine": CpuBudget(16, 0)}, 8 << 30))
     monkeypatch.setattr(comparison_run, "_with_runs", with_runs)
     monkeypatch.setattr(comparison_run, "enter_namespace", nullcontext)
     monkeypatch.setattr(comparison_run, "refuse_lacking", nullcontext)
@@ -57,6 +61,27 @@ def test_a_latency_that_was_measured_in_company_is_marked(had_company, simulated
     run = CellRun(scenario="", configuration="", seed=1, rate=1, outcome=outcome, had_company=had_company)
     kinds = [remark.kind for remark in run.shown_outcome.remarks if Figure.LATENCY in remark.figures]
     assert kinds == [RemarkKind.PARALLEL_RUNS] * is_marked
+
+
+def test_the_cells_of_a_comparison_take_turns_in_parallel_too(tmp_path, monkeypatch):
+    started = []
+
+    def start(executor, plan_of_cell, run):
+        started.append((run.rate, run.seed))
+        future = Future()
+        future.set_result(Outcome(why=("not run",)))
+        return future
+
+    monkeypatch.setattr(suite, "_started", start)
+    CliRunner().invoke(main, ["run", "--simulated", "--vary=rate=10,20", "--seeds=3", "--jobs=3", f"--out={tmp_path}"])
+    assert started == [(10, 1), (20, 1), (10, 2), (20, 2), (10, 3), (20, 3)]
+
+
+@pytest.mark.parametrize("seeds", [(1, 2), (2, 1)])
+def test_a_table_shows_the_same_run_whichever_has_ended_first(seeds):
+    runs = [CellRun(scenario="", configuration="", seed=n, rate=1, outcome=Outcome(verdict="valid")) for n in seeds]
+    table = build_table([Cell("", "", "", None, seed=1, rate=1)], lambda _: runs, lambda _, run: [str(run.seed)])
+    assert table.cells[0].command == "1"
 
 
 class InterruptedAgenda:
