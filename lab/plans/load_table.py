@@ -175,7 +175,7 @@ class Load(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
         key_doc(
             "how long a pull consumer waits after an empty answer",
             "100ms",
-            without="20ms; with over four queues of RocketMQ, 10ms for each up to 500ms, and a poll_batch to match",
+            without="20ms; if it reads over four RocketMQ queues, 10ms for each up to 500ms, and a poll_batch to match",
         ),
     ] = Duration.seconds(0.02)
     poll_batch: Annotated[
