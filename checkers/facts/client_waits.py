@@ -12,7 +12,7 @@ import numpy as np
 from checkers.facts.aging import aging_end
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
-from checkers.facts.machine import excused_ns, recorded_stalls, stalled_spans
+from checkers.facts.machine.stalls import excused_ns, recorded_stalls, stalled_spans
 from checkers.facts.serving_conditions import Span
 from checkers.facts.spans import subtract_spans
 from checkers.history.columns import INVOKE, OK, Int, Mask
