@@ -39,6 +39,8 @@ _POSITION_FINDINGS_BY_CHECK: Final[Mapping[str, tuple[str, ...]]] = {
         "inconsistent-offsets",
         "nonmonotonic-poll",
         "int-nonmonotonic-poll",
+        "nonmonotonic-send",
+        "int-nonmonotonic-send",
         "poll-skip",
         "int-poll-skip",
     ),
@@ -204,6 +206,8 @@ class _DefectConsequences:
         self._lost = LostMessages(facts) if any(trace.outcome != traces.STALLED for trace in recognized) else None
         unindexed_rows = [row for trace in recognized if trace.outcome == traces.NOT_INDEXED for row in trace.rows]
         self._unindexed_places = places_of_sends(facts, unindexed_rows)
+        skipped_rows = (row for trace in recognized if trace.outcome == traces.NEVER_HANDLED for row in trace.rows)
+        self._skipped_values = {facts.history.values[facts.history.sends.value[row]] for row in skipped_rows}
         # Several checks may report the same messages.
         self.harmed_values = {damaged_name(facts, row) for row in _damaged_rows(recognized)}
         self._affected_servers = AffectedServers(facts, recognized)
@@ -236,10 +240,12 @@ class _DefectConsequences:
         """Tell whether a known defect explains a violation: by its type, its messages, its offsets or its servers."""
         if violation.type in REGRESSION_FINDINGS:  # a node went back on a commit, a term or a vote
             return (violation.type, violation.ops) in self._regressions
+        is_overtaking = (check, violation.type) == (CheckCode.FIRST_IN_FIRST_OUT, "order")
         return (
             self._explains_all_of(check, violation.type)
             or self._outages.explain_missing_route(violation)
             or (self._lost is not None and self._lost.covers(violation))
+            or (is_overtaking and not self._skipped_values.isdisjoint(violation.values[:1]))  # the overtaken message
             or skips_only(violation, self._unindexed_places)
             or (bool(violation.values) and self.harmed_values.issuperset(violation.values))
             or self._offset_shift_times.explain(check, violation)

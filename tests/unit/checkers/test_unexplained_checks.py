@@ -15,10 +15,11 @@ from checkers.explanation.unexplained_checks import unexplained_checks
 from checkers.facts.facts import gather
 from checkers.facts.replica_dumps import Replicas
 from checkers.judgement import judge
-from checkers.node_logs.traces import AFTER_CRASH, LOST, NOT_INDEXED, LossTrace, Recognized, TracedFault
+from checkers.node_logs.traces import AFTER_CRASH, LOST, NEVER_HANDLED, NOT_INDEXED, LossTrace, Recognized, TracedFault
 from checkers.server_evidence import with_server_evidence
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity, Validity
 from tests.unit.checkers.partitioned import failover
+from tests.unit.checkers.story import QUEUE, Story
 
 
 @pytest.mark.parametrize(("further_gaps", "unexplained"), [([], ()), ([0], ("replicas-agree",))])
@@ -44,6 +45,7 @@ def test_one_replica_that_lacks_a_further_message_is_another_failure(further_gap
         (True, {"ops": (0,)}, False),  # before the fault
         (True, {"scope": "lab/other-group/0"}, False),
         (True, {"type": "duplicate"}, False),
+        (True, {"type": "nonmonotonic-send"}, True),
     ],
 )
 def test_a_defect_that_shifts_positions_explains_later_wrong_offsets_in_its_group(shifts, changes, is_explained):
@@ -223,3 +225,14 @@ def test_a_named_loss_covers_its_consequences_and_no_consequence_covers_the_loss
     left = judge(failover().end().history()).other_failures
     assert left["lost"] == ()
     assert "acknowledged-survive" in left["inconsistent-offsets"]
+
+
+@pytest.mark.parametrize(("skipped_row", "is_explained"), [(0, True), (1, False), (2, False)])
+def test_a_defect_that_skips_a_message_explains_only_that_others_overtake_it(skipped_row, is_explained):
+    facts = gather(Story().tell("0>s(a) 0<s(a)@0 0>s(b) 0<s(b)@1 0>s(c) 0<s(c)@2").drain("[a,b,c]").history())
+    values = tuple(facts.history.values[value] for value in facts.history.sends.value[:2])
+    overtaken = Anomaly("order", Severity.VIOLATION, "", scope=QUEUE, values=values)
+    record = Record(CheckCode.FIRST_IN_FIRST_OUT, "", Validity.INVALID, anomalies=(overtaken,))
+    trace = LossTrace(outcome=NEVER_HANDLED, cause="", first_sent=0, last_ack=0, rows=[skipped_row])
+    matches = [(trace, [Recognized("known", ())])]
+    assert (not unexplained_checks(facts, SimpleNamespace(causes=(), records=(record,)), matches)) == is_explained
