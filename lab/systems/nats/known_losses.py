@@ -20,6 +20,8 @@ _ORPHANED: Final = re.compile(r"Detected orphaned stream '\S+ > (?!brokerlab-oth
 _RESTORED: Final = re.compile(r"Restored [\d,]+ messages for stream '\S+ > (?!brokerlab-other-)")
 _UNREADABLE: Final = re.compile(r"(?i)metafile|Error recreating stream|Snapshot corrupt")
 _READY: Final = re.compile(r"Server is ready")
+_RELEASE: Final = re.compile(r"Version: +(\d+(?:\.\d+)+)")
+_LOSING_AFTER_KILLS: Final = Versions(last="2.10.22")
 _METADATA_SNAPSHOT_NS: Final = 65_000_000_000
 """A server that has run for this long has replaced its metadata log by a snapshot."""
 _LOSS: Final = Symptom(CheckCode.ACKNOWLEDGED_SURVIVE)
@@ -99,7 +101,9 @@ def _orphaned_after_kills(trace: LossTrace) -> Sequence[LogEntry] | None:
 
 def _restore_before_deletion(trace: LossTrace, node: str) -> LogEntry | None:
     """Return the line in which a server last restored the stream from intact files, if it has lacked the stream since
-    then, and all faults were kills."""
+    then, and all faults were kills. Any new bug may look the same, so even a user's build must be of an old release."""
+    if not any(match[1] in _LOSING_AFTER_KILLS for _, match, _ in trace.logged(node, _RELEASE)):
+        return None
     restores = list(trace.logged(node, _RESTORED))
     are_all_kills = all(fault.effects == {Effect.ENDS_PROCESS} for fault in trace.faults)
     if not restores or not are_all_kills or any(trace.logged(node, _UNREADABLE)):
@@ -214,7 +218,7 @@ KNOWN_LOSSES: Final = (
         "the whole stream, after one or more kills",
         "nats-kills",
         seen_in=("2.10.22",),
-        affects=Versions(last="2.10.22"),
+        affects=_LOSING_AFTER_KILLS,
         remedies=(Remedy(version="2.10.23"),),
         reports=("#6888",),
         evidence=_orphaned_after_kills,
@@ -228,7 +232,7 @@ KNOWN_LOSSES: Final = (
         "the whole stream, after one or more kills",
         "nats-kills --version 2.9.25 --set sync_interval=2m",
         seen_in=("2.9.25",),
-        affects=Versions(last="2.10.22"),
+        affects=_LOSING_AFTER_KILLS,
         remedies=(Remedy(version="2.10.23"),),
         reports=("#4410", "#6188"),
         id="nats-kills-2.9",

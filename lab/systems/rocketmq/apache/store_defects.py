@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from checkers.explanation.loss_explanations import UNKNOWN
-from checkers.facts.fault_effects import TAKES_STORE, Effect
+from checkers.facts.fault_effects import LOSES_DATA, TAKES_STORE, Effect
 from checkers.facts.restarts import FAILED_START
 from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import LOST, UNREACHABLE, LossTrace, StoredCopy, TracedFault
@@ -22,6 +22,7 @@ _FAILED_ENTRY: Final = re.compile(r"\[BUG\]put commit log position info to \S+ (
 _SKIPPED_RETRY: Final = re.compile(r"build consume queue repeatedly maxPhysicOffset=\d+ phyOffset=(?P<offset>\d+)")
 _FAULTED_WRITE: Final = re.compile(r"InternalError: a fault occurred in (?:a recent|an) unsafe memory access")
 _FAULTED_REQUEST: Final = re.compile(rf"process request exception.*{_FAULTED_WRITE.pattern}")
+_LOADED: Final = re.compile("load over, and the max phy offset")
 FAILED_SYNC: Final = re.compile("when force data to disk")
 _RECOVERED: Final = re.compile(r"dledger recover physics file end, \S*?(?P<file>\d{20}) pos=(?P<position>\d+)")
 _QUEUES_CUT: Final = re.compile(r"dledger maxPhyOffsetOfConsumeQueue\(\d+\) >= processOffset\((?P<end>\d+)\)")
@@ -94,16 +95,20 @@ def faulted_mapped_write(trace: LossTrace) -> Sequence[LogEntry] | None:
                 if faulted := [entry for time, _, entry in trace.logged(node, pattern) if begin <= time <= fault.end]:
                     lines += faulted
                     # The next start deletes all of the log after a damaged record.
-                    next_stop = next((stop.end for stop in _stops(trace, node) if stop.begin > fault.end), fault.end)
-                    spans.append((begin, next_stop + RESOLUTION_NS))
+                    starts = (time for time, _, _ in trace.logged(node, _LOADED) if time > fault.end)
+                    spans.append((begin, min(starts, default=fault.end) + RESOLUTION_NS))
         if lines and (trace.outcome == UNREACHABLE or trace.is_acknowledged_within(spans)):
             return lines[:1]
     return None
 
 
 def ignored_failed_sync(trace: LossTrace) -> Sequence[LogEntry] | None:
-    """A master that promises to sync acknowledged all lost messages while its syncs failed, and then lost power."""
+    """A master that promises to sync acknowledged all lost messages while its syncs failed, and then lost power.
+    The further copies that it promised must exist, or a fault must have been able to take them."""
     if trace.outcome != LOST or not (trace.claims.synced or trace.claims.leader_synced):
+        return None
+    taking = (one for one in trace.faults if one.end >= trace.first_sent and not one.effects.isdisjoint(LOSES_DATA))
+    if len({node for fault in taking for node in fault.targets} | trace.copies.keys()) < trace.claims.copies:
         return None
     for node in sorted(trace.acknowledgers - trace.copies.keys()):
         cuts = [stop for stop in _stops(trace, node) if Effect.LOSES_UNSYNCED in stop.effects]

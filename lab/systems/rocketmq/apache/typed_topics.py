@@ -1,5 +1,6 @@
 """The defect by which slaves of 5.3.2 and 5.3.3 lose their topics once one topic has an attribute."""
 
+import math
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
@@ -26,15 +27,13 @@ def promoted_without_topics(trace: LossTrace) -> Sequence[LogEntry] | None:
     if trace.crash is not None:
         return _lost_after_return(trace, trace.crash.node) if trace.cause == Missing.TOPIC else None
     if trace.outcome == UNREACHABLE and trace.refusals:
-        began = trace.last_served
+        began, latest = trace.last_served, math.inf
     elif trace.outcome == STALLED:
-        began = trace.first_sent
+        began, latest = trace.first_sent, (trace.first_sent + trace.last_ack) / 2  # it must explain most of the stall
     else:
         return None
     for node, promoted_at in _promotions(trace):
-        is_in_outage = began - _FAILOVER_NS <= promoted_at and (
-            trace.outcome != STALLED or promoted_at <= trace.last_ack
-        )
+        is_in_outage = began - _FAILOVER_NS <= promoted_at <= latest
         if is_in_outage and (failures := _failed_copies(trace, node, promoted_at)):
             return failures
     return None

@@ -371,6 +371,8 @@ WITHOUT_TOPICS = replace(
         ({"logs": logs(b=[NOT_COPIED, "30 INFO Update slave topic config from master", TAKES_OVER])}, False),
         ({"last_served": 90 * S}, False),
         ({"outcome": "lost"}, False),
+        ({"outcome": "stalled", "first_sent": 30 * S, "last_ack": 60 * S}, True),
+        ({"outcome": "stalled", "first_sent": 2 * S, "last_ack": 36 * S}, False),  # the promotion ended it
     ],
 )
 def test_typed_topics_explain_only_the_outage_of_the_slave_that_lost_them(changes, is_named):
@@ -402,6 +404,17 @@ def test_typed_topics_explain_that_the_former_master_has_copied_the_empty_table(
     assert named(trace, "rocketmq 5.3.3", "controller") == ["typed-topics"] * has_copied
 
 
+def restoring_start(version):
+    texts = (f"  Version:  {version}", "Restored 100 messages for stream '$G > lab'", "Server is ready")
+    return [f"25 [INF] {text}" for text in texts]
+
+
+@pytest.mark.parametrize(("version", "is_named"), [("2.10.22", True), ("2.12.1", False)])
+def test_a_silently_lost_stream_is_no_known_defect_in_a_build_of_a_fixed_release(version, is_named):
+    trace = loss(faults=(CRASH,), logs=logs(a=restoring_start(version)), is_topic_gone=True)
+    assert named(trace, f"nats {version}+own-pkhhkf", "") == ["nats-kills"] * is_named
+
+
 @pytest.mark.parametrize(
     ("later", "changes", "is_named"),
     [
@@ -413,6 +426,6 @@ def test_typed_topics_explain_that_the_former_master_has_copied_the_empty_table(
     ],
 )
 def test_kills_explain_a_stream_that_the_servers_restored_and_then_lacked(later, changes, is_named):
-    lines = ["25 [INF] Restored 100 messages for stream '$G > lab'", "25 [INF] Server is ready", *later]
+    lines = [*restoring_start("2.10.22"), *later]
     trace = loss(faults=(CRASH,), logs=logs(a=lines, b=lines, c=[]), claims=Claims(replicas=3))
     assert named(replace(trace, **changes), "nats 2.10.22", "") == ["nats-kills"] * is_named

@@ -123,3 +123,19 @@ def test_an_upgrade_brings_the_defects_of_its_release(upgraded_s, is_named):
     upgrade = replace(fault({Effect.RESTARTS_PROCESS}, "a", upgraded_s, upgraded_s + 1), version="5.5.1")
     trace = replace(unindexed(SKIPPED, [4000]), faults=(upgrade,))
     assert named(trace, "rocketmq 5.1.4") == ["full-disk"] * is_named
+
+
+@pytest.mark.parametrize(("slave_effects", "is_named"), [(POWER, True), (KILL, False)])
+def test_failed_syncs_of_a_master_do_not_explain_that_an_intact_slave_lacks_its_copies(slave_effects, is_named):
+    trace, _ = LARGER_LOSSES["failed-sync"]
+    faults = (*trace.faults, fault(slave_effects, "b", 23, 25))
+    trace = replace(trace, claims=Claims(replicas=2, copies=2, synced=True), faults=faults)
+    assert named(replace(trace, logs={**trace.logs, "b": []}), "rocketmq 4.9.7", "") == ["failed-sync"] * is_named
+
+
+@pytest.mark.parametrize(("started_s", "is_named"), [(200, True), (45, False), (1, False)])
+def test_a_damaged_record_explains_the_later_messages_up_to_any_start(started_s, is_named):
+    trace, _ = LARGER_LOSSES["full-ext4"]
+    start = logs(a=[f"{started_s} INFO load over, and the max phy offset = 4000"])
+    trace = replace(trace, last_ack=60 * S, logs={"a": [*trace.logs["a"], *start["a"]]})
+    assert named(trace) == ["full-ext4"] * is_named
