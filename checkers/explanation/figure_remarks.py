@@ -79,6 +79,8 @@ def _needed_healing(facts: Facts, row: FaultRow, rows: Sequence[FaultRow]) -> bo
     """Tell whether an outage outlasted its fault because no other node took over, or could acknowledge alone."""
     if not row.rto or row.rto["state"] != RecoveryState.AFTER_HEAL:
         return False
+    if row.rto.get("shared_with") and all(fault.id != row.id for fault in facts.cluster_windows):
+        return False  # a fault of clients has only coincided with the outage
     claims = facts.history.meta.claims
     same_outage = (row.id, *row.rto.get("shared_with", ()))
     if all(other.failover_s is None for other in rows if other.id in same_outage):

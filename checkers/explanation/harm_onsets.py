@@ -110,10 +110,11 @@ def _of_violations(facts: Facts, record: Record, violations: Sequence[Anomaly]) 
 
 
 def _moment(facts: Facts, record: Record, violation: Anomaly) -> tuple[int, str] | None:
-    """Return the time of a violation with its clause. What only the drain shows is dated by its message."""
+    """Return the time of a violation with its clause. What only the drain shows is dated by its message, except
+    for a forgotten offset: the oldest message then comes again, whichever fault took the offset."""
     history = facts.history
     shown_at = max((history.time_of(index) for index in violation.core or violation.ops), default=None)
-    if shown_at is None or shown_at > facts.span.load_end:
+    if shown_at is None or (shown_at > facts.span.load_end and record.checker != CheckCode.CONSUMER_OFFSETS_KEPT):
         name = next(iter(violation.values), None)
         value = history.values.index(name) if name is not None and name in history.values else None
         if value is not None and len(calls := history.sends.invoked[history.sends.value == value]):

@@ -138,8 +138,10 @@ class _Result:
         candidates = texts_of(summary.sentences_of(SentenceKind.CANDIDATES))
         why = [sentence for sentence in self.why if sentence not in (*defects, *outage, *onset, *candidates)]
         reason_rows = max(layout.reason_rows, self._rows_of_causes(why))
-        # The first reason of an unknown verdict ends with what would decide the next run.
-        first_rows = reason_rows if self.verdict.valid is Validity.UNKNOWN else SENTENCE_ROWS
+        # The first reason of an unknown verdict ends with what would decide the next run, and that of unhandled
+        # messages with their cause.
+        needs_ending = self.verdict.valid is Validity.UNKNOWN or (len(summary.causes) == 1 and not summary.lost)
+        first_rows = reason_rows if needs_ending else SENTENCE_ROWS
         reasons = _fitting_reasons(why, screen, reason_rows, first_rows)
         if layout.is_folded:
             defects = tuple(" ".join(_shorten_reason(text, screen, DEFECT_ROWS)) for text in defects)
@@ -218,7 +220,8 @@ class _Result:
         return lines
 
     def _remark_lines(self, layout: _Layout) -> list[str]:
-        """Render the remarks. Those about the machine are never shortened, since they may be the result's cause."""
+        """Render the remarks. One is cut only as the last resort of a failed result, and never one about the machine,
+        which may be the result's cause."""
         indent = " " * NAME_COLUMNS
         lines = []
         folded = []
@@ -228,7 +231,10 @@ class _Result:
             elif layout.is_folded and remark.figures:
                 folded.append(remark)
             else:
-                lines += self.screen.wrapped(remark.text, indent, SENTENCE_ROWS if layout.is_brief else None)
+                is_too_long = layout.is_brief and len(self.screen.wrapped(remark.text, indent)) > SENTENCE_ROWS
+                text = (remark.general_text or remark.text) if is_too_long else remark.text
+                may_be_cut = layout.is_folded and not self.verdict.valid
+                lines += self.screen.wrapped(text, indent, SENTENCE_ROWS if may_be_cut else None)
         if folded:
             figures = listed(sorted({figure.value for remark in folded for figure in remark.figures}))
             lines += self.screen.wrapped(f"lab show has {many(len(folded), 'remark')} on the {figures}.", indent)

@@ -102,6 +102,19 @@ def test_a_full_screen_still_says_why_a_run_is_unknown_and_all_about_the_machine
     assert len(shown.splitlines()) < ROWS
 
 
+@pytest.mark.parametrize(("valid", "is_terminal"), [(Validity.VALID, True), (Validity.INVALID, False)])
+def test_neither_a_valid_result_nor_a_log_cuts_a_remark(valid, is_terminal):
+    ignored = Remark(RemarkKind.CAVEAT, "These settings have no effect: " + "someSetting, " * 110 + "flushDiskType.")
+    limited = replace(verdict(valid, *map(fault, range(3))), remarks=(ignored,))
+    assert "flushDiskType." in render_screen(limited, summary(valid, "Done."), Screen(is_terminal=is_terminal))
+
+
+def test_a_long_remark_on_a_measurement_gives_way_to_its_general_wording():
+    remark = Remark(RemarkKind.FAULT_LENGTH, "kill, " * 300, (Figure.DOWNTIME,), "It includes a fault's length.")
+    limited = replace(verdict(Validity.VALID), remarks=(remark,))
+    assert remark.general_text in render_screen(limited, summary(Validity.VALID, "Fine."), Screen())
+
+
 def test_the_first_reason_of_an_unknown_verdict_keeps_its_remedy():
     found = summary(Validity.UNKNOWN, "It proves nothing.", "Much is missing. " * 15 + "Repeat.")
     assert "Repeat." in render_screen(verdict(Validity.UNKNOWN), found, Screen())

@@ -4,11 +4,13 @@ from dataclasses import replace
 
 import pytest
 
+from checkers.check_names import CheckCode
 from checkers.explanation.harm_onsets import onsets_of
 from checkers.explanation.loss_traces import refusal_traces
 from checkers.facts.facts import gather
 from checkers.judgement import judge
-from checkers.reasons import SentenceKind
+from checkers.reasons import Sentence, SentenceKind
+from checkers.verdict import Anomaly, Record, Severity, Validity
 from lab.finished_runs.judging import judge_run
 from lab.finished_runs.known_defects import candidates
 from lab.finished_runs.trusted_code import NO_CODE
@@ -73,3 +75,15 @@ def test_a_defect_of_a_library_fits_the_release_of_the_client(client, down_s, is
     downtime = replace(verdict.record("recovery-time"), metrics={"RTO f1 s": (down_s, down_s)})
     offered = candidates(replace(verdict, records=(downtime,)), history.meta, tmp_path)
     assert [loss.id for loss in offered] == ["silent-namesrv-kept"] * is_offered
+
+
+def test_a_forgotten_acknowledgement_is_dated_by_its_redelivery_also_in_the_drain():
+    story = after_fault("pause")
+    story.at(50).fault("f2", "pause", targets=NODES[:1]).at(51).fault("f2", "pause", "heal", targets=NODES[:1])
+    history = story.at(70).drain("[a]").history()
+    last_event = len(history.events.time) - 1
+    again = Anomaly("forgotten-acknowledgement", Severity.VIOLATION, "", values=(history.values[0],), ops=(last_event,))
+    record = Record(CheckCode.CONSUMER_OFFSETS_KEPT, "", Validity.INVALID, anomalies=(again,))
+    sentence = Sentence(SentenceKind.CHECK, "", check=record.name, finding=again.type)
+    (onset,) = onsets_of(gather(history), replace(judge(history), records=(record,), sentences=(sentence,)), [])
+    assert onset.fault.id == "f2"
