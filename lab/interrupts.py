@@ -28,6 +28,13 @@ def interrupts_deferred() -> Iterator[None]:
 
 
 @contextlib.contextmanager
+def interrupts_ignored() -> Iterator[None]:
+    """Let no KeyboardInterrupt come during the block or from it. It is for work after which a command ends anyway."""
+    with contextlib.suppress(KeyboardInterrupt), interrupts_deferred():
+        yield
+
+
+@contextlib.contextmanager
 def sigterm_noted(note: Callable[[], None] = lambda: None) -> Iterator[None]:
     """Let SIGTERM only call `note` during the block, which is the last work of a run. Ctrl-C still ends it."""
     previous = signal.signal(signal.SIGTERM, lambda *_: note())

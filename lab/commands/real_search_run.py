@@ -4,6 +4,7 @@ import dataclasses
 import hashlib
 import shlex
 from collections.abc import Collection, Mapping
+from contextlib import ExitStack
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
@@ -36,6 +37,7 @@ from lab.finished_runs.index_page import write_index
 from lab.generator.crash_plans import crashing_kind
 from lab.generator.search_plans import narrowed
 from lab.generator.tolerated_faults import Envelope
+from lab.interrupts import interrupts_ignored
 from lab.plan_checks.checked_plan import CheckedPlan, check_plan, check_tables
 from lab.plan_checks.cpu_savings import cpu_savings
 from lab.plan_checks.machine import refuse_lacking
@@ -121,7 +123,7 @@ def run_real_search(
     asked = hashlib.sha256(f"{plan_digest(base)} {as_written}{asks_for}".encode()).hexdigest()[:8]
     parent = out / SEARCH / f"{base.name}-{asked}"
     versions = {**checked.versions, "programs": product_of(checked).programs_digest(checked)}
-    with ResultFile(parent / "results.jsonl", versions, SearchRun, show, fresh=fresh) as results:
+    with ResultFile(parent / "results.jsonl", versions, SearchRun, show, fresh=fresh) as results, ExitStack() as stack:
         name = results.results[0].search if results.results else datetime.now(UTC).strftime("%Y%m%dT%H%M%SZ")
         folder = parent / name
 
@@ -149,6 +151,7 @@ def run_real_search(
             except KeyboardInterrupt:
                 show.line("interrupted; ending the runs that go on")
                 ending = INTERRUPTED
+            stack.enter_context(interrupts_ignored())  # until the result is written
         if search.runs.is_refused and not any(run.outcome.ran for run in results.results):
             results.finish()
             raise SetupError(f"no run of the search started: {results.results[-1].outcome.reason}")
@@ -159,7 +162,7 @@ def run_real_search(
             write_index(folder / RUNS)
         if not ending:
             results.finish()
-        return result
+    return result
 
 
 def _keeps_written_schedule(tables: Mapping[str, Any], show: Show) -> bool:

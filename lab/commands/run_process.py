@@ -38,7 +38,8 @@ def main() -> None:
     atexit.register(gc.freeze)
     plan, out, result, caller, *flags = sys.argv[1:]
     path_of = {name: Path(value) for name, _, value in (flag.partition("=") for flag in flags)}
-    report_phase = partial(_report_phase, Path(result).with_name(ENDED_PHASES))
+    ended_phases = Path(result).with_name(ENDED_PHASES)
+    report_phase = partial(_report_phase, ended_phases)
     result_or_error: Verdict | LabError
     try:
         fields = pickle.loads(path_of["--options"].read_bytes()) if "--options" in path_of else {}
@@ -52,11 +53,20 @@ def main() -> None:
             return  # the parent ended before the death signal was set: nobody needs a verdict
         replayed = RunDir(path_of["--replay"]) if "--replay" in path_of else None
         checked = check_tables(tables, source)
+        signal.signal(signal.SIGTERM, lambda *_: _die_unless_recorded(ended_phases))
         run_result = carry_out_checked(checked, Path(out), on_phase_end=report_phase, replayed=replayed)
         result_or_error = replace(run_result.verdict, folder=str(run_result.folder.path))
     except LabError as error:
         result_or_error = error
+    signal.signal(signal.SIGTERM, signal.SIG_IGN)  # Python removes a handler when it begins to exit
     Path(result).write_bytes(pickle.dumps(result_or_error))
+
+
+def _die_unless_recorded(ended_phases: Path) -> None:
+    """Handle SIGTERM whenever the run does not: it ends this process, unless only the verdict is left to deliver."""
+    if not (ended_phases / Phase.DRAIN).exists():
+        signal.signal(signal.SIGTERM, signal.SIG_DFL)
+        signal.raise_signal(signal.SIGTERM)
 
 
 def _report_phase(folder: Path, phase: Phase) -> None:

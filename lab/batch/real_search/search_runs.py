@@ -22,6 +22,7 @@ from lab.errors import LabBugError, LabError
 from lab.finished_runs.outcome import Outcome
 from lab.generator.admin_operations import operations_among
 from lab.generator.search_plans import MESSAGE_BYTES
+from lab.interrupts import interrupts_deferred, interrupts_ignored
 from lab.plans.plan import Plan
 from lab.recording.phases import Phase
 
@@ -151,20 +152,20 @@ class SearchRuns:
         try:
             self._keep_running(running, next_run, is_over, is_repetition=is_repetition)
         except KeyboardInterrupt:
-            if isinstance(self._executor, EndsRuns):
-                self._await_ends(self._executor, running)
-            for future, ended in running.items():
-                if future.done() and future.exception() is None and (outcome := _examined(future)).symptom:
-                    self._store(ended, outcome.accepting(self._accepted), is_repetition=is_repetition)
+            with interrupts_ignored():  # Ctrl-C may be pressed again
+                if isinstance(self._executor, EndsRuns):
+                    self._await_ends(self._executor, running)
+                for future, ended in running.items():
+                    if future.done() and future.exception() is None and (outcome := _examined(future)).symptom:
+                        self._store(ended, outcome.accepting(self._accepted), is_repetition=is_repetition)
             raise
 
     @staticmethod
     def _await_ends(executor: EndsRuns, futures: Collection["Future[Outcome]"]) -> None:
         """End these runs, also one that is only about to start, and wait until they are judged."""
         while not all(future.done() for future in futures):
-            with contextlib.suppress(KeyboardInterrupt):  # `timeout` signals the process and then its group
-                executor.end_running()
-                wait(futures, TICK_S)
+            executor.end_running()
+            wait(futures, TICK_S)
 
     def _keep_running(
         self,
@@ -193,11 +194,12 @@ class SearchRuns:
                 progress_due_s = self.elapsed_s + PROGRESS_S
             self._lower_costly_starts(running.values())
             for future in wait(running, TICK_S, FIRST_COMPLETED).done:
-                ended = running.pop(future)
-                outcome = _examined(future).accepting(self._accepted)
-                if not is_over() or outcome.ran:
-                    self._store(ended, outcome, is_repetition=is_repetition)
-                    progress_due_s = 0.0
+                with interrupts_deferred():  # a run that is neither running nor stored would be lost
+                    ended = running.pop(future)
+                    outcome = _examined(future).accepting(self._accepted)
+                    if not is_over() or outcome.ran:
+                        self._store(ended, outcome, is_repetition=is_repetition)
+                        progress_due_s = 0.0
 
     def _may_start(self, admission: Admission, running: Collection[_Running]) -> bool:
         if self.is_refused or len(running) >= self._executor.slots:

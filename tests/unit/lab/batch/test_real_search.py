@@ -2,6 +2,7 @@
 
 import dataclasses
 import json
+import signal
 import tomllib
 from concurrent.futures import Future
 from pathlib import Path
@@ -448,6 +449,25 @@ def test_an_interrupted_search_reports_the_loss_of_the_run_that_it_ends(played, 
     called = search("--json")
     result = json.loads(called.stdout)
     assert (called.exit_code, result["tried"]["runs"], len(result["findings"])) == (code, runs, runs)
+
+
+@pytest.mark.parametrize(
+    ("owner", "step"), [(search_runs, "plan_digest"), (search_runs.ResultFile, "add"), (real_search_run, "write_index")]
+)
+def test_ctrl_c_while_a_finding_is_stored_does_not_drop_it(played, search, monkeypatch, request, owner, step):
+    handler = signal.signal(signal.SIGINT, signal.default_int_handler)  # a shell's background job ignores it
+    request.addfinalizer(lambda: signal.signal(signal.SIGINT, handler))
+    original = getattr(owner, step)
+
+    def interrupted(*arguments):
+        result = original(*arguments)
+        signal.raise_signal(signal.SIGINT)
+        return result
+
+    monkeypatch.setattr(owner, step, interrupted)
+    played.rule = lambda plan: LOSS
+    called = search("--json --no-shrink --repeats 0")
+    assert (called.exit_code, len(json.loads(called.stdout)["findings"])) == (ExitCode.INVALID, 1)
 
 
 @pytest.mark.slow

@@ -1,6 +1,9 @@
 """A run in a process of its own: whatever it ends with reaches its caller as what it is."""
 
+import os
+import pickle
 import subprocess
+import sys
 import threading
 from pathlib import Path
 
@@ -13,6 +16,7 @@ from lab.batch.repeated_runs import run_series
 from lab.errors import LabBugError, PlanError, SetupError
 from lab.interpreter import python_command
 from lab.plans.plan import Plan
+from lab.recording.phases import ENDED_PHASES
 from lab.show import Silent
 
 
@@ -82,3 +86,35 @@ def test_a_run_whose_caller_is_gone_does_not_begin(tmp_path: Path) -> None:
     done = subprocess.run(command, capture_output=True, text=True, timeout=60)
     assert (done.returncode, done.stderr) == (0, "")
     assert list(tmp_path.iterdir()) == []
+
+
+SIGNALLED_AFTER_THE_RUN = """
+import atexit, dataclasses, signal, types
+from lab.commands import console, run_and_judge, run_process
+from lab.recording.phases import Phase
+
+@dataclasses.dataclass
+class Judged:
+    folder: str = ""
+    def __reduce__(self):
+        return str, (self.folder,)
+
+def carry_out(checked, out, on_phase_end, replayed):
+    on_phase_end(Phase.DRAIN)
+    signal.raise_signal(signal.SIGTERM)
+    atexit.register(signal.raise_signal, signal.SIGTERM)
+    return types.SimpleNamespace(verdict=Judged(), folder=types.SimpleNamespace(path="judged"))
+
+console.enter_namespace = lambda: None
+run_and_judge.carry_out_checked = carry_out
+run_process.main()
+"""
+
+
+@pytest.mark.slow
+def test_sigterm_after_the_end_of_a_run_does_not_cost_its_verdict(tmp_path: Path) -> None:
+    result = tmp_path / "result"
+    (tmp_path / ENDED_PHASES).mkdir()
+    command = [sys.executable, "-c", SIGNALLED_AFTER_THE_RUN, "demo", str(tmp_path), str(result), str(os.getpid())]
+    subprocess.run(command, check=True, timeout=120)
+    assert pickle.loads(result.read_bytes()) == "judged"
