@@ -38,6 +38,8 @@ Tables = Mapping[str, Any]
 FAST_HANDLING_OPTIONS: Final = {"handling": "1ms"}
 FIXED_LAG_OPTIONS: Final = {"consumer_lag": "500ms"}
 """Such consumers hold messages at any time, and still catch up at once after a fault."""
+MAX_CONFIRMED_RATE: Final = 100
+"""A confirmation is a replicated write of 10 ms or more, so at a higher rate a consumer would never catch up."""
 REJECTION_OPTIONS: Final = {"reconsume_share": 0.3}
 PUSH_OPTIONS: Final = {"consume": "push"}
 SLOW_HANDLING_OPTIONS: Final = {"handling": "1s"}
@@ -163,7 +165,8 @@ class LoadMaker:
     def _with_confirmed_progress(self, draft: _Draft) -> _Draft:
         """Return the load with consumers whose acknowledgements the server confirms, so that a check can demand that it
         keeps them. The loads with retention or another workload test the library's default instead."""
-        if not draft.plan.load.consumes:
+        rate = draft.tables.get("load", {}).get("rate", RATE)
+        if not draft.plan.load.consumes or not 0 < rate <= MAX_CONFIRMED_RATE:
             return draft
         return self._with_settings(draft, draft.claims.to_confirm_progress.settings)
 

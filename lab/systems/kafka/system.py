@@ -136,12 +136,13 @@ class System:
         period_ms = settings.get("replica.high.watermark.checkpoint.interval.ms", "5000")
         small = {"log.segment.bytes": str(SMALL_SEGMENT_BYTES)}
         snapshots = {} if has_zookeeper(settings.resolved(DECLARED)) else FREQUENT_SNAPSHOTS
+        rolls = {} if "log.roll.hours" in settings else FREQUENT_ROLLS  # log.roll.ms would override that
         return {
             ROLLED_FILE: AgingSign(
                 f"**/{settings.topic}-[0-9]*/*.log",
                 small,
                 file_bytes=SMALL_SEGMENT_BYTES,
-                smaller_files=snapshots | FREQUENT_ROLLS,
+                smaller_files=snapshots | rolls,
                 retention=SHORT_RETENTION,
                 retention_s=FIRST_CLEANUP_S,
             ),

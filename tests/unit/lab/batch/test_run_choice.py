@@ -181,6 +181,15 @@ def test_a_written_timer_stays_even_if_it_is_the_default(tmp_path):
     assert {plan.broker["lag"] for plan in plans_with_lag_timer(tmp_path, broker={"lag": "30"})} == {"30"}
 
 
+@pytest.mark.parametrize(("load", "confirms"), [({}, True), ({"rate": 100}, True), ({"rate": 2000}, False)])
+def test_consumers_await_confirmations_only_at_a_rate_that_they_can_follow(tmp_path, load, confirms):
+    system = tmp_path / "own.py"
+    source = WITH_CONSUMERS_AND_IDS.replace("to_retry_safely", "to_confirm_progress")
+    system.write_text(first_system_file(None) + source)
+    loads = loads_of({"cluster": {"system": str(system)}, "load": {"workload": "queue", **load}})
+    assert ("ids" in loads.with_consumers.base.broker) == confirms
+
+
 def test_rejections_get_a_run_of_their_own_after_the_other_situations(chooser):
     by_chance = finished(situations=("leader-cut-off",))
     drawn = side_by_side(chooser, 10, [by_chance])
