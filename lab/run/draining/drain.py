@@ -393,7 +393,7 @@ class DrainPhase:
             self._waits.note("a last message is not acknowledged", deadline_ns)
             stalled_before_s = self._stalled_s()
             markers, missing = await self._clients.place_sentinels(missing, deadline_ns, self._marker_counter)
-            placed += markers
+            placed = (*placed, *markers)
             stalled_ns = round((self._stalled_s() - stalled_before_s) * 1e9)
             if not stalled_ns:
                 break
