@@ -5,12 +5,9 @@ Only nodes that the plan destroyed or removed are excluded, and each of them is 
 """
 
 import asyncio
-import math
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
-
-import msgspec
 
 from checkers.drain_rules import DrainRule
 from checkers.facts.restarts import Hang, HangSign
@@ -20,22 +17,20 @@ from lab.plans.plan import Drain as Bounds
 from lab.plans.topology import Group, Queue, Topology
 from lab.run.display.waits import Waits
 from lab.run.draining.drain_catch_up import ReplicaCatchUp
+from lab.run.draining.drain_limits import LAST_TRY_TIMEOUT, MIN_RECOVERY_WAIT_S
+from lab.run.draining.drain_limits import brief_bounds as brief_bounds
+from lab.run.draining.drain_limits import drain_bounds as drain_bounds
 from lab.run.draining.drain_polling import ReadinessPoller
 from lab.run.draining.drain_protocols import Clients, DrainedCluster, Recorder, Recovery
 from lab.run.draining.drain_readiness import EXTENSION
 from lab.run.draining.held_messages import HeldMessages
-from lab.systems.interface.contract import Declaration, View, Views
+from lab.systems.interface.contract import View, Views
 from lab.workloads.client_process import Sentinel
 
 _PlacedAndMissing = tuple[Sequence[Sentinel], Sequence[Queue]]
 READY_POLL_S: Final = 0.1
 WHOLE_CLUSTER: Final = "*"
 MARKER_IDS: Final = 1_000_000  # each round of end markers has so many message ids of its own
-LAST_TRY_TIMEOUT: Final = Duration.seconds(5)
-"""How long the lab still tries to use a group that did not become Ready, or to read a topic that no replica has."""
-MIN_RECOVERY_WAIT_S: Final = 10.0
-"""The least time that a group gets to recover without load, even if its limit has expired under load."""
-BRIEF_LIMIT_SHARE: Final = 0.25  # of the usual time for a recovery, which is longer for nodes that start slowly
 _LATE_CONSUMERS_TEXT: Final = "the consumers still took messages out of the queue after drain.consume_within"
 
 
@@ -67,30 +62,6 @@ class Outcome:
     def stays_down(self) -> bool:
         """Whether even after the restart of a hung cluster no group is ready or has acknowledged an end marker."""
         return self.was_hung and not self.sentinels and not any(self.ready.values())
-
-
-def drain_bounds(planned: Bounds, system: Declaration) -> Bounds:
-    """Return the time limits for a run's final recovery and read (drain), extended if the system recovers slowly."""
-    recover_within = max(planned.recover_within, Duration.seconds(math.ceil(system.recover_s)))
-    return msgspec.structs.replace(planned, recover_within=recover_within)
-
-
-def brief_bounds(bounds: Bounds, election_s: float) -> Bounds:
-    """Return shortened time limits for the last phase of a run that is already known to be invalid. They still allow
-    for one election, since only a final read shows the size of the loss and its cause."""
-    limit = _brief_limit(bounds.recover_within, election_s)
-    return msgspec.structs.replace(
-        bounds,
-        recover_within=min(bounds.recover_within, limit),
-        # A few seconds; the verdict is certain without consumers.
-        consume_within=min(bounds.consume_within, LAST_TRY_TIMEOUT),
-        budget=min(bounds.budget, limit),  # the time for the final read
-    )
-
-
-def _brief_limit(usual_limit: Duration, election_s: float) -> Duration:
-    """Return the shortened time limit for a run that has already failed. It still allows for one election."""
-    return Duration.seconds(math.ceil(max(MIN_RECOVERY_WAIT_S, election_s, BRIEF_LIMIT_SHARE * usual_limit.s)))
 
 
 class DrainPhase:

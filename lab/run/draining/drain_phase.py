@@ -9,7 +9,8 @@ from checkers.drain_rules import EARLY_END
 from lab.errors import SetupError
 from lab.plans.plan import Drain as Bounds
 from lab.run.cluster.testcluster import TestCluster
-from lab.run.draining.drain import READY_POLL_S, DrainPhase, Outcome, brief_bounds, drain_bounds
+from lab.run.draining.drain import READY_POLL_S, DrainPhase, Outcome
+from lab.run.draining.drain_limits import brief_bounds, drain_bounds
 from lab.run.draining.drain_reporting import PhaseRecordingWorkers, ShownSteps
 from lab.run.draining.drain_target import DrainTarget
 from lab.run.draining.final_reads import read_keys

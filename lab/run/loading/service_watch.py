@@ -19,6 +19,7 @@ from lab.plans.topology import Group, Queue
 from lab.run.cluster.testcluster import TestCluster
 from lab.run.faults.disk_watch import DiskWatch
 from lab.run.faults.present_state import PresentState
+from lab.run.loading.count_trends import Counts, SteadyCounts, UnchangedCount, have_all_grown
 from lab.run.loading.overtime import COUNT_LAG_S, LONGEST_S
 from lab.workers.messages import Progress
 from lab.workloads.load_clock import LoadClock
@@ -37,72 +38,6 @@ _MIN_SEND_STREAK_NS: Final = SERVING.ns
 _FULL_DISK_REACTION_NS: Final = 2 * _MIN_SEND_STREAK_NS
 
 GroupLeaderPairs = frozenset[tuple[str, str]]
-Counts = Callable[[], Mapping[str, int]]
-
-
-class SteadyCounts:
-    """Tells for how long the count of every group has kept growing.
-
-    A round ends when all counts have grown since the last round. A round that takes more than ``longest_round_ns`` is
-    an interruption. Counts from before ``from_ns`` are ignored, since workers report them late.
-    """
-
-    def __init__(self, counts: Counts, from_ns: int, longest_round_ns: int) -> None:
-        """Track for how long the message counts of all replica groups keep growing (a streak), from ``from_ns`` on.
-
-        The streak ends if it takes longer than ``longest_round_ns`` until every count has grown again.
-        """
-        self._read_counts = counts
-        self._from_ns = from_ns
-        self._longest_gap_ns = longest_round_ns
-        self._baseline = counts()  # by group: the count to exceed next
-        self._streak_began_at_ns: int | None = None  # None while there is no streak
-        self._last_growth_at_ns = 0
-
-    def have_grown_for(self, length_ns: int, now_ns: int) -> bool:
-        """Take a new sample of the counts, and return whether their streak of growth has lasted for ``length_ns``."""
-        self._sample(now_ns)
-        if self._streak_began_at_ns is None:
-            return False
-        return self._last_growth_at_ns - self._streak_began_at_ns >= length_ns
-
-    def _sample(self, now_ns: int) -> None:
-        """Read each replica group's message count, and update the streak: the period in which all counts keep growing.
-
-        Too long a gap ends the streak. Growth of every count beyond the baseline begins or extends it.
-        """
-        counts = self._read_counts()
-        if now_ns - self._last_growth_at_ns > self._longest_gap_ns:
-            self._streak_began_at_ns = None
-        if now_ns < self._from_ns:  # too early: the counts only become the baseline
-            self._baseline = counts
-        elif _have_all_grown(counts, self._baseline):
-            self._extend_streak(counts, now_ns)
-
-    def _extend_streak(self, counts: Mapping[str, int], now_ns: int) -> None:
-        """Note the time at which all counts have grown, and make them the baseline of the next round."""
-        self._baseline = counts
-        self._last_growth_at_ns = now_ns
-        if self._streak_began_at_ns is None:
-            self._streak_began_at_ns = now_ns
-
-
-class _UnchangedCount:
-    """Tells for how long a count has stayed the same, from its first reading on."""
-
-    def __init__(self, read_count: Callable[[], int], clock: LoadClock) -> None:
-        self._read_count = read_count
-        self._clock = clock
-        self._count: int | None = None
-        self._changed_ns = 0
-
-    def duration_ns(self) -> int:
-        """Read the count, and return the time since it was last seen to change."""
-        count = self._read_count()
-        if count != self._count:
-            self._count = count
-            self._changed_ns = self._clock.now()
-        return self._clock.now() - self._changed_ns
 
 
 class ServiceWatch:
@@ -511,7 +446,7 @@ class ServiceWatch:
             """Return whether there is a new leader, or some group's count of acknowledgements has stopped growing."""
             nonlocal last_counts, last_growth_ns
             counts = self._totals_by_group([self._acks_by_queue()])
-            if self._is_load_paused() or _have_all_grown(counts, last_counts):
+            if self._is_load_paused() or have_all_grown(counts, last_counts):
                 last_counts = counts
                 last_growth_ns = clock.now()
             has_stalled = clock.now() - last_growth_ns > self._longest_gap_ns
@@ -526,7 +461,7 @@ class ServiceWatch:
     def _watch_absence_of_failures(self, clock: LoadClock, length_ns: int = _MIN_SEND_STREAK_NS) -> Callable[[], bool]:
         """Return a function to poll, which tells whether the count of failed sends has not changed for
         ``length_ns``."""
-        unchanged_failures = _UnchangedCount(lambda: sum(map(self._failure_count, self._worker_reports())), clock)
+        unchanged_failures = UnchangedCount(lambda: sum(map(self._failure_count, self._worker_reports())), clock)
         return lambda: unchanged_failures.duration_ns() >= length_ns
 
     def _failure_count(self, worker: Progress) -> int:
@@ -609,11 +544,6 @@ def _longest_healthy_gap_ns(cluster: TestCluster) -> int:
     """Return how long a healthy group may go without an acknowledgement. Low rates and many groups need longer."""
     sends_to_reach_all_groups = SENDS_PER_GROUP_AND_ROUND * len(cluster.topology.groups)
     return _MIN_SEND_STREAK_NS + int(1e9 * sends_to_reach_all_groups / cluster.plan.load.rate)
-
-
-def _have_all_grown(counts: Mapping[str, int], earlier: Mapping[str, int]) -> bool:
-    """Return whether every replica group's message count is higher than its ``earlier`` one."""
-    return all(count > earlier.get(group, 0) for group, count in counts.items())
 
 
 async def _poll_until(clock: LoadClock, holds: Callable[[], bool], deadline_ns: int) -> bool:
