@@ -56,6 +56,7 @@ class Status:
     used: int | None = None
     log_bounds: tuple[int, int] | None = None  # where its log begins and ends; masters and slaves report only this
     disk_used: float | None = None  # the share of the disk that holds its store
+    dropped_slaves: int = 0  # of a master: how many running slaves its controllers do not list as in sync
 
     @property
     def leads(self) -> bool:
@@ -293,7 +294,15 @@ def _parse_master_slave_status(history: History, event: Event) -> Status | None:
         role="follower" if status.role == "slave" else "leader",
         serving=event.value.get("state") == "serving",
         term=as_integer(epoch.get("number")) if isinstance(epoch, Mapping) else None,
+        dropped_slaves=_dropped_count(event.value.get("slaves")),
     )
+
+
+def _dropped_count(slaves: Any) -> int:
+    """Return how many slaves in a master's status are outside the in-sync set; 0 if the list is malformed."""
+    if not isinstance(slaves, Sequence):
+        return 0
+    return sum(isinstance(slave, Mapping) and slave.get("dropped") is True for slave in slaves)
 
 
 def _parse_election_event(history: History, event: Event) -> ElectionEvent | None:

@@ -8,7 +8,7 @@ from checkers.claims import Claims
 from checkers.facts.drain import promises, split_queue
 from checkers.facts.extents import extents_by_queue
 from checkers.facts.fault_windows import Window, phases, windows
-from checkers.facts.observations import Status, observe
+from checkers.facts.observations import Observed, Status, observe
 from checkers.facts.risk_windows import Stopped
 from checkers.history.builder import load_history
 from checkers.history.columns import FAIL, HANDLE, NEVER, OK, History, Mask
@@ -35,10 +35,7 @@ def timelines(history: History, load: Load) -> list[Timeline]:
     faults = [_proven_fault(fault) for fault in all_faults if fault.is_injection_proven]
     statuses = observe(history)  # the nodes' answers to role polls
     is_acknowledged = promises(history)  # one boolean for each send
-    return [
-        _group_timeline(history, load, name, faults, _takeovers(statuses.of_group(name)), is_acknowledged)
-        for name in history.meta.groups
-    ]
+    return [_group_timeline(history, load, name, faults, statuses, is_acknowledged) for name in history.meta.groups]
 
 
 def _group_timeline(
@@ -46,7 +43,7 @@ def _group_timeline(
     load: Load,
     group_name: str,
     faults: list[ProvenFault],
-    takeovers: list[Takeover],
+    statuses: Observed,
     is_acknowledged: Mask,
 ) -> Timeline:
     """Collect one replica group's faults, leader changes (`takeovers`), sends and deliveries.
@@ -58,10 +55,11 @@ def _group_timeline(
     queues = _queue_numbers(history, group_name)
     is_of_group = np.isin(history.sends.queue, [-1, *queues])  # -1: the send's queue is not known
     is_unanswered = ~is_acknowledged & (history.sends.type != FAIL)
+    replicas = frozenset(group.voters or group.nodes)
     return Timeline(
-        replicas=frozenset(group.voters or group.nodes),
+        replicas=replicas,
         faults=faults,
-        takeovers=takeovers,
+        takeovers=_takeovers(statuses.of_group(group_name)),
         acknowledged=_send_periods(history, is_of_group & is_acknowledged),
         unanswered=_send_periods(history, is_of_group & is_unanswered),
         held=_unhandled_periods(history, queues) if load.handling_s else (),  # delivered, and not yet handled
@@ -74,7 +72,7 @@ def _group_timeline(
         message_bytes=load.message_bytes if load.sends_messages else 0,
         waiting_ns=_max_wait_in_broker_ns(load),  # how long the broker may hold a delayed or uncommitted message
         periodic_copy_ns=_periodic_copy_ns(claims),  # the shortest replication lag that counts
-        lag_ns=int(claims.lag_s * NS_PER_S) if claims.successor == "in-sync" else 0,
+        lone_leader_times=lone_leader_times(statuses, group_name, replicas) if claims.successor == "in-sync" else (),
         session_ns=int((claims.redelivery_s or 0) * NS_PER_S),
     )
 
@@ -140,6 +138,21 @@ def _takeovers(statuses: Iterable[Status]) -> list[Takeover]:
             takeovers.append(Takeover(status.node, status.time))
         previous_by_node[status.node] = state
     return takeovers
+
+
+def lone_leader_times(observed: Observed, group_name: str, replicas: frozenset[str]) -> list[int]:
+    """Return when a leader answered while all its followers were running outside the in-sync set.
+
+    The status of a master counts such slaves. In other systems, such a follower names no leader.
+    """
+    times = []
+    is_behind: dict[str, bool] = {}  # by each node's latest answer
+    for status in observed.of_group(group_name):
+        is_behind[status.node] = status.answered and status.role == "follower" and status.leader is None
+        dropped = sum(is_behind.get(node, False) for node in replicas) if observed.statuses else status.dropped_slaves
+        if status.leads and 0 < dropped == len(replicas) - 1:
+            times.append(status.time)
+    return times
 
 
 def _send_periods(history: History, is_wanted: Mask) -> list[Span]:

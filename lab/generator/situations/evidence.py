@@ -53,12 +53,12 @@ def _had_stale_follower(timeline: Timeline, leader: str, crash: ProvenFault) -> 
 
 
 def followers_dropped(timeline: Timeline) -> bool:
-    """Return whether a leader crashed after it had been unable to replicate sends for longer than its timer allows."""
+    """Return whether a leader crashed after it had been unable to replicate sends, and was seen alone in sync."""
     for crash, leader in timeline.faults_of_leader(Effect.ENDS_PROCESS):
         for fault in _network_faults_of(timeline, leader, time=crash.begin):
-            hits_all_links = Effect.CUTS_NETWORK in fault.effects or timeline.replicas <= fault.targets
             lag = Span(fault.active, crash.begin)
-            if hits_all_links and 0 < timeline.lag_ns <= lag.end - lag.begin and _has_sends_in(timeline, lag):
+            was_alone = any(lag.begin <= time <= lag.end for time in timeline.lone_leader_times)
+            if was_alone and _has_sends_in(timeline, lag):
                 return True
     return False
 

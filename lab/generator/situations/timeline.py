@@ -57,7 +57,7 @@ class Timeline:
     message_bytes: int = 0
     waiting_ns: int = 0  # for so long after its send a delayed or transactional message may wait in the broker
     periodic_copy_ns: int = 0  # the lag that a promotion needs to meet a periodic copy
-    lag_ns: int = 0  # after so long a leader has dropped a silent follower; 0 without an in-sync set
+    lone_leader_times: Sequence[int] = ()  # of the answers that show all followers outside the in-sync set
     session_ns: int = 0  # after so long another consumer has the messages of a silent one; 0 if that is unknown
 
     def faults_with(self, *effects: Effect) -> list[ProvenFault]:

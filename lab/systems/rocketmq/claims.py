@@ -9,7 +9,7 @@ from checkers.remedy import REPLICAS, with_same_role_after_promotion
 from lab.plans.plan import CONTROLLER, COPIED, DLEDGER, EMPTY, MASTER_SLAVE, ROCKETMQ, SAME, Plan
 from lab.plans.topology import HA_PORT
 from lab.systems.rocketmq.cleanup import earliest_cleanup
-from lab.systems.rocketmq.description import failover_s, recovery_s
+from lab.systems.rocketmq.description import LINK_EXPIRY, failover_s, recovery_s
 from lab.systems.rocketmq.migration import brokers_after_move
 from lab.systems.rocketmq.promise import send_ok_promise
 from lab.systems.rocketmq.refused_changes import refused_changes
@@ -116,6 +116,7 @@ def _to_drop_slaves_sooner(plan: Plan) -> Remedy:
     return Remedy(
         {
             "haMaxTimeSlaveNotCatchup": str(MISSED_HEARTBEATS * heartbeat_ms),
+            LINK_EXPIRY: str(MISSED_HEARTBEATS * heartbeat_ms),
             "checkSyncStateSetPeriod": str(SHORT_PERIOD_MS),
             SLAVE_HEARTBEAT: str(heartbeat_ms),
         }

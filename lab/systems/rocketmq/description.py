@@ -57,6 +57,10 @@ CONTROLLER_TIMERS: Final = (
 """A silent master's heartbeat expires, the controller notices that, and the successor asks who is master, unless it was
 told (classes DefaultBrokerHeartbeatManager and ReplicasManager)."""
 LAG_TIMERS: Final = ("haMaxTimeSlaveNotCatchup", "checkSyncStateSetPeriod")
+LINK_EXPIRY: Final = "haHousekeepingInterval"
+DEFAULT_LINK_EXPIRY_S: Final = 20.0
+LONGEST_LINK_EXPIRY_S: Final = 120.0
+"""A longer value is meant to switch the expiry off, so no fault waits for it."""
 RELEASE_RECONNECT_S: Final = 5.0  # how long a slave of a release waits after it could not connect (class HAClient)
 RELEASE_SLACK_S: Final = 10.0
 """A broker of a release answers before it has registered for the first time, while its JVM is still warming up."""
@@ -112,8 +116,15 @@ def failover_s(plan: Plan, settings: Mapping[str, str]) -> float:
 
 
 def lag_s(settings: Mapping[str, str]) -> float:
-    """Return how long it may take, with controllers, until a master drops a silent slave from the in-sync set."""
-    return sum(seconds_of(settings, key) for key in LAG_TIMERS)
+    """Return how long it may take, with controllers, until a master drops a silent slave from the in-sync set.
+
+    A slave counts as caught up while the master's writes fit into the socket (class AutoSwitchHAConnection). So under a
+    light load, it leaves only when its connection expires.
+    """
+    catch_up_s = sum(seconds_of(settings, key) for key in LAG_TIMERS)
+    given_ms = settings.get(LINK_EXPIRY, "")
+    expiry_s = int(given_ms) / 1000 if given_ms.isdecimal() else DEFAULT_LINK_EXPIRY_S
+    return max(catch_up_s, expiry_s) if expiry_s <= LONGEST_LINK_EXPIRY_S else catch_up_s
 
 
 def recovery_s(plan: Plan, settings: Mapping[str, str]) -> float:

@@ -281,7 +281,7 @@ class Promise:
     then leaves out the situation followers-lose-power."""
     to_drop_followers_sooner: Mapping[str, str] = field(default_factory=dict)
     """The settings that shorten `lag_s` to a few seconds. A search then lets faults outlast that timer. Name them even
-    if they are set already; the user's values stay."""
+    if they are set already; the user's values stay. A follower counts as dropped when its `Status` names no leader."""
     assigns_partitions: bool = False
     """True if a partition belongs to one consumer of a group. A search then pauses a consumer beyond `redelivery_s`."""
     to_confirm_progress: Mapping[str, str] = field(default_factory=dict)

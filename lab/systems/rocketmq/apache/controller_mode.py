@@ -265,6 +265,7 @@ class RocketMQWithControllers(RocketMQSystem):
                 "id": number,
                 "ack": table.end,
                 "connected": self._hosts.address(node) in linked and (self.address(node), table.broker_id) in members,
+                "dropped": in_sync is not None and (self.address(node), table.broker_id) not in members,
                 "peer": self._hosts.address(node),
                 **strays.get(node, {}),
             }

@@ -184,7 +184,7 @@ FAILOVER_AT_15_S = Timeline(
     message_bytes=5_000_000,
     waiting_ns=2 * S,
     periodic_copy_ns=5 * S,
-    lag_ns=5 * S,
+    lone_leader_times=[5 * S, 12 * S],
     session_ns=5 * S,
 )
 EVIDENCE = {  # the faults that stay the same, the one that completes the situation, and one that just misses it
