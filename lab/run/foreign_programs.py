@@ -10,6 +10,7 @@ from checkers.text.escaping import visible_line
 from checkers.text.passwords import masked_program_arguments, masked_text
 from lab.plan_checks.checked_plan import check_plan
 from lab.plans.plan import OWN_MONITOR, Plan, names_folder
+from lab.plans.system_names import is_system_file
 from lab.systems import product_of
 
 
@@ -37,7 +38,8 @@ def may_share_resources(plan: Plan) -> bool:
     """Return whether two runs of a plan at once could collide: the user's commands and code may use fixed paths, and
     a webhook has a fixed port."""
     has_commands = any(_monitor_sentences(plan)) or any(_step_sentences(plan))
-    return bool(has_commands or plan.files or plan.load.has_workload_file or plan.monitor.webhook)
+    has_code = plan.files or plan.load.has_workload_file or is_system_file(plan.cluster.system)
+    return bool(has_commands or has_code or plan.monitor.webhook)
 
 
 def _notice_sentences(plan: Plan, *, is_full_run: bool) -> Iterator[str]:

@@ -4,6 +4,7 @@ import signal
 from concurrent.futures import Future
 from contextlib import nullcontext
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
@@ -23,6 +24,8 @@ from lab.finished_runs.outcome import Outcome
 from lab.plans.plan import Plan
 from lab.show import Silent
 
+SYSTEM_FILE = Path(__file__).parents[3] / "live" / "consuming_system.py"
+
 
 @pytest.mark.parametrize(("quota", "free_mb", "runs"), [(64, 64_000, 16), (1.5, 64_000, 2), (64, 1300, 3), (64, 9, 1)])
 def test_simulations_take_all_cores_within_the_limits_of_a_container(quota, free_mb, runs):
@@ -36,6 +39,7 @@ def test_simulations_take_all_cores_within_the_limits_of_a_container(quota, free
         ([], None),
         (["--set", "judge.bounds.rto_s=30"], 1),
         (["--monitor", "true"], 1),
+        (["--system", str(SYSTEM_FILE)], 1),
         (["--set", "judge.bounds.rto_s=30", "--simulated"], 16),
         (["--time-limit", "30m", "--rate", "400", "--simulated"], 2),
     ],
