@@ -101,7 +101,10 @@ class LocalExecutor:
         with self._lock:
             if self._is_closed:
                 raise SetupError("the batch ended before this run started")
-            process = RunProcess(plan, self._out)
+            try:
+                process = RunProcess(plan, self._out)
+            except OSError as error:  # such as a lack of memory; the results of the other runs still count
+                return self._examine(Outcome(why=(f"the process of the run did not start: {error}",)))
             self._running[process] = name
         with process:
             try:

@@ -89,6 +89,17 @@ class RunProcess:
         self._result = folder / "result"
         self._errors = folder / "stderr"
         self._ended_phases = folder / ENDED_PHASES
+        try:
+            self._process = self._start(plan, out, replayed, options)
+        except BaseException:
+            self._folder.cleanup()
+            raise
+        self.start_priority = StartPriority(self._process.pid)
+
+    def _start(
+        self, plan: AnyPlan, out: str | Path, replayed: RunDir | None, options: Mapping[str, Any]
+    ) -> subprocess.Popen[bytes]:
+        folder = Path(self._folder.name)
         self._ended_phases.mkdir()
         options_file = folder / "options"
         options_file.write_bytes(pickle.dumps(options))
@@ -96,13 +107,12 @@ class RunProcess:
         if replayed is not None:
             arguments.append(f"--replay={replayed.path}")
         with self._errors.open("wb") as errors:
-            self._process = subprocess.Popen(
+            return subprocess.Popen(
                 python_command(PROGRAM, *arguments, f"--options={options_file}"),
                 stdin=subprocess.DEVNULL,
                 stderr=errors,
                 start_new_session=True,  # Ctrl-C reaches only the caller, which then ends the run in order
             )
-        self.start_priority = StartPriority(self._process.pid)
 
     def has_ended(self, phase: Phase) -> bool:
         """Return whether the run has left this phase behind."""

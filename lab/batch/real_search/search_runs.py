@@ -145,13 +145,13 @@ class SearchRuns:
     def carry_out(self, next_run: NextRun, *, is_repetition: bool, is_over: Callable[[], bool] = lambda: False) -> None:
         """Carry out runs until none is due. A run is asked for only when it can start.
 
-        Once the search `is_over`, the runs that go on are interrupted, and so they are by KeyboardInterrupt. An
-        interrupted run counts only if it has proven a violation.
+        Once the search `is_over`, the runs that go on are interrupted, and so they are by KeyboardInterrupt or an
+        error. An interrupted run counts only if it has proven a violation.
         """
         running: dict[Future[Outcome], _Running] = {}
         try:
             self._keep_running(running, next_run, is_over, is_repetition=is_repetition)
-        except KeyboardInterrupt:
+        except BaseException:
             with interrupts_ignored():  # Ctrl-C may be pressed again
                 if isinstance(self._executor, EndsRuns):
                     self._await_ends(self._executor, running)

@@ -1,5 +1,6 @@
 """`lab search` on real servers, with runs whose result a rule decides, and with one simulated run."""
 
+import contextlib
 import dataclasses
 import json
 import signal
@@ -449,6 +450,27 @@ def test_an_interrupted_search_reports_the_loss_of_the_run_that_it_ends(played, 
     called = search("--json")
     result = json.loads(called.stdout)
     assert (called.exit_code, result["tried"]["runs"], len(result["findings"])) == (code, runs, runs)
+
+
+def test_an_error_of_the_search_keeps_the_loss_of_the_run_that_it_ends(played, search):
+    going_on = Future()
+    submit = played.submit
+    played.slots = 2
+    played.rule = lambda plan: LOSS
+
+    def submit_until_error(plan, name):
+        if plan.seed == 2:
+            raise OSError("no memory")
+        outcome = submit(plan, name).result()
+        played.end_running = lambda: going_on.set_result(outcome)
+        return going_on
+
+    played.submit = submit_until_error
+    with contextlib.suppress(OSError):
+        search("--no-shrink --repeats 0 --seeds 2")
+    played.submit = submit
+    played.rule = lambda plan: "valid"
+    assert search("--no-shrink --repeats 0 --seeds 2").exit_code == ExitCode.INVALID
 
 
 @pytest.mark.parametrize(

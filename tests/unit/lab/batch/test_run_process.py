@@ -1,5 +1,6 @@
 """A run in a process of its own: whatever it ends with reaches its caller as what it is."""
 
+import errno
 import os
 import pickle
 import subprocess
@@ -50,6 +51,14 @@ def test_a_refused_run_has_an_outcome_and_a_mistaken_plan_has_none(tmp_path: Pat
     assert (outcome.ran, outcome.passed, outcome.reason) == (False, False, "no network namespaces")
     with pytest.raises(PlanError), RunProcess("mistaken", tmp_path) as mistaken:
         mistaken.outcome()
+
+
+def test_a_process_that_cannot_start_is_a_refused_run_of_its_batch(tmp_path, monkeypatch):
+    monkeypatch.setattr(process, "python_command", lambda *_: [str(tmp_path / "removed")])
+    with LocalExecutor(1, tmp_path) as executor:
+        outcome = executor.submit(Plan(), "first").result()
+    assert not outcome.ran
+    assert os.strerror(errno.ENOENT) in outcome.reason
 
 
 @pytest.mark.slow
