@@ -20,6 +20,7 @@ from checkers.explanation.loss_faults import explained_losses
 from checkers.explanation.loss_sentences import NO_KNOWN_CAUSE
 from checkers.explanation.loss_traces import (
     AFTER_NS,
+    failed_start_traces,
     loss_traces,
     members_and_faults,
     refusal_traces,
@@ -85,7 +86,8 @@ def with_server_evidence(
         traces += term_traces(facts, read_logs)
         traces += shared_term_traces(facts, verdict, read_logs)
         traces += regression_traces(facts, verdict, read_logs)
-        matches = [(trace, recognize(trace) if recognize else ()) for trace in (*traces, *damage_traces(facts))]
+        without_logs = (*damage_traces(facts), *failed_start_traces(facts, verdict, of_crashes))
+        matches = [(trace, recognize(trace) if recognize else ()) for trace in (*traces, *without_logs)]
         if recognize:
             matches += [(trace, recognize(trace)) for trace in _traces_beside_shifts(matches)]
         if recognize and any(matched for _, matched in matches):

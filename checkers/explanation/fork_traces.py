@@ -10,6 +10,7 @@ import numpy as np
 from checkers.explanation.loss_traces import TRACES_MAX, members_and_faults, traced_fault
 from checkers.facts.facts import Facts
 from checkers.facts.replica_dumps import Dump
+from checkers.history.columns import NEVER
 from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import FORKED, LossTrace, StoredCopy
 
@@ -40,6 +41,7 @@ def fork_traces(facts: Facts, read_logs: Callable[[str], Sequence[LogEntry]]) ->
             claims=facts.history.meta.claims,
             faults=tuple(map(traced_fault, faults)),
             copies=copies,
+            differing=_differing_offsets(offset, *pairs[group]),
             logs={node: read_logs(node) for node in copies},
             group=group,
         )
@@ -60,6 +62,13 @@ def differences(facts: Facts, left: Dump, right: Dump) -> list[int]:
     acknowledged = facts.history.sends.value[facts.is_acknowledged_by_send]
     last = max(dump.offset[np.isin(dump.value, acknowledged)].max(initial=shared[-1]) for dump in (left, right))
     return [int(offset) for offset in beginnings if offset <= last]
+
+
+def _differing_offsets(begin: int, left: Dump, right: Dump) -> dict[str, list[int]]:
+    """Return by node the offsets of its records from `begin` up to the next one that is equal in both logs."""
+    shared, in_left, in_right = np.intersect1d(left.offset, right.offset, return_indices=True)
+    end = shared[(shared > begin) & (left.digest[in_left] == right.digest[in_right])].min(initial=NEVER)
+    return {dump.node: dump.offset[(dump.offset >= begin) & (dump.offset < end)].tolist() for dump in (left, right)}
 
 
 def _messages_at(facts: Facts, dumps: Sequence[Dump], offset: int) -> dict[str, list[StoredCopy]]:

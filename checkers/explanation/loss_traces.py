@@ -15,6 +15,7 @@ from checkers.drain_rules import DrainRule
 from checkers.explanation.consumer_explanations import causes_of_unhandled
 from checkers.explanation.loss_evidence import node_of
 from checkers.explanation.loss_faults import explained_losses
+from checkers.explanation.message_times import due_times, passed_times
 from checkers.facts.crash_outcomes import CrashOutcome
 from checkers.facts.crashes import recorded_crashes, recorded_repairs
 from checkers.facts.drain import split_queue
@@ -22,6 +23,7 @@ from checkers.facts.ended_service import groups_without_service
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
 from checkers.facts.lost_names import lost_names, unsynced_files
+from checkers.facts.restarts import FAILED_START, failed_starts
 from checkers.facts.subscriptions import are_between_filters
 from checkers.history.columns import FAIL, HANDLE, OK, Int
 from checkers.node_logs.reading import LogEntry
@@ -112,6 +114,25 @@ def trace_of_crash(facts: Facts, outcome: CrashOutcome, report: CrashReport, log
         end=min(started + AFTER_NS, facts.span.end),
         crash=report,
     )
+
+
+def failed_start_traces(facts: Facts, verdict: Verdict, of_crashes: Sequence[LossTrace]) -> Iterator[LossTrace]:
+    """Yield a trace for each failed start that is a violation and followed no crash, as in a rolling restart."""
+    record = verdict.record(CheckCode.PROCESSES_HEALTHY)
+    violations = [each for each in record.anomalies if each.severity is Severity.VIOLATION] if record else []
+    events = {index for violation in violations for index in violation.ops}
+    traced = {(trace.nodes[0], trace.last_ack) for trace in of_crashes}
+    for start in failed_starts(facts.history):
+        if start.index in events and (start.node, start.time) not in traced:
+            yield LossTrace(
+                outcome=AFTER_CRASH,
+                cause=FAILED_START,
+                first_sent=start.time,
+                last_ack=start.time,
+                faults=tuple(traced_fault(fault) for fault in facts.cluster_windows if fault.touches([start.node])),
+                nodes=(start.node,),
+                start_error=start.line,
+            )
 
 
 def _groups_never_recovered(verdict: Verdict) -> list[str]:
@@ -248,6 +269,9 @@ def _trace(facts: Facts, loss: _Messages, read_logs: Callable[[str], Sequence[Lo
         messages=len(loss.rows),
         rows=loss.rows.tolist(),
         ack_times=time[sends.returned[loss.rows]].tolist(),
+        passed_times=passed_times(facts, loss.rows) if loss.outcome == NEVER_HANDLED else (),
+        due_times=due_times(facts.history, loss.rows),
+        record_bytes=_smallest_record_bytes(facts, loss.group),
         last_sent=int(time[sends.invoked[loss.rows]].max()),
         acknowledgers=frozenset(filter(None, (node_of(facts, number) for number in named))),
         claims=meta.claims,
@@ -270,8 +294,15 @@ def _bounds(facts: Facts, group: str) -> Mapping[str, list[LogBounds]]:
     bounds: dict[str, list[LogBounds]] = {}
     for status in facts.observed.of_group(group):
         if status.log_bounds is not None:
-            bounds.setdefault(status.node, []).append(LogBounds(status.asked_at, *status.log_bounds, status.leads))
+            report = LogBounds(status.asked_at, *status.log_bounds, status.leads, answered_at=status.time)
+            bounds.setdefault(status.node, []).append(report)
     return bounds
+
+
+def _smallest_record_bytes(facts: Facts, group: str) -> int:
+    values = facts.history.sends.value[facts.history.sends.is_from_workload]
+    sizes_by_node = (dump.size[np.isin(dump.value, values)] for dump in facts.replicas.final.get(group, ()))
+    return min((int(sizes.min()) for sizes in sizes_by_node if len(sizes)), default=0)
 
 
 def _related_faults(faults: Sequence[Window], blamed: Sequence[Window], first_sent: int, last_ack: int) -> list[Window]:

@@ -17,7 +17,7 @@ from checkers.facts.group_deliveries import deliveries_to
 from checkers.facts.observations import as_integer
 from checkers.history.rare_operations import Operation, operations_of
 from checkers.node_logs.reading import LogEntry
-from checkers.node_logs.traces import REDELIVERED, STALLED, LossTrace, OffsetRollback, TracedRoute
+from checkers.node_logs.traces import REDELIVERED, STALLED, LossTrace, OffsetRollback, Redelivery, TracedRoute
 from checkers.verdict import Anomaly, Severity, Verdict
 
 _LogReader = Callable[[str], Sequence[LogEntry]]
@@ -59,28 +59,40 @@ def redelivery_traces(facts: Facts, verdict: Verdict, read_logs: _LogReader) -> 
     record = verdict.record(delivery_to_consumer_groups.NAME)
     if record is None or not _violations(verdict, delivery_to_consumer_groups.NAME, EXCEEDED):
         return
+    consumer_groups = dict.fromkeys(row["group"] for row in record.details[BY_FAULT])
+    incidents = [(name, *of_group) for name in consumer_groups for of_group in _redeliveries(facts, name).items()]
+    for consumer_group, group, redeliveries in incidents:
+        members, faults = members_and_faults(facts, group)
+        yield LossTrace(
+            outcome=REDELIVERED,
+            cause=EXCEEDED,
+            first_sent=redeliveries[0].time,
+            last_ack=redeliveries[-1].time,
+            claims=facts.history.meta.claims,
+            faults=tuple(map(traced_fault, faults)),
+            logs={node: read_logs(node) for node in members},
+            rollbacks=list(_rollbacks(facts, consumer_group, group)),
+            redeliveries=redeliveries,
+            allowed_redeliveries=(facts.history.meta.bounds.redelivered or 0) // len(incidents),
+        )
+
+
+def _redeliveries(facts: Facts, consumer_group: str) -> dict[str, list[Redelivery]]:
+    """Return the redeliveries to a consumer group by replica group, in the order of time."""
     history = facts.history
-    bound = history.meta.bounds.redelivered or 0
-    for consumer_group in dict.fromkeys(row["group"] for row in record.details[BY_FAULT]):
-        again = deliveries_to(history, consumer_group).repetitions()
-        for group in history.meta.groups:
-            queues = [number for number in range(len(history.queues)) if facts.group_of(number) == group]
-            values = history.sends.value[np.isin(facts.send_queue, queues)]
-            times = history.events.time[again.event[np.isin(again.value, values)]]
-            if not len(times):
-                continue
-            members, faults = members_and_faults(facts, group)
-            yield LossTrace(
-                outcome=REDELIVERED,
-                cause=EXCEEDED,
-                first_sent=int(times.min()),
-                last_ack=int(times.max()),
-                claims=history.meta.claims,
-                faults=tuple(map(traced_fault, faults)),
-                logs={node: read_logs(node) for node in members},
-                exceeded_at=int(np.sort(times)[bound]) if len(times) > bound else None,
-                rollbacks=list(_rollbacks(facts, consumer_group, group)),
-            )
+    entries = history.entries
+    again = deliveries_to(history, consumer_group).repetitions()
+    rows = np.flatnonzero(np.isin(entries.value, again.value))
+    values, firsts = np.unique(entries.value[rows], return_index=True)
+    first_entries = dict(zip(values.tolist(), rows[firsts].tolist(), strict=True))
+    by_group: dict[str, list[Redelivery]] = {}
+    for event, value in sorted(zip(again.event.tolist(), again.value.tolist(), strict=True)):
+        group, name, offset = "", "", -1  # gRPC consumers record no place
+        if (entry := first_entries.get(value)) is not None:
+            queue = int(history.reads.queue[entries.read[entry]])
+            group, name, offset = facts.group_of(queue), facts.queue_name(queue), int(entries.offset[entry])
+        by_group.setdefault(group, []).append(Redelivery(name, offset, history.time_of(event)))
+    return by_group
 
 
 def _violations(verdict: Verdict, check: str, finding: str) -> list[Anomaly]:
@@ -100,21 +112,27 @@ def _rollbacks(facts: Facts, consumer_group: str, group: str) -> Iterator[Offset
         if operation.type == "ok" and operation.field("group") == consumer_group
     ]
     commits: dict[str, Operation] = {}
+    committed_to: dict[tuple[str, str], int] = {}  # by queue and node
     for operation in sorted(operations, key=lambda operation: operation.begin):
         queue = operation.field("queue")
         if not isinstance(queue, str) or split_queue(queue).group != group:
             continue
+        node = _answering_node(facts, operation)
         if operation.f == "commit":
             commits[queue] = operation
-        elif (commit := commits.get(queue)) and (as_integer(operation.result) or 0) < (
-            as_integer(commit.argument) or 0
-        ):
-            yield OffsetRollback(
-                committed_at=commit.invoked.time,
-                committed_to=_answering_node(facts, commit),
-                fetched_at=operation.invoked.time,
-                fetched_from=_answering_node(facts, operation),
-            )
+            committed_to[queue, node] = as_integer(operation.argument) or 0
+        elif commit := commits.get(queue):
+            fetched = as_integer(operation.result) or 0
+            committed = as_integer(commit.argument) or 0
+            if fetched < committed:
+                yield OffsetRollback(
+                    committed_at=commit.invoked.time,
+                    committed_to=_answering_node(facts, commit),
+                    fetched_at=operation.invoked.time,
+                    fetched_from=node,
+                    queue=queue,
+                    offsets=range(max(fetched, committed_to.get((queue, node), 0)), committed),
+                )
 
 
 def _answering_node(facts: Facts, operation: Operation) -> str:

@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import Final
 
 from checkers.check_names import CheckCode
 from checkers.checks.consumers.redeliveries import EXCEEDED
-from checkers.explanation.affected_servers import AffectedServers, groups_of_sends
+from checkers.explanation.affected_servers import AffectedServers
 from checkers.explanation.consumer_explanations import EXPLAINED_FINDINGS
 from checkers.explanation.damage_traces import damaged_name, damaged_sends
 from checkers.explanation.explained_outages import ExplainedOutages
 from checkers.explanation.loss_consequences import LostMessages, places_of_sends, skips_only
+from checkers.explanation.offset_shifts import OffsetShifts
 from checkers.explanation.regression_traces import REGRESSION_FINDINGS
 from checkers.facts.facts import Facts
 from checkers.node_logs import traces
@@ -33,21 +34,6 @@ _FINDINGS_OF_OUTCOME: Final[Mapping[str, tuple[str, ...]]] = {
     traces.NEVER_HANDLED: EXPLAINED_FINDINGS,
     traces.REDELIVERED: (EXCEEDED,),
 }
-_POSITION_FINDINGS_BY_CHECK: Final[Mapping[str, tuple[str, ...]]] = {
-    CheckCode.LOG_FOLLOWS_TIME: ("order",),
-    CheckCode.READ_AS_WRITTEN: (
-        "inconsistent-offsets",
-        "nonmonotonic-poll",
-        "int-nonmonotonic-poll",
-        "nonmonotonic-send",
-        "int-nonmonotonic-send",
-        "poll-skip",
-        "int-poll-skip",
-    ),
-    CheckCode.REPLICAS_AGREE: ("index-mismatch",),
-    CheckCode.NO_DIRTY_READS: ("dirty-read",),
-}
-"""The findings in a queue whose messages have moved to other positions."""
 _LISTED_BY_PAIR_OF_LOGS: Final = "prefix-violation"
 """Its count is that of records, for all of which one listed finding stands."""
 
@@ -97,7 +83,7 @@ def _consequences_of_defects(facts: Facts, verdict: Verdict, matches: Matches) -
         facts,
         explained_traces,
         unexplained | partly_explained,
-        _OffsetShifts(facts, matches),
+        OffsetShifts(facts, matches),
         ExplainedOutages(facts, matches),
     )
 
@@ -133,48 +119,6 @@ def _partly_unexplained_outcomes(facts: Facts, verdict: Verdict, recognized: Seq
     return outcomes
 
 
-def _offset_shift_times(facts: Facts, matches: Matches) -> Iterator[tuple[str, int]]:
-    """Yield a broker group and a time for each loss in which a known defect moved other messages to new offsets.
-
-    The time is that of the first fault from the first lost send on. `matches` pairs each loss (trace) with its defects.
-    """
-    for trace, defects in matches:
-        shifts_offsets = trace.outcome == traces.LOST and any(defect.shifts_positions for defect in defects)
-        later_fault_times = [fault.begin for fault in trace.faults if fault.begin >= trace.first_sent]
-        if shifts_offsets and later_fault_times:
-            for group in groups_of_sends(facts, list(trace.rows)):
-                yield group, min(later_fault_times)
-
-
-class _OffsetShifts:
-    """Knows in which broker groups, and since when, known defects have moved messages to new offsets."""
-
-    def __init__(self, facts: Facts, matches: Matches) -> None:
-        """Collect where and when known defects moved messages to new offsets (shifts).
-
-        `matches` pairs the evidence of each incident with the defects that fit it.
-        """
-        queues = range(len(facts.history.queues))
-        self._group_by_queue = {facts.queue_name(queue): facts.group_of(queue) for queue in queues}
-        self._event_times = facts.history.events.time
-        self._shifts = list(_offset_shift_times(facts, matches))
-
-    def explain(self, check: str, violation: Anomaly) -> bool:
-        """Tell whether a violation is about offsets that a known defect had changed by then."""
-        changed_at = self._first_shift_time(violation.scope)
-        if changed_at is None or violation.type not in _POSITION_FINDINGS_BY_CHECK.get(check, ()):
-            return False
-        if check == CheckCode.NO_DIRTY_READS:  # it compares with the final log, so earlier reads differ too
-            return True
-        return any(self._event_times[index] >= changed_at for index in violation.ops)
-
-    def _first_shift_time(self, scope: str) -> int | None:
-        """Return when offsets first changed in the group of `scope`, which is a queue's name or "group/…"."""
-        prefix, _, _ = scope.partition("/")
-        wanted_group = self._group_by_queue.get(scope, prefix)
-        return min((time for group, time in self._shifts if group == wanted_group), default=None)
-
-
 def _finding_types(recognized: Sequence[LossTrace]) -> set[str]:
     """Return the types of finding, such as "lost", that follow from the incidents `recognized` as known defects."""
     return {finding for trace in recognized for finding in _FINDINGS_OF_OUTCOME.get(trace.outcome, ())}
@@ -194,7 +138,7 @@ class _DefectConsequences:
         facts: Facts,
         recognized: Sequence[LossTrace],
         unexplained_outcomes: set[str],
-        shifts: _OffsetShifts,
+        shifts: OffsetShifts,
         outages: ExplainedOutages,
     ) -> None:
         """Build the lookups with which `explain` attributes violations to known defects of the broker.
@@ -202,7 +146,7 @@ class _DefectConsequences:
         `recognized` has the evidence of the incidents that match a defect. `unexplained_outcomes` are the kinds of
         harm, such as "lost", that defects do not fully explain.
         """
-        self._offset_shift_times = shifts  # where and when defects moved messages to new offsets
+        self._shifts = shifts  # where and when defects moved messages to new offsets
         self._lost = LostMessages(facts) if any(trace.outcome != traces.STALLED for trace in recognized) else None
         unindexed_rows = [row for trace in recognized if trace.outcome == traces.NOT_INDEXED for row in trace.rows]
         self._unindexed_places = places_of_sends(facts, unindexed_rows)
@@ -248,6 +192,6 @@ class _DefectConsequences:
             or (is_overtaking and not self._skipped_values.isdisjoint(violation.values[:1]))  # the overtaken message
             or skips_only(violation, self._unindexed_places)
             or (bool(violation.values) and self.harmed_values.issuperset(violation.values))
-            or self._offset_shift_times.explain(check, violation)
+            or self._shifts.explain(check, violation)
             or self._affected_servers.explain(check, violation)
         )

@@ -20,7 +20,8 @@ UNREACHABLE: Final = "unreachable"
 last fault in place of those of sends."""
 AFTER_CRASH: Final = "after crash"
 """A crashed node did not start, or lacked its topic or a consumer group. The cause of such a trace is the name of that
-finding, and its times are those of the node's start and of the finding."""
+finding, and its times are those of the node's start and of the finding. A start that failed after an orderly stop
+has such a trace too, with `start_error` in place of `crash`."""
 STALLED: Final = "stalled"
 """The group did not serve although it had a quorum. Such a trace has the times of that stall, and also the logs of
 the name servers."""
@@ -102,6 +103,7 @@ class LogBounds:
     begin: int
     end: int
     leads: bool = False
+    answered_at: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -122,6 +124,17 @@ class OffsetRollback:
     committed_to: str
     fetched_at: int
     fetched_from: str
+    queue: str
+    offsets: range  # the progress that is undone, without what had been committed to `fetched_from` itself
+
+
+@dataclass(frozen=True, slots=True)
+class Redelivery:
+    """A consumer group got a message again. `queue` and `offset` are where it was first read."""
+
+    queue: str
+    offset: int
+    time: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -144,6 +157,11 @@ class LossTrace:
     messages: int = 0
     rows: Sequence[int] = field(default=(), repr=False)  # of their sends
     ack_times: Sequence[int] = field(default=(), repr=False)  # likewise
+    passed_times: Sequence[int | None] = field(default=(), repr=False)
+    """Likewise, only with `NEVER_HANDLED`: when a consumer had first read another message at the same position."""
+    due_times: Sequence[Sequence[int]] = field(default=(), repr=False)
+    """Likewise: when the broker had to store a delayed, transactional or rejected message again."""
+    record_bytes: int = 0  # of the smallest message of the workload in the group's final logs; 0 if they have none
     last_sent: int = 0
     acknowledgers: frozenset[str] = frozenset()  # empty if answers name no node
     claims: Claims = field(default_factory=Claims)
@@ -160,9 +178,12 @@ class LossTrace:
     end: int = 0
     crash: CrashReport | None = None  # only with the outcome `AFTER_CRASH`
     peer_logs: Mapping[str, Sequence[LogEntry]] = field(default_factory=dict)  # likewise: of its groups' other nodes
+    start_error: str = ""  # likewise: what the node logged when it did not start
     routes: Sequence[TracedRoute] = field(default=(), repr=False)  # only with `STALLED`
     rollbacks: Sequence[OffsetRollback] = ()  # only with `REDELIVERED`
-    exceeded_at: int | None = None  # likewise: when this trace's redeliveries alone exceeded the bound
+    redeliveries: Sequence[Redelivery] = field(default=(), repr=False)  # likewise, in the order of time
+    allowed_redeliveries: int = 0  # likewise: this trace's share of the plan's bound
+    differing: Mapping[str, Sequence[int]] = field(default_factory=dict)  # only with `FORKED`: log offsets by node
     is_between_filters: bool = False  # all were sent before their label moved from one consumer group to another
     not_ready_at: int | None = None  # only with `UNREACHABLE`: when the lab gave up waiting for the group to be ready
     last_served: int = 0  # likewise: when the last send began that the group has stored
@@ -195,6 +216,7 @@ class Recognized:
     loses_messages: bool = True  # False if it only hides them, and they stay on the disk
     shifts_positions: bool = False  # True if the other messages of the group get new positions in their queues
     removes_topic: bool = False  # True if a group that it leaves `UNREACHABLE` has lost its topic
+    shifted_since: int | None = None  # the messages sent since then may have moved; by default since the first lost one
 
 
 Recognizer = Callable[[LossTrace], Sequence[Recognized]]

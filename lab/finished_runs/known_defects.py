@@ -41,26 +41,28 @@ def recognizer_for(meta: Meta) -> Recognizer:
         versions = {fault.version for fault in trace.faults if fault.begin <= max(trace.last_ack, trace.end)}
         losses = _possible_losses(meta, versions)
         possible = (loss for loss in losses if loss.damages or trace.outcome not in DAMAGE_OUTCOMES)
-        return [
-            Recognized(
-                loss.id, naming_sentences(loss), lines, loss.loses_messages, loss.shifts_positions, loss.removes_topic
-            )
-            for loss, lines in _matches(possible, trace)
-        ]
+        return list(_matches(possible, trace))
 
     return recognize
 
 
-def _matches(losses: Iterable[KnownLoss], trace: LossTrace) -> Iterator[tuple[KnownLoss, Sequence[LogEntry]]]:
+def _matches(losses: Iterable[KnownLoss], trace: LossTrace) -> Iterator[Recognized]:
     """Yield the defects that explain a whole trace, alone or together, each with the lines that show it."""
     found = [(loss, loss.evidence(trace)) for loss in losses if loss.evidence is not None]
     gaps = [gap for _, evidence in found if isinstance(evidence, IndexGaps) for gap in evidence.gaps]
     for loss, evidence in found:
         if isinstance(evidence, IndexGaps):
             if explain_all_messages(gaps, trace):
-                yield loss, evidence.gaps[0].lines
+                shifts = (gap.shifted_since for gap in evidence.gaps if gap.shifted_since is not None)
+                yield replace(_recognized(loss, evidence.gaps[0].lines), shifted_since=min(shifts, default=None))
         elif evidence is not None:
-            yield loss, evidence
+            yield _recognized(loss, evidence)
+
+
+def _recognized(loss: KnownLoss, lines: Sequence[LogEntry]) -> Recognized:
+    return Recognized(
+        loss.id, naming_sentences(loss), lines, loss.loses_messages, loss.shifts_positions, loss.removes_topic
+    )
 
 
 def _possible_losses(meta: Meta, later_versions: Iterable[str]) -> list[KnownLoss]:

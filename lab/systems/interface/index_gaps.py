@@ -15,6 +15,7 @@ class IndexGap(NamedTuple):
     copies: Sequence[StoredCopy]
     lines: Sequence[LogEntry]
     shifts_positions: bool = False  # later messages take the free positions, so readers may skip as many of those
+    shifted_since: int | None = None  # the beginning of a fault after which entries are wrong, even before the gap
 
 
 @dataclass(frozen=True, slots=True)

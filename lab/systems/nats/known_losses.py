@@ -40,16 +40,18 @@ def _flip_on_one_node(trace: LossTrace) -> Sequence[LogEntry] | None:
 
 
 def _gap_while_catching_up(trace: LossTrace) -> Sequence[LogEntry] | None:
-    """A node that syncs every write missed the messages while it was down, lost power after its return, and lacks
-    them."""
+    """A node that syncs every write was down, lost power after its return, and lacks the messages. All of them were
+    acknowledged between its first stop and that power cut."""
     if trace.cause != "gap-after-power-cut" or not trace.claims.synced:
         return None
     ending = [fault for fault in trace.faults if Effect.ENDS_PROCESS in fault.effects]
+    spans = []
     for absence in (fault for fault in ending if fault.begin <= trace.last_ack and trace.first_sent <= fault.end):
         cuts = (fault for fault in ending if Effect.LOSES_UNSYNCED in fault.effects and fault.begin > absence.begin)
-        if any(set(absence.targets) & set(cut.targets) - trace.copies.keys() for cut in cuts):
-            return ()
-    return None
+        ends = [cut.end for cut in cuts if set(absence.targets) & set(cut.targets) - trace.copies.keys()]
+        if ends:
+            spans.append((absence.begin - RESOLUTION_NS, min(ends)))
+    return () if trace.is_acknowledged_within(spans) else None
 
 
 def _checksum_of_former_stream(trace: LossTrace) -> Sequence[LogEntry] | None:

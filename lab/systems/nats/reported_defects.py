@@ -1,5 +1,6 @@
 """Defects from the tracker of nats-server that need an uncommon setting or moment, with the evidence of each."""
 
+import math
 import re
 from collections import Counter
 from collections.abc import Sequence
@@ -58,12 +59,14 @@ def _purge_reset_numbers(trace: LossTrace) -> Sequence[LogEntry] | None:
     does not show that.
 
     The sign is a server that crashed before creating the stream's folder for messages and restarted with 0 messages,
-    and consumers that skipped later messages.
+    and consumers that skipped only later messages, at positions which they had passed before the crash.
     """
     if trace.outcome != NEVER_HANDLED:
         return None
     for crash in trace.crashes:
-        if _NEW_MESSAGE_FOLDER.fullmatch(crash.operation) and crash.time < trace.last_ack:
+        were_passed = all(time is not None and time < crash.time for time in trace.passed_times)
+        are_later = trace.is_acknowledged_within([(crash.time, math.inf)])
+        if _NEW_MESSAGE_FOLDER.fullmatch(crash.operation) and were_passed and are_later:
             since = crash.time - RESOLUTION_NS
             starts = [(found[1], entry) for time, found, entry in trace.logged(crash.node, _RESTORED) if time >= since]
             if starts and starts[0][0] == "0":

@@ -8,7 +8,7 @@ from lab.systems.interface.known_losses import BY_DESIGN, UNBOUNDED, Category, K
 from lab.systems.interface.reproductions import Control, ControlKind, Frequency, Symptom
 from lab.systems.valkey.aof_damage import repair_cut_at_loaded_damage
 from lab.systems.valkey.modes import WITH_SENTINELS
-from lab.systems.valkey.reported_defects import REPORTED_DEFECTS
+from lab.systems.valkey.reported_defects import REPORTED_DEFECTS, rule_of_newer_release
 
 KNOWN_LOSSES: Final = (
     KnownLoss(
@@ -109,6 +109,7 @@ KNOWN_LOSSES: Final = (
         mechanism="The server rewrites its configuration with the ACL rule `alldbs`, which 9.0 cannot read.",
         loses_messages=False,
         reports=("valkey #3915",),
+        evidence=rule_of_newer_release,
         symptom=Symptom(CheckCode.PROCESSES_HEALTHY, logged="Error in user declaration"),
         control=Control(ControlKind.NONE, reason="The lab fetches Valkey from conda-forge, which lacks 9.1.1."),
         frequency=Frequency(1, 1),

@@ -13,6 +13,14 @@ from lab.systems.interface.reproductions import Control, ControlKind, Frequency
 from lab.systems.valkey.aof_damage import TRUNCATED, repair_cut_at_open_transaction, torn_message_loaded
 
 _REVERTED: Final = re.compile(r"Revert incomplete MULTI/EXEC transaction")
+_REFUSED_RULE: Final = re.compile(r"'user .* alldbs\b.*Error in user declaration")
+
+
+def rule_of_newer_release(trace: LossTrace) -> Sequence[LogEntry] | None:
+    """Recognize a node that refused the ACL rule `alldbs` after a change of its release. Return an empty sequence for
+    a match, since the result quotes that line already, and otherwise None."""
+    has_changed_release = any(fault.version and fault.begin <= trace.last_ack for fault in trace.faults)
+    return () if has_changed_release and _REFUSED_RULE.search(trace.start_error) else None
 
 
 def _transaction_left_open(trace: LossTrace) -> Sequence[LogEntry] | None:

@@ -9,7 +9,7 @@ from checkers.node_logs.traces import REDELIVERED, STALLED, Recognized
 from tests.unit.checkers.offset_stories import answered_by
 from tests.unit.checkers.raft import SERVERS, THREE
 from tests.unit.checkers.raft_load import run
-from tests.unit.checkers.story import NODES, Story
+from tests.unit.checkers.story import NODES, QUEUE, Story
 
 MASTER, SLAVE = NODES
 
@@ -53,6 +53,8 @@ def test_excess_redeliveries_are_traced_with_the_offsets_that_moved_back(fetched
     (trace,) = traces_of(redelivery_traces, redelivering(0, fetched))
     assert (trace.outcome, trace.first_sent // 10**9, trace.messages) == (REDELIVERED, 5, 0)
     assert [(each.committed_to, each.fetched_from) for each in trace.rollbacks] == rollbacks
+    assert [(each.queue, each.offsets) for each in trace.rollbacks] == [(QUEUE, range(1, 2))] * len(rollbacks)
+    assert [(each.queue, each.offset) for each in trace.redeliveries] == [(QUEUE, 1)]
 
 
 def test_redeliveries_within_their_bound_have_no_trace():

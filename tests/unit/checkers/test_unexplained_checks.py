@@ -9,7 +9,9 @@ import pytest
 from checkers.check_names import CheckCode
 from checkers.checks.service.progress_with_quorum import PROVEN_STALLS
 from checkers.explanation.fork_traces import fork_traces
+from checkers.explanation.message_times import passed_times
 from checkers.explanation.named_harms import other_failures
+from checkers.explanation.offset_shifts import OffsetShifts
 from checkers.explanation.regression_traces import regression_traces
 from checkers.explanation.unexplained_checks import unexplained_checks
 from checkers.facts.facts import gather
@@ -236,3 +238,31 @@ def test_a_defect_that_skips_a_message_explains_only_that_others_overtake_it(ski
     trace = LossTrace(outcome=NEVER_HANDLED, cause="", first_sent=0, last_ack=0, rows=[skipped_row])
     matches = [(trace, [Recognized("known", ())])]
     assert (not unexplained_checks(facts, SimpleNamespace(causes=(), records=(record,)), matches)) == is_explained
+
+
+@pytest.mark.parametrize(
+    ("finding", "row", "is_explained"),
+    [
+        ("dirty-read", 0, False),
+        ("dirty-read", 2, True),
+        ("unacked-dirty-read", 1, True),
+        ("unacked-dirty-read", 3, False),
+    ],
+)
+def test_a_shift_explains_no_read_below_it_and_none_of_a_message_that_was_discarded_later(finding, row, is_explained):
+    story = Story().tell("0>s(a) 0<s(a)@0 1>s(b)").at(6).tell("0>s(c) 0<s(c)@2 2>s(d)")
+    facts = gather(story.drain("[a]").history())
+    value = facts.history.values[facts.history.sends.value[row]]
+    read = Anomaly(finding, Severity.VIOLATION, "", scope=QUEUE, values=(value,), offsets=(row,))
+    crash = TracedFault(frozenset(), (), 3 * 10**9, 4 * 10**9)
+    trace = LossTrace(outcome=NOT_INDEXED, cause="", first_sent=6 * 10**9, last_ack=0, rows=[2], faults=(crash,))
+    shifts = OffsetShifts(facts, [(trace, [Recognized("stale", (), shifted_since=crash.begin)])])
+    assert shifts.explain(CheckCode.NO_DIRTY_READS, read) is is_explained
+
+
+def test_a_position_is_passed_when_a_consumer_reads_another_message_there():
+    story = Story()
+    story.reader = story.group
+    story.tell("0>s(a)").at(3).tell("1>poll 1<poll=[0:a]").at(6).tell("2>s(b) 2<s(b)@0 2>s(c) 2<s(c)@1")
+    of_reused, of_new = passed_times(gather(story.drain("[b,c]").history()), np.array([1, 2]))
+    assert (of_reused // 10**9, of_new) == (3, None)

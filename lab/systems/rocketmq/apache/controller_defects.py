@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 from typing import Final
 
+from checkers.explanation.consumer_explanations import POSITION_REUSED
 from checkers.facts.fault_effects import HARMS_STORE, LOSES_DATA
 from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import LOST, LossTrace
@@ -39,6 +40,10 @@ class _Term:
     last_drop: LogEntry | None = None
     """The line in which it took itself for the whole set, when it was deposed and closed its slaves' connections."""
 
+    def span_since(self, time: int) -> tuple[float, float]:
+        """Return the part of the term from a logged time on, allowing for the coarse times of logs."""
+        return time - _SLACK_NS, math.inf if self.end is None else self.end + _SLACK_NS
+
     def covers(self, trace: LossTrace) -> bool:
         """Tell whether the node acknowledged messages of the trace in this term."""
         is_in_time = self.begin <= trace.last_ack and (self.end is None or trace.first_sent <= self.end + _SLACK_NS)
@@ -49,6 +54,8 @@ def unapproved_shrink(trace: LossTrace) -> Sequence[LogEntry] | None:
     """A master dropped a slave without the controllers' approval, and they appointed that slave. Either the master
     acknowledged all lost messages after that, or consumers read others at the offsets of the successor's messages."""
     terms = sorted(_terms(trace), key=lambda term: term.epoch)
+    if trace.cause == POSITION_REUSED:
+        return _reads_after_drops(trace, terms)
     lines: list[LogEntry] = []
     spans: list[tuple[float, float]] = []
     for term, successor in pairwise(terms):
@@ -58,15 +65,35 @@ def unapproved_shrink(trace: LossTrace) -> Sequence[LogEntry] | None:
         is_lost = is_promised and successor.node not in trace.copies
         if successor.broker_id in term.dropped:
             dropped_at, drop = term.dropped[successor.broker_id]
-            if trace.cause == "position-reused" and successor.covers(trace):
-                return drop, successor.appointment
             if is_lost and dropped_at <= trace.last_ack:
                 lines += (drop, successor.appointment)
-                spans.append((dropped_at - _SLACK_NS, math.inf if term.end is None else term.end + _SLACK_NS))
+                spans.append(term.span_since(dropped_at))
         if is_lost and term.last_drop is not None and _was_acknowledged_in_handover(trace, term, successor):
             lines += (term.last_drop, successor.appointment)
             spans.append((trace.last_ack - _SLACK_NS, trace.last_ack))
     return lines if trace.is_acknowledged_within(spans) else None
+
+
+def _reads_after_drops(trace: LossTrace, terms: Sequence[_Term]) -> Sequence[LogEntry] | None:
+    """Each skipped message was acknowledged in the term of a dropped slave, and a consumer had passed its offset
+    between the drop and the end of the former master's term."""
+    lines: list[LogEntry] = []
+    explained: set[int] = set()
+    for term, successor in pairwise(terms):
+        if successor.node == term.node or successor.broker_id is None or successor.broker_id not in term.dropped:
+            continue
+        dropped_at, drop = term.dropped[successor.broker_id]
+        alone_from, alone_until = term.span_since(dropped_at)
+        led_from, led_until = successor.span_since(successor.begin)
+        skipped = {
+            number
+            for number, (passed, acknowledged) in enumerate(zip(trace.passed_times, trace.ack_times, strict=True))
+            if passed is not None and alone_from <= passed <= alone_until and led_from <= acknowledged <= led_until
+        }
+        if skipped and successor.covers(trace):
+            explained |= skipped
+            lines += (drop, successor.appointment)
+    return lines if lines and len(explained) == len(trace.passed_times) else None
 
 
 def _was_acknowledged_in_handover(trace: LossTrace, term: _Term, successor: _Term) -> bool:

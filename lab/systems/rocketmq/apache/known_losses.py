@@ -285,6 +285,7 @@ KNOWN_LOSSES: Final = (
         mechanism="Recovery indexes the whole log, and the queues are not cut back with it.",
         breaks=Promise.WRITTEN,
         evidence=store_defects.indexed_uncommitted,
+        shifts_positions=True,
         control=Control(ControlKind.RELEASE, "--version 5.1.4"),
         found_by_search=True,
         frequency=Frequency(3, 3),

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from itertools import pairwise
-from typing import Final
+from typing import Final, NamedTuple
 
 from checkers.checks.consumers.unhandled_messages import REFUSED
 from checkers.explanation.unreleased_messages import HELD_BACK
@@ -27,6 +27,17 @@ _DELAY_COPY_PATTERNS: Final[CopyLines] = {
 _TRANSACTION_COPY_PATTERNS: Final[CopyLines] = {
     "RMQ_SYS_TRANS_HALF_TOPIC": re.compile("Update slave consumer offset from master")
 }
+_SLACK_NS: Final = 3_000_000_000
+"""Logs and timers have a precision of a second, and a broker acts a little after a message is due."""
+_RETRY_DELAYS_S: Final = (10, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1200, 1800, 3600, 7200)
+
+
+class _Promotion(NamedTuple):
+    """A slave was first seen as the master at `time`. It has all that its master had stored by `lag_begin`."""
+
+    node: str
+    lag_begin: int
+    time: int
 
 
 def progress_ahead_of_log(copy_lines: CopyLines, trace: LossTrace) -> Sequence[LogEntry] | None:
@@ -44,23 +55,37 @@ def progress_ahead_of_log(copy_lines: CopyLines, trace: LossTrace) -> Sequence[L
         return None
     copy_pattern = copy_lines[topic]
     if copy_pattern is None:
-        return _MATCH_WITHOUT_LOG_LINES if any(_promotions_during_lag(trace)) else None
+        is_match = any(_were_all_due(trace, each.lag_begin, each.time) for each in _promotions_during_lag(trace))
+        return _MATCH_WITHOUT_LOG_LINES if is_match else None
     return _last_copy_before_promotion(trace, copy_pattern)
 
 
 def _last_copy_before_promotion(trace: LossTrace, copy_pattern: re.Pattern[str]) -> Sequence[LogEntry] | None:
     """Return, as a list of one, the last log line in which a lagging slave copied its master's delivery progress.
 
-    The copy must lie between the first lost send and the slave's promotion. Return None if there is no such line.
+    All messages must have become due between the beginning of the lag and that copy. Otherwise return None.
     """
-    for node, promoted_at in _promotions_during_lag(trace):
+    for node, due_since, promoted_at in _promotions_during_lag(trace):
+        retry_delay = 0
         # A consumer rejected the messages (`NEVER_HANDLED`): only a slave that held their retries can be the cause.
-        if trace.outcome == NEVER_HANDLED and not _took_over_waiting_retries(trace, node, promoted_at):
-            continue
-        lines = [line for time, _, line in trace.logged(node, copy_pattern) if trace.first_sent <= time <= promoted_at]
-        if lines:
-            return lines[-1:]
+        if trace.outcome == NEVER_HANDLED:
+            if not _took_over_waiting_retries(trace, node, promoted_at):
+                continue
+            rejections = max(copy.rejections for copy in trace.copies[node])
+            retry_delay = max(_RETRY_DELAYS_S[:rejections], default=0) * 10**9
+        copies = [line for line in trace.logged(node, copy_pattern) if trace.first_sent <= line[0] <= promoted_at]
+        for copied_at, _, entry in copies[-1:]:
+            # The old master may also have delivered a retry, which a consumer rejected only after the copy.
+            due_until = promoted_at if trace.outcome == NEVER_HANDLED else copied_at
+            if _were_all_due(trace, due_since - retry_delay, due_until):
+                return [entry]
     return None
+
+
+def _were_all_due(trace: LossTrace, begin: int, end: int) -> bool:
+    """Tell whether the broker had to store each of the messages again between two times."""
+    are_due = (any(begin - _SLACK_NS <= time <= end + _SLACK_NS for time in times) for times in trace.due_times)
+    return bool(trace.due_times) and all(are_due)
 
 
 def _took_over_waiting_retries(trace: LossTrace, node: str, promoted_at: int) -> bool:
@@ -76,8 +101,8 @@ def retries_not_copied(trace: LossTrace) -> Sequence[LogEntry] | None:
     """
     if not _were_rejected_and_never_retried(trace):
         return None
-    for node, promoted_at in _promotions_during_lag(trace):
-        if _took_over_only_originals(trace, node, promoted_at):
+    for node, lag_begin, promoted_at in _promotions_during_lag(trace):
+        if _took_over_only_originals(trace, node, promoted_at) and _were_all_due(trace, lag_begin, promoted_at):
             return _MATCH_WITHOUT_LOG_LINES
     return None
 
@@ -120,14 +145,19 @@ def _distinct_record_counts(trace: LossTrace, node: str) -> set[int]:
     return counts
 
 
-def _promotions_during_lag(trace: LossTrace) -> Iterator[tuple[str, int]]:
-    """Yield (node, time of its first status as master) for each slave that took over while it lagged, and after the
-    last of the messages was sent."""
+def _promotions_during_lag(trace: LossTrace) -> Iterator[_Promotion]:
+    """Yield the promotion of each slave that took over while it lagged, and after the last of the messages was sent."""
     for node, reports in trace.bounds.items():  # its reported log ends and roles, in the order of time
         for as_slave, as_master in pairwise(reports):
             has_taken_over = as_master.leads and not as_slave.leads
             if has_taken_over and trace.last_sent <= as_master.time and _is_behind_master(trace, as_slave):
-                yield node, as_master.time
+                yield _Promotion(node, _lag_begin(trace, as_slave), as_master.time)
+
+
+def _lag_begin(trace: LossTrace, slave: LogBounds) -> int:
+    """Return when a master was last seen with no more than a slave has reported; 0 if it never was."""
+    of_masters = (report for reports in trace.bounds.values() for report in reports if report.leads)
+    return max((each.time for each in of_masters if each.time <= slave.time and each.end <= slave.end), default=0)
 
 
 def _is_behind_master(trace: LossTrace, slave: LogBounds) -> bool:

@@ -7,12 +7,12 @@ the step that leads to it.
 import math
 import re
 from collections.abc import Iterator, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from checkers.facts.fault_effects import Effect
 from checkers.facts.restarts import FAILED_START
 from checkers.node_logs.reading import LogEntry
-from checkers.node_logs.traces import REDELIVERED, STALLED, UNREACHABLE, LossTrace, TracedFault
+from checkers.node_logs.traces import REDELIVERED, STALLED, UNREACHABLE, LossTrace, Redelivery, TracedFault
 from checkers.node_logs.unusual import RESOLUTION_NS
 from lab.systems.interface.index_gaps import IndexGap, IndexGaps
 
@@ -20,7 +20,7 @@ _MADE_MASTER: Final = re.compile(r"updateBrokerConfig, new config: .*\bbrokerRol
 _OFFSET_TAKEN: Final = re.compile(r"Build +consume queue repeatedly, expectLogicOffset")
 _SLAVE_REQUEST: Final = re.compile(r"master transfer data from \d+ to slave\[\S+\], and slave request (?P<end>\d+)")
 _NO_SUCH_FILE: Final = re.compile(r"Offset not matched\. Request offset: (?P<asked>\d+), firstOffset: (?P<begin>\d+)")
-_BEYOND_END: Final = re.compile(r"the request offset: (?P<asked>\d+) over flow badly, broker max offset: [1-9]")
+_BEYOND_END: Final = re.compile(r"the request offset: (?P<asked>\d+) over flow badly, broker max offset: (?P<end>\d+)")
 _MOVED_TO_0: Final = re.compile(r"PULL_OFFSET_MOVED:correction offset.* requestOffset=(?P<asked>\d+), newOffset=0\b")
 _PERMISSION: Final = re.compile(r"topic changed, (?P<topic>\S+) OLD: .* NEW: .*\bperm=(?P<permission>\d+)")
 _EMPTY_FILE: Final = re.compile(r"/(?:commitlog|consumequeue/\S+)/\d{20}\s+0 length not matched")
@@ -28,6 +28,14 @@ _READ_ONLY: Final = "4"
 _ID_WITHOUT_ROLE: Final = "-1"
 _ROUTE_SEEN_NS: Final = 5_000_000_000
 """How long after a registration the lab has asked for the route."""
+
+
+class _Reset(NamedTuple):
+    """A broker has sent a consumer to the beginning of a queue."""
+
+    time: int
+    queue_end: int
+    lines: tuple[LogEntry, ...]
 
 
 def reconfigured_slave(trace: LossTrace) -> IndexGaps | None:
@@ -67,12 +75,14 @@ def master_with_old_offsets(trace: LossTrace) -> Sequence[LogEntry] | None:
     log line shows this defect.
 
     The sign is that consumers committed to another broker while one was down, and that one later gave them a lower
-    offset. Nobody was promoted before, so it was the master.
+    offset. Nobody was promoted before, so it was the master. That explains one redelivery of each message whose
+    commit the master has missed, and the others must stay within the plan's bound.
     """
     if trace.outcome != REDELIVERED:
         return None
     promoted = min((fault.begin for fault in trace.faults if Effect.PROMOTES in fault.effects), default=trace.last_ack)
-    for rollback in trace.rollbacks:
+    rollbacks = {}  # by queue and commit, since consumers may fetch one offset several times
+    for rollback in reversed(trace.rollbacks):
         is_of_other_node = rollback.committed_to not in ("", rollback.fetched_from)
         was_down = any(
             stop.begin <= rollback.committed_at <= stop.end and Effect.LOSES_STORE not in stop.effects
@@ -81,26 +91,41 @@ def master_with_old_offsets(trace: LossTrace) -> Sequence[LogEntry] | None:
         has_stopped_since = any(
             rollback.committed_at <= stop.begin <= rollback.fetched_at for stop in _stops(trace, rollback.committed_to)
         )
-        is_in_time = rollback.fetched_at <= min(promoted, _excess_time(trace))
-        if is_of_other_node and was_down and not has_stopped_since and is_in_time:
-            return ()
-    return None
+        if is_of_other_node and was_down and not has_stopped_since and rollback.fetched_at <= promoted:
+            rollbacks[rollback.queue, rollback.committed_at] = rollback
+    left = trace.redeliveries
+    for rollback in rollbacks.values():
+        left = _without_one_pass(left, rollback.queue, rollback.offsets, since=rollback.fetched_at)
+    return () if _is_excess_explained(trace, left) else None
 
 
 def offset_beyond_end(trace: LossTrace) -> Sequence[LogEntry] | None:
     """Return the log lines that show that a broker reset a consumer to offset 0, because it asked for an offset beyond
     the end of a queue with messages; otherwise None.
 
-    The reset must precede the redelivery that exceeded the bound.
+    A reset explains one redelivery of each message that its queue had, and the others must stay within the plan's
+    bound. The lines name no queue, so the one with the most such redeliveries counts.
     """
     if trace.outcome != REDELIVERED:
         return None
+    queues = sorted({redelivery.queue for redelivery in trace.redeliveries})
+    resets = sorted(_resets_to_0(trace), key=lambda reset: -reset.queue_end)
+    left = trace.redeliveries
+    for reset in resets:
+        remainders = [_without_one_pass(left, queue, range(reset.queue_end), since=reset.time) for queue in queues]
+        left = min(remainders, key=len, default=left)
+    return resets[0].lines if _is_excess_explained(trace, left) else None
+
+
+def _resets_to_0(trace: LossTrace) -> Iterator[_Reset]:
     for node in trace.logs:
-        overflows = {match["asked"]: entry for _, match, entry in trace.logged(node, _BEYOND_END)}
-        for time, match, correction in trace.logged(node, _MOVED_TO_0):
-            if match["asked"] in overflows and time <= _excess_time(trace):
-                return overflows[match["asked"]], correction
-    return None
+        overflows = list(trace.logged(node, _BEYOND_END))
+        for time, moved, correction in trace.logged(node, _MOVED_TO_0):
+            for place, (asked_at, match, overflow) in enumerate(overflows):
+                if match["asked"] == moved["asked"] and abs(time - asked_at) <= RESOLUTION_NS:
+                    del overflows[place]
+                    yield _Reset(time, int(match["end"]), (overflow, correction))
+                    break
 
 
 def read_only_route(trace: LossTrace) -> Sequence[LogEntry] | None:
@@ -130,9 +155,23 @@ def empty_log_file(trace: LossTrace) -> Sequence[LogEntry] | None:
     return [entry for time, _, entry in refusals if time >= trace.begin - RESOLUTION_NS] or None
 
 
-def _excess_time(trace: LossTrace) -> int:
-    """Return when the redeliveries had become too many. Nothing that happened later explains that."""
-    return trace.exceeded_at or trace.last_ack
+def _without_one_pass(
+    redeliveries: Sequence[Redelivery], queue: str, offsets: range, *, since: int
+) -> Sequence[Redelivery]:
+    """Return the redeliveries that remain if a consumer had to read these offsets once more after a time."""
+    repeated: set[int] = set()
+    left = []
+    for each in redeliveries:
+        if each.queue == queue and each.time >= since and each.offset in offsets and each.offset not in repeated:
+            repeated.add(each.offset)
+        else:
+            left.append(each)
+    return left
+
+
+def _is_excess_explained(trace: LossTrace, left: Sequence[Redelivery]) -> bool:
+    """Tell whether a defect explains some redeliveries, and the plan allows those that are `left`."""
+    return len(left) < len(trace.redeliveries) and len(left) <= trace.allowed_redeliveries
 
 
 def _stops(trace: LossTrace, node: str) -> Iterator[TracedFault]:

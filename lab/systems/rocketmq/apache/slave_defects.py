@@ -4,6 +4,7 @@ A master logs the position of every slave that connects, which can be compared w
 No defect is named for messages whose loss has another proven cause.
 """
 
+import math
 import re
 from collections.abc import Sequence
 from typing import Final
@@ -57,9 +58,46 @@ def _report_of_longer_log(trace: LossTrace) -> LogEntry | None:
             compared = [_first_bounds_after(trace, master, since)]
             if trace.cause == FOLLOWER_AHEAD:
                 compared += [_last_bounds_until(trace, master, until) for until in (trace.first_sent, since)]
-            if any(bounds is not None and bounds.end < int(match["end"]) for bounds in compared):
+            slave_end = int(match["end"])
+            is_ahead = any(bounds is not None and bounds.end < slave_end for bounds in compared)
+            is_since_report = trace.is_acknowledged_within([(time - RESOLUTION_NS, math.inf)])
+            if is_ahead and is_since_report and _all_lie_before(trace, master, _end_of_gap(trace, master, slave_end)):
                 return entry
     return None
+
+
+def _end_of_gap(trace: LossTrace, master: str, slave_end: int) -> int:
+    """Return up to which position a slave lacks its master's log if it has asked for it from `slave_end` on.
+
+    That may be the middle of a record. The slave's next start then discards all that it has copied since.
+    """
+    ends = [slave_end]
+    for slave in trace.logs.keys() - {master}:
+        for time, match, _ in trace.logged(slave, _RECOVERED):
+            is_cut_back = time >= trace.last_ack and int(match["end"]) == slave_end
+            if is_cut_back and (copied := _last_bounds_until(trace, slave, time)):
+                ends.append(copied.end)
+    return max(ends)
+
+
+def _all_lie_before(trace: LossTrace, master: str, position: int) -> bool:
+    """Tell whether a master's log can have had all lost messages before a position: by their records if it still has
+    them, by its length when the last was sent, and by the room that was left when the first was sent."""
+    if any(copy.log_offset >= position for copy in trace.copies.get(master, ())):
+        return False
+    room = position - _least_log_end(trace, master, trace.first_sent)
+    has_room_for_all = (trace.messages - 1) * trace.record_bytes < room  # the last one only has to begin there
+    return has_room_for_all and _least_log_end(trace, master, max(trace.first_sent, trace.last_sent)) < position
+
+
+def _least_log_end(trace: LossTrace, node: str, sent: int) -> int:
+    """Return the lowest position at which a node can have stored a lost message whose send began at a time."""
+    earlier = [bounds for bounds in trace.bounds.get(node, ()) if max(bounds.time, bounds.answered_at) <= sent]
+    if not earlier:
+        return 0
+    starts = trace.logged(node, _RECOVERED)
+    recovered = (int(match["end"]) for time, match, _ in starts if earlier[-1].time <= time <= trace.last_ack)
+    return min([earlier[-1].end, *recovered])
 
 
 def master_behind_slave(trace: LossTrace) -> Sequence[LogEntry] | None:
@@ -79,9 +117,19 @@ def _recovery_up_to_fork(trace: LossTrace) -> Sequence[LogEntry] | None:
         is_between = trace.first_sent <= cut.end and cut.begin <= later.sent
         if Effect.LOSES_UNSYNCED in cut.effects and master in cut.targets and is_between:
             for time, match, entry in trace.logged(master, _RECOVERED):
-                if time >= cut.begin and int(match["end"]) == later.log_offset:
+                if time >= cut.begin and int(match["end"]) == later.log_offset and _ends_at_report(trace, master, time):
                     return (entry,)
     return None
+
+
+def _ends_at_report(trace: LossTrace, master: str, started: int) -> bool:
+    """Tell whether two logs differ only below the position that the slave first reported to its restarted master.
+    If no record of the master begins there, the slave cannot read what it copies, and so lacks the rest."""
+    reported = (int(match["end"]) for time, match, _ in trace.logged(master, _FIRST_REPORT) if time >= started)
+    if (slave_end := next(reported, None)) is None:
+        return False
+    (slave,) = trace.differing.keys() - {master}
+    return max(trace.differing[slave]) < slave_end and slave_end not in trace.differing[master]
 
 
 def older_files_not_copied(trace: LossTrace) -> Sequence[LogEntry] | None:

@@ -22,7 +22,7 @@ _FAILED_ENTRY: Final = re.compile(r"\[BUG\]put commit log position info to \S+ (
 _SKIPPED_RETRY: Final = re.compile(r"build consume queue repeatedly maxPhysicOffset=\d+ phyOffset=(?P<offset>\d+)")
 _FAULTED_WRITE: Final = re.compile(r"InternalError: a fault occurred in (?:a recent|an) unsafe memory access")
 _FAULTED_REQUEST: Final = re.compile(rf"process request exception.*{_FAULTED_WRITE.pattern}")
-_LOADED: Final = re.compile("load over, and the max phy offset")
+_LOADED: Final = re.compile(r"load over, and the max phy offset = (?P<end>\d+)")
 FAILED_SYNC: Final = re.compile("when force data to disk")
 _RECOVERED: Final = re.compile(r"dledger recover physics file end, \S*?(?P<file>\d{20}) pos=(?P<position>\d+)")
 _QUEUES_CUT: Final = re.compile(r"dledger maxPhyOffsetOfConsumeQueue\(\d+\) >= processOffset\((?P<end>\d+)\)")
@@ -94,12 +94,21 @@ def faulted_mapped_write(trace: LossTrace) -> Sequence[LogEntry] | None:
                 begin = fault.begin - RESOLUTION_NS
                 if faulted := [entry for time, _, entry in trace.logged(node, pattern) if begin <= time <= fault.end]:
                     lines += faulted
-                    # The next start deletes all of the log after a damaged record.
-                    starts = (time for time, _, _ in trace.logged(node, _LOADED) if time > fault.end)
-                    spans.append((begin, min(starts, default=fault.end) + RESOLUTION_NS))
+                    spans.append((begin, _end_of_damage(trace, node, fault) + RESOLUTION_NS))
         if lines and (trace.outcome == UNREACHABLE or trace.is_acknowledged_within(spans)):
             return lines[:1]
     return None
+
+
+def _end_of_damage(trace: LossTrace, node: str, fault: TracedFault) -> int:
+    """Return until when a node's messages can be lost by writes that faulted. That is the end of the fault, or else the
+    next start if that deleted the log from a record of that time on."""
+    healed = next((bounds for bounds in trace.bounds.get(node, ()) if bounds.time >= fault.end), None)
+    start = next((line for line in trace.logged(node, _LOADED) if line[0] > fault.end), None)
+    if healed is None or start is None:
+        return fault.end
+    started_at, match, _ = start
+    return started_at if healed.time < started_at and int(match["end"]) < healed.end else fault.end
 
 
 def ignored_failed_sync(trace: LossTrace) -> Sequence[LogEntry] | None:
@@ -151,8 +160,9 @@ def indexed_uncommitted(trace: LossTrace) -> IndexGaps | None:
                 is_of_recovered_log = former_end <= recovery.log_end or is_first_cut
                 if is_of_recovered_log and kept < recovery.queues_end:
                     behind = [copy for copy in copies if copy.sent > recovery.stopped and copy.log_offset >= kept]
-                    most = math.ceil((recovery.queues_end - kept) / _SMALLEST_RECORD_BYTES)
-                    gaps.append(IndexGap(node, behind[:most], (truncation, *recovery.lines)))
+                    most = math.ceil((recovery.queues_end - kept) / max(trace.record_bytes, _SMALLEST_RECORD_BYTES))
+                    lines = (truncation, *recovery.lines)
+                    gaps.append(IndexGap(node, behind[:most], lines, shifted_since=recovery.stopped))
     return IndexGaps.of(gaps)
 
 

@@ -284,6 +284,7 @@ UNSYNCED_FILE_DEFECTS: Final = (
         mechanism="The checkpoint counts unsynced queue entries as synced, so the recovery skips their log file.",
         breaks=Promise.SYNCED,
         evidence=early_checkpoint,
+        shifts_positions=True,
         control=Control(ControlKind.RELEASE, "--version 5.5.1 --set timerWheelEnable=false"),
         frequency=Frequency(2, 2),
     ),

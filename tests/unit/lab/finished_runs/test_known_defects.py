@@ -35,6 +35,8 @@ TAKES_OVER = "35 INFO Begin to change to master, brokerName:g, replicas:b:10911,
 DEPOSED = "20 INFO Begin to change to slave, brokerName=g, brokerId=1, newMasterBrokerId=2, newMasterEpoch=2"
 SHRUNK = loss(claims=Claims(replicas=2, all_in_sync=True), logs=logs(a=[*LEADS, DROPS], b=[FOLLOWS, TAKES_OVER]))
 SKIPPED = replace(SHRUNK, outcome=NEVER_HANDLED, cause="position-reused", acknowledgers={"b"}, last_ack=40 * S)
+SKIPPED = replace(SKIPPED, ack_times=(36 * S, 40 * S), passed_times=(21 * S, 21 * S))
+REPLACED = {**SKIPPED.logs, **logs(b=[FOLLOWS, TAKES_OVER, FOLLOWS.replace("2", "37", 1)])}
 TRANSFERRED = replace(SHRUNK, logs=logs(a=[*LEADS, DEPOSED, DROPS], b=[FOLLOWS, TAKES_OVER.replace("35", "20")]))
 WITH_MINIMUM = Claims(replicas=2, all_in_sync=True, min_in_sync=2)
 LONE = replace(SHRUNK, claims=WITH_MINIMUM, logs=logs(a=[*LEADS, DROPS, APPROVED], b=[FOLLOWS]))
@@ -46,6 +48,10 @@ LONE = replace(SHRUNK, claims=WITH_MINIMUM, logs=logs(a=[*LEADS, DROPS, APPROVED
         (SHRUNK, [SHRINK]),
         (replace(SHRUNK, claims=WITH_MINIMUM), [SHRINK]),
         (SKIPPED, [SHRINK]),
+        (replace(SKIPPED, passed_times=(10 * S, 21 * S)), []),  # the master had not dropped its slave yet
+        (replace(SKIPPED, passed_times=(None, 21 * S)), []),
+        (replace(SKIPPED, ack_times=(25 * S, 40 * S)), []),
+        (replace(SKIPPED, logs=REPLACED), []),  # one is of a later term
         (replace(SKIPPED, cause="consumer-killed"), []),
         (replace(SHRUNK, claims=Claims(replicas=2)), []),  # one copy was enough anyway
         (replace(SHRUNK, first_sent=10 * S, last_ack=12 * S), []),
@@ -175,6 +181,8 @@ CATCHING_UP = (fault(KILL, "b", 10, 25), fault(POWER, "b", 26, 27))
         ),
         ("nats 2.15.3", loss("gap-after-power-cut", claims=SYNCED, faults=CATCHING_UP), ["nats-catch-up"]),
         ("nats 2.15.3", loss("gap-after-power-cut", claims=SYNCED, faults=CATCHING_UP[1:]), []),
+        ("nats 2.15.3", loss("gap-after-power-cut", claims=SYNCED, faults=CATCHING_UP, ack_times=(5 * S, 22 * S)), []),
+        ("nats 2.15.3", loss("gap-after-power-cut", claims=SYNCED, faults=CATCHING_UP, ack_times=(20 * S, 40 * S)), []),
         ("nats 2.15.3", loss("power-lost", claims=SYNCED, faults=CATCHING_UP), []),
         (
             "kafka 4.1.0",

@@ -6,7 +6,7 @@ import pytest
 
 from checkers.claims import Claims
 from checkers.facts.fault_effects import Effect
-from checkers.node_logs.traces import NOT_INDEXED, REDELIVERED, LogBounds, StoredCopy, TracedCrash
+from checkers.node_logs.traces import NOT_INDEXED, LogBounds, StoredCopy, TracedCrash
 from tests.unit.lab.finished_runs.loss_traces import KILL, POWER, S, fault, logs, loss, named
 
 SKIPPED = [
@@ -39,6 +39,8 @@ def unindexed(lines, offsets, effects=KILL):
         (unindexed([RECOVERED, CUT], [9500, 11_000, 12_000]), []),
         (unindexed([RECOVERED, TRUNCATED], [11_000]), ["dledger-uncommitted-entries"]),
         (unindexed([RECOVERED, TRUNCATED], range(11_000, 16_000, 500)), []),
+        (unindexed([RECOVERED, TRUNCATED], [11_000, 12_000]), ["dledger-uncommitted-entries"]),
+        (replace(unindexed([RECOVERED, TRUNCATED], [11_000, 12_000]), record_bytes=200), []),
         (unindexed([INDEXED], [8000], POWER), ["dledger-power-cut"]),
         (unindexed([INDEXED], [9000], POWER), []),
         (unindexed([INDEXED], [8000], KILL), []),
@@ -83,19 +85,6 @@ LARGER_LOSSES = {
         ),
         {"last_sent": 28 * S, "last_ack": 28 * S},
     ),
-    "offset-beyond-end": (
-        replace(
-            loss(),
-            outcome=REDELIVERED,
-            logs=logs(
-                a=[
-                    "21 the request offset: 90 over flow badly, broker max offset: 40",
-                    "21 PULL_OFFSET_MOVED:correction offset. requestOffset=90, newOffset=0",
-                ]
-            ),
-        ),
-        {"exceeded_at": 20 * S},
-    ),
 }
 
 
@@ -133,9 +122,49 @@ def test_failed_syncs_of_a_master_do_not_explain_that_an_intact_slave_lacks_its_
     assert named(replace(trace, logs={**trace.logs, "b": []}), "rocketmq 4.9.7", "") == ["failed-sync"] * is_named
 
 
-@pytest.mark.parametrize(("started_s", "is_named"), [(200, True), (45, False), (1, False)])
-def test_a_damaged_record_explains_the_later_messages_up_to_any_start(started_s, is_named):
+@pytest.mark.parametrize(
+    ("started_s", "log_end", "is_named"), [(200, 4000, True), (200, 5000, False), (45, 4000, False), (1, 4000, False)]
+)
+def test_a_damaged_record_explains_the_later_messages_up_to_a_start_that_deletes_it(started_s, log_end, is_named):
     trace, _ = LARGER_LOSSES["full-ext4"]
-    start = logs(a=[f"{started_s} INFO load over, and the max phy offset = 4000"])
+    start = logs(a=[f"{started_s} INFO load over, and the max phy offset = {log_end}"])
+    trace = replace(trace, bounds={"a": [LogBounds(41 * S, 0, 5000)]})
     trace = replace(trace, last_ack=60 * S, logs={"a": [*trace.logs["a"], *start["a"]]})
     assert named(trace) == ["full-ext4"] * is_named
+
+
+REPORTED = "19 INFO slave[/10.0.0.2:52974] request offset 9000"
+GROWING = {
+    "a": [LogBounds(second * S, 0, end) for second, end in ((19, 2000), (21, 4000), (30, 9000))],
+    "b": [LogBounds(40 * S, 0, 20_000)],
+}
+AFTER_CATCHING_UP = {"last_sent": 31 * S, "last_ack": 31 * S}
+
+
+def slave_started_at(log_end):
+    return {"logs": logs(a=[REPORTED], b=[f"45 INFO load over, and the max phy offset = {log_end}"])}
+
+
+@pytest.mark.parametrize(("defect", "effects"), [("returning-slave-ahead", KILL), ("master-behind-slave", POWER)])
+@pytest.mark.parametrize(
+    ("changes", "is_named"),
+    [
+        ({}, True),
+        ({"messages": 15}, False),
+        ({"ack_times": (15 * S, 22 * S)}, False),
+        ({"copies": {"a": [StoredCopy(9000, True, 20 * S)]}}, False),
+        (AFTER_CATCHING_UP, False),
+        (AFTER_CATCHING_UP | slave_started_at(20_000), False),
+        (AFTER_CATCHING_UP | slave_started_at(9000), True),  # it could not read what it had copied
+    ],
+)
+def test_a_longer_log_of_a_slave_explains_only_the_messages_below_its_end(defect, effects, changes, is_named):
+    trace = loss(
+        messages=14,
+        record_bytes=500,
+        claims=Claims(replicas=2, copies=2),
+        faults=(fault(effects, "a", 10, 15),),
+        logs=logs(a=[REPORTED]),
+        bounds=GROWING,
+    )
+    assert named(replace(trace, **changes), mode="master-slave") == [defect] * is_named

@@ -50,6 +50,9 @@ SKIPPED = replace(loss(crashes=(IN_PURGE,), logs=logs(a=[f"19 {RESTORED.format(0
     ("trace", "is_named"),
     [
         (SKIPPED, True),
+        (replace(SKIPPED, passed_times=(3 * S, 4 * S)), True),
+        (replace(SKIPPED, passed_times=(3 * S, None)), False),  # beyond the consumer's old position
+        (replace(SKIPPED, first_sent=10 * S), False),
         (replace(SKIPPED, crashes=(replace(IN_PURGE, operation=f"create {STREAM}/msgs/2.blk"),)), False),
         (replace(SKIPPED, logs=logs(a=[f"19 {RESTORED.format(150)}"])), False),
         (replace(SKIPPED, first_sent=10 * S, last_ack=12 * S), False),
@@ -217,3 +220,13 @@ def rebuilt(files=JOURNAL, second=30, crashed="a"):
 )
 def test_a_classic_queue_whose_index_has_only_a_journal(trace, is_named):
     assert named(trace, "rabbitmq 3.10.5", "") == ["rabbitmq-journal-only"] * is_named
+
+
+@pytest.mark.parametrize(
+    ("rule", "version", "is_named"), [("alldbs", "9.0.3", True), ("alldbs", "", False), ("x", "9.0.3", False)]
+)
+def test_a_rollback_that_refuses_the_rule_of_a_newer_release(rule, version, is_named):
+    line = f">>> 'user default on nopass ~* &* {rule} +@all' | Error in user declaration '~*': Syntax error"
+    roll = replace(fault({Effect.RESTARTS_PROCESS}, "a", 5, 8), version=version)
+    trace = replace(after_crash("failed-start"), crash=None, start_error=line, faults=(roll,))
+    assert named(trace, "valkey 9.1.0", "") == ["valkey-rollback"] * is_named

@@ -13,6 +13,7 @@ from checkers.node_logs.traces import (
     UNREACHABLE,
     LogBounds,
     OffsetRollback,
+    Redelivery,
     StoredCopy,
     TracedRoute,
 )
@@ -52,8 +53,12 @@ def test_a_slave_that_becomes_the_master_without_a_restart(trace, is_named):
     assert named(trace, mode="master-slave") == ["reconfigured-slave"] * is_named
 
 
+def again(offsets, queue="q0", second=21):
+    return [Redelivery(queue, offset, second * S) for offset in offsets]
+
+
 def without_loss(outcome, **more):
-    return replace(loss(**more), outcome=outcome, acknowledgers=frozenset())
+    return replace(loss(**more), outcome=outcome, acknowledgers=frozenset(), redeliveries=again(range(40)))
 
 
 REQUESTED = "23 INFO master transfer data from 4000 to slave[/10.0.0.2:1], and slave request 4000"
@@ -81,7 +86,9 @@ def test_positions_outside_of_a_log(outcome, lines, defects):
     assert named(without_loss(outcome, logs=logs(a=lines)), "rocketmq 4.9.3", "master-slave") == defects
 
 
-ROLLBACK = OffsetRollback(committed_at=10 * S, committed_to="b", fetched_at=20 * S, fetched_from="a")
+ROLLBACK = OffsetRollback(
+    committed_at=10 * S, committed_to="b", fetched_at=20 * S, fetched_from="a", queue="q0", offsets=range(40)
+)
 MASTER_DOWN = fault(KILL, "a", 5, 15)
 
 
@@ -101,6 +108,28 @@ MASTER_DOWN = fault(KILL, "a", 5, 15)
 def test_a_master_that_returns_with_old_offsets(rollback, faults, is_named):
     trace = without_loss(REDELIVERED, rollbacks=[rollback], faults=tuple(faults))
     assert named(trace, mode="master-slave") == ["master-with-old-offsets"] * is_named
+
+
+@pytest.mark.parametrize(
+    ("defect", "evidence"),
+    [
+        ("master-with-old-offsets", {"rollbacks": [ROLLBACK, ROLLBACK], "faults": (MASTER_DOWN,)}),
+        ("offset-beyond-end", {"logs": logs(a=[BEYOND, MOVED])}),
+    ],
+)
+@pytest.mark.parametrize(
+    ("redeliveries", "is_named"),
+    [
+        (again(range(45)), True),
+        (again(range(46)), False),
+        (again(range(40)) + again(range(6)), False),
+        (again(range(40)) + again(range(6), queue="q1"), False),
+        (again(range(6), second=10) + again(range(6, 40)), False),
+    ],
+)
+def test_the_redeliveries_beside_those_of_a_defect_must_keep_the_bound(defect, evidence, redeliveries, is_named):
+    trace = replace(without_loss(REDELIVERED, **evidence), redeliveries=redeliveries, allowed_redeliveries=5)
+    assert named(trace, "rocketmq 4.9.3", "master-slave") == [defect] * is_named
 
 
 def changed(second, permission, topic="lab"):
@@ -142,13 +171,16 @@ def test_an_empty_file_of_the_commit_log(trace, is_named):
     assert named(trace, "rocketmq 4.9.7", "master-slave") == ["empty-log-file"] * is_named
 
 
-def unreleased(topic="SCHEDULE_TOPIC_XXXX", copied_s=40, slave_end=500, cause="held-back"):
+def unreleased(topic="SCHEDULE_TOPIC_XXXX", copied_s=40, slave_end=500, cause="held-back", due_s=35):
+    """The slave b lags from 30 s on, and takes over at 50 s. One message is due at 35 s, and one at `due_s`."""
     lines = [f"{copied_s} INFO Update slave {what} offset from master, 10.0.0.1:1" for what in ("consumer", "delay")]
     bounds = {
-        "a": [LogBounds(45 * S, 0, 900, leads=True)],
+        "a": [LogBounds(30 * S, 0, 500, leads=True), LogBounds(45 * S, 0, 900, leads=True)],
         "b": [LogBounds(46 * S, 0, slave_end), LogBounds(50 * S, 0, slave_end, leads=True)],
     }
-    return replace(loss(logs=logs(b=lines)), cause=cause, stored_in=frozenset([topic]), bounds=bounds)
+    return loss(
+        cause, logs=logs(b=lines), stored_in=frozenset([topic]), bounds=bounds, due_times=[[35 * S], [due_s * S]]
+    )
 
 
 def rejected(*records, cause="refused", rejections=1, **keys):
@@ -166,6 +198,14 @@ def rejected(*records, cause="refused", rejections=1, **keys):
         (unreleased("rmq_sys_wheel_timer", copied_s=1), ["delays-after-lag"]),
         (unreleased("RMQ_SYS_TRANS_HALF_TOPIC"), ["transactions-after-lag"]),
         (unreleased("TRANS_CHECK_MAX_TIME_TOPIC"), []),
+        (unreleased(due_s=25), []),
+        (unreleased(due_s=45), []),  # the copied progress does not include it
+        (unreleased("rmq_sys_wheel_timer", due_s=60), []),
+        (replace(unreleased(), due_times=()), []),
+        (rejected(1, 1, due_s=25), []),
+        (rejected(1, 1, due_s=60), []),
+        (rejected(2, 2, due_s=25), ["delays-after-lag"]),  # its retry waits for 10 s
+        (rejected(2, 2, due_s=15), []),
         (unreleased(copied_s=1), []),
         (unreleased(copied_s=60), []),
         (unreleased(slave_end=900), []),
@@ -243,10 +283,27 @@ def test_a_json_file_whose_backup_is_damaged_too(line, effects, is_named):
     ],
 )
 def test_logs_that_differ_from_where_a_power_cut_has_ended_the_masters(cut, log_end, is_named):
+    assert named(forked(cut, log_end), mode="master-slave") == ["master-behind-slave"] * is_named
+
+
+@pytest.mark.parametrize(
+    ("of_master", "of_slave", "is_named"),
+    [
+        ([500, 600, 700], [500, 600, 700], False),
+        ([500, 600, 700], [500, 600], False),
+        ([500, 650, 800], [500, 600], True),  # the slave has copied from the middle of a record on
+    ],
+)
+def test_a_power_cut_explains_no_difference_in_what_the_slave_copied_later(of_master, of_slave, is_named):
+    trace = replace(forked(fault(POWER, "a", 25, 30), 500), differing={"a": of_master, "b": of_slave})
+    assert named(trace, mode="master-slave") == ["master-behind-slave"] * is_named
+
+
+def forked(cut, log_end):
     copies = {
         "a": [StoredCopy(500, is_indexed=True, sent=35 * S)],
         "b": [StoredCopy(500, is_indexed=True, sent=24 * S)],
     }
-    lines = logs(a=[f"31 INFO load over, and the max phy offset = {log_end}"])
-    trace = replace(loss(copies=copies, faults=(cut,), logs=lines), outcome=FORKED, first_sent=24 * S)
-    assert named(trace, mode="master-slave") == ["master-behind-slave"] * is_named
+    lines = logs(a=[f"31 INFO load over, and the max phy offset = {log_end}", "33 INFO slave[b] request offset 700"])
+    trace = loss(copies=copies, faults=(cut,), logs=lines, differing={"a": [500, 600], "b": [500, 600]})
+    return replace(trace, outcome=FORKED, first_sent=24 * S)

@@ -1,0 +1,102 @@
+"""Decides which findings follow from known defects that have moved messages to other offsets of their queues."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Final, NamedTuple
+
+import numpy as np
+
+from checkers.check_names import CheckCode
+from checkers.explanation.affected_servers import groups_of_sends
+from checkers.facts.facts import Facts
+from checkers.node_logs.traces import LOST, Matches
+from checkers.verdict import Anomaly
+
+_UNACKNOWLEDGED_READS: Final = ("unacked-dirty-read", "unacked-vanished-read")
+_FINDINGS_BY_CHECK: Final[Mapping[str, tuple[str, ...]]] = {
+    CheckCode.LOG_FOLLOWS_TIME: ("order",),
+    CheckCode.READ_AS_WRITTEN: (
+        "inconsistent-offsets",
+        "nonmonotonic-poll",
+        "int-nonmonotonic-poll",
+        "nonmonotonic-send",
+        "int-nonmonotonic-send",
+        "poll-skip",
+        "int-poll-skip",
+    ),
+    CheckCode.REPLICAS_AGREE: ("index-mismatch",),
+    CheckCode.NO_DIRTY_READS: ("dirty-read", "vanished-read", *_UNACKNOWLEDGED_READS),
+}
+"""The findings in a queue whose messages have moved to other positions."""
+
+
+class _Shift(NamedTuple):
+    """From the fault at `time` on, the queues of a group may be wrong from their `first_offsets` on."""
+
+    group: str
+    time: int
+    first_offsets: Mapping[str, int]
+
+
+class OffsetShifts:
+    """Knows where, and since when, known defects have moved messages to new offsets."""
+
+    def __init__(self, facts: Facts, matches: Matches) -> None:
+        """`matches` pairs the evidence of each incident with the defects that fit it."""
+        self._facts = facts
+        self._shifts = list(_shifts(facts, matches))
+
+    def explain(self, check: str, violation: Anomaly) -> bool:
+        """Tell whether a violation is about offsets that a known defect had changed by then."""
+        times = [shift.time for shift in self._shifts if _is_in_place(shift, violation)]
+        if not times or violation.type not in _FINDINGS_BY_CHECK.get(check, ()):
+            return False
+        if violation.type in _UNACKNOWLEDGED_READS:
+            return all(self._may_have_moved(value, min(times)) for value in violation.values)
+        if check == CheckCode.NO_DIRTY_READS:  # it compares with the final log, so earlier reads differ too
+            return True
+        return any(self._facts.history.time_of(index) >= min(times) for index in violation.ops)
+
+    def _may_have_moved(self, value: str, shifted_at: int) -> bool:
+        """Tell whether an unacknowledged message was sent before a shift, or can still be read at another offset."""
+        history = self._facts.history
+        number = history.value_numbers[value]
+        sent_at = history.events.time[history.sends.invoked[history.sends.value == number]]
+        return bool((sent_at <= shifted_at).any() or self._facts.logs.in_final_read_by_value[number])
+
+
+def _is_in_place(shift: _Shift, violation: Anomaly) -> bool:
+    """Tell whether a violation is about the shifted part of a queue, or else about the replicas of its group."""
+    if (first := shift.first_offsets.get(violation.scope)) is not None:
+        return max(violation.offsets, default=first) >= first
+    return violation.scope.partition("/")[0] == shift.group
+
+
+def _shifts(facts: Facts, matches: Matches) -> Iterator[_Shift]:
+    """Yield the shift of each incident that has one. Its time is that of the first fault from the first affected send
+    on."""
+    for trace, defects in matches:
+        beginnings = [defect.shifted_since for defect in defects if defect.shifted_since is not None]
+        if trace.outcome == LOST and any(defect.shifts_positions for defect in defects):
+            beginnings.append(trace.first_sent)
+        if not beginnings:
+            continue
+        since = min(beginnings)
+        if fault_times := [fault.begin for fault in trace.faults if fault.begin >= since]:
+            for group in groups_of_sends(facts, list(trace.rows)):
+                yield _Shift(group, min(fault_times), _first_offsets(facts, group, since))
+
+
+def _first_offsets(facts: Facts, group: str, since: int) -> dict[str, int]:
+    """Return for each queue of a group the lowest offset that a message can have had unless it was acknowledged before
+    a time."""
+    sends = facts.history.sends
+    has_offset = facts.is_acknowledged_by_send & (sends.offset >= 0) & (facts.send_queue >= 0)
+    is_earlier = facts.history.events.time[sends.returned] < since
+    earlier, later = has_offset & is_earlier, has_offset & ~is_earlier
+    firsts = np.zeros(len(facts.history.queues), dtype=np.int64)
+    np.maximum.at(firsts, facts.send_queue[earlier], sends.offset[earlier] + 1)
+    np.minimum.at(firsts, facts.send_queue[later], sends.offset[later])
+    of_group = (queue for queue in range(len(firsts)) if facts.group_of(queue) == group)
+    return {facts.queue_name(queue): int(firsts[queue]) for queue in of_group}
