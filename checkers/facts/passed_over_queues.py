@@ -16,6 +16,8 @@ from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.group_members import Members, Receipts
 from checkers.facts.outages import STABLE_SERVICE_NS, fault_periods
+from checkers.facts.serving_conditions import Span
+from checkers.facts.spans import clip_spans
 from checkers.history.columns import Mask
 from checkers.history.meta import Meta
 
@@ -67,19 +69,18 @@ def _possible_consumers(facts: Facts, members: Members, silence: Silence) -> Mas
     receipt_times = [one.received_at[np.isin(one.queue, silence.queues)] for one in members.received]
     last_receipt = max(int(times[times <= silence.begin].max(initial=0)) for times in receipt_times)
     has_received = np.array([(times >= min(last_receipt, silence.due_since)).any() for times in receipt_times])
-    if has_received.any() and not have_members_changed(facts, silence.begin, silence.end):
+    if has_received.any() and not clip_spans(member_change_spans(facts), silence.begin, silence.end):
         return has_received
     return np.ones_like(has_received)
 
 
-def have_members_changed(facts: Facts, begin: int, end: int) -> bool:
-    """Tell whether a fault stopped or started clients during a span, or within the recovery time before it."""
-    since = begin - allowed_recovery_ns(facts.history.meta)
-    return any(
-        absent_hosts(facts.history, fault) or fault.has(Effect.CHANGES_CONSUMERS)
+def member_change_spans(facts: Facts) -> list[Span]:
+    """Return the span of each fault that stopped or started clients, with the recovery time after it."""
+    return [
+        (fault.inject_begin, fault.heal_end + allowed_recovery_ns(facts.history.meta))
         for fault in facts.windows
-        if fault.inject_begin < end and since < fault.heal_end
-    )
+        if absent_hosts(facts.history, fault) or fault.has(Effect.CHANGES_CONSUMERS)
+    ]
 
 
 def _has_skipped_turns(facts: Facts, receipts: Receipts, silence: Silence, allowed_ns: int) -> bool:

@@ -343,15 +343,29 @@ class _ReportedOffsets:
         return is_truncatable, lacks_evidence
 
     def _replacement_times(self) -> Int:
-        """Return for each row when another message, which the final read found there, was acknowledged with its
-        offset; NEVER if none was."""
+        """Return for each row by when another message, which the final read found there, had its offset; else NEVER.
+
+        That message was there when it was read, or when it or a later one of the final log was acknowledged. The
+        result is not before the row's own first read, since a leader that returns may bring an older log back.
+        """
         rows = self.rows
+        is_kept = self.in_final_read_by_row
+        history = self.history
         place_by_row = np.cumsum(_differs_from_previous(rows.queue, rows.offset)) - 1
-        is_kept_send = (rows.of_send >= 0) & self.in_final_read_by_row[rows.of_send]
-        answered_at = self.history.events.time[self.history.sends.returned[is_kept_send]]
+        stored_at = np.where(is_kept, self._first_times(rows.of_send, events=history.sends.returned), NEVER)
+        for of_queue in np.split(stored_at, np.flatnonzero(np.diff(rows.queue)) + 1):
+            of_queue[::-1] = np.minimum.accumulate(of_queue[::-1])
+        read_at = self._first_times(rows.of_entry, events=history.reads.returned[history.entries.read])
         time_by_place = np.full(len(rows), NEVER, dtype=np.int64)
-        time_by_place[place_by_row[rows.of_send[is_kept_send]]] = answered_at
-        return np.where(self.in_final_read_by_row, NEVER, time_by_place[place_by_row])
+        time_by_place[place_by_row[is_kept]] = np.minimum(stored_at, read_at)[is_kept]
+        return np.where(is_kept, NEVER, np.maximum(time_by_place[place_by_row], np.where(read_at < NEVER, read_at, 0)))
+
+    def _first_times(self, reported_rows: Int, events: Int) -> Int:
+        """Return for each row when one of these events first reported it; NEVER if none did."""
+        has_row = reported_rows >= 0
+        times = np.full(len(self.rows), NEVER, dtype=np.int64)
+        np.minimum.at(times, reported_rows[has_row], self.history.events.time[events[has_row]])
+        return times
 
 
 @dataclass(frozen=True, slots=True, eq=False)

@@ -38,7 +38,7 @@ def degradation_excuses(facts: Facts, group: str, reported: Sequence[Stall]) -> 
     for stall in _joined_by_onset(stalls):
         suspects = _faults_near(facts, faults, stall)
         causes = [cause for fault in suspects if (cause := _as_cause(facts, fault, stall))]
-        is_explained = is_as_short_as_failover(facts, stall)
+        is_explained = is_as_short_as_failover(facts, stall) and not _lacks_election(facts, stall, suspects)
         if not is_explained and causes:
             cause_ids = tuple(cause.id for cause in causes)
             if cause_ids not in remaining_by_causes:
@@ -75,9 +75,9 @@ def _is_among(stall: Stall, others: Sequence[Stall]) -> bool:
 
 def _joined_by_onset(stalls: Sequence[Stall]) -> list[Stall]:
     """Join the stalls that are parts of one outage, which the grace periods of other faults have divided."""
-    outages: dict[tuple[str, str, int], Stall] = {}
+    outages: dict[tuple[str, str, str, int], Stall] = {}
     for stall in stalls:
-        key = (stall.what, stall.consumer_group, stall.onset)
+        key = (stall.what, stall.consumer_group, stall.queue, stall.onset)
         outages[key] = replace(outages.get(key, stall), end=stall.end)
     return list(outages.values())
 
@@ -94,6 +94,21 @@ def is_as_short_as_failover(facts: Facts, stall: Stall) -> bool:
     """Tell whether one election explains a whole outage. Every fault but a mild one can cause that."""
     progress = facts.history.meta.progress
     return facts.idle.non_idle_ns(stall.onset, stall.end) <= (progress.grace_s + progress.window_s) * 1e9
+
+
+def _lacks_election(facts: Facts, stall: Stall, suspects: Sequence[Window]) -> bool:
+    """Tell whether no suspect is heavy, and one leader answered all status requests around a stall.
+
+    Without majority elections, a fault of unknown size may instead have changed the in-sync set.
+    """
+    sizes = {fault.size for fault in suspects}
+    if FaultSize.HEAVY in sizes or (
+        FaultSize.UNKNOWN in sizes and facts.history.meta.elects(stall.group) != "majority"
+    ):
+        return False
+    since = stall.onset - round(facts.history.meta.progress.grace_s * 1e9)
+    leaders = [one for one in leaderships(facts, stall.group) if one.after <= stall.end and since <= one.before]
+    return len(leaders) == 1 and leaders[0].first <= stall.onset and stall.end <= leaders[0].last
 
 
 def _as_cause(facts: Facts, fault: Window, stall: Stall) -> Window | None:
@@ -113,26 +128,28 @@ def _as_cause(facts: Facts, fault: Window, stall: Stall) -> Window | None:
 
 
 def _spares_needed_links(facts: Facts, fault: Window, stall: Stall) -> bool:
-    """Tell whether a fault with `to=` impairs only links that the group did not need when it began to stall."""
+    """Tell whether a fault with `to=` impairs only links that the group did not need when it began to stall.
+
+    A client's link to a follower counts as needed if reads name that follower. If it is not known whether clients use
+    followers, the stall must coincide with the fault.
+    """
     if not (peers := recorded_peers(fault.evidence.get("inject"))):
         return False
     needed = _needed_hosts(facts, stall)
     targets = needed.intersection(map(facts.history.meta.host_of, fault.targets))
     links = {frozenset((target, peer)) for target in targets for peer in needed.intersection(peers) if target != peer}
-    return links <= _unused_client_links(facts, stall)
+    read_from = set() if stall.what == "send" else _nodes_read_from(facts)
+    if not links <= _client_links_to_followers(facts, stall.group, except_nodes=read_from):
+        return False
+    is_use_known = facts.history.meta.abilities.has_name_servers and (stall.what == "send" or bool(read_from))
+    return not links or is_use_known or not _coincides(facts, fault, stall)
 
 
-def _unused_client_links(facts: Facts, stall: Stall) -> set[frozenset[str]]:
-    """Return the links between clients and the replicas that never served them, if name servers route the clients.
-
-    On other systems a client may reach the leader through a follower.
-    """
+def _client_links_to_followers(facts: Facts, group: str, except_nodes: set[str]) -> set[frozenset[str]]:
+    """Return the links between clients and the replicas that are shown never to have led a group."""
     meta = facts.history.meta
-    leaders = {period.node for period in leaderships(facts, stall.group)}
-    serving = leaders if stall.what == "send" else _nodes_read_from(facts)
-    if not (meta.abilities.has_name_servers and leaders and serving):
-        return set()
-    followers = set(meta.groups[stall.group].nodes) - leaders - serving
+    leaders = {period.node for period in leaderships(facts, group)}
+    followers = set(meta.groups[group].nodes) - leaders - except_nodes if leaders else set()
     return {frozenset((meta.host_of(node), client)) for node in followers for client in meta.clients}
 
 

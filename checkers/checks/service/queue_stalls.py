@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from typing import Final
 
 import numpy as np
 
@@ -18,17 +17,16 @@ from checkers.checks.service.waiting_consumers import Readers, readers_of
 from checkers.excuses import Excuse
 from checkers.facts.facts import Facts
 from checkers.facts.group_deliveries import reads_of
-from checkers.facts.passed_over_queues import have_members_changed
+from checkers.facts.passed_over_queues import member_change_spans
+from checkers.facts.serving_conditions import Span, merge_spans
+from checkers.facts.spans import subtract_spans
 from checkers.history.columns import NEVER, distinct
-
-MIN_OVERDUE_MESSAGES: Final = 3
-"""Fewer may each be waiting for a timer of their own."""
 
 
 def queue_stalls(
     facts: Facts, group: str, allowed_ns: int, reported: Sequence[Stall], excuses: list[Excuse]
 ) -> Iterator[Stall]:
-    """Yield the stalls of a group's single queues, except during its `reported` stalls and changes of consumers.
+    """Yield the stalls of a group's single queues that outlast its `reported` stalls and changes of consumers.
 
     Those that a backlog explains are added to `excuses` instead.
     """
@@ -41,13 +39,13 @@ def queue_stalls(
         if not readers.consumer_group:
             continue
         is_overdue = np.minimum(readers.first, facts.span.load_end) - readers.acked > allowed_ns
-        queues, counts = np.unique(readers.queue[is_overdue], return_counts=True)
-        for queue in queues[counts >= MIN_OVERDUE_MESSAGES].tolist():
+        for queue in np.unique(readers.queue[is_overdue]).tolist():
             for stall in delivery_stalls(facts, group, _of_queue(readers, queue), allowed_ns, excuses, owed):
-                if stall.count < MIN_OVERDUE_MESSAGES or _is_explained(facts, stall, allowed_ns, reported):
+                explained = _explained_spans(facts, stall, reported)
+                if not _outlasts(stall, explained, allowed_ns) or is_machines_stall(facts, stall, allowed_ns):
                     continue
-                got_other_backlog = (is_overdue & (stall.begin < readers.first) & (readers.first < stall.end)).any()
-                if readers.may_be_busy_unseen and got_other_backlog:
+                backlog_end = int(readers.first[is_overdue & (readers.first < stall.end)].max(initial=0))
+                if readers.may_be_busy_unseen and not _outlasts(stall, [*explained, (0, backlog_end)], allowed_ns):
                     excuses += backlog_excuses(facts, stall)
                 else:
                     yield replace(stall, queue=facts.queue_name(queue))
@@ -67,9 +65,13 @@ def _of_queue(readers: Readers, queue: int) -> Readers:
     )
 
 
-def _is_explained(facts: Facts, stall: Stall, allowed_ns: int, reported: Sequence[Stall]) -> bool:
-    return (
-        any(other.begin < stall.end and stall.begin < other.end for other in reported if other.what != "idle")
-        or (stall.has_ended and have_members_changed(facts, stall.onset, stall.begin))
-        or is_machines_stall(facts, stall, allowed_ns)
-    )
+def _explained_spans(facts: Facts, stall: Stall, reported: Sequence[Stall]) -> list[Span]:
+    """Return when a queue's whole group stalled or its consumers changed, with the time for a recovery."""
+    grace_ns = round(facts.history.meta.progress.grace_s * 1e9)
+    spans = [(other.begin, other.end + grace_ns) for other in reported if other.what != "idle"]
+    return spans + member_change_spans(facts) if stall.has_ended else spans
+
+
+def _outlasts(stall: Stall, spans: Sequence[Span], allowed_ns: int) -> bool:
+    """Tell whether a stall has a part outside these spans that is longer than `allowed_ns`."""
+    return any(end - begin > allowed_ns for begin, end in subtract_spans(merge_spans(spans), stall.begin, stall.end))

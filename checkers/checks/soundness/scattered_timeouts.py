@@ -1,7 +1,7 @@
 """Finds sends that keep going unanswered during a fault too small to explain that. A part of C0.
 
-The gate `info_ratio` counts only operations outside faults. A series of unanswered sends is an outage, which other
-checks judge. What remains are single unanswered sends between quick acknowledgements.
+The gate `info_ratio` counts only operations outside faults. One series of unanswered sends is an outage, which other
+checks judge. What remains are unanswered sends that alternate with quick acknowledgements.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import DEGRADES
 from checkers.facts.fault_sizes import FaultSize
 from checkers.facts.fault_windows import Window
-from checkers.facts.rivals import faults_during
+from checkers.facts.rivals import end_of, faults_during
 from checkers.history.columns import INFO, OK, Int, Mask
 from checkers.text.formatting import joined
 
@@ -55,16 +55,30 @@ def scattered_timeout_excuses(facts: Facts) -> Iterator[Excuse]:
 
 
 def _is_small(facts: Facts, fault: Window) -> bool:
-    """Tell whether a fault is a moderate delay, or has an unknown size and leaves all leaders alone."""
+    """Tell whether a fault is a moderate delay, or degrades only nodes that no send is known to need.
+
+    A heavy fault is small only on the followers of a majority, and only if name servers route producers past them.
+    """
+    if fault.size in (FaultSize.MILD, FaultSize.MODERATE):
+        return fault.size is FaultSize.MODERATE
+    if not (fault.has_only(*DEGRADES) and hits_only_bystanders(facts, fault)):
+        return False
     if fault.size is FaultSize.UNKNOWN:
-        return fault.has_only(*DEGRADES) and hits_only_bystanders(facts, fault)
-    return fault.size is FaultSize.MODERATE
+        return True
+    meta = facts.history.meta
+    concurrent = faults_during(facts.cluster_windows, fault.disturbs_from, end_of(fault))
+    disturbed = {node for other in concurrent if other.may_disturb_service() for node in other.targets}
+    keeps_majorities = all(
+        meta.elects(name) == "majority" and len(set(group.electors) - disturbed) >= group.votes
+        for name, group in meta.groups.items()
+    )
+    return keeps_majorities and meta.abilities.has_name_servers and not fault.touches(meta.name_servers)
 
 
 def _are_scattered(facts: Facts, rows: Int, ended_at: Int) -> Mask:
-    """Mark the unanswered sends whose client's previous and next send to that queue were acknowledged quickly.
+    """Mark each series of unanswered sends that lies between two quick acknowledgements of its client and queue.
 
-    The first one of each client and queue is not marked, since one election explains it. `rows` are in order of time.
+    The first series of each client and queue is not marked, since one election explains it. `rows` are sorted by time.
     """
     history = facts.history
     sends = history.sends
@@ -73,9 +87,11 @@ def _are_scattered(facts: Facts, rows: Int, ended_at: Int) -> Mask:
     took_ns = ended_at - history.events.time[sends.invoked[rows]]
     is_quick = (sends.type[rows] == OK) & (took_ns < QUICK_SHARE_OF_TIMEOUT * history.meta.operation_timeout_ns)
     order = np.argsort(thread_and_queue, kind="stable")
-    previous, current, following = order[:-2], order[1:-1], order[2:]
+    answered = np.flatnonzero(sends.type[rows[order]] != INFO)  # positions in `order`
+    previous, following = order[answered[:-1]], order[answered[1:]]
     is_enclosed = is_quick[previous] & is_quick[following] & (thread_and_queue[previous] == thread_and_queue[following])
-    single = current[is_enclosed & (sends.type[rows[current]] == INFO)]
+    series = np.flatnonzero(is_enclosed & (np.diff(answered) > 1))
     is_scattered = np.zeros(len(rows), dtype=bool)
-    is_scattered[single[1:]] = np.diff(thread_and_queue[single]) == 0
+    for repeated in series[1:][np.diff(thread_and_queue[previous[series]]) == 0].tolist():
+        is_scattered[order[answered[repeated] + 1 : answered[repeated + 1]]] = True
     return is_scattered

@@ -9,7 +9,7 @@ import numpy as np
 from checkers.facts.client_absences import disturbed
 from checkers.facts.command_effects import disturbing_steps
 from checkers.facts.facts import Facts
-from checkers.facts.machine import excused_spans
+from checkers.facts.machine import recorded_stalls
 from checkers.facts.registrations import registered_at
 from checkers.facts.serving_conditions import exits, merge_spans, restarts
 from checkers.history.columns import DRAIN, INFO, INVOKE, NEVER, OK, History, Int, Mask, Reads
@@ -29,14 +29,14 @@ def operations(history: History) -> tuple[Int, Int, Int]:
 
 
 def inside_windows(facts: Facts, begin: Int, end: Int) -> Mask:
-    """Mark the time intervals `[begin, end]` that overlap a fault, the restart of a node or a stall of the machine.
+    """Mark the time intervals `[begin, end]` that overlap a fault or the restart of a node.
 
     A restart, after a fault or by a supervisor, lasts until the node is ready and listed in the routes again.
     """
     inside = np.zeros(len(begin), dtype=bool)
     for fault in disturbing_steps(facts):
         inside |= (begin <= fault.heal_end) & (end > fault.disturbs_from)
-    for since, until in merge_spans([*_restart_spans(facts), *excused_spans(facts)]):
+    for since, until in merge_spans(_restart_spans(facts)):
         inside |= (begin <= until) & (end > since)
     return inside
 
@@ -131,7 +131,19 @@ def is_outside_faults(facts: Facts, invoked: Int, end: Int, is_send: Mask) -> Ma
     begin = _minus_recovery_time(facts, events.time[invoked], is_send)
     meets_cluster_fault = inside_windows(facts, begin, end)
     meets_client_fault = disturbed(facts.history, facts.windows, events.process[invoked], begin=begin, end=end)
-    return ~(meets_cluster_fault | meets_client_fault)
+    return ~(meets_cluster_fault | meets_client_fault | _meets_machine_stall(facts, events.time[invoked], end))
+
+
+def _meets_machine_stall(facts: Facts, begin: Int, end: Int) -> Mask:
+    """Mark the intervals that overlap a stall of the machine or the recovery from it. Unless the stall has caused an
+    election, that recovery takes no longer than the stall."""
+    meets = np.zeros(len(begin), dtype=bool)
+    for stall in recorded_stalls(facts) if facts.excuses_stalls else ():
+        recovery_ns = facts.history.meta.recovery_ns
+        if stall.settled_at == stall.end:
+            recovery_ns = min(recovery_ns, stall.end - stall.begin)
+        meets |= (begin <= stall.settled_at + recovery_ns) & (end > stall.begin)
+    return meets
 
 
 def _minus_recovery_time(facts: Facts, times: Int, is_send: Mask) -> Int:
