@@ -20,6 +20,9 @@ _VENDORS_TOOL: Final = re.compile(
     r"|(?:kafka|connect|zookeeper)-.*|.*exporter"
 )
 _UTILITY: Final = re.compile(r"sleep|tail|true|exit|wait|(?:ba|a|da)?sh|curl|wget|nc|tar|rsync|find|date|gzip|crond?")
+_PORT_WAIT: Final = re.compile(r"(?:\S*/)?wait-for(?:-it)?(?:\.sh)?(?: (?:--?\w[\w=]*|(?:[^\s:]+:)?\d+))+")
+"""The usual script that waits for a port, without a command that it starts afterwards."""
+_FILE_OR_KEYS: Final = re.compile(r"(?:key|trust)store|\.(?:jsonl?|csv|txt|sh|ya?ml|jks|p12|pem)$")
 _SCRIPT: Final = re.compile(r"/|\.(?:sh|py)$")
 _SERVER_FILE: Final = re.compile(r"(?:broker|server|nats|rabbitmq|redis|valkey)[^/]*\.(?:conf|properties)$")
 
@@ -30,9 +33,10 @@ def unknown_call(start: Start) -> list[Placed]:
     Of a script's commands, those count that call a file which the lab has not read. So does the last one, unless the
     script calls a tool.
     """
-    others = [words for words in start.commands if not _is_tool(words) or _may_serve_store(start, words)]
+    commands = [words for words in start.commands if words is start.commands[-1] or not _waits_for_port(words)]
+    others = [words for words in commands if not _is_tool(words) or _may_serve_store(start, words)]
     for words in reversed(others):
-        is_main = words is others[-1] and len(others) == len(start.commands)
+        is_main = words is others[-1] and len(others) == len(commands)
         if not _UTILITY.fullmatch(_name(words)) and (is_main or _SCRIPT.search(words[0].text)):
             return words
     return []
@@ -40,6 +44,10 @@ def unknown_call(start: Start) -> list[Placed]:
 
 def _name(words: Sequence[Placed]) -> str:
     return posixpath.basename(words[0].text) if words else ""
+
+
+def _waits_for_port(words: Sequence[Placed]) -> bool:
+    return _PORT_WAIT.fullmatch(" ".join(word.text for word in words)) is not None
 
 
 def _is_tool(words: Sequence[Placed]) -> bool:
@@ -61,8 +69,8 @@ def _may_serve_store(start: Start, words: Sequence[Placed]) -> bool:
 
 def has_data_volume(container: Container) -> bool:
     """Return whether a container can write to a volume whose path is that of a store."""
-    folders = (mount.target for mount in container.mounts if mount.storage and not mount.is_read_only)
-    return any(re.search(r"data|store|^/var/lib/|^/bitnami", folder) for folder in folders)
+    paths = (mount.target for mount in container.mounts if mount.storage and not mount.is_read_only)
+    return any(re.search(r"data|store|^/var/lib/|^/bitnami", path) and not _FILE_OR_KEYS.search(path) for path in paths)
 
 
 def calls_wrapper(start: Start, program: str) -> bool:

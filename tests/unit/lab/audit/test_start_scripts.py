@@ -80,6 +80,24 @@ def test_a_client_that_mounts_the_file_of_a_broker_is_none(tmp_path, image, scri
 
 
 @pytest.mark.parametrize(
+    ("script", "path", "levels"),
+    [
+        ("/wait-for-it.sh mq:10911 -t 30 && mqadmin clusterList", "/data", []),
+        ("/init.sh", "/tls/truststore", ["note"]),
+        ("/init.sh", "/data/messages.json", ["note"]),
+        ("/wait-for-it.sh mq:10911 && /opt/boot", "/data", ["warning"]),
+        ("/wait-for-it.sh mq:10911 -- /opt/boot", "/data", ["warning"]),
+        ("/wait-for.sh mq:10911 boot", "/data", ["warning"]),
+        ("/wait-for.sh mq:10911", "/data", ["warning"]),
+    ],
+)
+def test_waiting_for_a_port_or_mounting_one_file_is_no_sign_of_a_server(tmp_path, script, path, levels):
+    other = workload("other", IMAGE, script, kind="Deployment", mounts=["data"])
+    other["spec"]["template"]["spec"]["containers"][0]["volumeMounts"][0]["mountPath"] = path
+    assert unread(audited(tmp_path, workload("mq", IMAGE, START), other)) == levels
+
+
+@pytest.mark.parametrize(
     ("image", "program", "option", "file", "text"),
     [
         ("nats:2.12.1", "nats-server", "-c", "nats.conf", "jetstream { store_dir: /data }"),
