@@ -26,6 +26,7 @@ TEXT_CHARS: Final = 1000
 """More than is shown, so that a password can still be recognized where the shown part ends."""
 OURS: Final = "log.jsonl"
 STORE: Final = "store"
+COLOUR: Final = re.compile(r"\x1b\[[\d;]*m")
 
 _MONTHS: Final = ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec")
 _TIME: Final = re.compile(rf"""(?x) .{{0,24}}?  # such as the id of the process
@@ -82,7 +83,7 @@ def log_files(folder: Path) -> Iterator[Path]:
 
 
 def first_lines(path: Path, run: Path | None, limit: int = BYTES_MAX) -> list[str]:
-    """Return the lines in the first bytes of a log, without indented ones such as the frames of a stack trace.
+    """Return the lines in the first bytes of a log, without colours, and without indented lines such as stack frames.
 
     There are none in a file that is no text, that cannot be read, or that is a link out of the folder `run`.
     """
@@ -93,7 +94,8 @@ def first_lines(path: Path, run: Path | None, limit: int = BYTES_MAX) -> list[st
         return []
     if b"\0" in content[:TEXT_CHARS]:
         return []
-    return [line for line in content.decode(errors="replace").split("\n") if line and not line[0].isspace()]
+    lines = content.decode(errors="replace").split("\n")
+    return [COLOUR.sub("", line) for line in lines if line and not line[0].isspace()]
 
 
 def node_entries(node: str, files: Iterable[Path], run: Path, start: Start) -> list[LogEntry]:
@@ -109,7 +111,7 @@ def node_entries(node: str, files: Iterable[Path], run: Path, start: Start) -> l
 
 
 def lines_before(path: Path, run: Path, start: Start, instant: int) -> list[str]:
-    """Return the unchanged lines of a server's log up to the last one whose time precedes an instant of the history."""
+    """Return the `first_lines` of a server's log up to the last one whose time precedes an instant of the history."""
     lines = first_lines(path, run)
     entries = []
     for line in lines:

@@ -5,13 +5,13 @@ from itertools import islice
 from typing import Final
 
 from checkers.node_logs.json_lines import readable_line
+from checkers.node_logs.reading import COLOUR
 
 LINES_READ: Final = 400
 LINES_SEARCHED: Final = 4000
 """For the one line with the cause. The reports of one crash of an Erlang process fill hundreds of lines."""
 LINES_SHOWN: Final = 4
 LINE_CHARS: Final = 400
-_COLOUR: Final = re.compile(r"\x1b\[[\d;]*m")
 _FRAME: Final = re.compile(
     r"""\s+(at \S|\.\.\. \d+ |File "|in (function|call from) |/\S+:\d+)"""  # of Java, Python, Erlang and Go
     r"|goroutine \d+ |Traceback |\s*[\w']+:[\w'/-]+/\d+[ ,].*line \d+"
@@ -62,7 +62,7 @@ def cause_line(output: str) -> str:
 
 def first_error(output: str) -> str:
     """Return the first line of an output that has any sign of a cause, however long that is; empty if none has."""
-    lines = (readable_line(line.strip()) for line in _COLOUR.sub("", output).splitlines() if is_message(line))
+    lines = (readable_line(line.strip()) for line in COLOUR.sub("", output).splitlines() if is_message(line))
     errors = (line for line in lines if not _HARMLESS.search(line) and any(sign.search(line) for sign in _SIGNS))
     return _joined(list(islice(errors, 1)))
 
@@ -93,7 +93,7 @@ def is_message(line: str) -> bool:
 
 
 def _telling_lines(output: str, most: int = LINES_READ) -> list[str]:
-    last_lines = _COLOUR.sub("", output).splitlines()[-most:]
+    last_lines = COLOUR.sub("", output).splitlines()[-most:]
     return [readable_line(line.strip()) for line in last_lines if is_message(line)]
 
 

@@ -34,6 +34,7 @@ FORMATS = {
     "nats": (5.5, "[71] {time:%Y/%m/%d %H:%M:%S}.250123 [{level}] {text}", "INF", "WRN"),
     "rabbitmq": (1, "{time:%Y-%m-%d %H:%M:%S}.250123+01:00 [{level}] <0.2.0> {text}", "info", "warning"),
     "valkey": (0, "71:M {time:%d %b %Y %H:%M:%S}.250 {level} {text}", "*", "#"),
+    "coloured": (0, "\x1b[2m{time:%Y-%m-%dT%H:%M:%S}.250Z\x1b[0m \x1b[1;33m{level}\x1b[0m {text}", "INFO", "WARN"),
 }
 
 
