@@ -56,9 +56,10 @@ class _Layout:
     """How much room the parts of a result get. The causes of a loss are shown even beyond `reason_rows`."""
 
     reason_rows: int = WHY_ROWS
+    promise_rows: int | None = PROMISE_ROWS
     has_measurements: bool = False
     has_blank_lines: bool = True
-    is_brief: bool = False  # shortens the promise, the remarks, and the evidence of a known defect
+    is_brief: bool = False  # shortens the remarks, and the evidence of a known defect
     is_minimal: bool = False  # also leaves out the lines that only name a fault's nodes, and a defect's log lines
     is_folded: bool = False  # only counts the remarks on measurements, and shortens the description of a defect
 
@@ -101,7 +102,10 @@ def render_screen(
         return result.complete_text()
     # A log does not scroll, so it gives the same reasons on a troubled machine as on a sound one.
     added_rows = 0 if screen.is_terminal else result.rows_about_machine()
-    for layout in _LAYOUTS + (_FOLDED_LAYOUTS if screen.is_terminal else ()):
+    layouts = _LAYOUTS + (_FOLDED_LAYOUTS if screen.is_terminal else ())
+    # The end of a promise says what can still be lost, so it is cut last.
+    with_cut_promise = [replace(layout, promise_rows=SENTENCE_ROWS) for layout in layouts if layout.is_brief]
+    for layout in (*layouts, *with_cut_promise):
         text = result.text(layout)
         if screen.rows(text.splitlines()) <= ROWS - PROMPT + added_rows:
             return text
@@ -125,7 +129,7 @@ class _Result:
         """Return all sentences and rows in full, without the faults."""
         reasons = [line for sentence in self.why for line in self.screen.wrapped(sentence)]
         rows = measured_rows(self.verdict, self.summary) | further_rows(self.verdict, self.summary)
-        parts = (self._head(), reasons, self.example, self._advice(), self._footer(rows, None, _Layout()))
+        parts = (self._head(), reasons, self.example, self._advice(), self._footer(rows, _Layout(promise_rows=None)))
         return "\n\n".join("\n".join(part) for part in parts if part)
 
     def text(self, layout: _Layout) -> str:
@@ -153,10 +157,8 @@ class _Result:
         evidence += [] if layout.is_brief and _are_logs_quoted(summary) else _crash_lines(summary, screen)
         evidence += screen.wrapped(outage[0]) if outage else []
         rows = measured_rows(self.verdict, summary) if layout.has_measurements else {}
-        hidden = len(why) - len(reasons)
-        findings = f"{many(hidden, 'further finding')}, " if hidden else ""
-        rows["more"] = f"lab show ({findings}all checks and measurements)"
-        footer = self._footer(rows, SENTENCE_ROWS if layout.is_brief else PROMISE_ROWS, layout)
+        rows["more"] = self._more_text(shown=why[: len(reasons)], hidden=why[len(reasons) :])
+        footer = self._footer(rows, layout)
         reason_lines = [line for reason in reasons for line in reason]
         faults = fault_lines(self.verdict, screen, is_minimal=layout.is_minimal)
         head = self.verdict_lines() if layout.is_folded and layout.is_minimal else self._head()
@@ -181,6 +183,15 @@ class _Result:
         undelivered = undelivered_text(self.summary)
         return self.verdict_lines() + (self.screen.wrapped(undelivered) if undelivered else [])
 
+    def _more_text(self, *, shown: Sequence[str], hidden: Sequence[str]) -> str:
+        """Say what `lab show` adds, with the failed checks whose reasons are all among the `hidden` ones."""
+        check_of = {sentence.text: sentence.check for sentence in self.summary.sentences}
+        unseen = set(map(check_of.get, hidden)) - set(map(check_of.get, shown))
+        failed = [one.name for one in self.verdict.records if one.valid is Validity.INVALID and one.name in unseen]
+        findings = f"{many(len(hidden), 'further finding')}, " if hidden else ""
+        text = f"also failed: {', '.join(failed)}" if failed else f"{findings}all checks and measurements"
+        return cut(f"lab show ({text})", self.screen.columns - NAME_COLUMNS)
+
     def _rows_of_causes(self, why: Sequence[str]) -> int:
         """Return how many rows the first reasons need, which no layout may leave out."""
         causes = min(len({cause.name for cause in self.summary.causes}), LOSSES_EXPLAINED)
@@ -196,12 +207,13 @@ class _Result:
         lines += [line for command in summary.advice for line in (heading, *_command_lines(screen, command))]
         return lines + [line for text in self.verdict.needed_releases for line in screen.wrapped(text, "  ")]
 
-    def _footer(self, more_rows: Rows, promise_rows: int | None, layout: _Layout) -> list[str]:
+    def _footer(self, more_rows: Rows, layout: _Layout) -> list[str]:
         """Return the last lines: the promise, linearizability, the remarks, `more_rows`, and the report."""
         verdict, summary = self.verdict, self.summary
         lines = []
         if verdict.valid and verdict.promise:  # a valid verdict states what exactly was promised and kept
-            lines += self._labelled("promise", self.screen.wrapped(verdict.promise, " " * NAME_COLUMNS, promise_rows))
+            promise = self.screen.wrapped(verdict.promise, " " * NAME_COLUMNS, layout.promise_rows)
+            lines += self._labelled("promise", promise)
         if summary.linearizable is not None:
             line = visible_line(summary.linearizable.render())
             lines += textwrap.wrap(line, self.screen.columns, subsequent_indent=" " * NAME_COLUMNS)

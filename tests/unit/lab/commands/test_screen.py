@@ -12,6 +12,7 @@ import pytest
 from click import unstyle
 from click.testing import CliRunner
 
+from checkers.reasons import Sentence, SentenceKind
 from checkers.remarks import Figure, Remark, RemarkKind
 from checkers.summary import Cause, LoggedKind, Summary
 from checkers.verdict import Validity, Verdict
@@ -283,3 +284,21 @@ def test_what_names_neither_a_run_nor_a_check_is_refused(runs: Path, words: list
     done = CliRunner().invoke(main, ["show", *words])
     assert done.exit_code == 2
     assert says in done.output
+
+
+def test_a_full_terminal_keeps_the_end_of_the_promise():
+    remarks = tuple(Remark(RemarkKind.LOAD, f"Limit {number}.", (Figure.RATE,)) for number in range(ROWS))
+    promise = "Two brokers have it. " * 10 + "Not synced"
+    limited = replace(verdict(Validity.VALID), remarks=remarks, promise=promise)
+    shown = render_screen(limited, summary(Validity.VALID, "Fine."), Screen(is_terminal=True))
+    assert promise in " ".join(shown.split())
+    assert len(shown.splitlines()) < ROWS
+
+
+def test_a_failed_check_is_named_if_its_reason_has_no_room():
+    check = replace(watched(alert_times="").record("recovery-time"), valid=Validity.INVALID)
+    exceeded = Sentence(SentenceKind.RESULT, "Down for too long.", check=check.name)
+    found = replace(summary(Validity.INVALID, "Lost.", *[LONG] * 9, exceeded.text), sentences=(exceeded,))
+    shown = render_screen(replace(verdict(Validity.INVALID), records=(check,)), found, Screen())
+    assert exceeded.text not in shown
+    assert check.name in shown
