@@ -27,7 +27,7 @@ from lab.batch.suite_cells import Cell
 from lab.batch.suite_table import render_outcome
 from lab.batch.termination import sigterm_as_interrupt
 from lab.cluster.privileges.sudo_user import lab_command
-from lab.commands.comparison_cells import cell_drafts, errors_of
+from lab.commands.comparison_cells import cell_drafts, errors_of, varied_by_plan
 from lab.commands.comparison_options import ComparisonOptions
 from lab.commands.console import enter_namespace
 from lab.commands.run_and_judge import carry_out
@@ -89,11 +89,12 @@ def run_comparison(
         execution = replace(execution, jobs=1)
     elif is_simulated and asked.jobs is None:
         execution = replace(execution, jobs=simulations_at_once(demands=[cell.demand for cell in cells]))
+    description = cells[0].first_plan.text if varied_by_plan(path) else ""  # other plans describe a single run
     comparison = Comparison(
         plan=cells[0].first_plan.name,
         seeds=list(cells[0].plans),
         cells=[cell.result() for cell in cells],
-        remarks=about_left_out,
+        remarks=[*filter(None, [description]), *about_left_out],
         command=masked_command(lab_command(*sys.argv[1:])),
         fixed_settings=_fixed_settings(cells),
     )

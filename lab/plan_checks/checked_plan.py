@@ -15,6 +15,7 @@ from lab.errors import LabBugError, NotSurveyedError, SetupError
 from lab.plan_checks.adaptive import outside_envelope, with_adaptive_defaults
 from lab.plan_checks.checks import mistakes_of
 from lab.plan_checks.demands import idle_bounds
+from lab.plan_checks.drawn_groups import drawn_group_caveats
 from lab.plan_checks.far_clients import with_time_for_distance
 from lab.plan_checks.idle_polls import pause_caveats, with_paced_polls
 from lab.plan_checks.rolls import roll_mistakes, roll_remarks
@@ -146,6 +147,7 @@ def _checked(
     caveats += _replaced_defaults(as_written, plan)
     caveats += product.remarks(plan)
     caveats += pause_caveats(plan)
+    caveats += drawn_group_caveats(plan)
     remarks = roll_remarks(plan)
     remarks += about_distance
     remarks += substitution_remarks(source.system_word, plan.cluster.system, plan.cluster.version)

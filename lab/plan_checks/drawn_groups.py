@@ -5,13 +5,22 @@ from collections.abc import Iterator, Sequence
 from itertools import combinations, islice
 from typing import Final
 
-from lab.generator.faults import FaultPlan
-from lab.plans.topology import Topology
+from lab.generator.faults import FaultPlan, fault_schedule
+from lab.plans.plan import Plan
+from lab.plans.topology import Topology, topology_of
 from nemesis.catalogue import parse
 from nemesis.effects import Effect
 
 WARNINGS_SHOWN: Final = 3
 _ROLE_IN_ANY_GROUP: Final = re.compile(r"(?:^|[:+\[,]|isolate-)(master|leader|slave|follower)(?![\w/-])")
+DRAWN_GROUPS: Final = "Simultaneous faults may hit different groups, since not all of them name one."
+
+
+def drawn_group_caveats(plan: Plan) -> list[str]:
+    """Return a caveat for the result of a plan that lists its faults, if they get `drawn_group_warnings`."""
+    if len(plan.fault) < 2:
+        return []
+    return [DRAWN_GROUPS] if drawn_group_warnings(topology_of(plan), fault_schedule(plan, plan.seed or 0)) else []
 
 
 def drawn_group_warnings(topology: Topology, faults: Sequence[FaultPlan]) -> list[str]:

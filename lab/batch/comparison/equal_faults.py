@@ -57,7 +57,7 @@ def refuse_unequal_faults(cells: Sequence[tuple[Combination, Plan]]) -> None:
         first, first_faults = first_cells.setdefault(combination.values_of(_CHOOSING_FAULTS), (combination, faults))
         if faults != first_faults:
             raise PlanError(
-                "the cells would meet different faults; name the same for all, with --nemesis or as [[fault]] in a plan"
+                "the cells would meet different faults; write the same for all as [[fault]] in a plan"
                 f"\n  {first.label}: {', '.join(first_faults) or 'none'}"
                 f"\n  {combination.label}: {', '.join(faults) or 'none'}"
             )

@@ -40,6 +40,7 @@ P99: Final = Figure("undisturbed_p99_ms", "p99 latency, ms", subject=Subject.LAT
 RATE: Final = Figure("acknowledged_per_s", "acknowledged per s", subject=Subject.RATE)
 _FAILOVER: Final = Figure("failover_s", "slowest failover, s")
 _FAILED_SENDS: Final = Figure("failed_sends", "failed sends", is_count=True)
+_LOST_WEAK: Final = Figure("lost_weak", "  answered, then lost", is_count=True, shown_from=1)
 _SKIPPED_SENDS: Final = Figure("skipped_sends", SKIPPED, is_count=True, shown_from=1)
 _REDELIVERED: Final = Figure("redelivered", "redeliveries", is_count=True)
 _QUANTILE_OF_FIGURE: Final = {
@@ -102,6 +103,7 @@ class Run:
             NEVER_HANDLED: outcome.never_handled,
             _FAILOVER: max(failovers_s, default=None),
             _FAILED_SENDS: sum(answers.get(name, 0) for name in _FAILED_ANSWERS) if answers.get("attempted") else None,
+            _LOST_WEAK: outcome.check(CheckCode.LOSS_PER_FAULT).counts.get("lost weaker"),
             _SKIPPED_SENDS: outcome.check(RECOVERY).counts.get(SKIPPED, 0) if outcome.check(RECOVERY).checker else None,
             _REDELIVERED: outcome.redelivered,
             RATE: outcome.check(RECOVERY).figure("acknowledged per s"),
@@ -215,7 +217,7 @@ class Comparison:
     def figures(self) -> list[Figure]:
         """All figures in the order of the table, with one for each fault of any decided run."""
         of_faults = (figure for run in self.runs if run.is_decided for figure in run.figures if figure.fault)
-        of_service = (DOWNTIME, _FAILOVER, _FAILED_SENDS, _SKIPPED_SENDS, _REDELIVERED)
+        of_service = (DOWNTIME, _FAILOVER, _FAILED_SENDS, _LOST_WEAK, _SKIPPED_SENDS, _REDELIVERED)
         losses = (LOST, *dict.fromkeys(of_faults), _LOST_WITHOUT_FAULT)
         return [*losses, NEVER_HANDLED, *of_service, *_QUANTILE_OF_FIGURE, RATE]
 

@@ -96,7 +96,7 @@ def _loses_only_last_master(plan: Plan) -> bool:
     if plan.nemesis.faults or len(plan.fault) < 2:
         return False
     *earlier, loss, promotion = fault_schedule(plan, plan.seed or 0)
-    is_of_master = FaultWord.parse(loss.spec).target in ("leader", "master")
+    is_of_master = FaultWord.parse(loss.spec).target.rpartition("/")[2] in ("leader", "master")
     is_first_loss = not any(step.effects.has(Effect.LOSES_STORE) for step in earlier)
     return is_of_master and is_first_loss and promotion.during == loss.id and promotion.effects.has(Effect.PROMOTES)
 

@@ -12,6 +12,7 @@ import pytest
 from click.testing import CliRunner
 
 import brokerlab
+from checkers.check_names import CheckCode
 from checkers.text.passwords import masked_command
 from lab.batch import suite
 from lab.batch.comparison.combinations import combinations
@@ -215,3 +216,11 @@ def test_the_csv_keeps_the_positions_of_its_released_columns():
     keys = ("lost", "never_handled", "rto_s", "send_p50_ms", "send_p99_ms", "acknowledged_per_s")
     assert f"runs_with_loss,{''.join(f'min_{key},max_{key},' for key in keys)}linearizable_" in header
     assert "max_failed_sends" in header
+
+
+@pytest.mark.parametrize("lost", [0, 120])
+def test_lost_messages_with_a_weaker_answer_have_a_row(lost):
+    outcome = replace(VALID, records=(Check(CheckCode.LOSS_PER_FAULT, counts={"lost weaker": lost}),))
+    comparison = Comparison("plan", [1], [CellResult({}, "system", (Run(1, outcome),))])
+    assert json.loads(render_json(comparison))["cells"][0]["figures"]["lost_weak"] == [lost, lost]
+    assert ("answered, then lost" in render_text(comparison, 80)) == bool(lost)

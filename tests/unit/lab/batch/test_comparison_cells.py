@@ -13,6 +13,7 @@ from lab.commands.comparison_cells import cell_drafts
 from lab.commands.run_and_judge import plan_of
 from lab.errors import ExitCode, PlanError
 from lab.generator.faults import fault_schedule
+from lab.plan_checks.drawn_groups import DRAWN_GROUPS
 from lab.plan_checks.options import RunOptions
 
 MODES = "--vary mode=master-slave,dledger"
@@ -99,3 +100,16 @@ def test_the_name_of_an_option_gives_way_to_a_setting():
 def test_other_commands_refuse_a_plan_that_varies():
     with pytest.raises(PlanError, match="comparison"):
         plan_of(Path("which-mode"), RunOptions())
+
+
+@pytest.mark.parametrize(
+    ("plan", "groups", "is_remarked"),
+    [("which-mode", 2, False), ("power-then-failover", 1, False), ("power-then-failover", 2, True)],
+)
+def test_faults_hit_one_group_or_the_result_says_that_they_may_not(plan, groups, is_remarked):
+    remarks = json.loads(dry_run(f"{plan} --groups {groups}").stdout)["remarks"]
+    assert any(DRAWN_GROUPS in remark for remark in remarks) == is_remarked
+
+
+def test_the_table_of_modes_names_what_a_synchronous_pair_needs():
+    assert any("inSyncReplicas=2" in remark for remark in json.loads(dry_run("which-mode").stdout)["remarks"])
