@@ -1,6 +1,7 @@
 """Makes sure that all cells of a comparison meet the same failures. A promotion answers one, and may differ."""
 
 import copy
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
@@ -58,9 +59,14 @@ def refuse_unequal_faults(cells: Sequence[tuple[Combination, Plan]]) -> None:
         if faults != first_faults:
             raise PlanError(
                 "the cells would meet different faults; write the same for all as [[fault]] in a plan"
-                f"\n  {first.label}: {', '.join(first_faults) or 'none'}"
-                f"\n  {combination.label}: {', '.join(faults) or 'none'}"
+                f"\n  {first.label}: {_difference_text(first_faults, faults)}"
+                f"\n  {combination.label}: {_difference_text(faults, first_faults)}"
             )
+
+
+def _difference_text(faults: Sequence[str], others: Sequence[str]) -> str:
+    """List the faults of one cell that the other lacks."""
+    return ", ".join((Counter(faults) - Counter(others)).elements()) or "no fault that the other lacks"
 
 
 def _fault_texts(plan: Plan, *, is_upgrade: bool) -> list[str]:
