@@ -13,7 +13,7 @@ from click import unstyle
 from click.testing import CliRunner
 
 from checkers.reasons import Sentence, SentenceKind
-from checkers.remarks import Figure, Remark, RemarkKind
+from checkers.remarks import Figure, Remark, RemarkKind, system_remarks
 from checkers.summary import Cause, LoggedKind, Summary
 from checkers.verdict import Validity, Verdict
 from lab.commands.cli import main
@@ -92,6 +92,14 @@ def test_a_downtime_that_the_machine_may_have_inflated_is_marked(figure, is_mark
     shown = render_screen(paused, summary(Validity.VALID, "Fine."), Screen())
     assert "* Paused." in shown
     assert ("0.7 s *" in shown) is is_marked
+
+
+@pytest.mark.parametrize("system", ["python", "rocketmq 5.3.3", ""])
+def test_a_result_says_whose_servers_ran(system):
+    tested = replace(verdict(Validity.VALID), remarks=tuple(system_remarks(system, is_simulated=False)))
+    shown = render_screen(tested, summary(Validity.VALID, "Fine."), Screen())
+    assert ("own nodes, not Apache" in shown) == (system == "python")
+    assert ("rocketmq 5.3.3" in shown) == (system == "rocketmq 5.3.3")
 
 
 def test_a_full_screen_still_says_why_a_run_is_unknown_and_all_about_the_machine():
