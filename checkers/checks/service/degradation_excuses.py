@@ -23,6 +23,7 @@ from checkers.facts.fault_effects import DEGRADES, Effect
 from checkers.facts.fault_sizes import FaultSize, recorded_peers
 from checkers.facts.fault_windows import Window
 from checkers.facts.leaderships import leaderships
+from checkers.facts.observations import Status
 from checkers.facts.rivals import faults_during
 from checkers.facts.serving_conditions import Span, spans_without_leader, surely_down
 from checkers.text.formatting import joined
@@ -38,7 +39,7 @@ def degradation_excuses(facts: Facts, group: str, reported: Sequence[Stall]) -> 
     for stall in _joined_by_onset(stalls):
         suspects = _faults_near(facts, faults, stall)
         causes = [cause for fault in suspects if (cause := _as_cause(facts, fault, stall))]
-        is_explained = is_as_short_as_failover(facts, stall) and not _lacks_election(facts, stall, suspects)
+        is_explained = is_as_short_as_failover(facts, stall) and _may_be_failover(facts, stall, suspects)
         if not is_explained and causes:
             cause_ids = tuple(cause.id for cause in causes)
             if cause_ids not in remaining_by_causes:
@@ -96,19 +97,41 @@ def is_as_short_as_failover(facts: Facts, stall: Stall) -> bool:
     return facts.idle.non_idle_ns(stall.onset, stall.end) <= (progress.grace_s + progress.window_s) * 1e9
 
 
-def _lacks_election(facts: Facts, stall: Stall, suspects: Sequence[Window]) -> bool:
-    """Tell whether no suspect is heavy, and one leader answered all status requests around a stall.
+def _may_be_failover(facts: Facts, stall: Stall, suspects: Sequence[Window]) -> bool:
+    """Tell whether there is evidence that these faults caused a failover at the time of a stall.
 
-    Without majority elections, a fault of unknown size may instead have changed the in-sync set.
+    Some failovers are not recorded: those of a system that reports no leaders, a change of the in-sync set, and the
+    move of a client to another node. Where one of these is possible, the stall must begin with the fault.
     """
-    sizes = {fault.size for fault in suspects}
-    if FaultSize.HEAVY in sizes or (
-        FaultSize.UNKNOWN in sizes and facts.history.meta.elects(stall.group) != "majority"
-    ):
-        return False
+    sizes = {fault.size for fault in suspects if not _spares_needed_links(facts, fault, stall)}
+    answers = _statuses_of_leaders(facts, stall)
+    states = {(status.node, status.role, status.term) for status in answers if status.answered}
+    has_missed_poll = not all(status.answered for status in answers)
+    if FaultSize.HEAVY in sizes or len(states) > 1 or (has_missed_poll and FaultSize.UNKNOWN in sizes):
+        return True
+    unrecorded_sizes = {FaultSize.HEAVY}
+    if facts.history.meta.elects(stall.group) != "majority":
+        unrecorded_sizes.add(FaultSize.UNKNOWN)
+    return any(_begins_with(facts, fault, stall) for fault in suspects if not states or fault.size in unrecorded_sizes)
+
+
+def _statuses_of_leaders(facts: Facts, stall: Stall) -> list[Status]:
+    """Return the statuses around a stall of each node that may have led then, up to its first one after the stall."""
     since = stall.onset - round(facts.history.meta.progress.grace_s * 1e9)
-    leaders = [one for one in leaderships(facts, stall.group) if one.after <= stall.end and since <= one.before]
-    return len(leaders) == 1 and leaders[0].first <= stall.onset and stall.end <= leaders[0].last
+    leaders = {one.node for one in leaderships(facts, stall.group) if one.after <= stall.end and since <= one.before}
+    around: list[Status] = []
+    for node in leaders:
+        own = [status for status in facts.observed.of_group(stall.group) if status.node == node]
+        first = max(0, sum(status.time <= since for status in own) - 1)
+        around += own[first : sum(status.asked_at <= stall.end for status in own) + 1]
+    return around
+
+
+def _begins_with(facts: Facts, fault: Window, stall: Stall) -> bool:
+    """Tell whether an outage began at the injection or the healing of a fault, give or take the clients' timeout."""
+    timeout_ns = facts.history.meta.operation_timeout_ns
+    changes = ((fault.inject_begin, fault.inject_end), (fault.heal_begin, fault.heal_end))
+    return any(begin - timeout_ns <= stall.onset <= end + timeout_ns for begin, end in changes)
 
 
 def _as_cause(facts: Facts, fault: Window, stall: Stall) -> Window | None:
