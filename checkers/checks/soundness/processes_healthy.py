@@ -36,6 +36,9 @@ EFFECTS_THAT_STOP_NODES: Final = (Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS, 
 ENDING_SIGNALS: Final = ("SIGKILL", "SIGTERM", "SIGINT")
 """The signals that come from another process, and not from an error of the node."""
 
+CHILD_KILLED_CODE: Final = 137
+"""The exit code of a start script whose server got SIGKILL, with which the kernel enforces a memory limit."""
+
 LOG_PATTERN_SEVERITIES: Final[Mapping[str, Severity]] = {
     "violation": Severity.VIOLATION,
     "invalid": Severity.VIOLATION,
@@ -106,7 +109,8 @@ def _report_exits(facts: Facts, findings: Findings) -> list[FailedStart]:
         machine_faults = _faults_at(facts, node, event.time, effects=HARMS_MACHINE)
         has_disk_or_resource_fault = any(_explains_exit(facts, fault, event) for fault in machine_faults)
         is_out_of_memory = any(killed.kill.pid == _fields(event).get("pid") for killed in killed_nodes(facts))
-        if has_disk_or_resource_fault or is_out_of_memory or _fields(event).get("signal") == "SIGKILL":
+        may_lack_memory = is_out_of_memory or any(limits_memory(fault.asked) for fault in machine_faults)
+        if has_disk_or_resource_fault or may_lack_memory or _fields(event).get("signal") == "SIGKILL":
             failed_start_by_process.pop(process, None)
         # `ending` is the exit code or signal. It is "" if the start only hung, so that the exit is a separate finding.
         is_reported_as_failed_start = process in failed_start_by_process and failed_start_by_process[process].ending
@@ -117,9 +121,10 @@ def _report_exits(facts: Facts, findings: Findings) -> list[FailedStart]:
 
 def _explains_exit(facts: Facts, fault: Window, exit_event: Event) -> bool:
     """Tell whether a fault of a node's machine is shown to be able to end the node in this way."""
-    if not fault.has(Effect.USER_DEFINED):
-        return fault.size is FaultSize.HEAVY or limits_memory(fault.asked)
     fields = _fields(exit_event)
+    if not fault.has(Effect.USER_DEFINED):
+        was_killed = fields.get("signal") == "SIGKILL" or fields.get("code") == CHILD_KILLED_CODE
+        return fault.size is FaultSize.HEAVY or (limits_memory(fault.asked) and was_killed)
     was_told_to_end = fields.get("signal") in ENDING_SIGNALS or fields.get("code") in CLEAN_EXITS
     return was_told_to_end or exit_event.time <= injection_proven_at(facts.history, fault)
 
