@@ -89,6 +89,11 @@ class KeyHistory:
 
 def key_histories(operations: Sequence[api.Operation], model: Any, reads: Sequence[str]) -> Iterator[KeyHistory]:
     """Yield the history of each independent object that has an acknowledged change."""
+    return (history for history in all_key_histories(operations, model, reads) if history.changes)
+
+
+def all_key_histories(operations: Sequence[api.Operation], model: Any, reads: Sequence[str]) -> list[KeyHistory]:
+    """Return the history of each independent object."""
     model = api.judged_as(api.History(operations), model)
 
     def key_of(operation: api.Operation) -> Any:
@@ -97,8 +102,7 @@ def key_histories(operations: Sequence[api.Operation], model: Any, reads: Sequen
         return hashable([operation.key, operation.argument[0] if model in KEYED_MODELS else None])
 
     effective = [operation for operation in operations if operation.outcome != "fail"]
-    histories = (KeyHistory(own, model, reads) for own in partition_by_key(effective, key_of).values())
-    return (history for history in histories if history.changes)
+    return [KeyHistory(own, model, reads) for own in partition_by_key(effective, key_of).values()]
 
 
 def struck_between(fault: Window) -> tuple[int, int]:

@@ -19,7 +19,7 @@ from checkers.call_results import CallResult, ExampleOperation
 from checkers.check_names import CheckCode
 from checkers.checks.declaration import AfterRestart, Checker
 from checkers.checks.order.kept_keys import KeptKeys, kept_key_in, kept_keys_of
-from checkers.checks.order.key_histories import begin_ns, key_histories
+from checkers.checks.order.key_histories import KeyHistory, all_key_histories, begin_ns
 from checkers.checks.order.linearizable_sets_and_registers import events_of_operations
 from checkers.checks.order.lost_writes import LostWrite, faults_between, lost_writes
 from checkers.checks.order.search_budgets import grown_budget
@@ -172,16 +172,17 @@ def _with_counter_example(
     if example is None or not example.operations:
         findings.found(Anomaly(NOT_LINEARIZABLE, Severity.VIOLATION, "No order of the operations fits the model."))
         return replace(result, anomaly="no legal order")
-    histories = list(key_histories(checked.history.operations, checked.model, traits.reads))
-    if not _is_of_undisturbed_load(facts, example) and (losses := lost_writes(facts, histories)):
+    histories = all_key_histories(checked.history.operations, checked.model, traits.reads)
+    changed = [history for history in histories if history.changes]
+    losses = [] if _is_of_undisturbed_load(facts, example) else lost_writes(facts, changed)
+    if losses:
         example = _example_of_loss(checked, losses[0]) or example
         result = replace(result, lost_keys=len(losses), loss_faults=tuple(fault.id for fault in losses[0].faults))
-        with_loss = {id(loss.history) for loss in losses}
-        findings.details["only lost writes"] = not any(one.is_illegal for one in histories if id(one) not in with_loss)
     elif example.finding.name == LOST_WRITE:  # a queue, a set or a log shows by itself that a value is missing
         faults = faults_between(facts, begin_ns(example.operations[0]), begin_ns(example.operations[-1]))
         result = replace(result, lost_keys=1, loss_faults=tuple(fault.id for fault in faults))
-        findings.details["only lost writes"] = True
+    if result.lost_keys:
+        findings.details["only lost writes"] = _has_only_losses(checked, histories, losses)
     findings.found(_counter_example_anomaly(example, facts.history.meta.run))
     findings.details["picture"] = msgspec.to_builtins(
         example_picture(example, checked.model_name, MAX_OPERATIONS_SHOWN)
@@ -202,10 +203,21 @@ def _is_of_undisturbed_load(facts: Facts, example: CounterExample) -> bool:
     return is_of_load and not faults_between(facts, 0, last.returned_time or begin_ns(last))
 
 
+def _has_only_losses(checked: CheckedHistory, histories: Sequence[KeyHistory], losses: Sequence[LostWrite]) -> bool:
+    """Tell whether each illegal key is among the `losses`, or has a lost write as its counter-example."""
+    with_loss = {loss.history for loss in losses}
+    examples = (_example_of_key(checked, one) for one in histories if one not in with_loss and one.is_illegal)
+    return all(example is not None and example.finding.name == LOST_WRITE for example in examples)
+
+
+def _example_of_key(checked: CheckedHistory, key: KeyHistory) -> CounterExample | None:
+    history = api.History(key.operations)
+    return counter_example(replace(checked, history=history, decision=checked.check_part(history.operations)))
+
+
 def _example_of_loss(checked: CheckedHistory, loss: LostWrite) -> CounterExample | None:
     """Return the counter-example of a key that has lost changes, with an operation from before the loss."""
-    history = api.History(loss.history.operations)
-    example = counter_example(replace(checked, history=history, decision=checked.check_part(history.operations)))
+    example = _example_of_key(checked, loss.history)
     if example is None or not example.operations:
         return None
     finding = example.finding if checked.model == "mutex" else replace(example.finding, name=LOST_WRITE)

@@ -63,6 +63,29 @@ def test_an_expected_loss_covers_no_other_anomaly_of_another_key(tmp_path):
     assert not is_expected_verdict(verdict, "lost")
 
 
+@pytest.mark.parametrize("fault", ["kill", "pause"])
+@pytest.mark.parametrize(
+    ("other_queue", "is_expected"),
+    [
+        ("call enqueue key=z value=2; call dequeue key=z result=2", True),
+        ("call enqueue key=z value=2; call dequeue key=z", True),
+        ("call enqueue key=z value=2; call dequeue key=z result=2; call dequeue key=z result=2", False),
+        ("call dequeue key=z result=9", False),
+    ],
+)
+def test_an_expected_loss_of_a_job_covers_only_losses_in_other_queues(tmp_path, fault, other_queue, is_expected):
+    teller = CallTeller(declared_story(), tmp_path)
+    teller.tell(f"workload fifo-queue; call enqueue value=1; {KILL.replace('kill', fault)}; call dequeue")
+    teller.tell(f"{other_queue}; read back; call dequeue round=1; call dequeue key=z round=1; end")
+    assert is_expected_verdict(judge(teller.story.history()), "lost") is is_expected
+
+
+def test_an_expected_loss_covers_no_value_of_a_key_that_nobody_wrote(tmp_path):
+    final = "call read round=1; call read key=b result=9 round=1"
+    verdict = verdict_of(tmp_path, "register read", "call write value=1", "wait 1 s", final)
+    assert not is_expected_verdict(verdict, "lost")
+
+
 @pytest.mark.parametrize(
     ("declared", "other_lock_s", "expected"),
     [
