@@ -36,6 +36,7 @@ class RemarkKind(StrEnum):
     DISKS_IN_MEMORY = "disks-in-memory"
     TIMER_SLACK = "timer-slack"
     LOAD = "load"  # the lab's load, and not the broker, limits a figure
+    HELD_CLIENTS = "held-clients"  # an outage kept the clients from their schedule
     MACHINE = "machine"
     PARALLEL_RUNS = "parallel-runs"
 

@@ -7,10 +7,13 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from checkers.check_names import CheckCode
+from checkers.facts.downtime import Affected, downtime_of
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.leaderships import leaderships
-from checkers.facts.machine import recorded_stalls, skipped_operations
+from checkers.facts.machine import recorded_stalls, shortfall_of, skipped_operations
+from checkers.facts.serving_conditions import merge_spans
+from checkers.facts.spans import total_seconds
 from checkers.fault_row import FaultRow
 from checkers.latency_names import LAB_WAIT, LONG_WAIT_MS, quantile_ms
 from checkers.remarks import Figure, Remark, RemarkKind
@@ -87,10 +90,18 @@ def _needed_healing(facts: Facts, row: FaultRow, rows: Sequence[FaultRow]) -> bo
         return True
     if row.failover_s is None:
         return False
-    was_replaced_in_time = row.injection.end_s + row.failover_s < row.healing.begin_s
     has_majority = 2 * len(row.targets) < claims.replicas or not claims.fails_over
     lacked_replicas = claims.replicas - len(row.targets) < claims.copies or not has_majority
-    return lacked_replicas or (was_replaced_in_time and not facts.history.meta.route_poll_s)
+    return lacked_replicas or _was_successor_unused(facts, row, elected_s=row.injection.end_s + row.failover_s)
+
+
+def _was_successor_unused(facts: Facts, row: FaultRow, elected_s: float) -> bool:
+    """Tell whether a new leader acknowledged nothing until the healing, although clients had the time to find it."""
+    meta = facts.history.meta
+    downtime = downtime_of(row.rto)
+    if downtime and downtime.affected is Affected.TOPIC and downtime.silence[1] < row.healing.begin_s:
+        return False
+    return not meta.route_poll_s and elected_s + meta.operation_timeout_ns / 1e9 < row.healing.begin_s
 
 
 def latency_conditions(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
@@ -108,7 +119,17 @@ def latency_conditions(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
     stalls = recorded_stalls(facts)
     due_in_stalls = (meta.rate or 0) * sum(stall.settled_at - stall.begin for stall in stalls) / 1e9
     skipped = max(0, skipped_operations(facts.history) - round(due_in_stalls))
-    if skipped or wait_ms >= LONG_WAIT_MS:
+    if 0 < skipped <= (meta.rate or 0) * _total_downtime_s(facts, verdict.fault_rows) and not shortfall_of(facts):
+        template = "The lab skipped {}" + f"{meta.send_word}s while its clients waited in an outage."
+        yield Remark(RemarkKind.HELD_CLIENTS, template.format(f"{skipped:,} "), (Figure.RATE,), template.format(""))
+    elif skipped or wait_ms >= LONG_WAIT_MS:
         template = "The lab {} " + f"{meta.send_word}s because its clients were busy; load.clients sets their number."
         text = template.format(f"skipped {skipped:,}" if skipped else "delayed")
         yield Remark(RemarkKind.LOAD, text, (Figure.RATE,), template.format("delayed or skipped"))
+
+
+def _total_downtime_s(facts: Facts, rows: Sequence[FaultRow]) -> float:
+    """Return how long the faults' outages lasted at most. One that several faults share counts once."""
+    spans_s = (row.rto["possible"] for row in rows if row.rto and row.rto["rto"][0])
+    spans = ((round(begin_s * 1e9), round(end_s * 1e9) if end_s else facts.span.load_end) for begin_s, end_s in spans_s)
+    return total_seconds(merge_spans(spans))

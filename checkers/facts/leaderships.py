@@ -6,6 +6,7 @@ from bisect import bisect_right
 from dataclasses import dataclass, replace
 
 from checkers.facts.facts import Facts
+from checkers.facts.fault_effects import STOPS_WORK, Effect
 from checkers.facts.fault_windows import Window
 from checkers.facts.observations import Status
 from checkers.history.columns import NEVER
@@ -86,10 +87,25 @@ def failovers_s(facts: Facts) -> dict[str, float]:
 
 def _failover_at(facts: Facts, fault: Window, leaders_by_group: list[list[Leadership]]) -> int | None:
     """Return when a leader that a fault hit was first replaced; None if none was before the next fault began."""
-    later_injections = (other.inject_begin for other in facts.windows if other.inject_begin > fault.heal_end)
+    later_injections = (other.inject_begin for other in facts.windows if _supersedes(other, fault))
     next_fault_at = min(later_injections, default=int(NEVER))
     replacement_times = (_replaced_at(leaders, fault) for leaders in leaders_by_group)
     return min((time for time in replacement_times if time < next_fault_at), default=None)
+
+
+def _supersedes(other: Window, fault: Window) -> bool:
+    """Tell whether a change of leader after another fault's injection no longer belongs to this fault.
+
+    That is so after its healing. A fault that leaves the leader at work, such as a delay or a change of the topic, also
+    cedes the failover to a later one that deposes the leader.
+    """
+    if other.inject_begin > fault.heal_end:
+        return True
+    deposing = (*STOPS_WORK, Effect.CUTS_NETWORK)
+    if other.inject_begin <= fault.inject_begin or fault.has(*deposing):
+        return False
+    has_same_target = not set(other.targets).isdisjoint(fault.targets)
+    return other.has(Effect.TRANSFERS_LEADERSHIP) or (has_same_target and other.has(*deposing))
 
 
 def _replaced_at(leaders: list[Leadership], fault: Window) -> int:
