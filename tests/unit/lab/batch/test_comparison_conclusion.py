@@ -10,6 +10,7 @@ from checkers.explanation.figure_remarks import NO_FAILOVER
 from checkers.remarks import Figure, Remark, RemarkKind
 from lab.batch.comparison.conclusion import Standing, conclusion, is_clearly_higher, standing_of
 from lab.batch.comparison.figures import DOWNTIME, MEDIAN, P99, CellResult, Comparison, Run
+from lab.batch.comparison.notes import footnotes
 from lab.batch.comparison.page import write_files
 from lab.batch.comparison.table import render_text
 from lab.commands.cli import main
@@ -101,3 +102,11 @@ def test_a_slow_tail_is_a_cost_although_the_medians_are_equal(slowest_ms, is_nam
 def test_the_sentence_warns_of_the_vendor_only_where_it_calls_a_cell_safe(remarks, is_named):
     outcome = replace(VALID, remarks=(Remark(RemarkKind.VENDOR_DIFFERS, "weaker"), *remarks))
     assert ("vendor" in conclusion(Comparison("plan", [0], [cell(outcome)]))) is is_named
+
+
+@pytest.mark.parametrize("affected", ["topic", "groups", "some-sends"])
+def test_a_downtime_says_if_only_a_part_was_down(affected):
+    down = {"affected": affected, "span": [1, 26], "silence": [1, 2], "groups": ["broker-a"], "group_count": 2}
+    outcome = replace(VALID, rto_s=(25, 25), faults=(Fault(title="kill", rto={"rto": [25, 25], "down": down}),))
+    remarks = footnotes(Comparison("plan", [0], [cell(outcome)])).remarks
+    assert any(Figure.DOWNTIME in one.remark.figures for one in remarks) is (affected != "topic")
