@@ -40,6 +40,7 @@ _ABOUT_A_SECRET: Final = re.compile(
 _SWITCH: Final = re.compile(r"(?i)|yes|no|true|false|on|off|none|null")
 _URL_PASSWORD: Final = re.compile(r"://(?:[^\s/:@]*:)?([^\s/]+)(?=@)")
 _ASSIGNMENT: Final = re.compile(
+    r"(?!(?<=RequestHeader\()apiKey=[A-Z_]{1,60}, apiVersion=)"  # in Kafka's logs, this is the type of a request
     r"""(?<![\w.-])(?:(?P<name>[\w.-]{1,200})["']?(?:=(?!>[\s"'<])| = )|(?P<option>--[\w.-]{1,200}) +(?!-))"""
 )
 _ASSIGNED: Final = re.compile(r"""\\?"[^"\n]*"|'[^'\n]*'|[^\s&;`'")]*[^\s&;`'"),\\]""")

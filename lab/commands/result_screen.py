@@ -46,6 +46,8 @@ SENTENCES_OF_LOSS: Final = 3
 DEFECT_ROWS: Final = 4
 CRASH_ROWS: Final = 2
 LOGGED_ROWS: Final = 3
+LOG_CONTEXT: Final = re.compile(r"^([A-Z]+ )\[[^\]=]*=[^\]]*\] (?=\S)")
+"""A level and a prefix such as Kafka's ``[ReplicaFetcher replicaId=0, leaderId=1]``, which would fill most of a row."""
 PROMPT: Final = 1
 PROMISE_ROWS: Final = 7  # the longest promise that the settings of a release have
 COLOUR: Final = {Validity.VALID: "green", Validity.UNKNOWN: "yellow", Validity.INVALID: "red"}
@@ -274,7 +276,8 @@ def _are_logs_quoted(summary: Summary) -> bool:
 def _quoted_lines(summary: Summary, screen: Screen) -> list[str]:
     """Render the first unusual log lines, each in one row."""
     lines = summary.logged[:LOGGED_ROWS] if _are_logs_quoted(summary) else ()
-    texts = [f"  {visible_line(line.render())}" for line in lines]
+    shortened = (replace(line, text=LOG_CONTEXT.sub(r"\1", line.text)) for line in lines)
+    texts = [f"  {visible_line(line.render())}" for line in shortened]
     return [cut(text, screen.columns) for text in texts]
 
 

@@ -185,6 +185,16 @@ def test_five_faults_are_shown_with_their_nodes_beside_quoted_logs() -> None:
     assert f"on {'x' * 30}, {'y' * 20}\n" in shown
 
 
+def test_a_quoted_line_spends_its_row_on_the_message() -> None:
+    texts = ("WARN [ReplicaFetcher replicaId=0, leaderId=1, fetcherId=0] Truncating lab-0", "WARN [BUG] index=3")
+    logged = tuple(LoggedKind("broker-a-0", text, 1, is_warning=True) for text in texts)
+    shown = render_screen(
+        verdict(Validity.INVALID), replace(summary(Validity.INVALID, "Lost."), logged=logged), Screen()
+    )
+    assert "WARN Truncating lab-0" in shown
+    assert texts[1] in shown
+
+
 def test_a_fault_that_nobody_noticed_is_named() -> None:
     """Whoever tries a check reads here what it misses."""
     for told, missed in (("", True), ("13-21", False)):

@@ -144,6 +144,7 @@ def test_a_string_is_masked_to_its_end_at_any_depth_of_escaping(secret):
         ("  password: correct horse battery\n  user: ann", "  password: ***\n  user: ann"),
         ("password: 'it''s mine' # ann", "password: '***' # ann"),
         ("Cookie: a=1; session=2 from ann", "Cookie: *** from ann"),
+        ("Client(apiKey=ABC_DEF, apiVersion=1)", "Client(apiKey=***, apiVersion=1)"),
         ("{Password:1234}", "{Password:***}"),
     ],
 )
@@ -171,6 +172,7 @@ DIAGNOSTICS = """
     usage: login <password> <host>
     write `{user: NAME, password: PASSWORD}`, or set {ACCESS_KEY,SECRET_KEY}
     panicked at auth::login
+    RequestHeader(apiKey=BROKER_HEARTBEAT, apiVersion=1)
     Authorization: Bearer missing
 """
 
