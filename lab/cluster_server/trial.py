@@ -4,7 +4,7 @@ which the producer regards as stored is there or was handled."""
 import os
 import re
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
@@ -12,10 +12,10 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
-from checkers.check_names import CheckCode
+from checkers.check_names import CheckCode, is_check_file
 from checkers.programs.observations import FailedSends, Flow, Obstacle
 from checkers.programs.result import FlowFigures, ProgramFinding, parse_programs_result
-from checkers.verdict import Severity
+from checkers.verdict import Severity, Validity, Verdict
 from lab.cluster_server.cluster import Cluster
 from lab.cluster_server.startup import with_spare_hosts
 from lab.errors import PlanError, ProgramError, UnprovenError
@@ -45,7 +45,7 @@ from nodes.terminal import visible
 PROBE_TOPIC: Final = "brokerlab-probe"
 """The lab's own topic if the program creates its own. It shows when the cluster serves."""
 OF_OTHER_CHECKS: Final = "other-checks"
-"""The kind of the finding that has the verdict's reasons, if no finding about the programs explains it."""
+"""The kind of the findings with those reasons of the verdict that no finding about the programs explains."""
 
 
 def with_topic(plan: Plan, topic: str) -> Plan:
@@ -185,15 +185,19 @@ def _started_programs(cluster: Cluster, application: Application, return_s: floa
 
 def _judged_trial(cluster: Cluster) -> TrialResult:
     """Let the checkers judge the recording, and return what their verdict.json says."""
-    verdict_json = cluster.reporter.judge_programs(code_of_plan(cluster.plan)).encode()
+    verdict = cluster.reporter.judge_programs(code_of_plan(cluster.plan))
+    verdict_json = verdict.encode()
     stored = msgspec.json.decode(verdict_json)
     details = (record["details"] for record in stored["records"] if record["checker"] == CheckCode.PROGRAMS_GO_ON)
     result = parse_programs_result(next(details, {}))
     figures = next(iter(result.flows), FlowFigures())
     findings = list(result.findings)
-    if stored["verdict"] != "valid" and not figures.lost and all(one.severity is Severity.NOTE for one in findings):
-        severity = Severity.VIOLATION if stored["verdict"] == "invalid" else Severity.UNDECIDED
-        findings.insert(0, ProgramFinding(OF_OTHER_CHECKS, severity, "\n".join(stored["why"])))
+    failures = [one for one in findings if one.severity is not Severity.NOTE]
+    if figures.lost or failures:
+        is_only_start = not figures.lost and all(one.is_about_start for one in failures)
+        findings += _further_findings(verdict, of_all_checks=is_only_start)
+    elif not verdict:
+        findings.insert(0, _finding_of_checks(verdict.valid, stored["why"]))
     cluster.failed = stored["verdict"] != "valid"
     return TrialResult(
         verdict=stored["verdict"],
@@ -205,6 +209,20 @@ def _judged_trial(cluster: Cluster) -> TrialResult:
         has_created_topic=not cluster.topics,
         report=cluster.report,
     )
+
+
+def _further_findings(verdict: Verdict, *, of_all_checks: bool) -> Iterator[ProgramFinding]:
+    """Yield a finding for each of the user's checks that has not passed. An assessment may accept the keys that
+    consumers skip at their start, so beside those it needs the findings ``of_all_checks`` that are not about keys."""
+    for record in verdict.records:
+        is_about_keys = record.checker in (CheckCode.PROGRAMS_GO_ON, CheckCode.ACKNOWLEDGED_SURVIVE)
+        if not record.valid and (is_check_file(record.checker) or (of_all_checks and not is_about_keys)):
+            yield _finding_of_checks(record.valid, [f"{record.name}: {reason}" for reason in record.reasons])
+
+
+def _finding_of_checks(validity: Validity, reasons: Sequence[str]) -> ProgramFinding:
+    severity = Severity.VIOLATION if validity is Validity.INVALID else Severity.UNDECIDED
+    return ProgramFinding(OF_OTHER_CHECKS, severity, "\n".join(reasons))
 
 
 def _explanation(cluster: Cluster, verdict: str, figures: FlowFigures, findings: Sequence[ProgramFinding]) -> list[str]:

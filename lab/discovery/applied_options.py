@@ -101,6 +101,8 @@ def complete_configuration(
     plan = plan_of_tables(tables, source)
     assumed += _assumed_nodes_sentences(plan, tables.setdefault("cluster", {}))
     tables["cluster"]["system"] = plan.cluster.system  # a path is absolute now
+    if plan.files:
+        tables |= {"files": [*plan.files], "judge": {**tables.get("judge", {}), "add": [*plan.judge.add]}}
 
     value_origins = origins_in(mistake_source(configuration), tables) | option_origins(tables, options)
     settings = _resolve_settings(plan, value_origins)

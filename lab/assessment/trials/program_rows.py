@@ -214,6 +214,6 @@ def _waited_for_healing(fault: ObservedFault, *, is_served: bool) -> bool:
 def lacks_only_risk(event: Event, trial: TrialResult) -> bool:
     """Return whether a run with the user's programs is undecided only because its event put nothing at risk, so that a
     repetition may decide it."""
-    findings = (finding for finding in trial.findings if finding.severity is not Severity.VIOLATION)
+    findings = (finding for finding in trial.findings if not finding.is_about_start)
     doubts = {finding.kind for finding in findings if _leaves_doubt(finding)}
     return doubts <= {NOTHING_AT_RISK} and (bool(doubts) or missing_risk_proof(event, trial) is not None)
