@@ -17,10 +17,10 @@ def checks_in(files: Iterable[UserFile]) -> dict[str, UserCheck]:
 
 
 def _results(file: UserFile, check: Any, result: object) -> Iterator[object]:
-    """Yield the items of what a check has returned. One with `yield` may return a list, too."""
+    """Yield the items of what a check has returned. One with `yield` may also return a list or True."""
     if isinstance(result, Generator):
         result = yield from result
-        if result is None:
+        if result is None or result is True:
             return
     if isinstance(result, str | Mapping) or not isinstance(result, Iterable):
         raise file.wrong_result(check, result, "`yield` or a list of strings")

@@ -178,3 +178,9 @@ def test_the_check_of_a_stored_run_is_executed_only_on_request():
     assert "--checker mine.py" in " ".join(lab("show", run, "mine.py").stdout.split())
     assert not Path("executed").exists()
     assert checked(run, "--checker", "mine.py")[0] == "valid"
+
+
+@pytest.mark.parametrize(("result", "verdict"), [("True", "valid"), ("False", "unknown"), ("['late']", "invalid")])
+def test_a_check_with_yield_may_also_return_a_result(result, verdict):
+    Path("mine.py").write_text(f"def check(rows, faults):\n    yield from ()\n    return {result}\n")
+    assert checked(history(SOUND), "--checker", "mine.py")[0] == verdict
