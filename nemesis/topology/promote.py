@@ -9,7 +9,8 @@ from nemesis.effects import Effect, Effects, Need
 from nemesis.fault import Done, FaultError, Proof
 from nemesis.kind import Kind
 from nemesis.parsing.request import FaultSpec, Request
-from nemesis.targets import resolve
+from nemesis.recorded_choices import recorded_choices
+from nemesis.targets import ROLE_WORDS, resolve
 from nemesis.waiting import RepeatUntilTimeout
 from nemesis.world import Role, RoleReport, World
 
@@ -33,6 +34,9 @@ class Promote:
         del fault_id
         roles = await world.roles.roles()
         nodes = resolve(self.asked, roles, world.rng)
+        is_any_slave = ROLE_WORDS.get(self.asked) is Role.SLAVE and not recorded_choices(world.rng).targets
+        if is_any_slave and (preferred := _slaves_without_master(roles)) and nodes[0] not in preferred:
+            nodes = resolve(self.asked, preferred, world.rng)
         for node in nodes:
             report = roles[node]
             if report.role is not Role.SLAVE or not report.alive:
@@ -63,6 +67,13 @@ class Promote:
         """Return success, since a promotion is permanent and leaves no healing to verify."""
         del world
         return Proof.of(True)
+
+
+def _slaves_without_master(roles: Mapping[str, RoleReport]) -> dict[str, RoleReport]:
+    """Return the living slaves of the groups in which no master answers."""
+    living = [report for report in roles.values() if report.alive]
+    with_master = {report.group for report in living if report.role is Role.MASTER}
+    return {report.node: report for report in living if report.role is Role.SLAVE and report.group not in with_master}
 
 
 def _role_evidence(report: RoleReport | None) -> dict[str, object]:

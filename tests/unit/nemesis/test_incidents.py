@@ -442,3 +442,11 @@ def test_a_second_line_that_was_plugged_in_a_moment_ago_is_one():
     assert run(fake, "unplug:master")[0].verified is Verified.TRUE
     fake.world.cables.plugged = lambda host: (True, False)
     assert "only one network interface" in str(run(fake, "unplug:master")[0].evidence)
+
+
+@pytest.mark.parametrize("group", ["broker-a", "broker-b"])
+def test_a_promotion_prefers_the_group_that_has_lost_its_master(group):
+    fake = FakeWorld()
+    run(fake, f"destroy:{group}/master")
+    run(fake, "promote:slave")
+    assert fake.role_reports.of[f"{group}-1"][0] is Role.MASTER
