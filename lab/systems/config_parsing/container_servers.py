@@ -4,6 +4,7 @@ import posixpath
 import re
 from collections.abc import Callable, Container, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from itertools import dropwhile
 from typing import Final
 
 from lab.findings.omission import Omission
@@ -269,7 +270,14 @@ class Images:
         for words in reversed(start.commands):
             if IMAGE_SCRIPT.search(words[0].text) and not words[0].text.startswith("-"):
                 return [word for word in words[1:] if not word.text.endswith(".sh")]
-        return start.commands[0] if _is_bare(start) else unknown_call(start)[1:]
+        if _is_bare(start):
+            return start.commands[0]
+        return [*dropwhile(lambda word: _is_for_script(start, word.text), unknown_call(start)[1:])]
+
+
+def _is_for_script(start: Start, argument: str) -> bool:
+    """Return whether an unknown program's argument, such as `primary` or `db:6379`, is neither a file nor an option."""
+    return re.fullmatch(r"\w[\w-]*|[\w.-]+:\d+", argument) is not None and start.file(argument) is None
 
 
 def _is_bare(start: Start) -> bool:

@@ -19,10 +19,16 @@ _VENDORS_TOOL: Final = re.compile(
     r"mqadmin|mqproxy|tools\.sh|nats|(?:redis|valkey)-(?:cli|benchmark)|rabbitmq(?:ctl|admin|-\w+)"
     r"|(?:kafka|connect|zookeeper)-.*|.*exporter"
 )
-_UTILITY: Final = re.compile(r"sleep|tail|true|exit|wait|(?:ba|a|da)?sh|curl|wget|nc|tar|rsync|find|date|gzip|crond?")
+_UTILITY: Final = re.compile(
+    r"cub|sleep|tail|true|exit|wait|(?:ba|a|da)?sh|curl|wget|nc|tar|rsync|find|date|gzip|crond?"
+)
 _PORT_WAIT: Final = re.compile(r"(?:\S*/)?wait-for(?:-it)?(?:\.sh)?(?: (?:--?\w[\w=]*|(?:[^\s:]+:)?\d+))+")
 """The usual script that waits for a port, without a command that it starts afterwards."""
 _FILE_OR_KEYS: Final = re.compile(r"(?:key|trust)store|\.(?:jsonl?|csv|txt|sh|ya?ml|jks|p12|pem)$")
+_APPLICATION: Final = re.compile(
+    r"java (?:\S+ )*-jar (?!\S*broker|(?:\S*/)?(?:kafka|rocketmq))|(?:node|npm|yarn|dotnet|gunicorn|uvicorn|celery) "
+)
+_SETUP: Final = re.compile(r"(?:init|seed|setup|import|migrate)(?:[-_](?:data|db))?")
 _SCRIPT: Final = re.compile(r"/|\.(?:sh|py)$")
 _SERVER_FILE: Final = re.compile(r"(?:broker|server|nats|rabbitmq|redis|valkey)[^/]*\.(?:conf|properties)$")
 
@@ -80,14 +86,28 @@ def calls_wrapper(start: Start, program: str) -> bool:
 
 
 def is_equipped_as_server(start: Start) -> bool:
-    """Return whether a container has a server's file, or a volume for data, or belongs to a StatefulSet."""
+    """Return whether a container has a server's file, belongs to a StatefulSet, or has a volume for data and is no
+    client."""
     resource = start.workload.resource
     paths = [*start.paths("*"), *(word.text for word in unknown_call(start))]
     return (
         (resource is not None and resource.kind == "StatefulSet")
         or any(map(_SERVER_FILE.search, paths))
-        or has_data_volume(start.container)
+        or (has_data_volume(start.container) and not _is_client(start))
     )
+
+
+def _is_client(start: Start) -> bool:
+    """Return whether a container's only command is that of an application, or a setup script such as `seed.sh` in a
+    service of Compose that is named alike and publishes no port."""
+    if len(start.commands) != 1:
+        return False
+    (words,) = start.commands
+    if _APPLICATION.match(" ".join([_name(words), *(word.text for word in words[1:])])):
+        return True
+    if start.workload.resource is not None or start.container.published or words[1:]:
+        return False
+    return bool(_SETUP.fullmatch(_name(words).partition(".")[0]) and _SETUP.search(start.workload.name))
 
 
 def unjudged_container(start: Start, *, may_be_server: bool) -> Omission:

@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from lab.audit.sources import AuditOptions, audit_source
 from lab.systems.rocketmq.deployment.cluster import read_cluster, write_cluster
 from lab.systems.rocketmq.rules import findings
 from tests.unit.lab.audit.clusters import audit_of_folder
@@ -176,3 +177,39 @@ def test_a_saved_topology_keeps_the_level_and_the_fix_of_a_line(tmp_path):
     saved.write_text(write_cluster(audited(tmp_path, workload("mq", IMAGE, START), text=text).nodes))
     doubts = {(one.level, one.change) for one in findings(read_cluster(saved)) if one.kind == "doubtful-line"}
     assert doubts == {("note", "correct it"), ("error", "move the comment to a line of its own")}
+
+
+@pytest.mark.parametrize(
+    ("script", "kind", "level"),
+    [
+        ("java -Xmx1g -jar app.jar", "Deployment", "note"),
+        ("java -jar app.jar", "StatefulSet", "warning"),
+        ("java -jar lib/rocketmq-broker.jar", "Deployment", "warning"),
+        ("/opt/boot & java -jar app.jar", "Deployment", "warning"),
+        ("/seed.sh", "Deployment", "warning"),
+    ],
+)
+def test_a_data_volume_does_not_make_a_server_of_an_application(tmp_path, script, kind, level):
+    other = workload("seed", "shop/order-rocketmq:1", script, kind=kind, mounts=["data"])
+    assert unread(audited(tmp_path, workload("mq", IMAGE, START), other)) == [level]
+
+
+@pytest.mark.parametrize(
+    ("name", "command", "ports", "clusters"),
+    [
+        ("seed", "/seed.sh", [], 1),
+        ("seed", "/seed.sh", ["6380:6379"], 2),
+        ("seed", "/boot.sh", [], 2),
+        ("jobs", "/init.sh", [], 2),
+    ],
+)
+def test_a_setup_service_is_no_second_cluster(tmp_path, name, command, ports, clusters):
+    main = {"image": "redis:7.2", "command": "redis-server --appendonly yes"}
+    other = {"image": "redis:7.2", "command": command, "ports": ports, "volumes": ["./files:/data"]}
+    (tmp_path / "compose.yaml").write_text(f"services:\n  main: {json.dumps(main)}\n  {name}: {json.dumps(other)}\n")
+    assert len(audit_source(tmp_path, AuditOptions()).clusters) == clusters
+
+
+def test_a_scripts_own_arguments_are_not_the_servers_file(tmp_path):
+    server = workload("mq", "valkey/valkey:9.1.0", "/opt/boot primary mq:6379 /conf/valkey.conf")
+    assert "ephemeral-store" in errors(audited(tmp_path, server, text="dir /data\nappendonly yes", file="valkey.conf"))
