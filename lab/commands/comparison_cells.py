@@ -10,12 +10,13 @@ from lab.batch.comparison.combinations import Combination, combinations, unchose
 from lab.batch.comparison.fitting import Draft, fitted
 from lab.commands.run_and_judge import tables_to_run
 from lab.errors import LabError, PlanError, SetupError
-from lab.plan_checks.options import RunOptions
+from lab.plan_checks.options import RunOptions, option_origins
 from lab.plans.mistakes import Mistake, refusal
 from lab.plans.plan_from_tables import VARY
 from lab.plans.planfile import stands_for_default_plan
 from lab.plans.shipped_plans import find_plan
 from lab.plans.toml_reader import read_source
+from lab.settings.assignments import slots_in
 from lab.systems.registry import product_of
 
 
@@ -35,7 +36,7 @@ def varied_by_plan(path: Path | None) -> list[str]:
 def cell_drafts(
     path: Path | None, options: RunOptions, vary: Sequence[str], seed_count: int = 1
 ) -> tuple[list[Draft], list[str]]:
-    """Return the cells, and a sentence for those that are left out. A single run is one cell. Raises PlanError."""
+    """Return the cells, and sentences about what is left out. A single run is one cell. Raises PlanError."""
     of_plan = varied_by_plan(path)
     texts = [*unchosen(of_plan, vary, options), *vary]
     combined = combinations(texts, options, seed_count, partial(_is_setting, path, options))
@@ -50,7 +51,21 @@ def cell_drafts(
             else draft
             for draft in drafts
         ]
-    return fitted(drafts)
+    cells, about_left_out = fitted(drafts)
+    return cells, [*about_left_out, *_replaced_settings(path, options, drafts[0])]
+
+
+def _replaced_settings(path: Path | None, options: RunOptions, draft: Draft) -> Iterator[str]:
+    """Yield a sentence for each --set that a varied setting replaces, as `brokerRole` does `master.brokerRole`."""
+    if not options.settings:
+        return
+    unvaried, _ = tables_to_run(path, replace(draft.combination.options, settings=options.settings))
+    replaced = set(slots_in(unvaried)) - set(slots_in(draft.tables))
+    varied = draft.combination.options.settings[len(options.settings) :]
+    replaced.update(option_origins(draft.tables, RunOptions(settings=varied)))
+    for setting in options.settings:
+        if not replaced.isdisjoint(option_origins(unvaried, RunOptions(settings=(setting,)))):
+            yield f"Left out: --set {setting.partition('=')[0].strip()}, since the varied values replace it."
 
 
 @contextmanager

@@ -39,7 +39,7 @@ from lab.plan_checks.machine import refuse_lacking
 from lab.plan_checks.options import RunOptions
 from lab.plans.plan import Plan
 from lab.plans.system_names import release_text
-from lab.run.foreign_programs import may_share_resources, render_foreign_programs
+from lab.run.foreign_programs import needs_own_machine, render_foreign_programs
 from lab.run.run_size import JUDGING_BYTES, MB, run_size
 from lab.settings.sentences import shown_settings
 from lab.show import progress_display
@@ -85,7 +85,7 @@ def run_comparison(
     if runs_here and not is_simulated:
         enter_namespace()
     cells = _checked_cells(drafts, asked.seed_count, runs_here=runs_here)
-    if execution.is_admitted and any(_needs_own_machine(cell.first_plan) for cell in cells):
+    if execution.is_admitted and any(needs_own_machine(cell.first_plan) for cell in cells):
         execution = replace(execution, jobs=1)
     elif is_simulated and asked.jobs is None:
         execution = replace(execution, jobs=simulations_at_once(demands=[cell.demand for cell in cells]))
@@ -110,12 +110,6 @@ def run_comparison(
         return code, render_json(comparison) if as_json else render_csv(comparison)
     table = render_text(comparison, shutil.get_terminal_size().columns)
     return code, f"{table}\n\npage: {page} (also .csv and .json)"
-
-
-def _needs_own_machine(plan: Plan) -> bool:
-    """Return whether another run at the same time could change the verdict of this plan. That includes each bound: a
-    longer outage also means more failed sends and redeliveries."""
-    return bool(plan.judge.bounds) or may_share_resources(plan)
 
 
 def _checked_cells(drafts: Sequence[Draft], seed_count: int, *, runs_here: bool) -> list[_CheckedCell]:

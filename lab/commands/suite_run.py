@@ -16,7 +16,8 @@ from lab.errors import ExitCode, PlanError, SetupError
 from lab.plan_checks.checked_plan import check_plan
 from lab.plan_checks.options import RunOptions
 from lab.plans.plan import Plan
-from lab.run.foreign_programs import render_foreign_programs
+from lab.recording.phases import Phase
+from lab.run.foreign_programs import needs_own_machine, render_foreign_programs
 from lab.show import progress_display
 from nodes.compiled import digest
 
@@ -77,6 +78,8 @@ def run_suite(
 
 def _with_demand(cell: Cell, plan: Plan) -> Cell:
     """Return the cell with what its runs need of the machine. If its plan is refused, its run reports that."""
+    if needs_own_machine(plan):
+        cell = replace(cell, is_alone=True, alone_through=Phase.JUDGING)
     try:
         return replace(cell, demand=plan_demand(check_plan(plan)))
     except (PlanError, SetupError):

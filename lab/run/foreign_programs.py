@@ -34,7 +34,13 @@ def render_before_batch(plan: Plan) -> list[str]:
     return [*render_foreign_programs(plan), *service_sentences]
 
 
-def may_share_resources(plan: Plan) -> bool:
+def needs_own_machine(plan: Plan) -> bool:
+    """Return whether another run at the same time could change the verdict of this plan. That includes each bound: a
+    longer outage also means more failed sends and redeliveries."""
+    return bool(plan.judge.bounds) or _may_share_resources(plan)
+
+
+def _may_share_resources(plan: Plan) -> bool:
     """Return whether two runs of a plan at once could collide: the user's commands and code may use fixed paths, and
     a webhook has a fixed port."""
     has_commands = any(_monitor_sentences(plan)) or any(_step_sentences(plan))

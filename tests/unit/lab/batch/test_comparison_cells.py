@@ -8,9 +8,11 @@ from click.testing import CliRunner
 
 from lab.batch.comparison.combinations import combinations
 from lab.batch.comparison.equal_faults import without_promotions
+from lab.batch.suite_cells import Cell
 from lab.commands.cli import main
 from lab.commands.comparison_cells import cell_drafts
 from lab.commands.run_and_judge import plan_of
+from lab.commands.suite_run import _with_demand
 from lab.errors import ExitCode, PlanError
 from lab.generator.faults import fault_schedule
 from lab.plan_checks.drawn_groups import DRAWN_GROUPS
@@ -113,3 +115,22 @@ def test_faults_hit_one_group_or_the_result_says_that_they_may_not(plan, groups,
 
 def test_the_table_of_modes_names_what_a_synchronous_pair_needs():
     assert any("inSyncReplicas=2" in remark for remark in json.loads(dry_run("which-mode").stdout)["remarks"])
+
+
+@pytest.mark.parametrize(
+    ("fixed", "varied", "count"),
+    [
+        ("master.brokerRole=SYNC_MASTER", "brokerRole=ASYNC_MASTER,SYNC_MASTER", 1),
+        ("slave.flushDiskType=SYNC_FLUSH", "flushDiskType=ASYNC_FLUSH,SYNC_FLUSH", 1),
+        ("flushDiskType=SYNC_FLUSH", "slave.flushDiskType=ASYNC_FLUSH,SYNC_FLUSH", 0),
+    ],
+)
+def test_a_setting_that_the_varied_values_replace_is_named(fixed, varied, count):
+    _, left_out = cell_drafts(Path("baseline"), RunOptions(settings=(fixed, "load.rate=9")), [varied])
+    assert len(left_out) == count
+
+
+@pytest.mark.parametrize(("settings", "is_alone"), [((), False), (("judge.bounds.rto_s=9",), True)])
+def test_a_scenario_with_a_bound_runs_alone_like_such_a_cell(settings, is_alone):
+    plan = plan_of(Path("kill-restart"), RunOptions(settings=settings))
+    assert _with_demand(Cell("S", "", "sync", expected="valid", seed=1, rate=9), plan).is_alone is is_alone
