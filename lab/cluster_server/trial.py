@@ -44,6 +44,7 @@ from nodes.terminal import visible
 
 PROBE_TOPIC: Final = "brokerlab-probe"
 """The lab's own topic if the program creates its own. It shows when the cluster serves."""
+_CHECKS_OF_KEYS: Final = (CheckCode.PROGRAMS_GO_ON, CheckCode.ACKNOWLEDGED_SURVIVE, CheckCode.LOSS_PER_FAULT)
 OF_OTHER_CHECKS: Final = "other-checks"
 """The kind of the findings with those reasons of the verdict that no finding about the programs explains."""
 
@@ -215,7 +216,7 @@ def _further_findings(verdict: Verdict, *, of_all_checks: bool) -> Iterator[Prog
     """Yield a finding for each of the user's checks that has not passed. An assessment may accept the keys that
     consumers skip at their start, so beside those it needs the findings ``of_all_checks`` that are not about keys."""
     for record in verdict.records:
-        is_about_keys = record.checker in (CheckCode.PROGRAMS_GO_ON, CheckCode.ACKNOWLEDGED_SURVIVE)
+        is_about_keys = record.checker in _CHECKS_OF_KEYS
         if not record.valid and (is_check_file(record.checker) or (of_all_checks and not is_about_keys)):
             yield _finding_of_checks(record.valid, [f"{record.name}: {reason}" for reason in record.reasons])
 
