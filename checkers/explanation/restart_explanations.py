@@ -60,7 +60,7 @@ def failure_texts(facts: Facts, failures: Sequence[FailedStart]) -> list[str]:
         return []
     first, *others = failures
     alike = [other.node for other in others if other.line == first.line]
-    texts = [first.sentence, first.quotation, f"The same holds for {joined(alike)}." if alike else ""]
+    texts = [first.sentence, first.quotation, f"{joined(alike)} did not come back either." if alike else ""]
     texts += [f"{other.sentence} {other.quotation}" for other in others if other.node not in alike]
     window = next((window for window in facts.windows if window.id == first.fault and window.roll), None)
     window = None if first.awaited else window
@@ -129,9 +129,10 @@ def operator_restart_text(facts: Facts) -> str:
     groups = [hang.group for hang in restart.hangs]
     waited_s = min(hang.waited_s for hang in restart.hangs)
     names = joined([group or "The cluster" for group in groups], 3)
+    without_recovery = "The run ended too early to show the effect." if restart.is_cut_short else "That did not help."
     sentences = [
         f"{names} had not recovered after {waited_s:.0f} s without a fault, so the lab restarted all nodes.",
-        "The cluster recovered only then." if restart.cured.issuperset(groups) else "That did not help.",
+        "The cluster recovered only then." if restart.cured.issuperset(groups) else without_recovery,
     ]
     if restart.doubtful:
         sentences.append(f"{many(restart.doubtful, 'message')} went missing, perhaps only by this restart.")

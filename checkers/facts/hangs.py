@@ -86,7 +86,7 @@ def _restart_summary(facts: Facts, hangs: tuple[Hang, ...], may_be_lost_by_resta
     """Return which hung groups the lab's restart brought back, and how many of the lost sends it may have cost."""
     doubtful_count = int(np.count_nonzero(may_be_lost_by_restart[_proven_lost_sends(facts)]))
     recovered_groups = frozenset(hang.group for hang in hangs if _has_group_recovered(facts, hang.group))
-    return OperatorRestart(hangs, recovered_groups, doubtful_count)
+    return OperatorRestart(hangs, recovered_groups, doubtful_count, is_cut_short=not facts.span.drained)
 
 
 def _is_less_conclusive(after: Facts, before: Facts) -> bool:

@@ -34,6 +34,7 @@ class OperatorRestart:
     hangs: tuple[Hang, ...]
     cured: frozenset[str]
     doubtful: int
+    is_cut_short: bool = False  # the run ended while the lab still waited for the result
 
 
 @dataclass(frozen=True, slots=True, eq=False)

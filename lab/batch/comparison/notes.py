@@ -16,7 +16,9 @@ def footnotes(comparison: Comparison) -> Footnotes:
     runs = [(cell.label, run) for cell in comparison.cells for run in cell.runs]
     causes = footnotes_of((label, run.outcome) for label, run in runs).causes
     refusals = (
-        f"{label}, seed {run.seed}: not run: {run.outcome.reason}" for label, run in runs if not run.outcome.ran
+        f"{label}, seed {run.seed}: not run: {' '.join(run.outcome.reason.split())}"
+        for label, run in runs
+        if not run.outcome.ran
     )
     of_all = list(_remarks_of_table(comparison))
     remarks = shared_remarks((cell.label, [*of_all, *_remarks_of_cell(cell)]) for cell in comparison.cells)
