@@ -9,6 +9,8 @@ import numpy as np
 
 from checkers.check_names import CheckCode
 from checkers.explanation.affected_servers import groups_of_sends
+from checkers.explanation.consumer_explanations import POSITION_REUSED
+from checkers.explanation.loss_consequences import places_of_sends
 from checkers.facts.facts import Facts
 from checkers.node_logs.traces import LOST, Matches
 from checkers.verdict import Anomaly
@@ -29,6 +31,9 @@ _FINDINGS_BY_CHECK: Final[Mapping[str, tuple[str, ...]]] = {
     CheckCode.NO_DIRTY_READS: ("dirty-read", "vanished-read", *_UNACKNOWLEDGED_READS),
 }
 """The findings in a queue whose messages have moved to other positions."""
+_READ_ELSEWHERE: Final = ("duplicated", "fresh", "cross-queue")
+"""The findings about a record at which another message's entry points."""
+_OF_REUSED_POSITION: Final = ("inconsistent-offsets", "unacked-dirty-read")
 
 
 class _Shift(NamedTuple):
@@ -46,11 +51,22 @@ class OffsetShifts:
         """`matches` pairs the evidence of each incident with the defects that fit it."""
         self._facts = facts
         self._shifts = list(_shifts(facts, matches))
+        self._overwriting_values = set(_overwriting_values(facts, matches))
+        reusing = (trace for trace, defects in matches if defects and trace.cause == POSITION_REUSED)
+        self._reused_places = places_of_sends(facts, [row for trace in reusing for row in trace.rows])
 
     def explain(self, check: str, violation: Anomaly) -> bool:
         """Tell whether a violation is about offsets that a known defect had changed by then."""
-        times = [shift.time for shift in self._shifts if _is_in_place(shift, violation)]
-        if not times or violation.type not in _FINDINGS_BY_CHECK.get(check, ()):
+        if violation.type in _READ_ELSEWHERE:
+            return bool(violation.values) and self._overwriting_values.issuperset(violation.values)
+        places = {(violation.scope, offset) for offset in violation.offsets}
+        if violation.type in _OF_REUSED_POSITION and places and places <= self._reused_places:
+            return True
+        if violation.type not in _FINDINGS_BY_CHECK.get(check, ()):
+            return False
+        if not self._overwriting_values.isdisjoint(violation.values):  # it keeps its own offset in another queue
+            return True
+        if not (times := [shift.time for shift in self._shifts if _is_in_place(shift, violation)]):
             return False
         if violation.type in _UNACKNOWLEDGED_READS:
             return all(self._may_have_moved(value, min(times)) for value in violation.values)
@@ -86,6 +102,21 @@ def _shifts(facts: Facts, matches: Matches) -> Iterator[_Shift]:
         if fault_times := [fault.begin for fault in trace.faults if fault.begin >= since]:
             for group in groups_of_sends(facts, list(trace.rows)):
                 yield _Shift(group, min(fault_times), _first_offsets(facts, group, since))
+
+
+def _overwriting_values(facts: Facts, matches: Matches) -> Iterator[str]:
+    """Yield the messages whose records have replaced others for which a defect has kept the entries."""
+    parts = {
+        (group, offsets)
+        for trace, defects in matches
+        for defect in defects
+        for offsets in defect.overwritten
+        for group in groups_of_sends(facts, list(trace.rows))
+    }
+    for group, offsets in parts:
+        for dump in facts.replicas.final.get(group, ()):
+            values = dump.value[(dump.offset >= offsets.start) & (dump.offset < offsets.stop) & (dump.value >= 0)]
+            yield from (facts.history.values[value] for value in values.tolist())
 
 
 def _first_offsets(facts: Facts, group: str, since: int) -> dict[str, int]:

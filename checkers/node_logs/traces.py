@@ -217,6 +217,7 @@ class Recognized:
     shifts_positions: bool = False  # True if the other messages of the group get new positions in their queues
     removes_topic: bool = False  # True if a group that it leaves `UNREACHABLE` has lost its topic
     shifted_since: int | None = None  # the messages sent since then may have moved; by default since the first lost one
+    overwritten: Sequence[range] = ()  # the log offsets whose records may also be read in other queues
 
 
 Recognizer = Callable[[LossTrace], Sequence[Recognized]]

@@ -54,7 +54,11 @@ def _matches(losses: Iterable[KnownLoss], trace: LossTrace) -> Iterator[Recogniz
         if isinstance(evidence, IndexGaps):
             if explain_all_messages(gaps, trace):
                 shifts = (gap.shifted_since for gap in evidence.gaps if gap.shifted_since is not None)
-                yield replace(_recognized(loss, evidence.gaps[0].lines), shifted_since=min(shifts, default=None))
+                yield replace(
+                    _recognized(loss, evidence.gaps[0].lines),
+                    shifted_since=min(shifts, default=None),
+                    overwritten=[gap.overwritten for gap in evidence.gaps if gap.overwritten],
+                )
         elif evidence is not None:
             yield _recognized(loss, evidence)
 

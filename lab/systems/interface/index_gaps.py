@@ -16,6 +16,7 @@ class IndexGap(NamedTuple):
     lines: Sequence[LogEntry]
     shifts_positions: bool = False  # later messages take the free positions, so readers may skip as many of those
     shifted_since: int | None = None  # the beginning of a fault after which entries are wrong, even before the gap
+    overwritten: range = range(0)  # the log offsets at which entries of any queue point at records that replaced theirs
 
 
 @dataclass(frozen=True, slots=True)

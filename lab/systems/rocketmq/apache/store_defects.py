@@ -161,8 +161,14 @@ def indexed_uncommitted(trace: LossTrace) -> IndexGaps | None:
                 if is_of_recovered_log and kept < recovery.queues_end:
                     behind = [copy for copy in copies if copy.sent > recovery.stopped and copy.log_offset >= kept]
                     most = math.ceil((recovery.queues_end - kept) / max(trace.record_bytes, _SMALLEST_RECORD_BYTES))
-                    lines = (truncation, *recovery.lines)
-                    gaps.append(IndexGap(node, behind[:most], lines, shifted_since=recovery.stopped))
+                    gap = IndexGap(
+                        node,
+                        behind[:most],
+                        (truncation, *recovery.lines),
+                        shifted_since=recovery.stopped,
+                        overwritten=range(kept, recovery.queues_end),
+                    )
+                    gaps.append(gap)
     return IndexGaps.of(gaps)
 
 
