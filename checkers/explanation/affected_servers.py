@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import cache, partial
+from itertools import combinations
 
 import numpy as np
 
@@ -14,6 +15,7 @@ from checkers.explanation.fork_traces import FORK_FINDINGS, differences
 from checkers.explanation.loss_traces import INDEX_MISMATCH
 from checkers.explanation.term_traces import TABLES_DIFFER, TERM_FINDINGS, TWO_LEADERS
 from checkers.facts.facts import Facts
+from checkers.facts.replica_dumps import Dump
 from checkers.facts.restarts import FAILED_START
 from checkers.history.columns import Int, Mask
 from checkers.node_logs import traces
@@ -36,6 +38,7 @@ class AffectedServers:
         self._diverged_groups = _groups_diverged_only_in(facts, may_lack)
         self._unindexed_groups = groups_of_sends(facts, is_unindexed)
         self._wrong_entries = cache(partial(_wrongly_indexed_records, facts, may_lack, is_unindexed))  # rarely needed
+        self._altered_groups = cache(partial(_groups_with_altered_records, facts, may_lack))
 
     def explain(self, check: str, violation: Anomaly) -> bool:
         """Tell whether a known defect explains a violation whose scope names a node or a replica group."""
@@ -48,7 +51,10 @@ class AffectedServers:
             return any((group, offset) in self._wrong_entries() for offset in violation.offsets)
         if check == CheckCode.POSITIONS_GO_FORWARD and violation.type.startswith("queue-"):
             return group in self._diverged_groups | self._unindexed_groups
-        return check in (CheckCode.REPLICAS_AGREE, CheckCode.POSITIONS_GO_FORWARD) and group in self._diverged_groups
+        if check != CheckCode.REPLICAS_AGREE or group not in self._diverged_groups:
+            return False
+        is_of_records = violation.type in (*FORK_FINDINGS, "bad-checksum", "hole")
+        return not is_of_records or group not in self._altered_groups()
 
     def _is_part_of(self, trace: LossTrace, violation: Anomaly) -> bool:
         """Tell whether a finding about a node is a traced incident, or came before the node had started after it."""
@@ -92,15 +98,21 @@ def _sends_of(facts: Facts, recognized: Sequence[LossTrace], *outcomes: str) -> 
 def _wrongly_indexed_records(facts: Facts, may_lack: Mask, is_unindexed: Mask) -> set[tuple[str, int]]:
     """Return the group and the log offset of each record whose wrong index entry follows from defects.
 
-    These are the records in a queue that may lack messages, the unindexed ones, and those that were not acknowledged
-    and are missing in the same index, since traces have only acknowledged messages.
+    These are the unindexed records, and those that were not acknowledged and are missing in the same index, since
+    traces have only acknowledged messages. A lost message that is still in a log may also displace the later records
+    of its queue.
     """
     sends = facts.history.sends
     unaffected = sends.value[facts.is_acknowledged_by_send & ~is_unindexed & ~may_lack]
+    first_affected = sends.invoked[may_lack].min(initial=len(facts.history))
+    earlier = sends.value[facts.is_acknowledged_by_send & (sends.returned < first_affected)]
     records: set[tuple[str, int]] = set()
     for group in groups_of_sends(facts, may_lack | is_unindexed):
-        for dump in facts.replicas.final.get(group, ()):
-            is_explained = np.isin(dump.queue, facts.send_queue[may_lack])
+        dumps = facts.replicas.final.get(group, ())
+        is_still_stored = any(np.isin(sends.value[may_lack], dump.value).any() for dump in dumps)
+        for dump in dumps:
+            is_later = np.isin(dump.queue, facts.send_queue[may_lack]) & ~np.isin(dump.value, earlier)
+            is_explained = is_later & is_still_stored
             is_explained |= (dump.indexed == 0) & ~np.isin(dump.value, unaffected)
             records.update((group, offset) for offset in dump.offset[is_explained].tolist())
     return records
@@ -120,3 +132,25 @@ def _replicas_agree_on(facts: Facts, group: str, values: Int) -> bool:
         stored = replica.value[np.isin(replica.value, values)].tolist()
         distinct_orders.add(tuple(dict.fromkeys(stored)))
     return len(distinct_orders) <= 1
+
+
+def _groups_with_altered_records(facts: Facts, is_affected: Mask) -> set[str]:
+    """Return the groups in which the record of an acknowledged send that is not marked fails its checksum, or differs
+    between replicas. Retried sends are left out, since two leaders may each have written a record."""
+    sends = facts.history.sends
+    values = sends.value[facts.is_acknowledged_by_send & ~is_affected & (sends.attempts <= 1)]
+    return {
+        group
+        for group, dumps in facts.replicas.final.items()
+        if any(np.isin(dump.value[dump.checksum == 0], values).any() for dump in dumps)
+        or any(np.isin(_values_stored_differently(*pair), values).any() for pair in combinations(dumps, 2))
+    }
+
+
+def _values_stored_differently(left: Dump, right: Dump) -> Int:
+    """Return the messages whose first records in two logs have the same offset, but another content or term."""
+    values, in_left, in_right = np.intersect1d(left.value, right.value, return_indices=True)
+    differs = (left.digest[in_left] != right.digest[in_right]) | (left.size[in_left] != right.size[in_right])
+    differs |= left.epoch[in_left] != right.epoch[in_right]
+    different: Int = values[differs & (left.offset[in_left] == right.offset[in_right])]
+    return different

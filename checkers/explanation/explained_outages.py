@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from typing import Final, NamedTuple
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any, Final, NamedTuple
 
 import numpy as np
 
 from checkers.check_names import CheckCode
+from checkers.checks.service.consumer_standstill import DELIVERY
 from checkers.checks.service.progress_with_quorum import NEVER_RECOVERED, PROVEN_STALLS
+from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
+from checkers.facts.fault_groups import has_independent_groups
 from checkers.facts.restarts import FAILED_START
 from checkers.history.columns import NEVER
 from checkers.node_logs.traces import AFTER_CRASH, STALLED, UNREACHABLE, LossTrace, Matches
@@ -36,6 +39,7 @@ class ExplainedOutages:
     """The times in which known defects kept groups from serving."""
 
     def __init__(self, facts: Facts, matches: Matches) -> None:
+        self._meta = facts.history.meta
         self._event_times = facts.history.events.time
         self._spans: list[_Span] = []
         self._without_topic: list[_Span] = []
@@ -50,6 +54,8 @@ class ExplainedOutages:
         """Return whether each outage that fails a check of progress, downtime or latency lies in such a time."""
         if record.checker == CheckCode.PROGRESS_WITH_QUORUM:
             outages = list(_stalls_and_hangs(record))
+        elif any(map(self._exceeds_bound_anyway, _downtimes_of_failed_faults(record))):
+            return False
         else:  # a bound may be exceeded because of any stall
             outages = [*long_downtimes(record), *self._unmatched_outages()]
         return bool(self._spans) and all(any(map(outage.overlaps, self._spans)) for outage in outages)
@@ -60,6 +66,17 @@ class ExplainedOutages:
             return False
         time = int(self._event_times[max(violation.ops)])
         return any(map(_Span(violation.scope, time, time).overlaps, self._without_topic))
+
+    def _exceeds_bound_anyway(self, downtime: Mapping[str, Any]) -> bool:
+        """Tell whether a downtime is too long even without the times in which defects kept its group from serving."""
+        operation, _, name = downtime["scope"].partition(" ")
+        allowed_s = self._meta.bounds.consumer_rto_s if operation == DELIVERY else self._meta.bounds.rto_s
+        if allowed_s is None:
+            return False
+        group = split_queue(name).group if "/" in name else name
+        begin_s, end_s = downtime["certain"]
+        down = _Span(group if has_independent_groups(self._meta) else "", begin_s * 1e9, end_s * 1e9)
+        return bool(downtime["rto"][0] - _covered_ns(down, self._spans) / 1e9 > allowed_s)
 
     def _unmatched_outages(self) -> Iterator[_Span]:
         for trace in self._unmatched:
@@ -121,6 +138,22 @@ def _stalls_and_hangs(record: Record) -> Iterator[_Span]:
     for anomaly in record.anomalies:
         if anomaly.type == NEVER_RECOVERED and anomaly.severity is Severity.VIOLATION:
             yield _Span(anomaly.scope, NO_END, NO_END)
+
+
+def _covered_ns(outage: _Span, spans: Iterable[_Span]) -> float:
+    """Return how much of an outage lies in some spans of its group."""
+    covered_ns, counted_until = 0.0, outage.begin
+    for span in sorted(filter(outage.overlaps, spans), key=lambda span: span.begin):
+        end = max(counted_until, min(span.end, outage.end))
+        covered_ns += end - max(span.begin, counted_until)
+        counted_until = end
+    return covered_ns
+
+
+def _downtimes_of_failed_faults(record: Record) -> list[Mapping[str, Any]]:
+    """Return the proven downtimes of the faults that exceed a bound, in all scopes. A finding names only the worst."""
+    faults = {one.fault for one in record.anomalies if one.severity is Severity.VIOLATION}
+    return [one for one in record.details.get("recoveries", ()) if one["fault"] in faults and one.get("certain")]
 
 
 def long_downtimes(record: Record) -> Iterator[_Span]:

@@ -109,9 +109,12 @@ class LostMessages:
         return bool(anomalies) and all(self.covers(anomaly) for anomaly in anomalies)
 
     def covers(self, anomaly: Anomaly) -> bool:
-        """Tell whether a finding names a lost message, or else a queue that has lost some."""
+        """Tell whether a finding names a lost message or its position, or else a queue that has lost some."""
         if anomaly.type in _SKIPS:
             return skips_only(anomaly, self._places)
         if anomaly.values:
             return not self._values.isdisjoint(anomaly.values)
+        places = {(anomaly.scope, offset) for offset in anomaly.offsets}
+        if anomaly.type == "order" and places and places <= self._places:  # readers saw them before their reuse
+            return True
         return not self._ops.isdisjoint(anomaly.ops) if anomaly.ops else anomaly.scope in self._queues

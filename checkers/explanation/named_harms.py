@@ -9,6 +9,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from checkers.check_names import CheckCode, is_check_file
+from checkers.checks.consumers.redeliveries import EXCEEDED
 from checkers.explanation.damage_traces import damaged_sends
 from checkers.explanation.explained_outages import NO_END, VANISHED_TOPIC, long_downtimes, silence_around
 from checkers.explanation.fork_traces import FORK_FINDINGS
@@ -56,8 +57,8 @@ def other_failures(facts: Facts, verdict: Verdict, matches: Matches) -> dict[str
 
 def _open_safety_checks(verdict: Verdict, findings: set[Finding]) -> tuple[str, ...]:
     """Return the checks that could not tell whether the data is safe, if the findings do not excuse that: they are
-    only about time or from the user's checks."""
-    checks = {check for check, _ in findings}
+    only about time or redeliveries, or from the user's checks."""
+    checks = {check for check, kind in findings if kind != EXCEEDED}
     if not all(check in _ABOUT_TIME or is_check_file(check) for check in checks):
         return ()
     return tuple(one.name for one in verdict.records if one.checker in _ABOUT_SAFETY and one.valid is Validity.UNKNOWN)

@@ -3,11 +3,14 @@
 from dataclasses import replace
 from types import SimpleNamespace
 
+import msgspec
 import numpy as np
 import pytest
 
+from checkers.bounds import Bounds
 from checkers.check_names import CheckCode
 from checkers.checks.service.progress_with_quorum import PROVEN_STALLS
+from checkers.explanation.explained_outages import ExplainedOutages
 from checkers.explanation.fork_traces import fork_traces
 from checkers.explanation.message_times import passed_times
 from checkers.explanation.named_harms import other_failures
@@ -17,7 +20,16 @@ from checkers.explanation.unexplained_checks import unexplained_checks
 from checkers.facts.facts import gather
 from checkers.facts.replica_dumps import Replicas
 from checkers.judgement import judge
-from checkers.node_logs.traces import AFTER_CRASH, LOST, NEVER_HANDLED, NOT_INDEXED, LossTrace, Recognized, TracedFault
+from checkers.node_logs.traces import (
+    AFTER_CRASH,
+    LOST,
+    NEVER_HANDLED,
+    NOT_INDEXED,
+    STALLED,
+    LossTrace,
+    Recognized,
+    TracedFault,
+)
 from checkers.server_evidence import with_server_evidence
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity, Validity
 from tests.unit.checkers.partitioned import failover
@@ -266,3 +278,83 @@ def test_a_position_is_passed_when_a_consumer_reads_another_message_there():
     story.tell("0>s(a)").at(3).tell("1>poll 1<poll=[0:a]").at(6).tell("2>s(b) 2<s(b)@0 2>s(c) 2<s(c)@1")
     of_reused, of_new = passed_times(gather(story.drain("[b,c]").history()), np.array([1, 2]))
     assert (of_reused // 10**9, of_new) == (3, None)
+
+
+def left_beside_loss(facts, check, violation):
+    trace = LossTrace(outcome=LOST, cause="", first_sent=0, last_ack=0, rows=facts.lost.lost.tolist())
+    verdict = SimpleNamespace(causes=(), records=(Record(check, "", Validity.INVALID, anomalies=(violation,)),))
+    return unexplained_checks(facts, verdict, [(trace, [Recognized("known", ())])])
+
+
+def loss_of_second_message():
+    return gather(Story().tell("0>s(a) 0<s(a)@0 0>s(b) 0<s(b)@1 0>s(c) 0<s(c)@1").drain("[a,c]").history())
+
+
+@pytest.mark.parametrize(("row", "is_explained"), [(0, False), (1, True)])
+@pytest.mark.parametrize(
+    ("column", "finding"),
+    [
+        ("digest", "matching-violation"),
+        ("epoch", "prefix-violation"),
+        ("size", "hole"),
+        ("checksum", "bad-checksum"),
+        ("indexed", "index-mismatch"),
+    ],
+)
+def test_a_loss_explains_no_damage_to_the_record_of_an_earlier_message(column, finding, row, is_explained):
+    facts = loss_of_second_message()
+    (group,) = facts.history.meta.groups
+    intact = dict.fromkeys(("digest", "epoch", "size", "checksum", "indexed"), np.ones(3))
+    intact |= {"value": facts.history.sends.value[:3], "queue": facts.send_queue[:3], "offset": np.arange(3)}
+    dumps = (SimpleNamespace(**intact), SimpleNamespace(**intact | {column: np.arange(3) != row}))
+    facts = replace(facts, replicas=Replicas(dumps, {group: dumps}, ()))
+    violation = Anomaly(finding, Severity.VIOLATION, "", group, offsets=(row,))
+    assert (not left_beside_loss(facts, CheckCode.REPLICAS_AGREE, violation)) is is_explained
+
+
+@pytest.mark.parametrize(("finding", "is_explained"), [("queue-rollback", True), ("durable-beyond-end", False)])
+def test_a_loss_explains_no_status_that_contradicts_itself(finding, is_explained):
+    facts = loss_of_second_message()
+    violation = Anomaly(finding, Severity.VIOLATION, "", *facts.history.meta.groups)
+    assert (not left_beside_loss(facts, CheckCode.POSITIONS_GO_FORWARD, violation)) is is_explained
+
+
+@pytest.mark.parametrize(("offsets", "is_explained"), [((1, 1), True), ((1, 0), False), ((2, 1), False)])
+def test_a_loss_explains_that_its_positions_were_read_before_their_reuse(offsets, is_explained):
+    violation = Anomaly("order", Severity.VIOLATION, "", QUEUE, offsets=offsets, ops=(0,))
+    assert (not left_beside_loss(loss_of_second_message(), CheckCode.LOG_FOLLOWS_TIME, violation)) is is_explained
+
+
+@pytest.mark.parametrize(
+    ("stalls", "is_explained"),
+    [
+        ([("b", 25, 40)], True),
+        ([("b", 20, 27), ("b", 33, 40)], True),
+        ([("b", 20, 27), ("b", 21, 28)], False),
+        ([("a", 0, 60)], False),
+    ],
+)
+def test_a_downtime_must_keep_its_bound_without_the_known_stalls_of_its_own_group(stalls, is_explained):
+    history = failover().end().history()
+    groups = {name: SimpleNamespace(nodes=(name,)) for name in "ab"}
+    meta = msgspec.structs.replace(history.meta, groups=groups, bounds=Bounds(rto_s=8))
+    facts = SimpleNamespace(history=SimpleNamespace(meta=meta, events=history.events))
+    down = {"fault": "f1", "scope": "send lab/b/0", "rto": [20, 20], "certain": [20, 40], "possible": [20, 40]}
+    exceeded = Anomaly("rto-exceeded", Severity.VIOLATION, "", down["scope"], fault="f1")
+    record = Record(
+        CheckCode.RECOVERY_TIME, "", Validity.INVALID, anomalies=(exceeded,), details={"recoveries": [down]}
+    )
+    traces = [
+        LossTrace(outcome=STALLED, cause="", group=group, first_sent=begin * 10**9, last_ack=end * 10**9)
+        for group, begin, end in stalls
+    ]
+    assert ExplainedOutages(facts, [(one, [Recognized("known", ())]) for one in traces]).explain(record) is is_explained
+
+
+def test_named_redeliveries_do_not_excuse_an_incomplete_final_read():
+    history = failover().end().history()
+    exceeded = Anomaly("redelivered-exceeded", Severity.VIOLATION, "")
+    unread = Record(CheckCode.ACKNOWLEDGED_SURVIVE, "", Validity.UNKNOWN)
+    records = (Record(CheckCode.DELIVERY, "", Validity.INVALID, anomalies=(exceeded,)), unread)
+    verdict = replace(judge(history), records=records, required=())
+    assert other_failures(gather(history), verdict, [])["redelivered-exceeded"] == (unread.name,)
