@@ -74,6 +74,11 @@ class FaultRow(msgspec.Struct, frozen=True, kw_only=True):
         return self.outcome == UNKNOWN_OUTCOME
 
     @property
+    def is_without_effect(self) -> bool:
+        """Whether the step has tested nothing, like a transfer to the node that leads already."""
+        return "leads_already" in self.injection_evidence or bool(self.healing_evidence.get("no_effect"))
+
+    @property
     def injection_evidence(self) -> Mapping[str, Any]:
         """What the lab recorded with the injection."""
         return self.evidence.get("inject") or {}

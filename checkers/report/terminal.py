@@ -146,7 +146,7 @@ def _proof_text(fault: FaultRow) -> str:
     healed = words.get(fault.healing_proof, "UNPROVEN")
     are_both_proven = fault.injection_proof is Proof.TRUE and fault.healing_proof is Proof.TRUE
     if are_both_proven or fault.healing_proof is Proof.NOT_NEEDED:
-        return injected
+        return f"{injected}, no effect" if fault.is_without_effect else injected
     return f"{injected}, heal {healed}"
 
 

@@ -119,6 +119,7 @@ def _fault_line(fault: FaultRow, faults_with_losses: Collection[str], verdict: V
     lost += ", same loss" if high and fault.rpo and fault.rpo.get("shared_with") else ""
     no_loss = NO_RISK_CELL if fault.no_risk else ""
     title = visible(fault.title) + (", outcome unknown" if fault.has_unknown_outcome else "")
+    title += " (no effect)" if fault.is_without_effect else ""
     cells = (period, title, recovery if proven else "not proven", lost if high else no_loss)
     downtime = None if served_until_text(fault.rto) else downtime_of(fault.rto)
     affected = visible_line(downtime.label(verdict.words)) if downtime and proven else ""

@@ -10,7 +10,7 @@ import jinja2
 from checkers.report.assets import assets
 from checkers.safe_files import open_regular
 from checkers.text.escaping import template_text
-from lab.finished_runs.formatting import count, recovery
+from lab.finished_runs.formatting import count
 
 MARK: Final = '<meta name="generator" content="brokerlab">'
 """Identifies pages that the lab wrote."""
@@ -46,5 +46,5 @@ def _environment() -> jinja2.Environment:
         trim_blocks=True,
         lstrip_blocks=True,
     )
-    environment.filters |= {"count": count, "recovery": recovery, "link": link}
+    environment.filters |= {"count": count, "link": link}
     return environment

@@ -6,7 +6,7 @@ from typing import Final
 
 from checkers.safe_files import replace_file
 from lab.finished_runs.html_pages import can_replace, render_page
-from lab.finished_runs.listing import StoredRun, list_runs
+from lab.finished_runs.listing import StoredRun, downtime_footnote, list_runs
 from lab.finished_runs.settings import settings_text
 from lab.finished_runs.stored_comparisons import stored_comparisons
 
@@ -25,7 +25,11 @@ def write_index(runs: Path) -> list[StoredRun]:
     with contextlib.suppress(OSError):
         for _ in range(TRIES if stored_runs and can_replace(runs / INDEX) else 0):
             page = render_page(
-                "index.html.j2", runs=stored_runs, comparisons=stored_comparisons(runs), settings_text=settings_text
+                "index.html.j2",
+                runs=stored_runs,
+                footnote=downtime_footnote(stored_runs),
+                comparisons=stored_comparisons(runs),
+                settings_text=settings_text,
             )
             replace_file(runs / INDEX, page)
             listed_runs = stored_runs

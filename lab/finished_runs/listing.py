@@ -4,6 +4,7 @@ import contextlib
 import dataclasses
 import os
 import stat
+from collections.abc import Iterable
 from datetime import datetime
 from pathlib import Path
 from typing import Any, Final
@@ -11,15 +12,17 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
+from checkers.remarks import Figure, marked
 from checkers.safe_files import read_regular, replace_file
 from lab.cluster.cleanup.manifest import owner_of
-from lab.finished_runs.outcome import Outcome, read_outcome
+from lab.finished_runs.formatting import recovery
+from lab.finished_runs.outcome import Outcome, down_part, read_outcome
 from lab.finished_runs.run_folders import RunFolder, run_folder, run_folders
 from lab.finished_runs.settings import changed_settings, read_tables, shipped_files
 from lab.recording.rundir import RunDir
 
 CACHE: Final = ".runs.json"
-FORMAT: Final = 4
+FORMAT: Final = 5
 """Version of the cache. Raise it when rows are computed in another way, so that old caches are ignored."""
 
 JUDGED: Final = "judged"
@@ -47,6 +50,13 @@ class StoredRun(msgspec.Struct, frozen=True, kw_only=True):
     state: str
     outcome: Outcome = Outcome()
     reported: bool = False
+    down_part: str = ""  # what the longest outage has hit, unless that was the whole cluster
+
+    @property
+    def downtime_text(self) -> str:
+        """The longest downtime, with an asterisk that `downtime_footnote` explains."""
+        text = recovery(self.outcome.rto_s)
+        return marked(text, Figure.DOWNTIME, self.outcome.remarks) if self.outcome.rto_s else text
 
     @property
     def word(self) -> str:
@@ -117,6 +127,12 @@ def list_runs(runs: Path) -> list[StoredRun]:
     return stored_runs
 
 
+def downtime_footnote(runs: Iterable[StoredRun]) -> str:
+    """Return the line that explains the asterisks in a list of these runs; empty if it has none."""
+    is_marked = any(run.downtime_text != recovery(run.outcome.rto_s) for run in runs)
+    return "* The machine was disturbed, which may have prolonged this downtime." if is_marked else ""
+
+
 def read_run(path: Path) -> StoredRun:
     """Read the run in a folder."""
     return _read_row(run_folder(path), _file_stamps(path))
@@ -177,9 +193,10 @@ def _read_row(folder: RunFolder, stamps: FileStamps) -> StoredRun:
         return replace(row, state=_state_without_verdict(folder.path))
     try:
         outcome = read_outcome(RunDir(folder.path).verdict)
-    except (OSError, ValueError, RecursionError):
+        part = down_part(outcome.faults)
+    except (OSError, ValueError, LookupError, TypeError, RecursionError):
         return row
-    return replace(row, state=INTERRUPTED if outcome.interrupted else JUDGED, outcome=outcome)
+    return replace(row, state=INTERRUPTED if outcome.interrupted else JUDGED, outcome=outcome, down_part=part)
 
 
 def is_running(folder: RunDir) -> bool:

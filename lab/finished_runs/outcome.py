@@ -1,6 +1,6 @@
 """The outcome of one run, read from its stored verdict, for lists, comparisons and batches of runs."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Final
@@ -9,12 +9,14 @@ from urllib.parse import quote
 import msgspec
 
 from checkers.check_names import CheckCode, name_of
+from checkers.facts.downtime import Affected, longest_downtime
 from checkers.history import older_verdicts
 from checkers.reasons import SentenceKind, texts_of
 from checkers.remarks import is_remarked
 from checkers.safe_files import read_regular
 from checkers.summary import RECOVERY_VERSION, Interval, RecoveryState, Summary, worst_recovery
 from checkers.text.escaping import markdown_cell
+from checkers.words import Words
 from lab.recording.phases import Phases
 
 SURVIVAL: Final = CheckCode.ACKNOWLEDGED_SURVIVE
@@ -37,6 +39,12 @@ class Fault(msgspec.Struct, frozen=True):
     follower_reads: int = 0
     injection_proof: str = msgspec.field(default="missing", name="injection proven")
     no_risk: str | None = None
+
+
+def down_part(faults: Iterable[Fault]) -> str:
+    """Return what the longest outage of some faults has hit, such as "only broker-a"; empty for the whole cluster."""
+    downtime = longest_downtime(fault.rto for fault in faults)
+    return downtime.label(Words()) if downtime and downtime.affected is not Affected.TOPIC else ""
 
 
 class Check(msgspec.Struct, frozen=True):

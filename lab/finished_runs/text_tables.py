@@ -13,9 +13,9 @@ from checkers.text.escaping import visible, visible_line
 from checkers.text.tables import GAP, column_widths, render_column_rows, render_columns
 from lab.finished_runs.assessments import StoredAssessment
 from lab.finished_runs.comparison import RunComparison
-from lab.finished_runs.formatting import NOTHING, ago, count, recovery
+from lab.finished_runs.formatting import NOTHING, ago, count
 from lab.finished_runs.index_page import INDEX
-from lab.finished_runs.listing import StoredRun
+from lab.finished_runs.listing import StoredRun, downtime_footnote
 from lab.finished_runs.settings import settings_text
 from lab.finished_runs.stored_comparisons import StoredComparison
 
@@ -38,6 +38,8 @@ def runs_text(
     if not runs:
         return f"there are no runs in {folder}; `lab run demo` makes one"
     text = table(runs[:limit], datetime.now(UTC), name_prefix=name_prefix, width=width, shortens=shortens)
+    if footnote := downtime_footnote(runs[:limit]):
+        text += f"\n{footnote}"
     older = len(runs[limit:]) if limit is not None else 0
     return f"{text}\n{older:,} older runs: lab runs --all, or {folder / INDEX}" if older else text
 
@@ -142,6 +144,6 @@ def _cells(run: StoredRun, now: datetime, name_prefix: str) -> tuple[str, ...]:
         ago(run.started, now),
         run.word,
         count(run.outcome.lost),
-        recovery(run.outcome.rto_s),
+        f"{run.downtime_text} (partial)" if run.down_part else run.downtime_text,
         settings_text(run.changed),
     )

@@ -112,9 +112,10 @@ def _names(cells: Sequence[CellResult], *, with_price: bool = False) -> str:
 
 
 def _price_text(cell: CellResult) -> str:
-    templates = {DOWNTIME: "downtime {} s", MEDIAN: "median {} ms"}
+    of_part = f" for {cell.down_part}" if cell.down_part else ""
+    templates = {DOWNTIME: "downtime {} s{of_part}", MEDIAN: "median {} ms"}
     parts = [
-        text.format(range_text(figure, bounds))
+        text.format(range_text(figure, bounds), of_part=of_part)
         for figure, text in templates.items()
         if (bounds := cell.range_of(figure))
     ]

@@ -16,7 +16,7 @@ from checkers.remarks import Remark
 from checkers.summary import Interval
 from lab.batch.suite_cells import INVALID, VALID
 from lab.finished_runs.formatting import NOTHING
-from lab.finished_runs.outcome import LATENCY, RECOVERY, SURVIVAL, Outcome
+from lab.finished_runs.outcome import LATENCY, RECOVERY, SURVIVAL, Outcome, down_part
 
 
 @dataclass(frozen=True, slots=True)
@@ -174,6 +174,11 @@ class CellResult:
         """How many of those have lost a message for certain; None if none of them has sent messages."""
         counts = [run.outcome.lost for run in self.decided_runs if run.outcome.lost is not None]
         return sum(map(bool, counts)) if counts else None
+
+    @property
+    def down_part(self) -> str:
+        """What the longest outage has hit, such as "only broker-a"; empty if that was the whole cluster."""
+        return down_part(fault for run in self.decided_runs for fault in run.outcome.faults)
 
     def count(self, verdict: str) -> int:
         """Return the number of runs with this verdict."""

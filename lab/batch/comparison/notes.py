@@ -2,11 +2,9 @@
 
 from collections.abc import Iterator
 
-from checkers.facts.downtime import Affected, longest_downtime
 from checkers.remarks import Figure as Subject
 from checkers.remarks import Remark, RemarkKind, shared_remarks
 from checkers.text.formatting import many
-from checkers.words import Words
 from lab.batch.comparison.figures import MEDIAN, RATE, CellResult, Comparison
 from lab.finished_runs.footnotes import Footnotes, footnotes_of
 
@@ -28,9 +26,8 @@ def footnotes(comparison: Comparison) -> Footnotes:
 def _remarks_of_cell(cell: CellResult) -> Iterator[Remark]:
     yield from cell.remarks
     yield from (Remark(RemarkKind.CAVEAT, text) for text in cell.notes)
-    downtime = longest_downtime(fault.rto for run in cell.decided_runs for fault in run.outcome.faults)
-    if downtime and downtime.affected is not Affected.TOPIC:
-        text = f"The longest outage hit {downtime.label(Words())}; the cluster went on acknowledging."
+    if cell.down_part:
+        text = f"The longest outage hit {cell.down_part}; the cluster went on acknowledging."
         yield Remark(RemarkKind.CAVEAT, text, (Subject.DOWNTIME,))
     if seeds := [str(run.seed) for run in cell.runs if run.is_earlier]:
         runs = f"The run with seed {seeds[0]} is" if len(seeds) == 1 else f"The runs with seeds {', '.join(seeds)} are"

@@ -110,6 +110,7 @@ def test_a_downtime_says_if_only_a_part_was_down(affected):
     outcome = replace(VALID, rto_s=(25, 25), faults=(Fault(title="kill", rto={"rto": [25, 25], "down": down}),))
     remarks = footnotes(Comparison("plan", [0], [cell(outcome)])).remarks
     assert any(Figure.DOWNTIME in one.remark.figures for one in remarks) is (affected != "topic")
+    assert ("only broker-a" in conclusion(Comparison("plan", [0], [cell(outcome)]))) is (affected == "groups")
 
 
 def test_the_output_of_a_node_that_did_not_start_is_quoted_on_one_line():

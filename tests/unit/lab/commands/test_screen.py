@@ -320,3 +320,9 @@ def test_a_failed_check_is_named_if_its_reason_has_no_room():
     shown = render_screen(replace(verdict(Validity.INVALID), records=(check,)), found, Screen())
     assert exceeded.text not in shown
     assert check.name in shown
+
+
+@pytest.mark.parametrize("evidence", [{}, {"inject": {"leads_already": "a"}}, {"heal": {"no_effect": "too late"}}])
+def test_the_row_of_a_fault_says_if_it_had_no_effect(evidence):
+    judged = verdict(Validity.VALID, fault(1) | {"evidence": evidence})
+    assert ("no effect" in render_screen(judged, summary(Validity.VALID, "Fine."), Screen())) is bool(evidence)

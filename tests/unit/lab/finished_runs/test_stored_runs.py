@@ -397,3 +397,16 @@ def test_over_ssh_the_printed_command_shows_the_page(tmp_path: Path, monkeypatch
         command = browser.show_report(folder).splitlines()[-1]
     shown = subprocess.run(["sh", "-c", command], cwd=tmp_path, env=environment, capture_output=True, check=True)
     assert shown.stdout.startswith(b"-p 2222 bob@192.0.2.7\n" + folder.report.read_bytes())
+
+
+@pytest.mark.parametrize("is_limited", [True, False])
+def test_a_listed_downtime_says_if_it_is_partial_or_the_machine_was_disturbed(runs, is_limited):
+    down = {"affected": "groups" if is_limited else "topic", "span": [1, 26], "silence": [1, 2], "groups": ["<b>"]}
+    remark = {"kind": "machine", "text": "Stalled.", "figures": ["downtime" if is_limited else "rate"]}
+    fault = {"rto": {"rto": [25, 25], "down": down}}
+    verdict = {"verdict": "valid", "rto_s": [25, 25], "faults": [fault], "remarks": [remark]}
+    stored(runs, "pairs").verdict.write_text(json.dumps(verdict))
+    for _ in ("read", "cached"):
+        text, page = lab("runs").output, (runs / "index.html").read_text()
+        assert {"25.0 s * (partial)" in text, "25.0 s *" in page, "only &lt;b&gt;" in page} == {is_limited}
+        assert {"* The machine" in text, "* The machine" in page} == {is_limited}
