@@ -101,16 +101,17 @@ def _may_be_failover(facts: Facts, stall: Stall, suspects: Sequence[Window]) -> 
     """Tell whether there is evidence that these faults caused a failover at the time of a stall.
 
     Some failovers are not recorded: those of a system that reports no leaders, a change of the in-sync set, and the
-    move of a client to another node. Where one of these is possible, the stall must begin with the fault.
+    move of a client to another node. Where one of these is possible, or the leader only missed a status request,
+    the stall must begin with the fault.
     """
-    sizes = {fault.size for fault in suspects if not _spares_needed_links(facts, fault, stall)}
+    sizes = {fault.size for fault in suspects if _hits_service(facts, fault, stall)}
     answers = _statuses_of_leaders(facts, stall)
     states = {(status.node, status.role, status.term) for status in answers if status.answered}
     has_missed_poll = not all(status.answered for status in answers)
-    if FaultSize.HEAVY in sizes or len(states) > 1 or (has_missed_poll and FaultSize.UNKNOWN in sizes):
+    if FaultSize.HEAVY in sizes or len(states) > 1:
         return True
     unrecorded_sizes = {FaultSize.HEAVY}
-    if facts.history.meta.elects(stall.group) != "majority":
+    if facts.history.meta.elects(stall.group) != "majority" or (has_missed_poll and FaultSize.UNKNOWN in sizes):
         unrecorded_sizes.add(FaultSize.UNKNOWN)
     return any(_begins_with(facts, fault, stall) for fault in suspects if not states or fault.size in unrecorded_sizes)
 
@@ -139,7 +140,7 @@ def _as_cause(facts: Facts, fault: Window, stall: Stall) -> Window | None:
 
     A user's fault counts as a pause, since nothing shows that the other nodes still heard a leader that it hit.
     """
-    if _spares_needed_links(facts, fault, stall):
+    if not _hits_service(facts, fault, stall):
         return None
     if fault.size is not FaultSize.UNKNOWN:
         return fault if fault.size is FaultSize.HEAVY else None
@@ -148,6 +149,29 @@ def _as_cause(facts: Facts, fault: Window, stall: Stall) -> Window | None:
     if fault.has(Effect.USER_DEFINED):
         return replace(fault, recorded_effects=fault.effects | {Effect.FREEZES_PROCESS})
     return fault
+
+
+def _hits_service(facts: Facts, fault: Window, stall: Stall) -> bool:
+    """Tell whether a fault may have hit a node or a link that the group needed in a stall.
+
+    Without reports of leaders, a heavy fault of some replicas may have hit only followers. The stall must then last
+    until its healing, or begin with it or with another fault.
+    """
+    if _spares_needed_links(facts, fault, stall):
+        return False
+    if fault.size is not FaultSize.HEAVY or leaderships(facts, stall.group) or not _spares_replica(facts, fault, stall):
+        return True
+    disturbing = (other for other in facts.cluster_windows if other.may_disturb_service())
+    return _coincides(facts, fault, stall) or any(_begins_with(facts, other, stall) for other in disturbing)
+
+
+def _spares_replica(facts: Facts, fault: Window, stall: Stall) -> bool:
+    """Tell whether a fault's targets, or else the other ends of its links, are some but not all replicas of a group."""
+    meta = facts.history.meta
+    replicas = set(map(meta.host_of, meta.groups[stall.group].nodes))
+    peers = recorded_peers(fault.evidence.get("inject"))
+    hit = replicas.intersection(map(meta.host_of, fault.targets)) or replicas.intersection(peers)
+    return bool(hit) and hit != replicas
 
 
 def _spares_needed_links(facts: Facts, fault: Window, stall: Stall) -> bool:
