@@ -39,6 +39,12 @@ ENDING_SIGNALS: Final = ("SIGKILL", "SIGTERM", "SIGINT")
 CHILD_KILLED_CODE: Final = 137
 """The exit code of a start script whose server got SIGKILL, with which the kernel enforces a memory limit."""
 
+TERMINATED_CODE: Final = 143
+"""The exit code of a JVM or a start script after SIGTERM."""
+
+SHUTDOWN_NS: Final = 2_000_000_000
+"""A server that a user's fault shuts down may exit so long after the fault's probe has seen it stop."""
+
 LOG_PATTERN_SEVERITIES: Final[Mapping[str, Severity]] = {
     "violation": Severity.VIOLATION,
     "invalid": Severity.VIOLATION,
@@ -125,8 +131,9 @@ def _explains_exit(facts: Facts, fault: Window, exit_event: Event) -> bool:
     if not fault.has(Effect.USER_DEFINED):
         was_killed = fields.get("signal") == "SIGKILL" or fields.get("code") == CHILD_KILLED_CODE
         return fault.size is FaultSize.HEAVY or (limits_memory(fault.asked) and was_killed)
-    was_told_to_end = fields.get("signal") in ENDING_SIGNALS or fields.get("code") in CLEAN_EXITS
-    return was_told_to_end or exit_event.time <= injection_proven_at(facts.history, fault)
+    was_told_to_end = fields.get("signal") in ENDING_SIGNALS or fields.get("code") == TERMINATED_CODE
+    shutdown_ns = SHUTDOWN_NS if fields.get("code") == 0 and not fault.has(Effect.FREEZES_PROCESS) else 0
+    return was_told_to_end or exit_event.time <= injection_proven_at(facts.history, fault) + shutdown_ns
 
 
 def _unintended_exits(facts: Facts) -> Iterator[tuple[str, Event]]:
