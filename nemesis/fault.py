@@ -17,7 +17,7 @@ from nemesis.vocabulary import MODULES, effects_of, is_declared
 from nemesis.world import LeverError, World
 
 NO_EFFECT: Final = "no_effect"
-"""The key in the evidence of a proven healing that says why the fault has tested nothing."""
+"""The key in the evidence of a healing, or of a permanent injection, that says why the fault has tested nothing."""
 UNKNOWN_OUTCOME: Final = "unknown_outcome"
 """The key in the evidence of a request that says which other failure has kept it from being confirmed."""
 HALF_DONE: Final = "half_done"

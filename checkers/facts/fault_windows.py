@@ -107,9 +107,9 @@ class Window:
 
     @property
     def no_effect(self) -> str:
-        """Return the reason why the fault has tested nothing, if its healing recorded one; otherwise ""."""
-        evidence = self.evidence.get("heal")
-        return str(evidence.get("no_effect", "")) if isinstance(evidence, Mapping) else ""
+        """Return the reason why the fault has tested nothing, if one was recorded; otherwise ""."""
+        proofs = (proof for proof in self.evidence.values() if isinstance(proof, Mapping))
+        return next((str(proof["no_effect"]) for proof in proofs if "no_effect" in proof), "")
 
     @property
     def has_unknown_outcome(self) -> bool:

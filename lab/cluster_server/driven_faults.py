@@ -337,9 +337,10 @@ class DrivenFaults:
     def _injection_answer(self, spec: str, record: Record) -> Injection:
         """Return the answer to a command that has injected a fault: a line for the user, whether it is proven, and its
         values."""
+        outcome = f"without effect: {record.no_effect}" if record.no_effect else proof_text(record)
         return Injection(
-            said=f"{record.id} {spec}: {record.done} ({proof_text(record)})",
-            proven=record.verified is Verified.TRUE,
+            said=f"{record.id} {spec}: {record.done} ({outcome})",
+            proven=record.verified is Verified.TRUE and not record.no_effect,
             spec=spec,
             **asdict(self._fault_event(record)),
         )

@@ -113,7 +113,8 @@ class AtMoment:
         """Verify the wrapped fault. Fail if its node was restarted between the trigger and the injection."""
         if self._was_node_restarted:
             return Proof.of(False, reason="the node was started again between its file operation and the fault")
-        return await self.inner.prove_injected(world)
+        proof = await self.inner.prove_injected(world)
+        return self._with_lateness(proof) if self.permanent else proof  # a permanent fault has no healing
 
     async def heal(self, world: World) -> Done:
         """Heal the wrapped fault, if its trigger has occurred."""
@@ -122,9 +123,13 @@ class AtMoment:
     async def prove_healed(self, world: World) -> Proof:
         """Verify that the wrapped fault is gone, and report it as without effect if it has missed its moment."""
         proof = await self.inner.prove_healed(world) if self._was_triggered else Proof.of(True)
+        return self._with_lateness(proof, advice="; aim it at that-node or at a node's name")
+
+    def _with_lateness(self, proof: Proof, advice: str = "") -> Proof:
+        """Return a proof that also says if the fault has missed its moment."""
         if self._lateness_s <= MAX_LATENESS_S:
             return proof
-        reason = f"it struck {self._lateness_s:.1f} s after its moment; aim it at that-node or at a node's name"
+        reason = f"it struck {self._lateness_s:.1f} s after its moment{advice}"
         return dataclasses.replace(proof, evidence={**proof.evidence, NO_EFFECT: reason})
 
     def _record_file_trigger(self, world: World, done: Done, *, blocked_since_ns: int) -> Done:

@@ -131,8 +131,9 @@ class Add:
         if node is None:
             raise FaultError(f"{self._groups[0]} has no spare node left to add")
         self._node = node
+        begun_ns = world.now_ns()
         description = await membership_api.join(node)
-        return Done((node,), description, world.now_ns())
+        return Done((node,), description, world.now_ns(), t_begun_ns=begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:
         """Verify that the added node and the other members report a committed configuration in which it is a voter."""

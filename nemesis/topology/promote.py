@@ -45,8 +45,10 @@ class Promote:
         if len(dict.fromkeys(groups)) < len(groups):
             raise FaultError(f"{self.asked} means two slaves of one group: {', '.join(nodes)}")
         self._epochs_before = {node: _highest_epoch(roles, roles[node].group) for node in nodes}
+        begun_ns = world.now_ns()
         descriptions = [await world.roles.promote(node) for node in nodes]
-        return Done(nodes, "; ".join(descriptions), world.now_ns(), {"epochs_before": dict(self._epochs_before)})
+        evidence: dict[str, object] = {"epochs_before": dict(self._epochs_before)}
+        return Done(nodes, "; ".join(descriptions), world.now_ns(), evidence, t_begun_ns=begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:
         """Verify the promotion: poll until each target is master, in a newer epoch if there are epochs."""

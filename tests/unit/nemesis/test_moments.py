@@ -268,7 +268,8 @@ def test_a_target_waits_for_the_election_of_each_group_that_it_names():
 
 
 @pytest.mark.parametrize(("asking_s", "is_late"), [(0, False), (3, True)])
-def test_a_fault_that_strikes_seconds_after_its_moment_has_tested_nothing(asking_s, is_late):
+@pytest.mark.parametrize("spec", ["kill:broker-a/master", "destroy:broker-a/master", "promote:broker-a/slave"])
+def test_a_fault_that_strikes_seconds_after_its_moment_has_tested_nothing(spec, asking_s, is_late):
     fake = FakeWorld()
     fake.elections.coming = [VOTED]
     roles = fake.role_reports.roles
@@ -278,5 +279,6 @@ def test_a_fault_that_strikes_seconds_after_its_moment_has_tested_nothing(asking
         return await roles()
 
     fake.role_reports.roles = slow_roles
-    _, healed = run(fake, "kill:broker-a/master,when=voter")
-    assert (healed.verified, bool(healed.no_effect)) == (Verified.TRUE, is_late)
+    injected, healed = run(fake, f"{spec},when=voter")
+    last = injected if injected.permanent else healed
+    assert (last.verified, bool(last.no_effect)) == (Verified.TRUE, is_late)
