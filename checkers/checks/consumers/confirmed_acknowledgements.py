@@ -20,6 +20,7 @@ from checkers.checks.noted_excuses import merged_excuses
 from checkers.excuses import Excuse
 from checkers.facts.deliveries_under_way import UNDER_WAY_NS
 from checkers.facts.facts import Facts
+from checkers.facts.fault_sizes import FaultSize
 from checkers.facts.group_deliveries import reads_of
 from checkers.facts.group_members import empty_poll_times
 from checkers.facts.rivals import end_of
@@ -90,9 +91,8 @@ def _forgotten_acks(
         ack = ack_by_value.get(delivery.value)
         if ack is None or max(delivery.asked, delivery.after_event) < ack.ops[-1]:
             continue
-        empty_at = empty_buffer_times(delivery.thread)
-        earlier = int(np.searchsorted(empty_at, history.time_of(delivery.asked)))
-        dispatched_after_ns = int(empty_at[earlier - 1]) - UNDER_WAY_NS if earlier else 0
+        asked_ns = history.time_of(delivery.asked)
+        dispatched_after_ns = _earliest_dispatch_ns(empty_buffer_times(delivery.thread), asked_ns)
         redelivery = Redelivery(
             first_received_ns=history.time_of(first_receipt),
             ack_sent_ns=ack.invoked.time,
@@ -103,7 +103,10 @@ def _forgotten_acks(
         severity, reason = excuses.judge(redelivery)
         excuse = None
         if delivery.after_event <= ack.ops[-1] and dispatched_after_ns <= redelivery.ack_confirmed_ns:
-            excuse = excuses.by_prefetch(redelivery, FORGOTTEN, evidence=(delivery.after_event, *ack.ops))
+            probably_empty_at = empty_buffer_times(delivery.thread, only_heavy_faults=True)
+            is_doubtful = _earliest_dispatch_ns(probably_empty_at, asked_ns) > redelivery.ack_confirmed_ns
+            evidence = () if is_doubtful else (delivery.after_event, *ack.ops)
+            excuse = excuses.by_prefetch(redelivery, FORGOTTEN, evidence)
         elif older_ack := ack_table.older_ack_before(delivery.position, redelivery):
             excuse = excuses.by_older_commit(redelivery, FORGOTTEN, evidence=older_ack.ops)
         if excuse is None or (severity is Severity.NOTE and not excuse.holds):
@@ -118,10 +121,18 @@ def _forgotten_acks(
         yield Anomaly(FORGOTTEN, severity, text, scope=queue, values=(delivery.value,), ops=ops, core=ops), excuse
 
 
-def _empty_buffer_times(facts: Facts, thread: int) -> Int:
+def _earliest_dispatch_ns(empty_at: Int, asked_ns: int) -> int:
+    """Return from when on a server may have sent what a poll got, given the times at which the buffer was empty."""
+    earlier = int(np.searchsorted(empty_at, asked_ns))
+    return int(empty_at[earlier - 1]) - UNDER_WAY_NS if earlier else 0
+
+
+def _empty_buffer_times(facts: Facts, thread: int, *, only_heavy_faults: bool = False) -> Int:
     """Return the times at which a consumer's client had no message for it, and no fault can have held one up."""
     times = empty_poll_times(facts.history, thread)
     for fault in filter(may_isolate_node, facts.windows):
+        if only_heavy_faults and fault.size is not FaultSize.HEAVY:
+            continue
         resent_by = 2 * end_of(fault) - fault.disturbs_from + UNDER_WAY_NS  # TCP doubles its pauses
         times = times[(times < fault.disturbs_from) | (times > resent_by)]
     return times

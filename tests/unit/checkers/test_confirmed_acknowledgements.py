@@ -123,6 +123,8 @@ OLDER_ACK = "3 poll a 0, 1 poll b 1, 1 ack b 1, 3 ack a 0"
         (["2 poll - -", ACK, "inject cuts-network x, wait 2, 2 poll - -", AGAIN], "unknown", 0, ["prefetch"]),
         (["2 poll - -", ACK, KILL, "wait 2, 2 failed-slow-poll - -", AGAIN], "invalid", 1, []),
         (["2 poll - -", ACK, KILL, "wait 2, 2 failed-poll - -", AGAIN], "unknown", 0, ["prefetch"]),
+        (["inject cuts-network x, 2 poll - -", ACK, "wait 2, 2 poll - -", AGAIN], "valid", 0, ["prefetch"]),
+        (["inject limits-resources x, 2 poll - -", ACK, "wait 2, 2 poll - -", AGAIN], "unknown", 0, ["prefetch"]),
         ([OLDER_ACK, AGAIN], "valid", 0, ["older-commit"]),
         ([OLDER_ACK, KILL, AGAIN], "unknown", 0, ["older-commit"]),
         ([OLDER_ACK, "1 poll c 2, 1 ack c 2", KILL, AGAIN], "invalid", 1, []),
