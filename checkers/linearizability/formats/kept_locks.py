@@ -24,18 +24,22 @@ from checkers.text.formatting import many
 
 EXPIRY_DELAY_NS: Final = 1_000_000_000
 """A server may free a lock so long before or after the end of its lease."""
+FINAL_RESTART: Final = "final-restart"
+"""The name of the restart between two rounds of final reads, which has no id as a fault."""
 
 
 @dataclass(frozen=True, slots=True)
 class ExpiredLock:
     """A kept lock that was granted again by the call with the event `index`, and may have expired before.
 
-    `rivals` has the ids of the faults that may as well have erased it.
+    `rivals` has the ids of the faults that may as well have erased it. It `is_outlasted` if the workload does not say
+    that locks expire, and another one has lasted longer without a fault.
     """
 
     key: str | None
     index: int
     rivals: tuple[str, ...]
+    is_outlasted: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,19 +59,28 @@ def expired_locks(history: History) -> list[ExpiredLock]:
         return []
     faults = windows(history, phases(history))
     locks = list(_kept_locks(history))
+    held_ns, first_expiry_ns = _calm_ages_ns(locks, faults)
     if model.lease_s is not None:
         lifetime_ns = round(model.lease_s * 1e9) - min(EXPIRY_DELAY_NS, round(model.lease_s * 1e9 / 2))
     else:
-        lifetime_ns = 0 if model.locks_expire else _proven_lifetime_ns(locks, faults)
+        lifetime_ns = 0 if model.locks_expire else min(held_ns, first_expiry_ns) - EXPIRY_DELAY_NS
     of_cluster = cluster_faults(history, faults)
     freed = [
         (lock.granted.invoked, _end(lock.granted) - lock.taken.invoked.time, _erasing_faults(history, of_cluster, lock))
         for lock in locks
         if lock.granted is not None
     ]
-    longest_lease_ns = min((age_ns for _, age_ns, rivals in freed if not rivals), default=NEVER)
+    shortest_lease_ns = held_ns - EXPIRY_DELAY_NS
+    expiry_ages = (age_ns for _, age_ns, rivals in freed if not rivals and age_ns > shortest_lease_ns)
+    longest_lease_ns = min(expiry_ages, default=NEVER)
+    is_expiry_declared = bool(model.locks_expire or model.lease_s)
     return [
-        ExpiredLock(grant.key, grant.index, () if model.lease_s or age_ns >= longest_lease_ns else rivals)
+        ExpiredLock(
+            grant.key,
+            grant.index,
+            rivals=() if model.lease_s or age_ns >= longest_lease_ns else rivals,
+            is_outlasted=not is_expiry_declared and age_ns <= shortest_lease_ns,
+        )
         for grant, age_ns, rivals in freed
         if age_ns > lifetime_ns
     ]
@@ -78,11 +91,12 @@ def expiry_excuses(history: History) -> Iterator[Excuse]:
     expired = expired_locks(history)
     for locks in ([lock for lock in expired if not lock.rivals], [lock for lock in expired if lock.rivals]):
         if locks:
+            is_plausible = not any(lock.is_outlasted for lock in locks)
             yield Excuse(
                 kind=ExcuseKind.LEASE,
                 source="the end of a lease",
                 harm=f"the second grant of {many(len(locks), 'lock')} that nobody had released",
-                evidence=tuple(lock.index for lock in locks[:LISTED]),
+                evidence=tuple(lock.index for lock in locks[:LISTED]) if is_plausible else (),
                 rivals=tuple(dict.fromkeys(rival for lock in locks for rival in lock.rivals)),
             )
 
@@ -99,6 +113,8 @@ def _erasing_faults(history: History, faults: Sequence[Window], lock: _KeptLock)
         until_ns = disturbs_until(fault) + (history.meta.recovery_ns if keeps_memory else 0)
         if (is_replicated or not keeps_memory) and fault.inject_begin <= granted_ns and held_ns <= until_ns:
             rivals.append(fault.id)
+    if lock.granted and (lock.granted.invoked.round or 0) > 1:
+        rivals.append(FINAL_RESTART)
     return tuple(rivals)
 
 
@@ -119,8 +135,9 @@ def _kept_locks(history: History) -> Iterator[_KeptLock]:
         yield _KeptLock(taken, refused, next(filter(_is_granted, later), None))
 
 
-def _proven_lifetime_ns(locks: Sequence[_KeptLock], faults: Sequence[Window]) -> int:
-    """Return for how long locks are known to last. Only calm times count, since an election may renew a lease."""
+def _calm_ages_ns(locks: Sequence[_KeptLock], faults: Sequence[Window]) -> tuple[int, int]:
+    """Return the greatest age at which a lock was still held, and the least at which one was free. Only times without
+    faults count, since an election may renew a lease."""
 
     def calm_ages(lock: _KeptLock, requests: Sequence[Operation]) -> Iterator[int]:
         next_fault_ns = min(
@@ -130,7 +147,7 @@ def _proven_lifetime_ns(locks: Sequence[_KeptLock], faults: Sequence[Window]) ->
 
     longest_held = max((age for lock in locks for age in calm_ages(lock, lock.refused)), default=0)
     ages_when_free = [age for lock in locks if lock.granted for age in calm_ages(lock, [lock.granted])]
-    return min([longest_held, *ages_when_free]) - EXPIRY_DELAY_NS
+    return longest_held, min(ages_when_free, default=int(NEVER))
 
 
 def disturbs_until(fault: Window) -> int:

@@ -115,6 +115,28 @@ def test_a_lock_has_expired_if_a_younger_one_has_without_a_fault(tmp_path, decla
     assert (record.valid.word, {excuse.kind for excuse in record.excuses}) == (expected, {"lease"})
 
 
+@pytest.mark.parametrize(
+    ("declared", "after", "expected"),
+    [
+        ("", "wait 1 s", "unknown"),
+        ("locks_expire=true", "wait 1 s", "valid"),
+        ("locks_expire=true", "call acquire mode=keep", "unknown"),
+    ],
+)
+def test_one_lock_that_is_free_early_proves_no_lease_if_another_lasts(tmp_path, declared, after, expected):
+    free_at_once = "call acquire key=b mode=keep; call acquire key=b mode=keep"
+    before = f"{free_at_once}; call acquire mode=keep; wait 9 s; call acquire mode=keep: rejected"
+    verdict = verdict_of(tmp_path, f"mutex {declared}", before, after)
+    assert verdict.record("operations-linearizable").valid.word == expected
+
+
+@pytest.mark.parametrize(("answer", "expected"), [("rejected", "valid"), ("ok", "unknown")])
+def test_the_final_restart_may_have_erased_a_lock(tmp_path, answer, expected):
+    final = f"call acquire round=1: rejected; call acquire round=2: {answer}"
+    verdict = verdict_of(tmp_path, "mutex", "call acquire mode=keep", "wait 1 s", final)
+    assert verdict.record("operations-linearizable").valid.word == expected
+
+
 @pytest.mark.parametrize("model", ["fifo-queue", "total-queue"])
 @pytest.mark.parametrize(("outcome", "expected"), [("failed", "invalid"), ("unknown", "valid")])
 def test_a_job_is_lost_from_an_empty_queue_unless_a_dequeue_may_have_taken_it(tmp_path, model, outcome, expected):
