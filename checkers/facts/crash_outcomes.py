@@ -47,14 +47,15 @@ class Excuse(StrEnum):
     PLAN = "plan"
     """An earlier fault has damaged, filled or emptied the node's disk, or removed the node. For a failed start, an
     emptied disk counts only until the node has served again. A topic or a group may also vanish after such faults of
-    other replicas, unless a sound majority elects the leader, or if the plan has added a member or removed a group of
-    brokers."""
+    other replicas, unless a sound majority elects the leader, or if the plan has replaced a member or removed a group
+    of brokers."""
     LATER_FAULT = "later-fault"
     """Such a fault began only when the node already lacked the topic or the group. It may have kept the node from
     getting it back, so the run is unknown."""
     TOLERATED_FAULT = "tolerated-fault"
     """A topic or a group has vanished also from a node with a sound disk, after such faults of a minority or of
-    another group's nodes. Either the crash has removed it or the damage has spread, so the run is unknown."""
+    another group's nodes, or after a member was added. Either the crash or that step has removed it,
+    so the run is unknown."""
     HEALED_DISK = "healed-disk"
     """A topic or a group has vanished in a crash, after a failing disk that the node had survived was healed, or
     after a bit of a message was flipped. Either the crash or that fault may be the cause, so the run is unknown."""
@@ -408,6 +409,7 @@ def _may_remove_metadata(facts: Facts, faults: Sequence[Window], node: str | Non
     """Tell whether these faults of disks or of the membership may rightly take a topic or a group from a node, or with
     None from the whole cluster. A node with a sound disk may copy the loss from a leader that has suffered it."""
     meta = facts.history.meta
+    faults = [fault for fault in faults if not fault.has_only(Effect.ADDS_MEMBER, Effect.ALTERS_TOPIC)]
     damaged_nodes = {target for fault in faults for target in fault.targets}
     if node in damaged_nodes or any(fault.has(*MOVES_TOPICS) for fault in faults):
         return True

@@ -15,7 +15,7 @@ from checkers.facts.facts import Facts
 _PHRASE_BY_GROUND: Final = {
     Ground.PLAN: "an earlier fault of the plan",
     Ground.LATER_FAULT: "a later fault of the plan",
-    Ground.TOLERATED_FAULT: "damage that the cluster should tolerate",
+    Ground.TOLERATED_FAULT: "a fault that the cluster should tolerate",
     Ground.HEALED_DISK: "an earlier fault of a disk",
     Ground.REPAIR: "the vendor's documented repair",
     Ground.NO_SYNC: "a power cut without a promised sync",

@@ -25,6 +25,7 @@ EFFECTS = {
     "destroy": ["ends-process", "loses-store"],
     "corrupt": ["corrupts-store"],
     "disk": ["fails-disk"],
+    "add": ["adds-member"],
     "pause": ["freezes-process"],
     "command": ["runs-command"],
 }
@@ -176,6 +177,7 @@ def test_a_bound_and_a_run_of_an_earlier_release_take_no_excuse(meta, is_recorde
         (DURABLE, ["kill", "command"], "vanished-group", Excuse.COMMAND),
         (DURABLE, ["command", "kill"], "vanished-topic", None),
         (DURABLE, ["kill", "destroy"], "vanished-topic", Excuse.PLAN),
+        (DURABLE, ["add", "kill"], "vanished-topic", Excuse.TOLERATED_FAULT),
     ],
 )
 def test_what_has_vanished_is_a_violation_unless_it_has_an_excuse(claims, kinds, missing, excuse):

@@ -172,7 +172,7 @@ def test_a_failed_start_follows_the_crashes_since_the_node_last_served(served, n
     ("missing", "kind", "claims", "excuse"),
     [
         ("topic", "power", {}, None),
-        ("topic", "add", {}, "plan"),
+        ("topic", "add", {}, "tolerated-fault"),
         ("topic", "power", {"synced": False}, "no-sync"),
         ("topic", "power", {"metadata_synced": False}, "no-sync"),
         ("topic", "kill", {"synced": False}, None),
