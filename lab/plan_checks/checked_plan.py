@@ -144,7 +144,7 @@ def _checked(
         plan = with_adaptive_defaults(plan)
     ignored = list(dict.fromkeys((*without_effect, *review.without_effect)))
     caveats = [f"These settings exist, but have no effect here: {', '.join(ignored)}."] if ignored else []
-    caveats += _replaced_defaults(as_written, plan)
+    caveats += _replaced_defaults(with_located_system(as_written, source), plan)
     caveats += product.remarks(plan)
     caveats += pause_caveats(plan)
     caveats += drawn_group_caveats(plan)

@@ -188,3 +188,13 @@ def test_a_search_promotes_no_follower_that_is_to_acknowledge_alone():
 def test_java_push_consumers_get_the_time_of_their_timers(route_poll, within_s):
     tables = {"load": JAVA_PUSH["load"] | {"route_poll": route_poll}}
     assert plan_of_tables(tables, NOWHERE).drain.consume_within.s == within_s
+
+
+def test_the_relative_path_of_a_workload_is_no_replaced_value(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "store.py").write_text(first_system_file(None) + WITHOUT_MESSAGES)
+    methods = "    def operations(self, process): yield\n    def client(self, node): pass\n"
+    (file := tmp_path / "jobs.py").write_text(f"class Workload:\n    model = 'fifo-queue'\n{methods}")
+    cluster = {"system": "store.py", "replicas": 1}
+    relative, absolute = (checked({"cluster": cluster, "load": {"workload": path}}) for path in (file.name, str(file)))
+    assert relative.caveats == absolute.caveats
