@@ -236,11 +236,11 @@ class TransactionLoop:
                 if inputs and message is messages[-1] and not self._shows(ClientFlaw.FORGET_PROGRESS):
                     await transactor.consumed(inputs[-1] + 1)
                 await clock.sleep_unless_stopped(self._load.transaction_time.s / len(messages))
-            if ending is not Ending.AT_ONCE:
-                await clock.sleep_unless_stopped(LATE_END_S)
             if ending is Ending.NEVER:
                 self._start_anew()  # the next producer with this name aborts the transaction
                 return
+            if ending is Ending.LATE:
+                await clock.sleep_unless_stopped(LATE_END_S)
             asked_commit = f == "send"
             await (transactor.commit() if self._commits(f) else transactor.abort())
             if self._shows(ClientFlaw.FORGET_PROGRESS):  # planted: FORGET_PROGRESS
