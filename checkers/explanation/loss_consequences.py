@@ -6,6 +6,7 @@ A loss makes several checks fail. The explanation gives its cause once and names
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import cached_property
 from typing import Final
 
 import numpy as np
@@ -90,6 +91,7 @@ class LostMessages:
     """Tells whether a finding is about messages that are lost."""
 
     def __init__(self, facts: Facts) -> None:
+        self._facts = facts
         lost = facts.lost
         sends = facts.history.sends
         rows = np.concatenate([lost.never_read_sends, lost.read_then_lost_sends, lost.weak])
@@ -114,7 +116,26 @@ class LostMessages:
             return skips_only(anomaly, self._places)
         if anomaly.values:
             return not self._values.isdisjoint(anomaly.values)
-        places = {(anomaly.scope, offset) for offset in anomaly.offsets}
-        if anomaly.type == "order" and places and places <= self._places:  # readers saw them before their reuse
+        if anomaly.type == "order" and anomaly.offsets and self._is_in_truncated_tail(anomaly):
             return True
         return not self._ops.isdisjoint(anomaly.ops) if anomaly.ops else anomaly.scope in self._queues
+
+    def _is_in_truncated_tail(self, anomaly: Anomaly) -> bool:
+        """Tell whether a finding's offsets were truncated together with a lost message, and could thus be used again.
+
+        Such a tail may also hold unacknowledged messages that readers saw.
+        """
+        places = {(anomaly.scope, offset) for offset in anomaly.offsets}
+        if places <= self._places:
+            return True
+        between = range(min(anomaly.offsets), max(anomaly.offsets) + 1)
+        is_truncated = all((anomaly.scope, offset) in self._vacated_places for offset in between)
+        return is_truncated and any((anomaly.scope, offset) in self._places for offset in between)
+
+    @cached_property
+    def _vacated_places(self) -> set[tuple[str, int]]:
+        """The queue and offset of each message that was acknowledged or read there, and that the final read lacks."""
+        logs = self._facts.logs
+        is_gone = ~logs.in_final_read_by_row
+        names = map(self._facts.queue_name, logs.queue[is_gone].tolist())
+        return set(zip(names, logs.offset[is_gone].tolist(), strict=True))

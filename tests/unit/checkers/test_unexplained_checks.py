@@ -319,6 +319,14 @@ def test_a_loss_explains_no_status_that_contradicts_itself(finding, is_explained
     assert (not left_beside_loss(facts, CheckCode.POSITIONS_GO_FORWARD, violation)) is is_explained
 
 
+@pytest.mark.parametrize(("offsets", "is_explained"), [((2, 1), True), ((2, 0), False), ((1, 1), False)])
+def test_a_loss_explains_the_reuse_of_unacknowledged_positions_in_the_same_tail(offsets, is_explained):
+    story = Story().tell("0>s(a) 0<s(a)@0 2>s(u) 0>s(b) 0<s(b)@2 1>poll 1<poll=[0:a,1:u,2:b] 0>s(c) 0<s(c)@1")
+    violation = Anomaly("order", Severity.VIOLATION, "", QUEUE, offsets=offsets, ops=(0,))
+    left = left_beside_loss(gather(story.drain("[a,c]").history()), CheckCode.LOG_FOLLOWS_TIME, violation)
+    assert (not left) is is_explained
+
+
 @pytest.mark.parametrize(("offsets", "is_explained"), [((1, 1), True), ((1, 0), False), ((2, 1), False)])
 def test_a_loss_explains_that_its_positions_were_read_before_their_reuse(offsets, is_explained):
     violation = Anomaly("order", Severity.VIOLATION, "", QUEUE, offsets=offsets, ops=(0,))
