@@ -115,6 +115,15 @@ def test_a_known_defect_explains_only_its_own_loss(tmp_path, defects, unexplaine
     assert (run.symptom.category is Category.VIOLATION) == any(defect.kind == COPY for defect in defects)
 
 
+def test_a_check_that_judged_nothing_does_not_count_as_run(tmp_path):
+    folder = judged_folder(POWER_CUT, tmp_path, stops=False)
+    verdict = judge(folder.history)
+    idle = Record(CheckCode.PROGRESS_WITH_QUORUM, "", Validity.VALID, judged_nothing="progress was never owed")
+    survival = verdict.record(CheckCode.ACKNOWLEDGED_SURVIVE)
+    folder.verdict.write_bytes(replace(verdict, records=(survival, idle)).encode())
+    assert examined(folder).checks == (survival.name,)
+
+
 def test_an_accepted_defect_does_not_stand_in_for_a_check_that_crashed(tmp_path):
     folder = judged_folder(POWER_CUT, tmp_path, stops=False)
     (check := tmp_path / "broken.py").write_text("def check(rows, faults):\n    yield 1 / 0\n")

@@ -51,7 +51,7 @@ def limit_sentences(result: RealSearchResult) -> Iterator[str]:
     if result.subject.sends_messages and (unseen := [USES[use] for use, runs in tried.uses.items() if not runs]):
         yield f"Never seen in a run with a verdict: {listed(unseen)}."
     if idle_checks := [name for name, runs in tried.checks.items() if not runs]:
-        yield f"Checks that never ran: {', '.join(idle_checks)}. `lab show CHECK` says when each runs."
+        yield f"Checks that never ran or judged nothing: {', '.join(idle_checks)}. `lab show CHECK` describes each."
     if tried.refused_message_bytes:
         yield f"{render_refused_size(tried.refused_message_bytes).capitalize()}, so the search drew smaller ones."
     for fault, defect in tried.dropped_faults.items():

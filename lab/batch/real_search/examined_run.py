@@ -114,7 +114,7 @@ class ExaminedRun(Outcome):
     has_posix_state: bool = False  # of an invalid run: a power cut left a state that only POSIX allows
     situations: tuple[str, ...] = ()  # the ids of those that occurred
     uses: tuple[str, ...] = ()  # likewise, of `storage_coverage.USES`
-    checks: tuple[str, ...] = ()  # the names of those that ran
+    checks: tuple[str, ...] = ()  # the names of those that had something to judge
     violations: dict[str, tuple[str, ...]] = field(default_factory=dict)  # the findings of each failed check
     other_symptom: Symptom | None = None  # the worst failure that its known defects do not explain
     other_evidence: tuple[str, ...] = ()
@@ -157,6 +157,7 @@ class _Record(msgspec.Struct, frozen=True):
     typed_reasons: tuple[Reason, ...] = ()
     anomalies: tuple[_Anomaly, ...] = ()
     counts: _Counts = _Counts()
+    judged_nothing: str = ""
 
     def anomalies_of(self, severity: str) -> list[_Anomaly]:
         return [anomaly for anomaly in self.anomalies if anomaly.severity == severity]
@@ -190,7 +191,7 @@ def examine(outcome: Outcome) -> Outcome:
         "log_lines": log_kinds(folder.nodes),
         "file_operations": read_file_operations(folder),
         "situations": tuple(occurred_situations(folder)),
-        "checks": tuple(name_of(record.checker) for record in verdict.records),
+        "checks": tuple(name_of(record.checker) for record in verdict.records if not record.judged_nothing),
         "uses": uses_of(history, stored_plan(folder).load),
     }
     if outcome.verdict == "valid":
