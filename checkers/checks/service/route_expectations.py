@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from functools import cached_property
 from itertools import pairwise
 from operator import attrgetter, itemgetter
@@ -24,6 +25,26 @@ class TermSighting(NamedTuple):
 
     answer: Route
     term: int
+
+
+def terms_with_earliest_begins(facts: Facts, group: str, terms: Sequence[Term]) -> list[Term]:
+    """Return a group's terms. One that a status poll showed first begins at the previous poll of its leader.
+
+    A name server may learn of an election between the two polls. A long gap between them counts only for as long as a
+    registration may take, so that it hides no stale route.
+    """
+    longest_gap_ns = round(facts.history.meta.routing.up_s * 1e9)
+    polls = sorted((status.node, status.asked_at) for status in facts.observed.of_group(group))
+    earliest_by_poll: dict[tuple[str, int | None], int] = {
+        (node, asked_at): max(previous_at, asked_at - longest_gap_ns)
+        for (previous_node, previous_at), (node, asked_at) in pairwise(polls)
+        if node == previous_node
+    }
+    widened = []
+    for term in terms:
+        earliest = earliest_by_poll.get((term.leaders[0], term.may_have_led_from), term.may_have_led_from)
+        widened.append(replace(term, may_have_led_from=earliest))
+    return widened
 
 
 class GroupTerms:

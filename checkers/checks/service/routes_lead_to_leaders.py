@@ -18,7 +18,13 @@ from checkers.check_names import CheckCode
 from checkers.checks.declaration import Checker, has_events
 from checkers.checks.fault_excuses import excuse_by_faults, report_unless_excused
 from checkers.checks.service.name_server_disagreement import listing_text
-from checkers.checks.service.route_expectations import GroupTerms, NodeDeaths, Obstructions, TermSighting
+from checkers.checks.service.route_expectations import (
+    GroupTerms,
+    NodeDeaths,
+    Obstructions,
+    TermSighting,
+    terms_with_earliest_begins,
+)
 from checkers.checks.service.route_staleness import Staleness, answers_about, record_measurements
 from checkers.excuses import Excuse, ExcuseKind
 from checkers.facts.facts import Facts
@@ -68,7 +74,7 @@ def _judge_groups(
     long the answers lagged behind new leaders."""
     judge = _RouteJudge(facts, answers, findings)
     for group in sorted(facts.history.meta.groups):
-        judge.judge_group(GroupTerms(group, terms_by_group.get(group, ())))
+        judge.judge_group(GroupTerms(group, terms_with_earliest_begins(facts, group, terms_by_group.get(group, ()))))
     report_unless_excused(facts, findings, judge.violations)
     findings.counts["answers"] = len(answers)
     findings.counts["held against the leader due"] = judge.judged_count  # compared with the real leader
