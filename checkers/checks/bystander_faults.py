@@ -15,6 +15,18 @@ def hits_only_bystanders(facts: Facts, fault: Window) -> bool:
     return all(node in meta.name_servers or _was_follower(facts, node, fault) for node in fault.targets)
 
 
+def may_delay_answers(facts: Facts, fault: Window, node: str) -> bool:
+    """Tell whether a fault may slow down a node while it lasts. A fault of another group's brokers cannot, and one
+    follower does not wait for another."""
+    meta = facts.history.meta
+    if fault.touches([node]) or fault.loses_packets or meta.host_of(node) in map(meta.host_of, fault.targets):
+        return True
+    if hits_only_bystanders(facts, fault) and _was_follower(facts, node, fault):
+        return False
+    hits_clients = not all(target in meta.name_servers or meta.group_of_node(target) for target in fault.targets)
+    return hits_clients or any(node in group.nodes and fault.touches(group.nodes) for group in meta.groups.values())
+
+
 def _was_follower(facts: Facts, node: str, fault: Window) -> bool:
     """Tell whether a node is a replica, and only other nodes said that they led its groups during a fault."""
     groups = [name for name, group in facts.history.meta.groups.items() if node in group.nodes]

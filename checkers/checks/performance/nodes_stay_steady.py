@@ -18,6 +18,7 @@ from typing import Any, Final, NamedTuple
 import numpy as np
 
 from checkers.check_names import CheckCode
+from checkers.checks.bystander_faults import may_delay_answers
 from checkers.checks.declaration import Checker, has_events
 from checkers.checks.performance.delivery_delay import deliveries, held_back_messages
 from checkers.checks.performance.growth import (
@@ -46,6 +47,7 @@ from checkers.checks.performance.response_times import (
     unanswered_requests,
 )
 from checkers.facts.facts import Facts
+from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_sizes import FaultSize
 from checkers.facts.fault_windows import Window
 from checkers.facts.machine import CpuTimes, cpu_shortage, excused_spans
@@ -139,6 +141,7 @@ def _judge_nodes(run: _Run, reporter: NodeFindings) -> None:
     all_times = [*response_times(facts, is_normal_load), *replication_lags(facts, is_normal_load), *delivery_times]
     _report_trends(run, reporter, all_times, is_normal_load)
     _compare_with_peers(run, reporter, all_times)
+    _compare_during_faults(run, reporter, all_times, is_normal_load)
     report_unanswered(reporter, "unanswered", unanswered_requests(facts, outside_faults(facts), all_times))
     report_unanswered(reporter, "held-back", held_back_messages(delivery_times, all_times))
 
@@ -183,6 +186,32 @@ def _compare_with_peers(run: _Run, reporter: NodeFindings, all_times: Sequence[R
     _report_slower(run, reporter, [all_times, second_half])
 
 
+def _compare_during_faults(
+    run: _Run, reporter: NodeFindings, undisturbed: Sequence[ResponseTimes], is_normal_load: Mask
+) -> None:
+    """If faults cover most of the load, report the slow nodes among those with too few `undisturbed` answers for a
+    comparison. The faults' excuse has evidence only if one of them can delay that node."""
+    facts = run.facts
+    is_load = _outside(facts, faults=()) & ~facts.idle.is_idle_at(facts.history.events.time)
+    if not reporter.faults or 2 * is_normal_load.sum() >= is_load.sum():
+        return
+    compared = {(times.node, times.kind) for times in with_enough_answers(undisturbed)}
+    for comparison in slow_nodes([*response_times(facts, is_load), *replication_lags(facts, is_load)]):
+        node, kind = comparison.times.node, comparison.times.kind
+        if (node, kind) in compared or (facts.history.meta.apart and crosses_network(kind)):
+            continue
+        causes = [fault for fault in reporter.faults if may_delay_answers(facts, fault, node)]
+        lacked_cpu = not causes and has_lacked_cpu(run.cpu_times, comparison)
+        reporter.report(
+            "slower",
+            node,
+            comparison.text(),
+            lacked_cpu=lacked_cpu,
+            is_cause_proven=lacked_cpu or bool(causes),
+            causes=causes or reporter.faults,
+        )
+
+
 def _middle_of_load_ns(facts: Facts) -> int:
     """Return the time by which half of the load had run, not counting idle time."""
     load_duration_ns = facts.idle.non_idle_ns(0, facts.span.load_end)
@@ -190,12 +219,17 @@ def _middle_of_load_ns(facts: Facts) -> int:
 
 
 def outside_faults(facts: Facts) -> Mask:
-    """Mark the events during the load that are more than one operation timeout away from every fault, and from every
+    """Mark the events during the load that no fault and no stall has disturbed. A wrong clock disturbs nothing."""
+    return _outside(facts, [fault for fault in facts.windows if not fault.has_only(Effect.SHIFTS_CLOCK)])
+
+
+def _outside(facts: Facts, faults: Sequence[Window]) -> Mask:
+    """Mark the events during the load that are more than one operation timeout away from these faults, and from every
     stall of the machine."""
     time = facts.history.events.time
     is_undisturbed: Mask = (time >= facts.span.load_begin) & (time <= facts.span.load_end)
     timeout_ns = facts.history.meta.operation_timeout_ns
-    for fault in facts.windows:
+    for fault in faults:
         is_undisturbed &= (time < fault.disturbs_from - timeout_ns) | (time > fault.heal_end + timeout_ns)
     for begin, end in excused_spans(facts):
         is_undisturbed &= (time < begin - timeout_ns) | (time > end + timeout_ns)

@@ -333,6 +333,15 @@ def test_a_fault_explains_a_slow_node_only_until_it_has_warmed_up_again(slow_s, 
     assert (record.valid, record.counts["slower (note)"]) == (expected, 1)
 
 
+@pytest.mark.parametrize(
+    ("fault", "slow_node", "verdict", "findings"),
+    [("clock", A, "invalid", 1), ("starve", A, "valid", 1), ("starve", B, "unknown", 1), ("starve", None, "valid", 0)],
+)
+def test_a_fault_during_the_whole_load_excuses_only_a_node_that_it_can_delay(fault, slow_node, verdict, findings):
+    record = steady(ops=2000, took=lambda node, _: 12 if node == slow_node else 1, fault=fault, fault_s=(1, 4))
+    assert (record.valid.word, len(record.anomalies)) == (verdict, findings)
+
+
 def test_answers_that_slow_down_with_the_whole_machine_are_no_growth() -> None:
     """Clients wait ever longer for a CPU, and the node does not. One that has more and more to do is found."""
     busy = client(24, turns=lambda t: t // MS, delayed_ns=lambda t: t / S * t / 6)  # 8 ms at each turn in the end
