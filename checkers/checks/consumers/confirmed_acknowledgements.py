@@ -15,11 +15,13 @@ from typing import Final, NamedTuple
 
 import numpy as np
 
+from checkers.checks.bystander_faults import hits_only_bystanders
 from checkers.checks.consumers.progress_excuses import ProgressExcuses, Redelivery, may_isolate_node
 from checkers.checks.noted_excuses import merged_excuses
 from checkers.excuses import Excuse
 from checkers.facts.deliveries_under_way import UNDER_WAY_NS
 from checkers.facts.facts import Facts
+from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_sizes import FaultSize
 from checkers.facts.group_deliveries import reads_of
 from checkers.facts.group_members import empty_poll_times
@@ -85,6 +87,7 @@ def _forgotten_acks(
     excuses = ProgressExcuses(facts, queue)
     ack_by_value = _first_confirmed_by_value(acks)
     empty_buffer_times = cache(partial(_empty_buffer_times, facts))
+    release_times = cache(partial(_release_time_by_fault, facts))
     first_receipt_by_value: dict[str, int] = {}
     for delivery in _without_duplicated_messages(deliveries, offsets_by_message):
         first_receipt = first_receipt_by_value.setdefault(delivery.value, delivery.received)
@@ -103,7 +106,8 @@ def _forgotten_acks(
         severity, reason = excuses.judge(redelivery)
         excuse = None
         if delivery.after_event <= ack.ops[-1] and dispatched_after_ns <= redelivery.ack_confirmed_ns:
-            probably_empty_at = empty_buffer_times(delivery.thread, only_heavy_faults=True)
+            released = frozenset(fault for fault, time in release_times().items() if time <= redelivery.received_ns)
+            probably_empty_at = empty_buffer_times(delivery.thread, released)
             is_doubtful = _earliest_dispatch_ns(probably_empty_at, asked_ns) > redelivery.ack_confirmed_ns
             evidence = () if is_doubtful else (delivery.after_event, *ack.ops)
             excuse = excuses.by_prefetch(redelivery, FORGOTTEN, evidence)
@@ -127,11 +131,26 @@ def _earliest_dispatch_ns(empty_at: Int, asked_ns: int) -> int:
     return int(empty_at[earlier - 1]) - UNDER_WAY_NS if earlier else 0
 
 
-def _empty_buffer_times(facts: Facts, thread: int, *, only_heavy_faults: bool = False) -> Int:
-    """Return the times at which a consumer's client had no message for it, and no fault can have held one up."""
+def _release_time_by_fault(facts: Facts) -> dict[str, int]:
+    """Return by the id of each heavy fault from when on a delivery that it has held up would arrive. That is its
+    healing, except that a bad link of a leader or a client lets messages through at any time."""
+    times = {}
+    for fault in facts.windows:
+        if fault.size is not FaultSize.HEAVY:
+            continue
+        if fault.has(Effect.DEGRADES_NETWORK) and not hits_only_bystanders(facts, fault):
+            times[fault.id] = fault.inject_begin
+        elif fault.heal_seen:
+            times[fault.id] = fault.heal_begin
+    return times
+
+
+def _empty_buffer_times(facts: Facts, thread: int, fault_ids: frozenset[str] | None = None) -> Int:
+    """Return the times at which a consumer's client had no message for it, and no fault can have held one up.
+    With `fault_ids`, only those faults count."""
     times = empty_poll_times(facts.history, thread)
     for fault in filter(may_isolate_node, facts.windows):
-        if only_heavy_faults and fault.size is not FaultSize.HEAVY:
+        if fault_ids is not None and fault.id not in fault_ids:
             continue
         resent_by = 2 * end_of(fault) - fault.disturbs_from + UNDER_WAY_NS  # TCP doubles its pauses
         times = times[(times < fault.disturbs_from) | (times > resent_by)]

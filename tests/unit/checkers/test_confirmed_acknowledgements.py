@@ -105,6 +105,8 @@ def test_a_step_excuses_only_what_it_is_shown_to_have_caused(steps, claims, seve
 
 KILL = fault("ends-process")
 AT_WORK = "1 poll a 0 old, 1 ack a 0, 1 poll b 1 old, 1 ack b 1, 1 poll c 2 old"
+EMPTY_AFTER_ACK = f"2 poll - -, {ACK}, wait 2, 2 poll - -"
+BAD_LINK = "inject degrades-network broker-a-0"
 OLDER_ACK = "3 poll a 0, 1 poll b 1, 1 ack b 1, 3 ack a 0"
 
 
@@ -123,7 +125,11 @@ OLDER_ACK = "3 poll a 0, 1 poll b 1, 1 ack b 1, 3 ack a 0"
         (["2 poll - -", ACK, "inject cuts-network x, wait 2, 2 poll - -", AGAIN], "unknown", 0, ["prefetch"]),
         (["2 poll - -", ACK, KILL, "wait 2, 2 failed-slow-poll - -", AGAIN], "invalid", 1, []),
         (["2 poll - -", ACK, KILL, "wait 2, 2 failed-poll - -", AGAIN], "unknown", 0, ["prefetch"]),
-        (["inject cuts-network x, 2 poll - -", ACK, "wait 2, 2 poll - -", AGAIN], "valid", 0, ["prefetch"]),
+        (["inject cuts-network x", EMPTY_AFTER_ACK, "heal cuts-network x", AGAIN], "valid", 0, ["prefetch"]),
+        (["inject cuts-network x", EMPTY_AFTER_ACK, AGAIN, "heal cuts-network x"], "unknown", 0, ["prefetch"]),
+        (["inject freezes-process x", EMPTY_AFTER_ACK, AGAIN], "unknown", 0, ["prefetch"]),
+        (["leads broker-a-0 1", BAD_LINK, EMPTY_AFTER_ACK, AGAIN], "valid", 0, ["prefetch"]),
+        (["leads broker-a-1 1", BAD_LINK, EMPTY_AFTER_ACK, AGAIN], "unknown", 0, ["prefetch"]),
         (["inject limits-resources x, 2 poll - -", ACK, "wait 2, 2 poll - -", AGAIN], "unknown", 0, ["prefetch"]),
         ([OLDER_ACK, AGAIN], "valid", 0, ["older-commit"]),
         ([OLDER_ACK, KILL, AGAIN], "unknown", 0, ["older-commit"]),
