@@ -47,14 +47,13 @@ class Excuse(StrEnum):
     PLAN = "plan"
     """An earlier fault has damaged, filled or emptied the node's disk, or removed the node. For a failed start, an
     emptied disk counts only until the node has served again. A topic or a group may also vanish after such faults of
-    other replicas, unless a sound majority elects the leader, or if the plan has replaced a member or removed a group
-    of brokers."""
+    other replicas, unless a sound majority elects the leader."""
     LATER_FAULT = "later-fault"
     """Such a fault began only when the node already lacked the topic or the group. It may have kept the node from
     getting it back, so the run is unknown."""
     TOLERATED_FAULT = "tolerated-fault"
     """A topic or a group has vanished also from a node with a sound disk, after such faults of a minority or of
-    another group's nodes, or after a member was added. Either the crash or that step has removed it,
+    another group's nodes, or after a change of the membership. Either the crash or that step has removed it,
     so the run is unknown."""
     HEALED_DISK = "healed-disk"
     """A topic or a group has vanished in a crash, after a failing disk that the node had survived was healed, or
@@ -410,9 +409,9 @@ def _may_remove_metadata(facts: Facts, faults: Sequence[Window], node: str | Non
     None from the whole cluster. A node with a sound disk may copy the loss from a leader that has suffered it."""
     meta = facts.history.meta
     faults = [fault for fault in faults if not fault.has_only(Effect.ADDS_MEMBER, Effect.ALTERS_TOPIC)]
-    damaged_nodes = {target for fault in faults for target in fault.targets}
-    if node in damaged_nodes or any(fault.has(*MOVES_TOPICS) for fault in faults):
+    if any(node in fault.targets for fault in faults):
         return True
+    damaged_nodes = {target for fault in faults if fault.has(*DAMAGES_STORE) for target in fault.targets}
     groups = [name for name, group in meta.groups.items() if node is None or node in (*group.nodes, *group.learners)]
     return not all(_tolerates_damage(facts, name, damaged_nodes) for name in groups)
 

@@ -216,6 +216,22 @@ def test_other_disks_excuse_a_vanished_topic_only_if_its_group_cannot_do_without
 
 
 @pytest.mark.parametrize(
+    ("effects", "target", "verdict"),
+    [
+        ({Effect.ADDS_MEMBER, Effect.REMOVES_MEMBER}, A, "valid"),
+        ({Effect.ADDS_MEMBER, Effect.REMOVES_MEMBER}, B, "unknown"),
+        ({Effect.REMOVES_GROUP}, A, "valid"),
+        ({Effect.REMOVES_GROUP}, "broker-b-0", "unknown"),
+    ],
+)
+def test_a_removal_excuses_a_vanished_topic_only_on_the_removed_nodes(effects, target, verdict):
+    phrases = f"at 20 s; lab crash node={A} fault=kill@10; lab vanished node={A} missing=vanished-topic name=t"
+    removal = fault("remove", target, at=(1, 2, 3, 4), recorded_effects=frozenset(effects))
+    facts = facts_of(phrases, [removal, fault("kill", A)], claims={"successor": "majority"})
+    assert check_process_health(facts).valid.word == verdict
+
+
+@pytest.mark.parametrize(
     ("age_s", "used", "failing", "is_possible"),
     [(31, 0.44, B, False), (30, 0.44, B, True), (31, 0.45, B, True), (31, 0.44, C, True)],
 )
