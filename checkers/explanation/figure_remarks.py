@@ -24,7 +24,7 @@ from checkers.verdict import Verdict
 NO_FAILOVER: Final = Remark(
     RemarkKind.NO_FAILOVER, "No failover took place, so this does not show what one would lose."
 )
-UNSEEN_FAILOVER: Final = Remark(RemarkKind.NO_FAILOVER, "No node reported that it leads, so no failover is shown.")
+UNSEEN_FAILOVER: Final = Remark(RemarkKind.NO_FAILOVER, "No leader was recorded, so a failover would not show.")
 
 
 def missing_failover(facts: Facts, _verdict: Verdict) -> Iterator[Remark]:
