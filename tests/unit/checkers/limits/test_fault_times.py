@@ -218,8 +218,8 @@ def test_other_disks_excuse_a_vanished_topic_only_if_its_group_cannot_do_without
 @pytest.mark.parametrize(
     ("effects", "target", "verdict"),
     [
-        ({Effect.ADDS_MEMBER, Effect.REMOVES_MEMBER}, A, "valid"),
-        ({Effect.ADDS_MEMBER, Effect.REMOVES_MEMBER}, B, "unknown"),
+        ({Effect.REMOVES_MEMBER}, A, "valid"),
+        ({Effect.REMOVES_MEMBER}, B, "unknown"),
         ({Effect.REMOVES_GROUP}, A, "valid"),
         ({Effect.REMOVES_GROUP}, "broker-b-0", "unknown"),
     ],
