@@ -18,7 +18,7 @@ from lab.finished_runs.footnotes import Footnotes, footnotes_of
 from lab.finished_runs.formatting import cell as render_figure
 from lab.finished_runs.formatting import count, recovery
 from lab.finished_runs.html_pages import render_page
-from lab.finished_runs.outcome import Outcome
+from lab.finished_runs.outcome import Outcome, down_part
 from lab.plans.judge_table import LOST
 
 MARKS: Final = {State.EXPECTED: "✓", State.OTHERWISE: "✗", State.OPEN: "?", State.DECIDED: "·", State.NOT_TRIED: "–"}
@@ -177,7 +177,8 @@ def render_outcome(outcome: Outcome) -> str:
         age_text = f", up to {render_figure(age)} s old" if age else ""
         return f"lost {count(outcome.lost)} of {count(outcome.acknowledged)}{age_text}"
     if outcome.verdict == VALID:
-        return f"valid, down {recovery(outcome.rto_s)}" if outcome.rto_s else "valid"
+        extent = " (partial)" if down_part(outcome.faults) else ""
+        return f"valid, down {recovery(outcome.rto_s)}{extent}" if outcome.rto_s else "valid"
     return outcome.verdict
 
 

@@ -14,7 +14,7 @@ from lab.finished_runs.footnotes import Footnotes, footnotes_of
 from lab.finished_runs.formatting import cell
 from lab.finished_runs.latency_comparison import LatencyComparison, compare_latency
 from lab.finished_runs.listing import StoredRun, read_run
-from lab.finished_runs.outcome import LATENCY, SURVIVAL, Fault, Outcome, decode_outcome
+from lab.finished_runs.outcome import LATENCY, SURVIVAL, Fault, Outcome, decode_outcome, down_part
 from lab.finished_runs.settings import differences, read_tables
 from lab.finished_runs.trusted_code import NO_CODE
 from lab.recording.rundir import RunDir
@@ -37,18 +37,23 @@ CHECK_FIGURES: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Figure:
-    """One result of both runs. `key` is its name in JSON, which ends with the unit."""
+    """One result of both runs. `key` is its name in JSON, which ends with the unit.
+
+    `is_partial` tells for each run whether a downtime has hit only a part of the cluster.
+    """
 
     key: str
     label: str
     values: Pair
+    is_partial: tuple[bool, ...] = (False, False)
 
     @property
     def cells(self) -> tuple[str, str]:
         """Both values, rendered for a table."""
         first, second = self.values
         unit = next((f" {unit}" for unit in ("ms", "s") if self.key.endswith(f"_{unit}")), "")
-        return cell(first, unit), cell(second, unit)
+        first_mark, second_mark = (" (partial)" if is_partial else "" for is_partial in self.is_partial)
+        return cell(first, unit) + first_mark, cell(second, unit) + second_mark
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,7 +131,8 @@ def _figures(first: Outcome, second: Outcome) -> Iterator[Figure]:
     yield Figure("acknowledged", "acknowledged", (first.acknowledged, second.acknowledged))
     yield Figure("lost", "of these lost", (first.lost, second.lost))
     yield Figure("undecided", "of these undecided", (first.undecided, second.undecided))
-    yield Figure("rto_s", "longest downtime", (first.rto_s, second.rto_s))
+    is_partial = tuple(bool(down_part(outcome.faults)) for outcome in (first, second))
+    yield Figure("rto_s", "longest downtime", (first.rto_s, second.rto_s), is_partial)
     faults = [{fault.id: fault for fault in outcome.faults} for outcome in (first, second)]
     for name in faults[0] | faults[1]:
         same_fault = [faults_by_id[name] for faults_by_id in faults if name in faults_by_id]
@@ -135,6 +141,7 @@ def _figures(first: Outcome, second: Outcome) -> Iterator[Figure]:
             f"{name}_rto_s",
             f"  after {name}: {titles}",
             (_recovery(faults[0].get(name)), _recovery(faults[1].get(name))),
+            tuple(name in faults_by_id and bool(down_part([faults_by_id[name]])) for faults_by_id in faults),
         )
     for key, label, code, name in CHECK_FIGURES:
         yield Figure(key, label, (first.check(code).figure(name), second.check(code).figure(name)))

@@ -18,10 +18,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from checkers.judgement import judge
+from lab.batch.suite_table import render_outcome
 from lab.cluster.cleanup.manifest import Owner
 from lab.commands.cli import main
 from lab.errors import ExitCode, PlanError
 from lab.finished_runs import browser, index_page, listing
+from lab.finished_runs.comparison import compare
 from lab.finished_runs.index_page import write_index
 from lab.finished_runs.listing import list_runs
 from lab.finished_runs.outcome import decode_outcome
@@ -410,3 +412,14 @@ def test_a_listed_downtime_says_if_it_is_partial_or_the_machine_was_disturbed(ru
         text, page = lab("runs").output, (runs / "index.html").read_text()
         assert {"25.0 s * (partial)" in text, "25.0 s *" in page, "only &lt;b&gt;" in page} == {is_limited}
         assert {"* The machine" in text, "* The machine" in page} == {is_limited}
+
+
+@pytest.mark.parametrize(("affected", "text"), [("groups", "25.0 s (partial)"), ("topic", "25.0 s")])
+def test_suites_and_comparisons_mark_a_partial_downtime(runs, affected, text):
+    down = {"affected": affected, "span": [1, 26], "silence": [1, 2], "groups": ["b"]}
+    fault = {"id": "f1", "rto": {"rto": [25, 25], "down": down}}
+    folder = stored(runs, "pairs")
+    folder.verdict.write_text(json.dumps({"verdict": "valid", "rto_s": [25, 25], "faults": [fault]}))
+    compared = compare(folder.path, folder.path)
+    assert [one.cells for one in compared.figures if one.key.endswith("rto_s")] == [(text, text)] * 2
+    assert render_outcome(compared.runs[0].outcome) == f"valid, down {text}"
