@@ -34,6 +34,7 @@ from checkers.explanation.service_traces import redelivery_traces, stall_traces
 from checkers.explanation.term_traces import shared_term_traces, term_traces
 from checkers.explanation.undecided_demands import undecided_demands
 from checkers.explanation.unexplained_checks import unexplained_checks, unlisted_findings
+from checkers.explanation.unread_groups import checks_without_final_read
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.node_logs.kinds import LINE_CHARS
@@ -100,6 +101,7 @@ def with_server_evidence(
         settled_courses = _settled_courses(facts, matches)
         causes = _with_defects_as_causes(verdict.causes, facts, matches)
         undecided = undecided_demands(facts.history, verdict)
+        undecided += tuple(name for name in checks_without_final_read(facts, verdict, matches) if name not in undecided)
         unexplained = unexplained_checks(facts, complete, matches) + undecided if defects else ()
         left_by_name = other_failures(facts, complete, matches)
     except Exception as error:

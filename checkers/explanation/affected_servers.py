@@ -5,13 +5,14 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import cache, partial
-from itertools import combinations
+from itertools import combinations, pairwise
 
 import numpy as np
 
 from checkers.check_names import CheckCode
 from checkers.explanation.explained_outages import VANISHED_TOPIC, down_until
 from checkers.explanation.fork_traces import FORK_FINDINGS, differences
+from checkers.explanation.loss_places import is_at_loss_in_log, is_at_loss_in_queue
 from checkers.explanation.loss_traces import INDEX_MISMATCH
 from checkers.explanation.term_traces import TABLES_DIFFER, TERM_FINDINGS, TWO_LEADERS
 from checkers.facts.facts import Facts
@@ -35,6 +36,7 @@ class AffectedServers:
         self._group_findings |= {(group, name) for group in _forked_groups(facts, recognized) for name in FORK_FINDINGS}
         may_lack = _sends_of(facts, recognized, traces.LOST, traces.DIVERGED, traces.NEVER_HANDLED)
         is_unindexed = _sends_of(facts, recognized, traces.NOT_INDEXED)
+        self._may_lack, self._is_unindexed = may_lack, is_unindexed
         self._diverged_groups = _groups_diverged_only_in(facts, may_lack)
         self._unindexed_groups = groups_of_sends(facts, is_unindexed)
         self._wrong_entries = cache(partial(_wrongly_indexed_records, facts, may_lack, is_unindexed))  # rarely needed
@@ -49,10 +51,16 @@ class AffectedServers:
         group, _, _ = violation.scope.partition("/")
         if violation.type == INDEX_MISMATCH and not violation.values:  # its offsets are those of records
             return any((group, offset) in self._wrong_entries() for offset in violation.offsets)
-        if check == CheckCode.POSITIONS_GO_FORWARD and violation.type.startswith("queue-"):
-            return group in self._diverged_groups | self._unindexed_groups
+        if check == CheckCode.POSITIONS_GO_FORWARD and violation.type in ("queue-rollback", "queue-max-decrease"):
+            is_missing = (self._may_lack | self._is_unindexed) & _sends_to(self._facts, group)
+            is_affected = group in self._diverged_groups | self._unindexed_groups
+            return is_affected and is_at_loss_in_queue(self._facts, is_missing, violation)
         if check != CheckCode.REPLICAS_AGREE or group not in self._diverged_groups:
             return False
+        if violation.type in (TABLES_DIFFER, "truncated-commit"):
+            return is_at_loss_in_log(self._facts, group, self._may_lack & _sends_to(self._facts, group), violation)
+        if violation.type == "ack-before-record":
+            return bool(np.isin(violation.ops, self._facts.history.sends.invoked[self._may_lack]).any())
         is_of_records = violation.type in (*FORK_FINDINGS, "bad-checksum", "hole")
         return not is_of_records or group not in self._altered_groups()
 
@@ -71,6 +79,12 @@ class AffectedServers:
 def groups_of_sends(facts: Facts, sends: list[int] | Mask) -> set[str]:
     """Return the broker groups to which some sends went. They are given as rows or as a mask."""
     return {facts.group_of(queue) for queue in np.unique(facts.send_queue[sends]).tolist()}
+
+
+def _sends_to(facts: Facts, group: str) -> Mask:
+    """Mark the sends that went to a broker group."""
+    queues = [queue for queue in range(len(facts.history.queues)) if facts.group_of(queue) == group]
+    return np.isin(facts.send_queue, queues)
 
 
 def _findings_of_group(trace: LossTrace) -> tuple[str, ...]:
@@ -99,23 +113,34 @@ def _wrongly_indexed_records(facts: Facts, may_lack: Mask, is_unindexed: Mask) -
     """Return the group and the log offset of each record whose wrong index entry follows from defects.
 
     These are the unindexed records, and those that were not acknowledged and are missing in the same index, since
-    traces have only acknowledged messages. A lost message that is still in a log may also displace the later records
-    of its queue.
+    traces have only acknowledged messages. A lost message that is still in a log may also displace the record
+    that got its position, and shift those that follow.
     """
     sends = facts.history.sends
     unaffected = sends.value[facts.is_acknowledged_by_send & ~is_unindexed & ~may_lack]
-    first_affected = sends.invoked[may_lack].min(initial=len(facts.history))
-    earlier = sends.value[facts.is_acknowledged_by_send & (sends.returned < first_affected)]
+    has_lost_position = may_lack.copy()
+    for queue in np.unique(facts.send_queue[may_lack]):
+        is_in_queue = (facts.send_queue == queue) & (sends.offset >= 0)
+        has_lost_position |= is_in_queue & np.isin(sends.offset, sends.offset[is_in_queue & may_lack])
     records: set[tuple[str, int]] = set()
     for group in groups_of_sends(facts, may_lack | is_unindexed):
         dumps = facts.replicas.final.get(group, ())
         is_still_stored = any(np.isin(sends.value[may_lack], dump.value).any() for dump in dumps)
         for dump in dumps:
-            is_later = np.isin(dump.queue, facts.send_queue[may_lack]) & ~np.isin(dump.value, earlier)
-            is_explained = is_later & is_still_stored
+            is_explained = _with_shifted_records(dump, np.isin(dump.value, sends.value[has_lost_position]))
+            is_explained &= is_still_stored
             is_explained |= (dump.indexed == 0) & ~np.isin(dump.value, unaffected)
             records.update((group, offset) for offset in dump.offset[is_explained].tolist())
     return records
+
+
+def _with_shifted_records(dump: Dump, is_marked: Mask) -> Mask:
+    """Mark also the records that follow a marked one in its queue, up to the next that is indexed correctly."""
+    is_shifted = is_marked.copy()
+    for queue in np.unique(dump.queue[is_marked]):
+        for previous, row in pairwise(np.flatnonzero(dump.queue == queue)):
+            is_shifted[row] |= is_shifted[previous] and dump.indexed[row] == 0
+    return is_shifted
 
 
 def _groups_diverged_only_in(facts: Facts, is_affected: Mask) -> set[str]:

@@ -10,6 +10,7 @@ import numpy as np
 from checkers.check_names import CheckCode
 from checkers.checks.service.consumer_standstill import DELIVERY
 from checkers.checks.service.progress_with_quorum import NEVER_RECOVERED, PROVEN_STALLS
+from checkers.checks.service.recovery_time import SLOW_DELIVERIES
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_groups import has_independent_groups
@@ -51,7 +52,7 @@ class ExplainedOutages:
         self._unmatched = [trace for trace, defects in matches if not defects]
 
     def explain(self, record: Record) -> bool:
-        """Return whether each outage that fails a check of progress, downtime or latency lies in such a time."""
+        """Return whether each outage that fails a check of progress or downtime lies in such a time."""
         if record.checker == CheckCode.PROGRESS_WITH_QUORUM:
             outages = list(_stalls_and_hangs(record))
         elif any(map(self._exceeds_bound_anyway, _downtimes_of_failed_faults(record))):
@@ -59,6 +60,10 @@ class ExplainedOutages:
         else:  # a bound may be exceeded because of any stall
             outages = [*long_downtimes(record), *self._unmatched_outages()]
         return bool(self._spans) and all(any(map(outage.overlaps, self._spans)) for outage in outages)
+
+    def last_to_the_end(self, group: str) -> bool:
+        """Return whether a defect kept a group from serving until the run ended."""
+        return any(map(_Span(group, NO_END, NO_END).overlaps, self._spans))
 
     def explain_missing_route(self, violation: Anomaly) -> bool:
         """Return whether a violation is about the route of a topic that a defect had removed by then."""
@@ -75,8 +80,12 @@ class ExplainedOutages:
             return False
         group = split_queue(name).group if "/" in name else name
         begin_s, end_s = downtime["certain"]
-        down = _Span(group if has_independent_groups(self._meta) else "", begin_s * 1e9, end_s * 1e9)
-        return bool(downtime["rto"][0] - _covered_ns(down, self._spans) / 1e9 > allowed_s)
+        groups = list(self._meta.groups) if downtime["scope"] == DELIVERY else [group]  # any may have kept them waiting
+        covered_ns = min(
+            _covered_ns(_Span(one, begin_s * 1e9, end_s * 1e9), self._spans)
+            for one in (groups if has_independent_groups(self._meta) else [""])
+        )
+        return bool(downtime["rto"][0] - covered_ns / 1e9 > allowed_s)
 
     def _unmatched_outages(self) -> Iterator[_Span]:
         for trace in self._unmatched:
@@ -153,7 +162,10 @@ def _covered_ns(outage: _Span, spans: Iterable[_Span]) -> float:
 def _downtimes_of_failed_faults(record: Record) -> list[Mapping[str, Any]]:
     """Return the proven downtimes of the faults that exceed a bound, in all scopes. A finding names only the worst."""
     faults = {one.fault for one in record.anomalies if one.severity is Severity.VIOLATION}
-    return [one for one in record.details.get("recoveries", ()) if one["fault"] in faults and one.get("certain")]
+    of_queues = record.details.get(SLOW_DELIVERIES, ())
+    merged = {(one["fault"], DELIVERY) for one in of_queues}
+    others = [one for one in record.details.get("recoveries", ()) if (one["fault"], one["scope"]) not in merged]
+    return [one for one in (*others, *of_queues) if one["fault"] in faults and one.get("certain")]
 
 
 def long_downtimes(record: Record) -> Iterator[_Span]:

@@ -10,17 +10,19 @@ from typing import Final
 
 from checkers.check_names import CheckCode, is_check_file
 from checkers.checks.consumers.redeliveries import EXCEEDED
+from checkers.checks.service.progress_with_quorum import NEVER_RECOVERED
 from checkers.explanation.damage_traces import damaged_sends
 from checkers.explanation.explained_outages import NO_END, VANISHED_TOPIC, long_downtimes, silence_around
 from checkers.explanation.fork_traces import FORK_FINDINGS
 from checkers.explanation.term_traces import TABLES_DIFFER
 from checkers.explanation.undecided_demands import undecided_demands
 from checkers.explanation.unexplained_checks import Finding, unexplained_checks, violations_of
+from checkers.explanation.unread_groups import checks_without_final_read, unknown_safety_checks
 from checkers.facts.facts import Facts
 from checkers.facts.restarts import FAILED_START
 from checkers.node_logs import traces
 from checkers.node_logs.traces import LossTrace, Matches, Recognized
-from checkers.verdict import Record, Validity, Verdict
+from checkers.verdict import Record, Verdict
 
 _LOSS_FINDINGS: Final = frozenset(
     {
@@ -35,7 +37,6 @@ _LOSS_FINDINGS: Final = frozenset(
 )
 """The findings that say that acknowledged messages are lost."""
 _ABOUT_TIME: Final = (CheckCode.RECOVERY_TIME, CheckCode.LATENCY, CheckCode.MONITORING_NOTICES)
-_ABOUT_SAFETY: Final = (CheckCode.ACKNOWLEDGED_SURVIVE, CheckCode.OPERATIONS_LINEARIZABLE, CheckCode.INVARIANTS_HOLD)
 _HARMS_MESSAGES: Final = (traces.LOST, traces.NEVER_HANDLED, traces.DAMAGED)
 _NAMED: Final = Recognized("", (), removes_topic=True)
 """Takes the place of a defect. A route that is missing during a named outage belongs to it."""
@@ -49,9 +50,11 @@ def other_failures(facts: Facts, verdict: Verdict, matches: Matches) -> dict[str
     for name, findings in _findings_by_name(verdict).items():
         tolerated = _tolerated_traces(facts, verdict, matches, findings)
         left[name] = unexplained_checks(facts, verdict, tolerated, findings) + _open_safety_checks(verdict, findings)
+        left[name] += checks_without_final_read(facts, verdict, tolerated, _hung_groups(verdict, findings))
     for name in sorted({defect.id for _, defects in matches for defect in defects}):
         tolerated = [(trace, found if any(one.id == name for one in found) else ()) for trace, found in matches]
         left[name] = unexplained_checks(facts, verdict, tolerated)
+        left[name] += checks_without_final_read(facts, verdict, tolerated)
     return {name: tuple(dict.fromkeys((*checks, *undecided))) for name, checks in left.items()}
 
 
@@ -61,7 +64,13 @@ def _open_safety_checks(verdict: Verdict, findings: set[Finding]) -> tuple[str, 
     checks = {check for check, kind in findings if kind != EXCEEDED}
     if not all(check in _ABOUT_TIME or is_check_file(check) for check in checks):
         return ()
-    return tuple(one.name for one in verdict.records if one.checker in _ABOUT_SAFETY and one.valid is Validity.UNKNOWN)
+    return unknown_safety_checks(verdict)
+
+
+def _hung_groups(verdict: Verdict, findings: set[Finding]) -> set[str]:
+    """Return the groups of which some findings say that they never recovered."""
+    records = (record for record in verdict.records if (record.checker, NEVER_RECOVERED) in findings)
+    return {one.scope for record in records for one in violations_of(record) if one.type == NEVER_RECOVERED}
 
 
 def _findings_by_name(verdict: Verdict) -> dict[str, set[Finding]]:

@@ -21,7 +21,7 @@ from checkers.node_logs.traces import LossTrace, Matches
 from checkers.reasons import ReasonKind
 from checkers.verdict import Anomaly, Record, Severity, Validity, Verdict
 
-_AVAILABILITY_CHECKS: Final = (CheckCode.PROGRESS_WITH_QUORUM, CheckCode.RECOVERY_TIME, CheckCode.LATENCY)
+_AVAILABILITY_CHECKS: Final = (CheckCode.PROGRESS_WITH_QUORUM, CheckCode.RECOVERY_TIME)
 _CHECK_OF_OUTCOME: Final = {
     traces.LOST: CheckCode.ACKNOWLEDGED_SURVIVE,
     traces.DAMAGED: CheckCode.ACKNOWLEDGED_SURVIVE,

@@ -59,7 +59,8 @@ from checkers.verdict import Anomaly, Findings, Record, Severity
 
 NAME: Final = CheckCode.RECOVERY_TIME
 TITLE: Final = "time to recover"
-
+SLOW_DELIVERIES: Final = "slow deliveries"
+"""The key of the details with the consumers' downtimes in single queues that exceed their bound."""
 
 MIN_REPORTED_CPU_WAIT_S: Final = 1.5
 MIN_REPORTED_CPU_WAIT_SHARE: Final = 0.2
@@ -166,6 +167,9 @@ def _report_recoveries(
     """Record the measured recovery times and the availability, and report what exceeds the plan's bounds."""
     by_fault = _recoveries_by_fault(measured)
     findings.details["recoveries"] = _recoveries_json(measured, by_fault)
+    if (allowed_s := facts.history.meta.bounds.consumer_rto_s) is not None:
+        of_queues = single_queue_rows(measured, DELIVERY)
+        findings.details[SLOW_DELIVERIES] = [row.to_json() for row in of_queues if row.lower > allowed_s]
     _measure_availability(facts, all_scopes, findings)
     if facts.history.meta.bounds.rto_s is not None:  # that limit cannot be checked for a group that never served
         _report_groups_without_acknowledgement(facts, findings)

@@ -26,6 +26,7 @@ from checkers.node_logs.traces import (
     NEVER_HANDLED,
     NOT_INDEXED,
     STALLED,
+    UNREACHABLE,
     LossTrace,
     Recognized,
     TracedFault,
@@ -312,19 +313,52 @@ def test_a_loss_explains_no_damage_to_the_record_of_an_earlier_message(column, f
     assert (not left_beside_loss(facts, CheckCode.REPLICAS_AGREE, violation)) is is_explained
 
 
-@pytest.mark.parametrize(("finding", "is_explained"), [("queue-rollback", True), ("durable-beyond-end", False)])
-def test_a_loss_explains_no_status_that_contradicts_itself(finding, is_explained):
-    facts = loss_of_second_message()
-    violation = Anomaly(finding, Severity.VIOLATION, "", *facts.history.meta.groups)
+def loss_among_survivors():
+    """Return the facts of a run that lost the third of seven messages, with a dump and its group."""
+    offsets = zip("abcdefg", (0, 1, 2, 2, 3, 4, 5), strict=True)
+    story = Story().tell(" ".join(f"0>s({name}) 0<s({name})@{offset}" for name, offset in offsets))
+    facts = gather(story.drain("[a,b,d,e,f,g]").history())
+    (group,) = facts.history.meta.groups
+    dump = SimpleNamespace(group=group, index=len(facts.history) - 1, offset=np.arange(7), indexed=np.ones(7))
+    dump.value, dump.queue = facts.history.sends.value[:7], facts.send_queue[:7]
+    return replace(facts, replicas=Replicas((dump,), {group: (dump,)}, ())), dump, group
+
+
+@pytest.mark.parametrize(
+    ("finding", "end", "is_explained"),
+    [
+        ("queue-rollback", 2, True),
+        ("queue-rollback", 0, False),
+        ("queue-rollback", 4, False),
+        ("queue-max-decrease", 2, True),
+        ("queue-max-decrease", 4, False),
+        ("queue-min-decrease", 2, False),
+        ("durable-beyond-end", 2, False),
+    ],
+)
+def test_a_loss_explains_only_a_status_whose_queue_went_back_over_it(finding, end, is_explained):
+    facts, dump, group = loss_among_survivors()
+    status = SimpleNamespace(index=dump.index, queues={QUEUE: (0, end)})
+    facts = replace(facts, observed=replace(facts.observed, statuses=(status,)))
+    violation = Anomaly(finding, Severity.VIOLATION, "", group, offsets=(end, end), ops=(status.index,))
     assert (not left_beside_loss(facts, CheckCode.POSITIONS_GO_FORWARD, violation)) is is_explained
 
 
-@pytest.mark.parametrize(("offsets", "is_explained"), [((2, 1), True), ((2, 0), False), ((1, 1), False)])
-def test_a_loss_explains_the_reuse_of_unacknowledged_positions_in_the_same_tail(offsets, is_explained):
-    story = Story().tell("0>s(a) 0<s(a)@0 2>s(u) 0>s(b) 0<s(b)@2 1>poll 1<poll=[0:a,1:u,2:b] 0>s(c) 0<s(c)@1")
-    violation = Anomaly("order", Severity.VIOLATION, "", QUEUE, offsets=offsets, ops=(0,))
-    left = left_beside_loss(gather(story.drain("[a,c]").history()), CheckCode.LOG_FOLLOWS_TIME, violation)
-    assert (not left) is is_explained
+@pytest.mark.parametrize("row", [0, 2, 5])
+@pytest.mark.parametrize("finding", ["term-table-mismatch", "truncated-commit", "ack-before-record", "index-mismatch"])
+def test_a_loss_explains_findings_about_a_log_only_at_its_own_place(finding, row):
+    facts, dump, group = loss_among_survivors()
+    of_send = facts.history.sends.events_of(row) if finding == "ack-before-record" else ()
+    violation = Anomaly(finding, Severity.VIOLATION, "", group, offsets=(row,), ops=(*of_send, dump.index))
+    assert (not left_beside_loss(facts, CheckCode.REPLICAS_AGREE, violation)) is (row == 2)
+
+
+@pytest.mark.parametrize(("wrong_rows", "is_explained"), [([2, 3, 4, 5], True), ([2, 3, 5], False)])
+def test_a_loss_explains_wrong_index_entries_up_to_the_next_right_one(wrong_rows, is_explained):
+    facts, dump, group = loss_among_survivors()
+    dump.indexed[wrong_rows] = 0
+    violation = Anomaly("index-mismatch", Severity.VIOLATION, "", group, offsets=(5,))
+    assert (not left_beside_loss(facts, CheckCode.REPLICAS_AGREE, violation)) is is_explained
 
 
 @pytest.mark.parametrize(("offsets", "is_explained"), [((1, 1), True), ((1, 0), False), ((2, 1), False)])
@@ -342,16 +376,17 @@ def test_a_loss_explains_that_its_positions_were_read_before_their_reuse(offsets
         ([("a", 0, 60)], False),
     ],
 )
-def test_a_downtime_must_keep_its_bound_without_the_known_stalls_of_its_own_group(stalls, is_explained):
+@pytest.mark.parametrize("scope", ["send lab/b/0", "delivery"])
+def test_a_downtime_must_keep_its_bound_without_the_known_stalls_of_its_own_group(scope, stalls, is_explained):
     history = failover().end().history()
     groups = {name: SimpleNamespace(nodes=(name,)) for name in "ab"}
-    meta = msgspec.structs.replace(history.meta, groups=groups, bounds=Bounds(rto_s=8))
+    meta = msgspec.structs.replace(history.meta, groups=groups, bounds=Bounds(rto_s=8, consumer_rto_s=8))
     facts = SimpleNamespace(history=SimpleNamespace(meta=meta, events=history.events))
-    down = {"fault": "f1", "scope": "send lab/b/0", "rto": [20, 20], "certain": [20, 40], "possible": [20, 40]}
+    down = {"fault": "f1", "scope": scope, "rto": [20, 20], "certain": [20, 40], "possible": [20, 40]}
     exceeded = Anomaly("rto-exceeded", Severity.VIOLATION, "", down["scope"], fault="f1")
-    record = Record(
-        CheckCode.RECOVERY_TIME, "", Validity.INVALID, anomalies=(exceeded,), details={"recoveries": [down]}
-    )
+    of_queues = [down | {"scope": "delivery lab/b/0"}] if scope == "delivery" else []
+    details = {"recoveries": [down], "slow deliveries": of_queues}
+    record = Record(CheckCode.RECOVERY_TIME, "", Validity.INVALID, anomalies=(exceeded,), details=details)
     traces = [
         LossTrace(outcome=STALLED, cause="", group=group, first_sent=begin * 10**9, last_ack=end * 10**9)
         for group, begin, end in stalls
@@ -366,3 +401,46 @@ def test_named_redeliveries_do_not_excuse_an_incomplete_final_read():
     records = (Record(CheckCode.DELIVERY, "", Validity.INVALID, anomalies=(exceeded,)), unread)
     verdict = replace(judge(history), records=records, required=())
     assert other_failures(gather(history), verdict, [])["redelivered-exceeded"] == (unread.name,)
+
+
+def test_a_known_stall_covers_no_bound_on_the_latency():
+    slow = Record(CheckCode.LATENCY, "", Validity.INVALID, anomalies=(Anomaly("slow", Severity.VIOLATION, ""),))
+    matches = [(LossTrace(outcome=STALLED, cause="", first_sent=0, last_ack=1), [Recognized("known", ())])]
+    verdict = SimpleNamespace(causes=(), records=(slow,))
+    assert unexplained_checks(loss_of_second_message(), verdict, matches) == (slow.name,)
+
+
+@pytest.mark.parametrize(
+    ("outcome", "finding", "is_same_group", "is_excused"),
+    [
+        (UNREACHABLE, "never-recovered", True, True),
+        (UNREACHABLE, "never-recovered", False, False),
+        (STALLED, "stall", True, False),
+    ],
+)
+def test_only_a_harm_that_keeps_a_group_down_excuses_its_final_read(outcome, finding, is_same_group, is_excused):
+    facts = gather(Story().tell("0>s(a) 0<s(a)@0").history())
+    group = facts.group_of(0) if is_same_group else "other"
+    harm = Anomaly(finding, Severity.VIOLATION, "", group)
+    unread = Record(CheckCode.ACKNOWLEDGED_SURVIVE, "", Validity.UNKNOWN)
+    records = (Record(CheckCode.PROGRESS_WITH_QUORUM, "", Validity.INVALID, anomalies=(harm,)), unread)
+    verdict = replace(judge(facts.history), records=records, required=())
+    trace = LossTrace(outcome=outcome, cause=finding, group=group, first_sent=0, last_ack=1)
+    left = other_failures(facts, verdict, [(trace, [Recognized("known", ())])])
+    assert left["known"] == left[finding] == (() if is_excused else (unread.name,))
+
+
+def test_a_named_loss_does_not_excuse_messages_that_were_not_read_back():
+    facts = gather(Story().tell("0>s(a) 0<s(a)@0").history())
+    loss = Anomaly("lost", Severity.VIOLATION, "")
+    records = (Record(CheckCode.ACKNOWLEDGED_SURVIVE, "", Validity.INVALID, anomalies=(loss,)),)
+    verdict = replace(judge(facts.history), records=records, required=())
+    assert other_failures(facts, verdict, [])["lost"] == ("final-read",)
+
+
+@pytest.mark.parametrize(("rows", "is_excused"), [([0], True), ([], False)])
+def test_a_gap_in_an_index_excuses_the_final_read_of_its_queue(rows, is_excused):
+    facts = gather(Story().tell("0>s(a) 0<s(a)@0 0>s(b) 0<s(b)@1").history())
+    gap = LossTrace(outcome=NOT_INDEXED, cause="", first_sent=0, last_ack=0, rows=rows)
+    left = other_failures(facts, judge(facts.history), [(gap, [Recognized("gap", ())])])
+    assert ("acknowledged-survive" not in left["gap"]) is is_excused
