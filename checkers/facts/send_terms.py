@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from itertools import chain
 
 import numpy as np
@@ -20,9 +21,36 @@ def send_terms(history: History, replicas: Replicas) -> Int:
     terms = history.sends.epoch.astype(np.int64)  # as named in the answers, or -1
     if history.meta.abilities.durable_terms:  # the logs have the term of each record
         lacks_term = (history.sends.type == OK) & (terms < 0)
+        if not history.meta.abilities.commits_by_majority:  # a Raft record states its own term
+            replicas = _without_contradicted_terms(replicas)
         for rows, logged_terms in _look_up_terms(history, replicas, lacks_term):
             terms[rows] = logged_terms
     return terms
+
+
+def _without_contradicted_terms(replicas: Replicas) -> Replicas:
+    """Return the replicas with the term -1 wherever two final logs have different records of one term in one place.
+
+    With appointed masters, a record's term follows from its offset and the replica's table of terms. A former master
+    that keeps its old tail and adopts its successor's table thus shows that tail in the successor's term.
+    """
+    final = {
+        group: tuple(replace(dump, epoch=np.where(_contradicted(dump, dumps), -1, dump.epoch)) for dump in dumps)
+        for group, dumps in replicas.final.items()
+    }
+    return replace(replicas, final=final)
+
+
+def _contradicted(dump: Dump, others: Iterable[Dump]) -> Mask:
+    """Mark the records of a log at whose offset another log has a different record of the same term."""
+    is_contradicted = np.zeros(len(dump), dtype=bool)
+    for other in others:
+        if other is dump or not len(other):
+            continue
+        rows = np.searchsorted(other.offset, dump.offset, side="right") - 1
+        overlaps = (rows >= 0) & (dump.offset < other.offset[rows] + other.size[rows])
+        is_contradicted |= overlaps & (other.epoch[rows] == dump.epoch) & (other.digest[rows] != dump.digest)
+    return is_contradicted
 
 
 def _look_up_terms(history: History, replicas: Replicas, is_wanted: Mask) -> Iterator[tuple[Int, Int]]:
