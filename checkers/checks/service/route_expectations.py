@@ -79,6 +79,16 @@ class GroupTerms:
         return by_leader
 
     @cached_property
+    def _term_range_by_leader(self) -> dict[str, tuple[int, int]]:
+        """The oldest and the newest term of each node that has served. A name server may list it also in a term that
+        it shared with another node, or in which it was not seen to serve."""
+        ranges = {}
+        for leader in self._terms_by_leader:
+            numbers = [term.number for term in self._all_terms if leader in term.leaders]
+            ranges[leader] = (min(numbers), max(numbers))
+        return ranges
+
+    @cached_property
     def _term_lookup_by_leader(self) -> dict[str, RunningMaximum[int]]:
         """For each node, a lookup from a time to the highest term that the node may have led by then. Terms with an
         unknown start (`may_have_led_from`) are left out."""
@@ -145,8 +155,7 @@ class GroupTerms:
         stated = self._stated_term(listing)
         if stated is not None:
             return stated, stated
-        led = self._terms_by_leader.get(listing.leader)
-        return (led[0].number, led[-1].number) if led else (None, None)
+        return self._term_range_by_leader.get(listing.leader, (None, None))
 
     def newest_sightings(self, answers: Sequence[Route]) -> RunningMaximum[TermSighting]:
         """Index a name server's answers, so that `before(time)` gives the one with the highest leader term so far.
