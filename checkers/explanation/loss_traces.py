@@ -161,6 +161,7 @@ def _trace_of_outage(facts: Facts, group: str, read_logs: Callable[[str], Sequen
         begin=last.inject_begin - BEFORE_NS,
         end=min(last.heal_end + AFTER_NS, facts.span.end),
         not_ready_at=_not_ready_at(facts, group),
+        restarted_at=facts.restart.hangs[0].time if facts.restart else None,
         last_served=last_served,
         refusals=refusals,
         group=group,

@@ -14,6 +14,7 @@ from checkers.explanation.consumer_explanations import POSITION_REUSED
 from checkers.facts.fault_effects import HARMS_STORE, LOSES_DATA
 from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import LOST, LossTrace
+from lab.systems.rocketmq.apache.role_change_defects import epoch_start_lines
 
 _TO_MASTER: Final = re.compile(r"Begin to change to master, .*new Epoch:(?P<epoch>\d+)")
 _TO_SLAVE: Final = re.compile(r"Begin to change to slave, brokerName=\S+ brokerId=(?P<id>\d+)")
@@ -108,7 +109,17 @@ def _was_acknowledged_in_handover(trace: LossTrace, term: _Term, successor: _Ter
     later_faults = (
         fault for fault in trace.faults if successor.node in fault.targets and fault.end >= trace.first_sent
     )
+    if _began_without_messages(trace, term, successor):
+        later_faults = (fault for fault in later_faults if fault.begin <= successor.begin + _SLACK_NS)
     return is_at_handover and all(fault.effects.isdisjoint((*LOSES_DATA, *HARMS_STORE)) for fault in later_faults)
+
+
+def _began_without_messages(trace: LossTrace, term: _Term, successor: _Term) -> bool:
+    """Tell whether a former master still has all lost messages, beyond the offset at which its successor began."""
+    starts = epoch_start_lines(trace, successor.node, successor.epoch)
+    copies = trace.copies.get(term.node, ())
+    held_count = len({(copy.sent, copy.place_in_batch) for copy in copies})  # a message may have several records
+    return bool(starts) and held_count == trace.messages > 0 and all(copy.log_offset >= max(starts) for copy in copies)
 
 
 def waiting_sends_confirmed(trace: LossTrace) -> Sequence[LogEntry] | None:

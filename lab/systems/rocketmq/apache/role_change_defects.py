@@ -42,18 +42,20 @@ class _Line(NamedTuple):
 def stale_master_address(trace: LossTrace) -> Sequence[LogEntry] | None:
     """Recognize a group that did not recover because slaves replicate from another broker than their master.
 
-    Every member outside the in-sync set must be such a slave. Return the first one's log lines; otherwise None.
+    Every member outside the in-sync set must be such a slave, or have joined the set before the lab restarted the
+    group. Return the first such slave's log lines; otherwise None.
     """
     if trace.not_ready_at is None:  # the lab never gave up waiting for this group
         return None
-    gave_up_at = trace.not_ready_at
-    in_sync_count = _in_sync_count_of_only_master(trace, gave_up_at)
-    if in_sync_count is None:
+    lines_per_misled_slave = _wrong_connections(trace, trace.not_ready_at)
+    if not lines_per_misled_slave:
         return None
-    lines_per_misled_slave = _wrong_connections(trace, gave_up_at)
-    member_count = len(trace.logs)  # one entry for each member
-    if lines_per_misled_slave and in_sync_count + len(lines_per_misled_slave) == member_count:
-        return lines_per_misled_slave[0]
+    other_member_count = len(trace.logs) - len(lines_per_misled_slave)
+    for time in (trace.not_ready_at, trace.restarted_at):
+        if time is None or _wrong_connections(trace, time) != lines_per_misled_slave:
+            continue
+        if _in_sync_count_of_only_master(trace, time) == other_member_count:
+            return lines_per_misled_slave[0]
     return None
 
 
@@ -143,11 +145,11 @@ def refused_epoch(trace: LossTrace) -> Sequence[LogEntry] | None:
 
 def _refusal_of_own_epoch(trace: LossTrace, node: str, last_epoch: int) -> LogEntry | None:
     """Return the line in which a new master's table stayed at `last_epoch`; None if it was that epoch's own master."""
-    if _epoch_start_lines(trace, node, last_epoch):
+    if epoch_start_lines(trace, node, last_epoch):
         return None
     for _, match, entry in trace.logged(node, _EPOCH_REFUSED):
         own_epoch = int(match["epoch"])
-        if int(match["last"]) == last_epoch < own_epoch and _epoch_start_lines(trace, node, own_epoch):
+        if int(match["last"]) == last_epoch < own_epoch and epoch_start_lines(trace, node, own_epoch):
             return entry
     return None
 
@@ -155,7 +157,7 @@ def _refusal_of_own_epoch(trace: LossTrace, node: str, last_epoch: int) -> LogEn
 def _discarded_epoch_lines(trace: LossTrace, node: str, epoch: int, start: int) -> list[LogEntry]:
     """Return the lines in which a node began an epoch at the offset `start`, and later truncated its log to that offset
     or below; empty if it did not."""
-    began = _epoch_start_lines(trace, node, epoch).get(start)
+    began = epoch_start_lines(trace, node, epoch).get(start)
     if began is None or began.time is None:
         return []
     for time, match, entry in trace.logged(node, _TRUNCATED):
@@ -178,13 +180,13 @@ def _lines_of_refused_slave(trace: LossTrace, node: str, until: int) -> list[Log
 def _repeated_epoch_start_lines(trace: LossTrace, epoch: int, start_offsets: set[int]) -> list[LogEntry]:
     """Return the log lines in which a single node began an epoch at each of these offsets; empty if no node did."""
     for node in trace.logs:
-        lines_by_offset = _epoch_start_lines(trace, node, epoch)
+        lines_by_offset = epoch_start_lines(trace, node, epoch)
         if start_offsets.issubset(lines_by_offset):
             return list(lines_by_offset.values())
     return []
 
 
-def _epoch_start_lines(trace: LossTrace, node: str, epoch: int) -> dict[int, LogEntry]:
+def epoch_start_lines(trace: LossTrace, node: str, epoch: int) -> dict[int, LogEntry]:
     """Return the lines in which a node became the master of an epoch, by the offset at which it began the epoch."""
     lines = trace.logged(node, _BECAME_MASTER)
     return {int(match["start"]): entry for _, match, entry in lines if int(match["epoch"]) == epoch}

@@ -38,6 +38,14 @@ SKIPPED = replace(SHRUNK, outcome=NEVER_HANDLED, cause="position-reused", acknow
 SKIPPED = replace(SKIPPED, ack_times=(36 * S, 40 * S), passed_times=(21 * S, 21 * S))
 REPLACED = {**SKIPPED.logs, **logs(b=[FOLLOWS, TAKES_OVER, FOLLOWS.replace("2", "37", 1)])}
 TRANSFERRED = replace(SHRUNK, logs=logs(a=[*LEADS, DEPOSED, DROPS], b=[FOLLOWS, TAKES_OVER.replace("35", "20")]))
+BEGINS = "20 INFO Change ha to master success, newMasterEpoch:2, startOffset:100"
+NEVER_COPIED = replace(
+    TRANSFERRED,
+    logs=logs(a=[*LEADS, DEPOSED, DROPS], b=[FOLLOWS, TAKES_OVER.replace("35", "20"), BEGINS]),
+    faults=(fault(POWER, "b", 30, 31),),
+    copies=copy_at(100),
+    messages=1,
+)
 WITH_MINIMUM = Claims(replicas=2, all_in_sync=True, min_in_sync=2)
 LONE = replace(SHRUNK, claims=WITH_MINIMUM, logs=logs(a=[*LEADS, DROPS, APPROVED], b=[FOLLOWS]))
 
@@ -61,6 +69,11 @@ LONE = replace(SHRUNK, claims=WITH_MINIMUM, logs=logs(a=[*LEADS, DROPS, APPROVED
         (replace(SHRUNK, logs=logs(a=[*LEADS, DROPS], b=[FOLLOWS.replace("Id=2", "Id=3"), TAKES_OVER])), []),
         (replace(SHRUNK, logs={}), []),
         (TRANSFERRED, [SHRINK]),
+        (NEVER_COPIED, [SHRINK]),
+        (replace(NEVER_COPIED, copies=copy_at(99)), []),
+        (replace(NEVER_COPIED, messages=2), []),
+        (replace(NEVER_COPIED, logs=TRANSFERRED.logs), []),
+        (replace(NEVER_COPIED, faults=(fault(POWER, "b", 20, 21),)), []),
         (replace(TRANSFERRED, faults=(fault(POWER, "a", 30, 31), fault(KILL, "b", 30, 31))), [SHRINK]),
         (replace(TRANSFERRED, faults=(fault(POWER, "b", 30, 31),)), []),  # the successor may have had them
         (replace(TRANSFERRED, first_sent=18 * S, last_ack=19 * S), []),

@@ -1,5 +1,7 @@
 """The defects after a change of roles in RocketMQ are named for their evidence, and not for a near miss."""
 
+from dataclasses import replace
+
 import pytest
 
 from checkers.node_logs.traces import SHARED_TERMS, TERMS_DIFFER, UNREACHABLE, LossTrace
@@ -46,6 +48,21 @@ def outage(not_ready_at=80 * S, **other_logs):
 )
 def test_a_slave_that_replicates_from_the_former_master(trace, is_named):
     assert named(trace) == ["controller-stale-master-address"] * is_named
+
+
+@pytest.mark.parametrize(
+    ("restarted_at", "of_third", "is_named"),
+    [
+        (100 * S, STUCK["c"], True),
+        (85 * S, STUCK["c"], False),
+        (None, STUCK["c"], False),
+        (100 * S, [*STUCK["c"], connected(95, "a")], False),
+        (100 * S, [SLAVE, connected(95, "b")], False),
+    ],
+)
+def test_a_misled_slave_beside_one_that_joins_late(restarted_at, of_third, is_named):
+    trace = outage(a=[master(10), IN_SYNC.replace("1, 2", "1"), IN_SYNC.replace("15", "90")], c=of_third)
+    assert named(replace(trace, restarted_at=restarted_at)) == ["controller-stale-master-address"] * is_named
 
 
 RESTARTED = [master(10), master(30, start=500)]
