@@ -59,6 +59,8 @@ class AffectedServers:
             return False
         if violation.type in (TABLES_DIFFER, "truncated-commit"):
             return is_at_loss_in_log(self._facts, group, self._may_lack & _sends_to(self._facts, group), violation)
+        if violation.type == "commit-beyond-end":  # the replica contradicts itself
+            return False
         if violation.type == "ack-before-record":
             return bool(np.isin(violation.ops, self._facts.history.sends.invoked[self._may_lack]).any())
         is_of_records = violation.type in (*FORK_FINDINGS, "bad-checksum", "hole")

@@ -353,6 +353,12 @@ def test_a_loss_explains_findings_about_a_log_only_at_its_own_place(finding, row
     assert (not left_beside_loss(facts, CheckCode.REPLICAS_AGREE, violation)) is (row == 2)
 
 
+def test_a_loss_explains_no_commit_beyond_the_end_of_a_log():
+    facts, _, group = loss_among_survivors()
+    violation = Anomaly("commit-beyond-end", Severity.VIOLATION, "", group)
+    assert left_beside_loss(facts, CheckCode.REPLICAS_AGREE, violation)
+
+
 @pytest.mark.parametrize(("wrong_rows", "is_explained"), [([2, 3, 4, 5], True), ([2, 3, 5], False)])
 def test_a_loss_explains_wrong_index_entries_up_to_the_next_right_one(wrong_rows, is_explained):
     facts, dump, group = loss_among_survivors()
