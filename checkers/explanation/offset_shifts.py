@@ -9,10 +9,11 @@ import numpy as np
 
 from checkers.check_names import CheckCode
 from checkers.explanation.affected_servers import groups_of_sends
-from checkers.explanation.consumer_explanations import POSITION_REUSED
+from checkers.explanation.consumer_explanations import POSITION_REUSED, SKIPPED
 from checkers.explanation.loss_consequences import places_of_sends
 from checkers.facts.facts import Facts
-from checkers.node_logs.traces import LOST, Matches
+from checkers.history.columns import Int
+from checkers.node_logs.traces import LOST, LossTrace, Matches
 from checkers.verdict import Anomaly
 
 _UNACKNOWLEDGED_READS: Final = ("unacked-dirty-read", "unacked-vanished-read")
@@ -80,6 +81,37 @@ class OffsetShifts:
         number = history.value_numbers[value]
         sent_at = history.events.time[history.sends.invoked[history.sends.value == number]]
         return bool((sent_at <= shifted_at).any() or self._facts.logs.in_final_read_by_value[number])
+
+
+def are_skipped_after_shift(facts: Facts, skipped: LossTrace, losses: Matches) -> bool:
+    """Tell whether consumers missed messages because their queues were rebuilt without the lost ones.
+
+    That explains as many as a queue has lost, up to its former end, unless consumers had gone past them before.
+    """
+    lost = [row for trace, defects in losses if any(one.shifts_positions for one in defects) for row in trace.rows]
+    rows = np.array(skipped.rows, dtype=np.int64)
+    queues = facts.send_queue[rows]
+    counts = zip(*np.unique(queues, return_counts=True), strict=True)
+    shifts = list(_shifts(facts, losses))
+    return skipped.cause in (SKIPPED, POSITION_REUSED) and all(
+        count <= np.count_nonzero(facts.send_queue[lost] == queue)
+        and any(_are_in_rebuilt_part(facts, shift, int(queue), rows[queues == queue]) for shift in shifts)
+        for queue, count in counts
+    )
+
+
+def _are_in_rebuilt_part(facts: Facts, shift: _Shift, queue: int, rows: Int) -> bool:
+    """Tell whether these sends have shifted offsets up to the queue's former end, and were unread at the shift."""
+    if (first := shift.first_offsets.get(facts.queue_name(queue))) is None:
+        return False
+    history = facts.history
+    sends, reads, time = history.sends, history.reads, history.events.time
+    former_end = sends.offset[(facts.send_queue == queue) & (time[sends.invoked] <= shift.time)].max(initial=-1)
+    is_earlier_read = (reads.queue == queue) & (reads.group >= 0) & (time[reads.returned] < shift.time)
+    consumed = history.entries.offset[is_earlier_read[history.entries.read]].max(initial=-1)
+    offsets = sends.offset[rows]
+    was_unread = (time[sends.returned[rows]] >= shift.time) | (offsets > consumed)
+    return bool((was_unread & (first <= offsets) & (offsets <= former_end)).all())
 
 
 def _is_in_place(shift: _Shift, violation: Anomaly) -> bool:

@@ -13,7 +13,7 @@ from checkers.explanation.consumer_explanations import EXPLAINED_FINDINGS
 from checkers.explanation.damage_traces import damaged_name, damaged_sends
 from checkers.explanation.explained_outages import ExplainedOutages
 from checkers.explanation.loss_consequences import LostMessages, places_of_sends, skips_only
-from checkers.explanation.offset_shifts import OffsetShifts
+from checkers.explanation.offset_shifts import OffsetShifts, are_skipped_after_shift
 from checkers.explanation.regression_traces import REGRESSION_FINDINGS
 from checkers.facts.facts import Facts
 from checkers.node_logs import traces
@@ -90,7 +90,7 @@ def _consequences_of_defects(facts: Facts, verdict: Verdict, matches: Matches) -
 
 def _with_skips_after_losses(facts: Facts, matches: Matches) -> Matches:
     """Give the defects of a loss also to unhandled messages that got the positions of the lost ones, which their
-    consumers had passed already."""
+    consumers had passed already, or that consumers skipped because the loss had shortened their queue."""
     losses = [(trace, defects) for trace, defects in matches if defects and trace.outcome == traces.LOST]
     if not losses or not facts.history.meta.abilities.has_positions:
         return matches
@@ -98,7 +98,9 @@ def _with_skips_after_losses(facts: Facts, matches: Matches) -> Matches:
     lost_places = places_of_sends(facts, [*rows, *facts.lost.weak.tolist()])
 
     def follows(trace: LossTrace) -> bool:
-        return trace.outcome == traces.NEVER_HANDLED and places_of_sends(facts, trace.rows) <= lost_places
+        if trace.outcome != traces.NEVER_HANDLED:
+            return False
+        return places_of_sends(facts, trace.rows) <= lost_places or are_skipped_after_shift(facts, trace, losses)
 
     return [(trace, defects or (losses[0][1] if follows(trace) else ())) for trace, defects in matches]
 

@@ -7,10 +7,10 @@ import numpy as np
 import pytest
 
 from checkers.check_names import CheckCode
-from checkers.explanation.offset_shifts import OffsetShifts
+from checkers.explanation.offset_shifts import OffsetShifts, are_skipped_after_shift
 from checkers.facts.facts import gather
 from checkers.facts.replica_dumps import Replicas
-from checkers.node_logs.traces import NEVER_HANDLED, LossTrace, Recognized
+from checkers.node_logs.traces import LOST, NEVER_HANDLED, LossTrace, Recognized, TracedFault
 from checkers.verdict import Anomaly, Severity
 from tests.unit.checkers.story import QUEUE, Story
 
@@ -33,3 +33,18 @@ def test_an_overwritten_record_or_a_reused_position_explains_only_its_own_findin
     trace = LossTrace(outcome=NEVER_HANDLED, cause=cause, first_sent=0, last_ack=0, rows=[1])
     shifts = OffsetShifts(facts, [(trace, [Recognized("known", (), overwritten=overwritten)])])
     assert shifts.explain(CheckCode.READ_AS_WRITTEN, violation) is (row == 1)
+
+
+@pytest.mark.parametrize(
+    ("skipped", "is_explained"), [("d", True), ("e", True), ("de", False), ("b", False), ("f", False)]
+)
+def test_a_shortened_queue_explains_as_many_skipped_messages_up_to_its_former_end(skipped, is_explained):
+    story = Story()
+    story.reader = story.group
+    story.tell("0>s(a) 0<s(a)@0 0>s(b) 0<s(b)@1 0>s(c) 0<s(c)@2 1>poll 1<poll=[0:a,2:c] 0>s(d) 0<s(d)@3")
+    facts = gather(story.at(6).tell("0>s(e) 0<s(e)@3 0>s(f) 0<s(f)@4").drain("[b,c,d,e,f]").history())
+    cut = TracedFault(frozenset(), (), 3 * 10**9, 4 * 10**9)
+    loss = LossTrace(outcome=LOST, cause="", first_sent=0, last_ack=0, rows=[0], faults=(cut,))
+    trace = replace(loss, outcome=NEVER_HANDLED, cause="skipped", rows=["abcdef".index(name) for name in skipped])
+    losses = [(loss, [Recognized("known", (), shifts_positions=True)])]
+    assert are_skipped_after_shift(facts, trace, losses) is is_explained
