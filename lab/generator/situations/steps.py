@@ -332,14 +332,17 @@ def leader_loses_disk(group: InitialGroup) -> list[FaultStep]:
     """Return fault steps that destroy the leader's store, and later make that node the leader again.
 
     If only an in-sync follower can take over, the destruction first waits for followers to rejoin the in-sync set after
-    earlier faults (`IN_SYNC_REJOIN_S`), and for sends to succeed (`await_service`).
+    earlier faults (`IN_SYNC_REJOIN_S`), and for sends to succeed (`await_service`). If followers copy the topics by a
+    timer, the transfer waits for that: a leader without topics serves nothing, so no check could judge its log.
     """
     destruction = _destruction_of_leader(group)
     has_in_sync_set = group.claims.successor == "in-sync"
     if has_in_sync_set:
         timeout = _failover_timeout(group)
         destruction = replace(destruction, at=rounded_duration(IN_SYNC_REJOIN_S), await_service=timeout)
-    return _then_transfer_to(group, node=group.leader, fault=destruction)
+    periodic_copy = group.claims.periodic_copy
+    topics_copied_s = 2 * periodic_copy.period_s if periodic_copy else 0.0  # one period is for the node's start
+    return _then_transfer_to(group, node=group.leader, fault=destruction, after_s=topics_copied_s)
 
 
 def _destruction_of_leader(group: InitialGroup) -> FaultStep:
@@ -494,12 +497,12 @@ def _manual_failover_steps(group: InitialGroup, stop_replication: str, kill_afte
     return [lag, kill_leader, promotion]
 
 
-def _then_transfer_to(group: InitialGroup, node: str, fault: FaultStep) -> list[FaultStep]:
+def _then_transfer_to(group: InitialGroup, node: str, fault: FaultStep, after_s: float = 0.0) -> list[FaultStep]:
     """Return an episode's last steps: the `fault`, and after the recovery a transfer of the leadership to `node`, if
-    the system can do that."""
+    the system can do that. At least `after_s` lie between the healing and the transfer."""
     if not group.can_transfer_leadership:
         return [replace(fault, id=LAST_STEP_ID)]  # in every episode, the step that ends last has this id
-    return [fault, _step(LAST_STEP_ID, f"transfer:{node}", after=fault.id, await_recovery=True)]
+    return [fault, _step(LAST_STEP_ID, f"transfer:{node}", at_s=after_s, after=fault.id, await_recovery=True)]
 
 
 def _stale_and_holders(group: InitialGroup) -> tuple[tuple[str, ...], tuple[str, ...]]:

@@ -97,6 +97,12 @@ def test_the_lag_before_a_promotion_outlasts_the_periodic_copy_and_spares_its_po
     assert kill.at.s > 60
 
 
+def test_an_emptied_node_leads_again_only_after_a_periodic_copy_of_the_topics():
+    claims = replace(IN_SYNC, periodic_copy=PeriodicCopy(period_s=13, log_port=7))
+    assert steps_of(BY_ID["leader-loses-disk"], claims)[-1].at.s > 13
+    assert steps_of(BY_ID["leader-loses-disk"], IN_SYNC)[-1].at.s == 0
+
+
 @pytest.mark.parametrize("name", ["leader-paused", "leader-cut-off"])
 def test_a_silent_leader_stays_away_until_sends_can_reach_its_successor(name):
     usual = steps_of(BY_ID[name], RAFT)[0]
