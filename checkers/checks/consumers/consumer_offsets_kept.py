@@ -385,7 +385,7 @@ class _GroupQueueOffsets:
             self._report_vanished(fetch, offset, last_commit)
         else:
             self._report_rollback(fetch, offset, last_commit)
-        self._lower_expected_offset(max(offset, 0), fetch)
+        self._lower_expected_offset(offset, fetch)
 
     def _report_vanished(self, fetch: Operation, offset: int, last_commit: _StoredOffset) -> None:
         """Report a fetch that found no offset (negative), or 0, although the group had committed one.
