@@ -3,10 +3,11 @@
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
-from confluent_kafka import ConsumerGroupTopicPartitions, KafkaException
+from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient
 
 from lab.systems.kafka.clients import options
+from lab.systems.kafka.group_requests import ask_coordinator, assigned_topics, committed_offsets
 from lab.systems.kafka.protocol import log_ends
 from lab.systems.system_files.api import Node, Pending
 
@@ -21,9 +22,9 @@ def pending_messages(nodes: Sequence[Node], topic: str) -> list[Pending]:
     """Return the unacknowledged messages of each consumer group that reads a topic, or may do so."""
     admin = AdminClient(options(nodes))
     names = _group_names(admin)
-    descriptions = admin.describe_consumer_groups(names, request_timeout=REQUEST_S) if names else {}
-    commits = {name: _committed_offsets(admin, name) for name in names}
-    readers = [name for name in names if may_read(topic, commits[name], _assigned_topics(descriptions[name].result()))]
+    assignments = {name: ask_coordinator(nodes, name, assigned_topics, REQUEST_S) for name in names}
+    commits = {name: ask_coordinator(nodes, name, committed_offsets, REQUEST_S) for name in names}
+    readers = [name for name in names if may_read(topic, commits[name], assignments[name])]
     ends = log_ends(nodes, topic)
     return [group_pending(name, commits[name].get(topic, {}), ends) for name in readers]
 
@@ -68,23 +69,3 @@ def _group_names(admin: Any) -> list[str]:
     if listing.errors:
         raise KafkaException(listing.errors[0])
     return sorted({group.group_id for group in listing.valid})
-
-
-def _committed_offsets(admin: Any, group: str) -> Commits:
-    """Return the offsets that a consumer group has committed, by topic and partition."""
-    answers = admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)], request_timeout=REQUEST_S)
-    commits: dict[str, dict[int, int]] = {}
-    for row in answers[group].result().topic_partitions:
-        if row.error:
-            raise KafkaException(row.error)
-        if row.offset >= 0:
-            commits.setdefault(row.topic, {})[row.partition] = row.offset
-    return commits
-
-
-def _assigned_topics(description: Any) -> list[set[str]]:
-    """Return for each member of a consumer group the topics that it is assigned, from the group's description."""
-    return [
-        {row.topic for row in member.assignment.topic_partitions} if member.assignment else set()
-        for member in description.members
-    ]

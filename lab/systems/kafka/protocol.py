@@ -43,6 +43,14 @@ def names_by_id(node: Node) -> list[str]:
     return [*(name for name in node.peers if name not in node.spares), *node.spares]
 
 
+def brokers_by_id(nodes: Sequence[Node]) -> dict[int, Node]:
+    """Return these brokers, their peers and the spare ones. Those of a compose file must all be given, since each has
+    its own id, port and login."""
+    addresses = {} if nodes[0].access else {**nodes[0].peers, **nodes[0].spares}
+    others = (replace(nodes[0], name=name, address=address) for name, address in addresses.items())
+    return {node_id(node): node for node in (*others, *nodes)}
+
+
 class Partition(NamedTuple):
     leader: int  # -1 if there is none
     epoch: int
@@ -85,10 +93,16 @@ def ask(node: Node, key: int, version: int, body: bytes) -> Answer:
         if log_in := node.access.get("log_in"):
             log_in(link)
         link.sendall(request(key, version, body))
-        answer = stream.read(int.from_bytes(stream.read(4)))
-    if not answer:
+        length = int.from_bytes(stream.read(4))
+        answer = stream.read(length)
+    if not answer or len(answer) < length:
         raise ConnectionError(f"{node.name} closed the connection")
     return Answer(answer[4:])
+
+
+def string(text: str) -> bytes:
+    """Return a string as requests without tagged fields have it."""
+    return struct.pack(">h", len(text.encode())) + text.encode()
 
 
 def compact(text: str) -> bytes:
@@ -279,7 +293,7 @@ def active_controller(node: Node) -> int | None:
 
 def coordinator(node: Node, group: str) -> int | None:
     """Return the id of the broker that coordinates a consumer group; None if none does (FindCoordinator, version 1)."""
-    answer = ask(node, 10, 1, struct.pack(">h", len(group.encode())) + group.encode() + b"\0")
+    answer = ask(node, 10, 1, string(group) + b"\0")
     error = answer.numbers("ih")[1]
     _message = answer.string()
     return None if error else answer.numbers("i")[0]

@@ -10,6 +10,7 @@ from confluent_kafka.admin import AdminClient, NewTopic  # type: ignore[attr-def
 from lab.settings.declared import Scope
 from lab.settings.resolved import Resolved
 from lab.systems.kafka.clients import options
+from lab.systems.kafka.group_requests import ask_coordinator, delete_group
 from lab.systems.kafka.promise import replica_count
 from lab.systems.kafka.protocol import (
     EARLIEST,
@@ -49,24 +50,26 @@ def create(node: Node, topic: str) -> None:
             raise
 
 
-def delete_topics(node: Node) -> None:
-    """A group in which a killed program still has a session cannot be deleted, and would delay the next test."""
+def delete_topics(node: Node, brokers: Sequence[Node] = ()) -> None:
+    """Delete all consumer groups and topics. `brokers` are the node's peers, if each has its own port or login.
+
+    A group in which a killed program still has a session cannot be deleted, and would delay the next test.
+    """
+    brokers = brokers or [replace(node, name=name, address=address) for name, address in node.peers.items()]
     admin = AdminClient(options([node]))
     listing = admin.list_consumer_groups(request_timeout=10).result()
     if listing.errors:
         raise KafkaException(listing.errors[0])
-    groups = [group.group_id for group in listing.valid]
-    for deletion in admin.delete_consumer_groups(groups, request_timeout=10).values() if groups else ():
-        deletion.result()
+    for group in listing.valid:
+        ask_coordinator(brokers, group.group_id, delete_group, within_s=10)
     topics = [topic for topic in admin.list_topics(timeout=10).topics if not topic.startswith("__")]
     for deletion in admin.delete_topics(topics, operation_timeout=10).values() if topics else ():
         deletion.result()
-    for name, address in node.peers.items():  # a broker that still names the old leaders would look ready
-        broker = replace(node, name=name, address=address)
+    for broker in brokers:  # a broker that still names the old leaders would look ready
         deadline = time.monotonic() + 10
         while any(has_topic(broker, topic) for topic in topics):
             if time.monotonic() > deadline:
-                raise TimeoutError(f"{name} still has a deleted topic")
+                raise TimeoutError(f"{broker.name} still has a deleted topic")
             time.sleep(0.05)
 
 

@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 from confluent_kafka import KafkaError, KafkaException
 
-from lab.systems.kafka.protocol import SERVER_RESOURCE, ask, configs
+from lab.systems.kafka.protocol import SERVER_RESOURCE, ask, configs, string
 from lab.systems.system_files.api import Node
 
 PRODUCE = 0
@@ -61,10 +61,10 @@ def settings(node: Node, resource: int, name: str) -> dict[str, str] | None:
 def create_topic(node: Node, topic: str, placement: Sequence[Sequence[int]], config: Mapping[str, str]) -> bool:
     """Create a topic with these brokers for each partition, unless it exists (CreateTopics, version 2). Returns False
     if this broker leaves that to another, as all but one do with ZooKeeper. Raises KafkaException."""
-    body = struct.pack(">i", 1) + _string(topic) + struct.pack(">ihi", -1, -1, len(placement))
+    body = struct.pack(">i", 1) + string(topic) + struct.pack(">ihi", -1, -1, len(placement))
     for partition, brokers in enumerate(placement):
         body += struct.pack(f">ii{len(brokers)}i", partition, len(brokers), *brokers)
-    body += struct.pack(">i", len(config)) + b"".join(_string(key) + _string(value) for key, value in config.items())
+    body += struct.pack(">i", len(config)) + b"".join(string(key) + string(value) for key, value in config.items())
     answer = ask(node, CREATE_TOPICS, 2, body + struct.pack(">i?", CREATE_MS, False))
     _ = answer.numbers("ii")
     _ = answer.string()
@@ -73,7 +73,3 @@ def create_topic(node: Node, topic: str, placement: Sequence[Sequence[int]], con
     if error not in (0, KafkaError.TOPIC_ALREADY_EXISTS, KafkaError.NOT_CONTROLLER):
         raise KafkaException(KafkaError(error, message.decode(errors="replace")))
     return bool(error != KafkaError.NOT_CONTROLLER)
-
-
-def _string(value: str) -> bytes:
-    return struct.pack(">h", len(value.encode())) + value.encode()

@@ -16,7 +16,7 @@ from lab.systems.kafka.compose.requests import create_topic
 from lab.systems.kafka.compose.survey import ZOOKEEPER_PING, access
 from lab.systems.kafka.protocol import active_controller
 from lab.systems.kafka.settings import BROKER, CONTROLLER, DECLARED, ZOOKEEPER_SESSION
-from lab.systems.kafka.topics import placement, topic_config
+from lab.systems.kafka.topics import delete_topics, placement, topic_config
 from lab.systems.kafka.voters import Voters
 from lab.systems.system_files.api import REPLICA, Node, Promise, Role, Settings
 
@@ -86,11 +86,19 @@ class KafkaInContainers(shipped.System):
         """Ask one broker after the other to create the topic."""
         values = self._surveyed(node.settings, len(node.peers)).resolved(DECLARED)
         brokers = placement(values, list(self._brokers), node.partitions)
-        for name, address in node.peers.items():
-            broker = replace(node, name=name, address=address, access=self.access_by_node[name])
+        for broker in self._peers_of(node):
             if create_topic(broker, topic, brokers, topic_config(values)):
                 return
         raise ConnectionError("no broker is the controller")
+
+    def delete_topics(self, node: Node) -> None:
+        delete_topics(node, self._peers_of(node))
+
+    def _peers_of(self, node: Node) -> list[Node]:
+        return [
+            replace(node, name=name, address=address, access=self.access_by_node[name])
+            for name, address in node.peers.items()
+        ]
 
     def leads(self, node: Node) -> bool:
         """Return whether this is the active controller, or the leader of ZooKeeper."""
