@@ -1,5 +1,6 @@
 """Requests about a consumer group, while its coordinator fails or moves."""
 
+import json
 import re
 import struct
 from dataclasses import replace
@@ -12,9 +13,10 @@ from confluent_kafka import KafkaError, KafkaException
 
 import lab.systems
 from lab.systems.kafka import group_requests, other_groups, protocol
-from lab.systems.kafka.group_requests import ask_coordinator, committed_offsets
+from lab.systems.kafka.group_requests import ask_coordinator, assigned_topics, committed_offsets
 from lab.systems.system_files.api import Node
 
+REAL_ANSWERS = json.loads(Path(__file__).with_name("group_answers.json").read_text())
 BROKER = Node("a", "a.invalid", Path(), Path(), {"a": "a.invalid"}, Mock(topic="lab"), spares={"b": "b.invalid"})
 
 
@@ -89,3 +91,18 @@ def test_a_deletion_may_be_repeated_but_not_refused(monkeypatch):
     answering(monkeypatch, coordinator_is(0), deletion_answer(KafkaError.NON_EMPTY_GROUP))
     with pytest.raises(KafkaException):
         other_groups.delete(BROKER, "g")
+
+
+@pytest.mark.parametrize(
+    ("question", "answers", "expected"),
+    [
+        (assigned_topics, ["classic"], [{"orders"}, {"other"}]),
+        (assigned_topics, ["not-classic", "consumer"], [{"orders"}, {"other"}]),
+        (assigned_topics, ["not-classic", "not-found"], []),
+        (committed_offsets, ["offsets"], {"orders": {0: 2, 1: 0}}),
+    ],
+)
+def test_the_answers_of_a_real_broker_are_read_as_librdkafka_reads_them(monkeypatch, question, answers, expected):
+    answering(monkeypatch, *(framed(bytes.fromhex(REAL_ANSWERS[name])) for name in answers))
+    monkeypatch.setattr(group_requests, "api_keys", lambda _: {group_requests.CONSUMER_GROUP_DESCRIBE})
+    assert question(BROKER, "g") == expected
