@@ -44,6 +44,8 @@ from nemesis.levers.topic_lever import TopicChange
 __all__ = ["Client", "Consumer", "System"]
 
 STEP_DOWNS = 12
+TAKEOVER_POLLS = 40
+TAKEOVER_POLL_S = 0.05
 DELETIONS = 20  # attempts to delete the streams while leaders are elected
 SHORT_RETENTION = {"topic.max_msgs": "750"}
 FIRST_CLEANUP_S = 44  # until that limit has removed all messages of the first block
@@ -190,6 +192,16 @@ class System:
                     break
                 await request(leader, subject, {}, timeout_s=5)
                 await asyncio.sleep(1)
+        else:
+            await self._await_takeover(node, topic)
+
+    async def _await_takeover(self, node: Node, topic: str) -> None:
+        """A preferred successor can still lose the election. Then raise RuntimeError, so that the lab asks again."""
+        for _ in range(TAKEOVER_POLLS):
+            if self.status(node, topic).leader == node.name:
+                return
+            await asyncio.sleep(TAKEOVER_POLL_S)
+        raise RuntimeError(f"{node.name} was not elected")
 
     async def add_member(self, leader: Node, node: Node, topic: str) -> None:
         await members.add(leader, node, topic)

@@ -1,11 +1,12 @@
-"""The requests with which a NATS server is removed."""
+"""The requests with which a NATS server is removed, or becomes the leader."""
 
 import asyncio
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import pytest
 
-from lab.systems.nats import members
+from lab.systems.nats import members, system
 
 STEP_DOWN = "META.LEADER.STEPDOWN"
 REMOVAL = ["SERVER.REMOVE", "STREAM.UPDATE.orders"]
@@ -39,3 +40,14 @@ def test_it_stays_until_another_server_leads(monkeypatch, successor):
     with pytest.raises(RuntimeError):
         remove_b(monkeypatch, ["b", successor], subjects)
     assert subjects == [STEP_DOWN]
+
+
+def test_a_handover_fails_unless_the_preferred_server_is_elected(monkeypatch):
+    monkeypatch.setattr(system, "TAKEOVER_POLL_S", 0)
+    monkeypatch.setattr(system, "request", AsyncMock())
+    monkeypatch.setattr(system, "_server_name", lambda node: node.name)
+    monkeypatch.setattr(system, "status_of", lambda node, topic: SimpleNamespace(leader="b"))
+    a, b, c = (SimpleNamespace(name=name) for name in "abc")
+    asyncio.run(system.System().hand_over(a, b, "orders"))
+    with pytest.raises(RuntimeError, match="c was not elected"):
+        asyncio.run(system.System().hand_over(a, c, "orders"))
