@@ -273,7 +273,8 @@ class Summary:
     have `text`, `process`, `node`, `begin_s`, `end_s` and `faults`."""
     unexplained_checks: tuple[str, ...] = ()
     """Beside `known_losses`: the names of the checks with a violation that none of these defects explains, or with
-    an undecided demand of the plan."""
+    an undecided demand of the plan. An incomplete final read that leaves no check of safety *unknown* is listed as
+    `final-read`."""
     linearizable: Linearizability | None = None
     """For a system with logs: whether `sends` and `reads` were linearizable (`yes`, `no`, `not tested`, or `unknown`
     after an incomplete final read or with a `reason`), the line as `text`, and the numbers of `empty_reads` and of
