@@ -90,7 +90,7 @@ def shared() -> Iterator[Shared]:
 
 def texts_in(page: str) -> str:
     """The page with its data, which is packed."""
-    packed = re.findall(r"eJ[\w+/]{100,}={0,2}|eN[\w+/]{100,}={0,2}", page)
+    packed = re.findall(r"(?<![\w+/])e[AFJN][\w+/]{100,}={0,2}", page)  # zlib's header at any level
     assert packed
     return page + "".join(zlib.decompress(base64.b64decode(data)).decode() for data in packed)
 
