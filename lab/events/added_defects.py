@@ -6,7 +6,7 @@ from checkers.remedy import MODE, Remedy
 from checkers.text.formatting import listed
 from lab.plans.plan import Plan
 from lab.systems.interface.known_loss_texts import category_noun
-from lab.systems.interface.known_losses import KnownLoss
+from lab.systems.interface.known_losses import KnownLoss, Promise
 from lab.systems.interface.versions import version_numbers
 from lab.systems.registry import product_named, product_of
 
@@ -29,7 +29,8 @@ def added_defects(plan: Plan, move: Remedy) -> tuple[KnownLoss, ...]:
 def advised_release(plan: Plan) -> str:
     """Return the one release to advise against the defects of a plan's cluster; empty if no remedy is a release.
 
-    It has the fewest defects. Among equals it adds the fewest, and is the nearest upgrade or else downgrade.
+    It has the fewest defects, of which those that only concern fsync count last. Among equals it adds the fewest, and
+    is the nearest upgrade or else downgrade.
     """
     product = product_of(plan)
     version = product.version(plan)
@@ -39,9 +40,10 @@ def advised_release(plan: Plan) -> str:
     named = sorted({remedy.version for loss in present for remedy in loss.remedies} - {""}, key=version_numbers)
     older = [release for release in named if version_numbers(release) < version_numbers(version)]
 
-    def defect_counts(release: str) -> tuple[int, int]:
-        added = len(added_defects(plan, Remedy(version=release)))
-        return sum(release in loss.affects for loss in present) + added, added
+    def defect_counts(release: str) -> tuple[int, int, int]:
+        added = added_defects(plan, Remedy(version=release))
+        defects = [*(loss for loss in present if release in loss.affects), *added]
+        return sum(loss.breaks is not Promise.SYNCED for loss in defects), len(defects), len(added)
 
     return min([*named[len(older) :], *reversed(older)], key=defect_counts, default="")
 

@@ -214,3 +214,10 @@ def test_an_audit_advises_one_release_and_warns_of_typed_topics_where_they_fail(
 def test_advice_that_leads_into_a_lasting_outage_names_it():
     plan = build_plan({"cluster": {"system": "rocketmq", "version": "5.5.1"}}, "t")
     assert "typed-topics" in {loss.id for loss in added_defects(plan, Remedy(version="5.3.3"))}
+
+
+@pytest.mark.parametrize("version", ["5.3.3", "5.4.0", "5.5.0", "5.5.1"])
+def test_the_advised_release_does_not_trade_a_loss_in_a_failover_for_one_in_a_power_cut(tmp_path, version):
+    audit = audit_of_folder(three_brokers(tmp_path, CONTROLLERS + "allAckInSyncStateSet=true\n"), version=version)
+    advice = " ".join(finding.change for finding in audit.findings)
+    assert set(re.findall(r"(?:version|none in) (5\.\d\.\d)", advice)) == {"5.3.4"}
