@@ -24,6 +24,8 @@ _ERROR: Final = re.compile(
 _UNCAUGHT: Final = re.compile(r"Exception in thread |(?:[\w$]+\.)*[\w$]+(?:Exception|Error)(?::|$)|panic: ")
 _EXCEPTION: Final = re.compile(r"\w(?:Exception|Error): ([A-Za-z][A-Za-z ]*[A-Za-z])(?= ?\(|$)")
 _CONNECTION: Final = re.compile(r"(?i)connect|socket|channel|broken pipe|timed? ?out|unreachable|no route to host")
+_STORE: Final = re.compile(r"FileChannel|\b(?:disk|dir|directory|device)\b")
+_ERROR_OF_CODE: Final = re.compile(r"java\.lang\.(?!Interrupted)\w*(?:Exception|Error)\b.*")
 
 
 def kind_of_line(line: str) -> str:
@@ -50,8 +52,13 @@ def is_error(warning: str) -> bool:
 
 
 def is_about_connection(line: str) -> bool:
-    """Tell whether a line speaks of a connection or a timeout, as sound servers do in nearly every fault."""
-    return _CONNECTION.search(line[:LINE_CHARS]) is not None
+    """Tell whether a line speaks of a connection or a timeout, as sound servers do in nearly every fault.
+
+    An error of the store or of the code is none, whichever thread, logger or request the line names.
+    """
+    shown = line[:LINE_CHARS]
+    error = _ERROR_OF_CODE.search(shown)
+    return not _STORE.search(shown) and _CONNECTION.search(error[0] if error else shown) is not None
 
 
 def exception_message(line: str) -> str:

@@ -198,3 +198,20 @@ def test_an_uncaught_exception_is_quoted_first_and_alone(tmp_path):
     log.write_text(f"1970-01-01 00:00:05 ERROR no election\nNOTE: Picked up options\n{exception}\n\tat a.B.c\n")
     entries = node_entries("a", [log], tmp_path, Start(None, 0))
     assert unusual_lines({"a": entries}, [], [], 0, [])[0].text == exception
+
+
+@pytest.mark.parametrize(
+    ("text", "is_first"),
+    [
+        ("ERROR Error while appending records in dir /d (log.LogDirFailureChannel) java.io.IOException: EIO", True),
+        ("ERROR Error occurred when commit data to FileChannel. java.io.IOException: EIO", True),
+        ("ERROR Unexpected error handling a request from connection 7 java.lang.NullPointerException", True),
+        ('Exception in thread "socket-acceptor" java.lang.OutOfMemoryError: Java heap space', True),
+        ("ERROR no heartbeat java.lang.RuntimeException: java.net.ConnectException: refused", False),
+        ("ERROR cannot connect java.lang.InterruptedException", False),
+        ("ERROR closeChannel failed java.io.EOFException", False),
+    ],
+)
+def test_a_word_about_connections_does_not_hide_an_error_of_the_store_or_the_code(text, is_first):
+    entries = [LogEntry("a", 5 * 10**9, one) for one in ("WARN stale epoch", text)]
+    assert (unusual_lines({"a": entries}, [], [], 0, [])[0].text == text) == is_first
