@@ -41,12 +41,12 @@ def recognizer_for(meta: Meta) -> Recognizer:
         versions = {fault.version for fault in trace.faults if fault.begin <= max(trace.last_ack, trace.end)}
         losses = _possible_losses(meta, versions)
         possible = (loss for loss in losses if loss.damages or trace.outcome not in DAMAGE_OUTCOMES)
-        return list(_matches(possible, trace))
+        return list(_matches(possible, trace, meta))
 
     return recognize
 
 
-def _matches(losses: Iterable[KnownLoss], trace: LossTrace) -> Iterator[Recognized]:
+def _matches(losses: Iterable[KnownLoss], trace: LossTrace, meta: Meta) -> Iterator[Recognized]:
     """Yield the defects that explain a whole trace, alone or together, each with the lines that show it."""
     found = [(loss, loss.evidence(trace)) for loss in losses if loss.evidence is not None]
     gaps = [gap for _, evidence in found if isinstance(evidence, IndexGaps) for gap in evidence.gaps]
@@ -55,18 +55,27 @@ def _matches(losses: Iterable[KnownLoss], trace: LossTrace) -> Iterator[Recogniz
             if explain_all_messages(gaps, trace):
                 shifts = (gap.shifted_since for gap in evidence.gaps if gap.shifted_since is not None)
                 yield replace(
-                    _recognized(loss, evidence.gaps[0].lines),
+                    _recognized(loss, evidence.gaps[0].lines, meta),
                     shifted_since=min(shifts, default=None),
                     overwritten=[gap.overwritten for gap in evidence.gaps if gap.overwritten],
                 )
         elif evidence is not None:
-            yield _recognized(loss, evidence)
+            yield _recognized(loss, evidence, meta)
 
 
-def _recognized(loss: KnownLoss, lines: Sequence[LogEntry]) -> Recognized:
-    return Recognized(
-        loss.id, naming_sentences(loss), lines, loss.loses_messages, loss.shifts_positions, loss.removes_topic
-    )
+def _recognized(loss: KnownLoss, lines: Sequence[LogEntry], meta: Meta) -> Recognized:
+    name, version = _system_and_release(meta)
+    of_mode = (one for one in known_losses_of(name) if one.fits_mode(meta.mode))
+    others = [one for one in of_mode if meta.claims.replicas >= one.least_replicas]
+    sentences = naming_sentences(loss, version, others)
+    return Recognized(loss.id, sentences, lines, loss.loses_messages, loss.shifts_positions, loss.removes_topic)
+
+
+def _system_and_release(meta: Meta) -> tuple[str, str]:
+    """The release is empty for the user's own build."""
+    name, _, build = meta.system.lower().partition(" ")
+    found = _VERSION.search(build)
+    return name, found[0] if found and not OWN_VERSION.search(build) else ""
 
 
 def _possible_losses(meta: Meta, later_versions: Iterable[str]) -> list[KnownLoss]:
@@ -74,9 +83,7 @@ def _possible_losses(meta: Meta, later_versions: Iterable[str]) -> list[KnownLos
 
     `later_versions` are those of upgrades and downgrades.
     """
-    name, _, build = meta.system.lower().partition(" ")
-    found = _VERSION.search(build)
-    version = found[0] if found and not OWN_VERSION.search(build) else ""
+    name, version = _system_and_release(meta)
     losses = () if meta.flaws else known_losses_of(name)
     of_servers = [version, *filter(_VERSION.fullmatch, later_versions)]
 

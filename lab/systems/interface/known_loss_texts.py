@@ -48,17 +48,26 @@ def remedies_text(loss: KnownLoss, *, as_options: bool = False) -> str:
     return text
 
 
-def help_text(loss: KnownLoss) -> str:
-    """Return sentences about how to avoid a defect, or else how to limit its harm."""
+def help_text(loss: KnownLoss, version: str = "", others: Sequence[KnownLoss] = ()) -> str:
+    """Return sentences about how to avoid a defect, or else how to limit its harm. A release that avoids it comes with
+    those of the `others` that it has and `version` lacks."""
     has_remedy = bool(loss.remedies or loss.procedure)
-    remedy = f"To avoid it: {remedies_text(loss)}." if has_remedy else "No remedy is known."
+    caveats = "".join(_caveat(version, each.version, others) for each in loss.remedies)
+    remedy = f"To avoid it: {remedies_text(loss)}{caveats}." if has_remedy else "No remedy is known."
     drawbacks = [each.drawback for each in loss.remedies]
     mitigation = "" if has_remedy and loss.loses_messages else loss.mitigation  # hidden messages need the repair
     return " ".join(filter(None, (remedy, *drawbacks, mitigation)))
 
 
-def naming_sentences(loss: KnownLoss) -> tuple[str, ...]:
-    """Return the sentences of a verdict whose evidence matches a defect: its versions, its cause and its remedy."""
+def _caveat(version: str, release: str, others: Sequence[KnownLoss]) -> str:
+    harmful = (one for one in others if one.is_defect and (one.threatens_topics_in_use or one.ends_service))
+    if not (added := [one for one in harmful if one.is_added(version, release)]):
+        return ""
+    return f", but {release} adds the known {category_noun(added)} {listed([one.id for one in added])}"
+
+
+def naming_sentences(loss: KnownLoss, version: str = "", others: Sequence[KnownLoss] = ()) -> tuple[str, ...]:
+    """Return the sentences of a verdict whose evidence matches a defect: its versions, cause and `help_text`."""
     about = "; ".join(filter(None, (versions_text(loss), loss.source)))
     naming = f"The evidence matches the known {category_noun([loss])} {loss.id} ({about})."
-    return naming, f"{loss.mechanism} {help_text(loss)}".strip()
+    return naming, f"{loss.mechanism} {help_text(loss, version, others)}".strip()

@@ -450,3 +450,12 @@ def test_kills_explain_a_stream_that_the_servers_restored_and_then_lacked(later,
     lines = [*restoring_start("2.10.22"), *later]
     trace = loss(faults=(CRASH,), logs=logs(a=lines, b=lines, c=[]), claims=Claims(replicas=3))
     assert named(replace(trace, **changes), "nats 2.10.22", "") == ["nats-kills"] * is_named
+
+
+@pytest.mark.parametrize(
+    ("version", "caveat"), [("2.12.1", ", but 2.15.4 adds the known defect nats-catch-up"), ("2.15.1", "")]
+)
+def test_the_release_that_avoids_a_defect_comes_with_the_defects_that_it_adds(version, caveat):
+    trace = after_crash(Missing.TOPIC, "9 [WRN] Stream metafile meta.inf: checksums do not match")
+    (defect,) = recognizer_for(Meta(system=f"nats {version}", claims=Claims(replicas=3)))(trace)
+    assert f"To avoid it: version 2.15.4 or version 2.14.11{caveat}." in defect.sentences[1]
