@@ -66,8 +66,13 @@ class Exposure:
 
 
 def exposures_of(users: Configured, advice: Mapping[str, str], upgrade_to: str = "") -> tuple[Exposure, ...]:
-    """Return those of `all_exposures_of` that threaten the messages of topics in use. Results rest on these alone."""
-    return tuple(each for each in all_exposures_of(users, advice, upgrade_to) if each.loss.threatens_topics_in_use)
+    """Return those of `all_exposures_of` that threaten the messages of topics in use, and the lasting outages
+    that the upgrade adds. Results rest on these alone."""
+    return tuple(
+        each
+        for each in all_exposures_of(users, advice, upgrade_to)
+        if each.loss.threatens_topics_in_use or (each.loss.ends_service and each.is_added_by_upgrade)
+    )
 
 
 def all_exposures_of(users: Configured, advice: Mapping[str, str], upgrade_to: str = "") -> tuple[Exposure, ...]:

@@ -36,7 +36,7 @@ def losses_by_system(candidates: Sequence[Candidate]) -> list[SystemLosses]:
 
 
 def losses_added_by_upgrade(candidate: Candidate) -> list[Exposure]:
-    """Return the known ways of losing messages that the version of --upgrade-to has, and the cluster's present one
+    """Return the known losses and lasting outages that the version of --upgrade-to has, and the cluster's present one
     lacks."""
     return [exposure for exposure in candidate.exposures if exposure.is_added_by_upgrade]
 

@@ -74,8 +74,9 @@ def upgrade_texts(candidate: Candidate) -> Iterator[str]:
     avoids it, if one is known."""
     for exposure in losses_added_by_upgrade(candidate):
         loss = exposure.loss
+        harm = "outage" if loss.ends_service else "loss"
         text = (
-            f"Before you upgrade: {candidate.upgrade_to} has a known loss that {candidate.version} does not have: "
+            f"Before you upgrade: {candidate.upgrade_to} has a known {harm} that {candidate.version} does not have: "
             f"{loss.what.rstrip('.')} ({versions_text(loss)}). These events do not cover it; `lab run {loss.run}` "
             "shows it."
         )

@@ -47,7 +47,9 @@ def exposures(system, version, upgrade_to="", advice=None, cluster=None, **table
         ("nats", "2.12.1", "mirror:5000/nats:2.15-alpine", ["nats-catch-up"]),
         ("nats", "2.12.1", "nats:latest", []),
         ("nats", "2.15.1", "2.15.4", []),
-        ("rocketmq", "4.9.7", "5.3.3", [STOCK, "rocketmq/full-disk"]),
+        ("rocketmq", "4.9.7", "5.3.3", [STOCK, "rocketmq/full-disk", "rocketmq/typed-topics"]),
+        ("rocketmq", "5.3.1", "5.3.2", ["rocketmq/typed-topics"]),
+        ("rocketmq", "5.3.2", "5.3.3", []),
         ("rocketmq", "5.3.3", "5.5.1", []),
     ],
 )
