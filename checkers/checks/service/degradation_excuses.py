@@ -175,15 +175,15 @@ def _spares_replica(facts: Facts, fault: Window, stall: Stall) -> bool:
 
 
 def _spares_needed_links(facts: Facts, fault: Window, stall: Stall) -> bool:
-    """Tell whether a fault with `to=` impairs only links that the group did not need when it began to stall.
+    """Tell whether a fault impairs only links that the group did not need when it began to stall.
 
     A client's link to a follower counts as needed if reads name that follower. If it is not known whether clients use
-    followers, the stall must coincide with the fault.
+    followers, the stall must coincide with the fault. One without `to=` is ruled out only for a missing election.
     """
-    if not (peers := recorded_peers(fault.evidence.get("inject"))):
-        return False
-    needed = _needed_hosts(facts, stall)
+    needed, lacks_election = _needed_hosts(facts, stall)
     targets = needed.intersection(map(facts.history.meta.host_of, fault.targets))
+    if not (peers := recorded_peers(fault.evidence.get("inject"))):
+        return lacks_election and bool(fault.targets) and not targets
     links = {frozenset((target, peer)) for target in targets for peer in needed.intersection(peers) if target != peer}
     read_from = set() if stall.what == "send" else _nodes_read_from(facts)
     if not links <= _client_links_to_followers(facts, stall.group, except_nodes=read_from):
@@ -207,9 +207,12 @@ def _nodes_read_from(facts: Facts) -> set[str]:
     return {node for number in numbers if number >= 0 and (node := history.meta.node_at(history.nodes[number]))}
 
 
-def _needed_hosts(facts: Facts, stall: Stall) -> set[str]:
-    """Return the hosts whose links can explain the first window of a stall: those that take part in serving the group
-    and may have run. If a majority elects and nobody led, only the voters count."""
+def _needed_hosts(facts: Facts, stall: Stall) -> tuple[set[str], bool]:
+    """Return the hosts whose links can explain the first window of a stall, and whether it lacks an election.
+
+    They are those that take part in serving the group and may have run. If a majority elects and nobody led, only the
+    voters count.
+    """
     meta = facts.history.meta
     window_end = min(stall.end, stall.begin + round(meta.progress.window_s * 1e9))
 
@@ -221,7 +224,7 @@ def _needed_hosts(facts: Facts, stall: Stall) -> set[str]:
     voters = running.intersection(members.voters)
     elects_alone = meta.elects(stall.group) == "majority" and not members.needed_roles
     lacks_election = elects_alone and cover_window(spans_without_leader(facts, stall.group, voters))
-    return set(map(meta.host_of, voters if lacks_election else running))
+    return set(map(meta.host_of, voters if lacks_election else running)), lacks_election
 
 
 def _coincides(facts: Facts, fault: Window, stall: Stall) -> bool:
