@@ -302,16 +302,16 @@ def _replica_groups_without_topic(facts: Facts, name: str) -> set[str]:
 def _recreated_groups(facts: Facts, crashes: Sequence[Crash]) -> Iterator[CrashOutcome]:
     """Yield a record for each consumer group that was lost in a broker's crash, so that a consumer created it again.
 
-    Of several creations after the same crash, only the first is reported.
+    Of a group's creations after the same crash, only the first is reported.
     """
     # A node is a broker if it belongs to a replica group.
     broker_crashes = [crash for crash in crashes if facts.history.meta.group_of_node(crash.node)]
-    reported: set[Crash] = set()
+    reported: set[tuple[str, Crash]] = set()
     all_creations = group_creations(facts.history)
     for creation in all_creations:
         suspects = _crashes_since_group_existed(facts, broker_crashes, creation, all_creations)
-        if suspects and suspects[-1] not in reported:
-            reported.add(suspects[-1])
+        if suspects and (creation.group, suspects[-1]) not in reported:
+            reported.add((creation.group, suspects[-1]))
             yield _recreation_outcome(facts, creation, suspects)
 
 

@@ -271,6 +271,20 @@ def test_a_group_has_vanished_if_it_existed_before_a_crash_and_had_to_be_created
     assert findings(story) == ({"vanished-group": severity} if severity else {})
 
 
+def create_groups(story, *groups):
+    for group in groups:
+        story.at(story.now / 1e9 + 1).add("lab", "info", "group-created", {"group": group, "t_asked": story.now})
+
+
+def test_a_crash_accounts_for_each_group_that_it_took():
+    story = story_with({"written": True})
+    create_groups(story, "g", "h")
+    fault(story, "power")
+    create_groups(story, "g", "h")
+    assert excuses(story) == [Excuse.NO_SYNC, Excuse.NO_SYNC]
+    assert check_process_health(gather(story.history())).valid is Validity.VALID
+
+
 def test_a_failed_start_names_the_crash_from_which_the_node_was_still_recovering():
     story = story_with()
     first = fault(story.at(5), "kill")
