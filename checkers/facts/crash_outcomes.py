@@ -386,7 +386,8 @@ def _excuse_for_lost_metadata(
     unhealed = [fault for fault in beyond_messages if not _is_survived_disk_failure(facts, fault, crashes)]
     if _may_remove_metadata(facts, unhealed, node):
         return Excuse.PLAN
-    if _is_topic_volatile(claims) or (lost_kind is Missing.GROUP and claims.groups_expire):
+    was_disturbed = bool(crashes) or any(fault.may_disturb_service() for fault in faults)
+    if _is_topic_volatile(claims, was_disturbed=was_disturbed) or (lost_kind is Missing.GROUP and claims.groups_expire):
         return Excuse.NOT_DURABLE
     if not _syncs_metadata(claims) and _has_lost_power(facts, crashes):
         return Excuse.NO_SYNC
@@ -437,12 +438,17 @@ def _may_command_have_deleted(missing: Missing, steps: Sequence[Window]) -> bool
     return bool(removing_commands(steps))  # a topic holds messages, whose removal the plan must allow
 
 
-def _is_topic_volatile(claims: Claims) -> bool:
-    """Tell whether a system's settings allow it to lose a whole topic, even without a power cut."""
+def _is_topic_volatile(claims: Claims, *, was_disturbed: bool) -> bool:
+    """Tell whether a system's settings allow it to lose a whole topic, even without a power cut. Only expiry and
+    eviction need no crash or fault."""
     may_expire = claims.idle_limit is not None
     may_be_evicted = bool(claims.to_stop_eviction)  # the settings that would turn eviction off; empty if it is off
     is_stored_like_messages = claims.metadata_synced is None  # no separate promise for metadata
-    return may_expire or may_be_evicted or (is_stored_like_messages and _can_lose_messages_on_kill(claims))
+    return (
+        may_expire
+        or may_be_evicted
+        or (was_disturbed and is_stored_like_messages and _can_lose_messages_on_kill(claims))
+    )
 
 
 def _can_lose_messages_on_kill(claims: Claims) -> bool:

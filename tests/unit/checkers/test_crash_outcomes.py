@@ -285,6 +285,19 @@ def test_a_crash_accounts_for_each_group_that_it_took():
     assert check_process_health(gather(story.history())).valid is Validity.VALID
 
 
+@pytest.mark.parametrize(
+    ("claims", "kinds", "validity"),
+    [({}, [], Validity.UNKNOWN), ({}, ["pause"], Validity.VALID), ({"groups_expire": True}, [], Validity.VALID)],
+)
+def test_weak_durability_excuses_a_vanished_group_only_after_a_fault(claims, kinds, validity):
+    story = story_with(claims)
+    create_groups(story, "g")
+    for kind in kinds:
+        fault(story, kind)
+    create_groups(story, "g")
+    assert check_process_health(gather(story.history())).valid is validity
+
+
 def test_a_failed_start_names_the_crash_from_which_the_node_was_still_recovering():
     story = story_with()
     first = fault(story.at(5), "kill")
