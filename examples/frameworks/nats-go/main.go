@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log"
 	"os"
@@ -20,11 +21,21 @@ func must[T any](value T, err error) T {
 	return value
 }
 
+// NATS leaves a request unanswered while it elects a leader. Creating the same stream again is harmless.
+func createStream(ctx context.Context, js jetstream.JetStream) (jetstream.Stream, error) {
+	for attempt := 1; ; attempt++ {
+		stream, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"ORDERS.*"}})
+		if !errors.Is(err, context.DeadlineExceeded) || attempt == 5 {
+			return stream, err
+		}
+	}
+}
+
 func main() {
 	ctx := context.Background()
 	connection := must(nats.Connect(os.Getenv("NATS_URL")))
 	js := must(jetstream.New(connection))
-	stream := must(js.CreateStream(ctx, jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"ORDERS.*"}}))
+	stream := must(createStream(ctx, js))
 	if os.Args[1] == "bill" {
 		consumer := must(stream.CreateOrUpdateConsumer(ctx, jetstream.ConsumerConfig{Durable: "billing"}))
 		must(consumer.Consume(func(message jetstream.Msg) {
