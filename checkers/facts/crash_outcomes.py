@@ -120,18 +120,28 @@ def _other_exits(facts: Facts, recorded: Sequence[Crash]) -> Iterator[Crash]:
 
 
 def groups_lost_without_crash(facts: Facts, outcomes: Sequence[CrashOutcome]) -> list[GroupCreation]:
-    """Return for each consumer group that no outcome names its first creation under load after it had existed, unless
-    the plan or the settings allow its loss."""
+    """Return for each consumer group its first creation under load after it had existed, unless an outcome accounts for
+    it, or the plan or the settings allow its loss."""
     creations = group_creations(facts.history)
-    named = {outcome.name for outcome in outcomes}
     lost: dict[str, GroupCreation] = {}
     for creation in creations:
-        if creation.group in named or _last_known_to_exist(facts, creation, creations) <= facts.span.load_begin:
+        existed_at = _last_known_to_exist(facts, creation, creations)
+        if existed_at <= facts.span.load_begin:
+            continue
+        if any(_accounts_for(facts, outcome, creation, existed_at) for outcome in outcomes):
             continue
         excuse = _excuse_for_lost_metadata(facts, Missing.GROUP, (), creation.time, creation.time)
         if excuse is None or excuse in DOUBTFUL_EXCUSES:
             lost.setdefault(creation.group, creation)
     return list(lost.values())
+
+
+def _accounts_for(facts: Facts, outcome: CrashOutcome, creation: GroupCreation, existed_at: int) -> bool:
+    """Tell whether a creation belongs to an outcome's loss of that group. Other members may create it again while the
+    cluster recovers, but a group that still existed afterwards was lost a second time."""
+    recovered_at = outcome.time + round(facts.history.meta.progress.grace_s * 1e9)
+    is_in_recovery = outcome.crash.time <= creation.time and existed_at <= recovered_at
+    return outcome.name == creation.group and (outcome.index == creation.index or is_in_recovery)
 
 
 def _failed_start_outcome(facts: Facts, crashes: Sequence[Crash], failure: FailedStart) -> CrashOutcome | None:

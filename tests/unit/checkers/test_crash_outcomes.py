@@ -285,6 +285,18 @@ def test_a_crash_accounts_for_each_group_that_it_took():
     assert check_process_health(gather(story.history())).valid is Validity.VALID
 
 
+@pytest.mark.parametrize(("existed_for_s", "validity"), [(1, Validity.VALID), (30, Validity.UNKNOWN)])
+def test_an_excused_loss_of_a_group_hides_no_later_one(existed_for_s, validity):
+    story = story_with({"written": True})
+    create_groups(story, "g")
+    fault(story, "power")
+    create_groups(story, "g")
+    story.at(story.now / 1e9 + existed_for_s).add(5, "invoke", "poll", None, mode="subscribe", group="g")
+    story.add(5, "ok", "poll", {story.queue: []}, mode="subscribe", group="g")
+    create_groups(story, "g")
+    assert check_process_health(gather(story.history())).valid is validity
+
+
 @pytest.mark.parametrize(
     ("claims", "kinds", "validity"),
     [({}, [], Validity.UNKNOWN), ({}, ["pause"], Validity.VALID), ({"groups_expire": True}, [], Validity.VALID)],
