@@ -21,7 +21,9 @@ _LEVEL: Final = re.compile(r"""(?x)
 _ERROR: Final = re.compile(
     r"\b(?:ERR|FTL|ERROR|SEVERE|CRITICAL|FATAL|(?i:panic))\b|\[(?:error|critical)\]|\w(?:Exception|Error)\b"
 )
-_UNCAUGHT: Final = re.compile(r"Exception in thread |(?:[\w$]+\.)*[\w$]+(?:Exception|Error)(?::|$)|panic: ")
+_UNCAUGHT: Final = re.compile(
+    r"Exception in thread |(?:[\w$]+\.)*[\w$]+(?:Exception|Error)(?::|$)|panic: |thread '[^']*' (?:\(\d+\) )?panicked "
+)
 _EXCEPTION: Final = re.compile(r"\w(?:Exception|Error): ([A-Za-z][A-Za-z ]*[A-Za-z])(?= ?\(|$)")
 _CONNECTION: Final = re.compile(r"(?i)connect|socket|channel|broken pipe|timed? ?out|unreachable|no route to host")
 _STORE: Final = re.compile(r"FileChannel|\b(?:disk|dir|directory|device)\b")

@@ -207,6 +207,7 @@ def test_an_uncaught_exception_is_quoted_first_and_alone(tmp_path):
         ("ERROR Error occurred when commit data to FileChannel. java.io.IOException: EIO", True),
         ("ERROR Unexpected error handling a request from connection 7 java.lang.NullPointerException", True),
         ('Exception in thread "socket-acceptor" java.lang.OutOfMemoryError: Java heap space', True),
+        ("thread 'main' panicked at src/log.rs:7:9:", True),
         ("ERROR no heartbeat java.lang.RuntimeException: java.net.ConnectException: refused", False),
         ("ERROR cannot connect java.lang.InterruptedException", False),
         ("ERROR closeChannel failed java.io.EOFException", False),
