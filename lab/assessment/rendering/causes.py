@@ -46,7 +46,8 @@ def _loss_causes_text(row: Row, settings: Sequence[ShownSetting], defects: Seque
     """Return a short sentence for each cause of an event's lost messages, with the settings that are responsible.
 
     Return the full reason from the run's verdict instead if the causes in `_SHORT_CAUSES` do not explain every lost
-    message, or if the run matches a known defect that is not among `defects`.
+    message, or if the run matches a known defect that is not among `defects`. So it is if another release avoids the
+    defect, since only the verdict says which defects that release adds.
     """
     causes_by_name: dict[str, list[Cause]] = {}
     for cause in row.causes:
@@ -54,7 +55,8 @@ def _loss_causes_text(row: Row, settings: Sequence[ShownSetting], defects: Seque
     explains_all = sum(cause.messages for cause in row.causes) == row.lost
     matching = [defect for defect in defects if defect.id in row.known_losses]
     has_all_defects = {defect.id for defect in matching} == set(row.known_losses)
-    if not (explains_all and has_all_defects and causes_by_name.keys() <= _SHORT_CAUSES.keys()):
+    advises_release = any(remedy.version for defect in matching for remedy in defect.remedies)
+    if advises_release or not (explains_all and has_all_defects and causes_by_name.keys() <= _SHORT_CAUSES.keys()):
         return sentence(row.reason)
     sentences = []
     for name, causes in causes_by_name.items():

@@ -176,6 +176,13 @@ def test_a_known_defect_is_named_with_its_remedy_and_explained_only_on_request()
     assert cause_line(row) == row.reason
 
 
+def test_a_release_is_advised_only_in_the_words_of_the_verdict():
+    """These name the defects that the release adds."""
+    (defect,) = selected_defects(["nats-hidden-stream"])
+    row = replace(UNSYNCED, causes=(Cause("known-defect", "lost", 1630),), known_losses=(defect.id,))
+    assert cause_line(row, defects=[defect]) == row.reason
+
+
 def test_the_cause_names_the_setting_and_falls_back_to_the_verdict():
     settings = read_configuration(None, system="nats").settings
     unsynced = Cause("power-lost", "lost", 1630, settings={"sync_interval": "always"})
