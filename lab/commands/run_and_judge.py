@@ -201,7 +201,9 @@ def history_of(path: Path) -> Path:
     if owner is not None and owner.alive():
         raise PlanError(f"{path} has no {HISTORY} yet: its lab still runs (pid {owner.pid})")
     advice = f"the same plan and seed again: lab replay {shlex.quote(str(path))}"
-    if owner is None or owner.boot_id != boot_id():
+    if owner is None:  # a simulation has no manifest
+        raise PlanError(f"{path} has no {HISTORY}: the run has not ended yet, or its lab was killed; {advice}")
+    if owner.boot_id != boot_id():
         raise PlanError(
             f"{path} is a run without a {HISTORY}, and its journals may be incomplete, since the machine went down; "
             f"{advice}"

@@ -81,6 +81,7 @@ def test_a_killed_run_is_judged_by_its_journals(tmp_path: Path) -> None:
     [
         ({}, "its lab still runs"),
         ({"boot_id": "another"}, "its journals may be incomplete, since the machine went down.*lab replay"),
+        ({"no_owner": True}, "the run has not ended yet"),
         ({"start_ticks": "gone"}, "no client recorded an operation.*lab replay"),
     ],
 )
