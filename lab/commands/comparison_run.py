@@ -7,6 +7,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
+import click
+
 from checkers.text.escaping import visible_line
 from checkers.text.formatting import many
 from checkers.text.passwords import masked_command
@@ -106,8 +108,12 @@ def run_comparison(
     comparison = _with_runs(comparison, cells, execution, page.with_suffix(".jsonl"))
     write_files(comparison, page)
     code = batch_code([run.outcome.verdict for run in comparison.runs] + ["unknown"] * comparison.missing_runs)
-    if as_json or asked.as_csv:
-        return code, render_json(comparison) if as_json else render_csv(comparison)
+    if as_json:
+        return code, render_json(comparison)
+    if asked.as_csv:
+        for line in footnotes(comparison).lines():  # a CSV has no place for what limits its figures
+            click.echo(line, err=True)
+        return code, render_csv(comparison)
     table = render_text(comparison, shutil.get_terminal_size().columns)
     return code, f"{table}\n\npage: {page} (also .csv and .json)"
 

@@ -20,6 +20,7 @@ from lab.batch.comparison.data import render_csv, render_json
 from lab.batch.comparison.figures import CellResult, Comparison, Run
 from lab.batch.comparison.page import write_files
 from lab.batch.comparison.table import render_text
+from lab.batch.suite_cells import PARALLEL_RUNS
 from lab.commands.cli import main
 from lab.errors import ExitCode
 from lab.finished_runs.outcome import Check, Fault, Outcome, read_outcome
@@ -116,6 +117,13 @@ def test_a_mistake_in_any_cell_prevents_all_runs(executor, tmp_path, arguments, 
     result = lab_run("power-loss", tmp_path, *arguments)
     assert (result.exit_code, executor.started) == (ExitCode.USAGE, [])
     assert words in result.output
+
+
+def test_the_remarks_on_a_csv_go_to_stderr(executor, tmp_path):
+    executor.outcomes = [replace(VALID, remarks=(PARALLEL_RUNS,))] * 2
+    result = lab_run("power-loss", tmp_path, *FLUSH, "--seeds", "1", "--csv")
+    assert [row["valid"] for row in csv.DictReader(result.stdout.splitlines())] == ["1", "1"]
+    assert PARALLEL_RUNS.text in result.stderr
 
 
 def test_a_value_may_have_commas_or_be_empty():
