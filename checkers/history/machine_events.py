@@ -12,6 +12,8 @@ STALLED_METRIC: Final = "machine stalled s"  # of the check recovery-time: the s
 
 MIN_STALL_NS: Final = 500_000_000
 """Shorter stalls are common on a busy machine, and followers tolerate them."""
+SETTLE_NS: Final = 2_000_000_000
+"""No fault begins so soon after a stall, since it would meet neither the usual load nor the usual leader."""
 
 
 class StallKind(StrEnum):

@@ -4,11 +4,9 @@ import threading
 from collections.abc import Callable
 from typing import Final
 
-from checkers.history.machine_events import MIN_STALL_NS, MachineStall, StallKind
+from checkers.history.machine_events import MIN_STALL_NS, SETTLE_NS, MachineStall, StallKind
 
 BEAT_NS: Final = 100_000_000
-SETTLE_NS: Final = 2_000_000_000
-"""No fault begins so soon after a stall, since it would meet neither the usual load nor the usual leader."""
 MAX_EXTRA_WAIT_NS: Final = 120_000_000_000
 """The clock waits at most so long in all for the disk and after stalls, so that a run on a bad machine ends."""
 

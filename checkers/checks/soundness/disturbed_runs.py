@@ -6,9 +6,13 @@ from collections.abc import Iterator
 from typing import Final
 
 from checkers.facts.facts import Facts
+from checkers.facts.fault_windows import Window
 from checkers.facts.machine import did_load_ignore, recorded_stalls, stalled_spans
+from checkers.facts.machine.stalls import RecordedStall
+from checkers.facts.serving_conditions import merge_spans
 from checkers.facts.spans import subtract_spans
 from checkers.facts.text import seconds_text
+from checkers.history.machine_events import SETTLE_NS
 from checkers.verdict import Anomaly, Severity
 
 DISTURBED_FAULT: Final = "disturbed-fault"
@@ -19,20 +23,44 @@ ENOUGH_LOAD_NS: Final = 10_000_000_000
 
 
 def disturbed_faults(facts: Facts) -> Iterator[Anomaly]:
-    """Yield a finding for each fault that came in or right beside a stall, and so did not meet the planned load."""
-    stalls = [stall for stall in recorded_stalls(facts) if stall.end - stall.begin >= DECISIVE_NS]
+    """Yield a finding for each fault that a stall kept from meeting the planned load, or from following the step before
+    it as closely as planned."""
     for fault in facts.windows:
-        for stall in stalls:
-            is_near = fault.disturbs_from - DECISIVE_NS < stall.end and stall.begin < fault.inject_end + DECISIVE_NS
-            if is_near and not did_load_ignore(facts, stall):
-                text = (
-                    f"{fault.title} ({fault.id}) at {seconds_text(fault.inject_begin)} did not come as planned, since "
-                    f"this machine stalled from {seconds_text(stall.begin)} to {seconds_text(stall.end)}; "
-                    "repeat the run"
-                )
-                events = tuple(sorted((*fault.ops, stall.event)))
-                yield Anomaly(DISTURBED_FAULT, Severity.UNDECIDED, text, ops=events, core=events, fault=fault.id)
-                break
+        if stall := _stall_beside(facts, fault) or _stall_after_previous_step(facts, fault):
+            text = (
+                f"{fault.title} ({fault.id}) at {seconds_text(fault.inject_begin)} did not come as planned, since "
+                f"this machine stalled from {seconds_text(stall.begin)} to {seconds_text(stall.end)}; "
+                "repeat the run"
+            )
+            events = tuple(sorted((*fault.ops, stall.event)))
+            yield Anomaly(DISTURBED_FAULT, Severity.UNDECIDED, text, ops=events, core=events, fault=fault.id)
+
+
+def _stall_beside(facts: Facts, fault: Window) -> RecordedStall | None:
+    """Return a stall that held up the load during or right beside a fault's injection."""
+    for stall in recorded_stalls(facts):
+        is_near = fault.disturbs_from - DECISIVE_NS < stall.end and stall.begin < fault.inject_end + DECISIVE_NS
+        if is_near and stall.end - stall.begin >= DECISIVE_NS and not did_load_ignore(facts, stall):
+            return stall
+    return None
+
+
+def _stall_after_previous_step(facts: Facts, fault: Window) -> RecordedStall | None:
+    """Return a stall for which a fault had to wait, if another fault had just been injected or healed.
+
+    The cluster works during that wait. So a replica may catch up, although the plan leaves it no time for that.
+    """
+    stalls = recorded_stalls(facts)
+    for begin, end in merge_spans((stall.begin, stall.end + SETTLE_NS) for stall in stalls):
+        if not end <= fault.disturbs_from < end + DECISIVE_NS:
+            continue
+        steps = [(other.inject_begin, other.inject_end) for other in facts.windows if other is not fault]
+        steps += [
+            (other.heal_begin, other.heal_end) for other in facts.windows if other.heal_seen and not other.permanent
+        ]
+        if any(since < end and begin - SETTLE_NS < until for since, until in steps):
+            return next(stall for stall in stalls if stall.begin == begin)
+    return None
 
 
 def lack_of_load_text(facts: Facts) -> str:

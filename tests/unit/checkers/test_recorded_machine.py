@@ -38,7 +38,7 @@ class Run(RaftStory):
             self.tell(f"0<s({number})@{number}" if answer == "ok" else f"0xs({number})")
         return self
 
-    def noted(self, name, **value):
+    def noted(self, name, /, **value):
         self.add("lab", "info", name, value)
         return self
 
@@ -99,6 +99,38 @@ def test_a_pause_hides_no_shorter_gap_between_polls():
 def test_a_fault_right_after_the_load_stood_still_is_undecided(stall, fault_at, count):
     run = Run().until(6).stalled(9, *stall).until(fault_at)
     run.fault("k", "kill", targets=[A])
+    assert len(list(disturbed_faults(run.until(20).facts()))) == count
+
+
+@pytest.mark.parametrize(
+    ("healed_at", "stall", "fault_at", "count"),
+    [
+        (9.2, (9,), 11.1, 1),
+        (9.4, (9, "disk", "ok"), 11.4, 1),
+        (5.6, (6.8,), 8.9, 1),
+        (3, (9,), 11.1, 0),
+        (9.2, (9,), 13, 0),
+    ],
+)
+def test_a_fault_that_a_stall_has_parted_from_a_healing_is_undecided(healed_at, stall, fault_at, count):
+    run = Run().until(1).fault("first", "kill", targets=[B])
+    if healed_at < 6:
+        run.until(healed_at).fault("first", "kill", "heal", targets=[B]).until(6).stalled(*stall)
+    else:
+        run.until(6).stalled(*stall).until(healed_at).fault("first", "kill", "heal", targets=[B])
+    run.until(fault_at).fault("second", "kill", targets=[A])
+    assert [finding.fault for finding in disturbed_faults(run.until(20).facts())] == ["second"] * count
+
+
+@pytest.mark.parametrize(("is_first_before", "count"), [(True, 1), (False, 0)])
+def test_faults_that_wait_together_keep_their_distance(is_first_before, count):
+    run = Run().until(5.6)
+    if is_first_before:
+        run.fault("first", "kill", targets=[B])
+    run.until(6).stalled(6.8).until(8.9)
+    if not is_first_before:
+        run.fault("first", "kill", targets=[B])
+    run.fault("second", "kill", targets=[A])
     assert len(list(disturbed_faults(run.until(20).facts()))) == count
 
 
