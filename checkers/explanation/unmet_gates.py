@@ -17,7 +17,7 @@ from checkers.facts.ended_service import groups_without_service
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
 from checkers.facts.lost_leaders import LOST_LEADER, LostLeader
-from checkers.facts.machine import shortfall_text, stalled_spans
+from checkers.facts.machine import BoundDoubts, shortfall_text, stalled_spans
 from checkers.facts.restarts import recorded_values
 from checkers.facts.serving_conditions import Span
 from checkers.facts.subscriptions import queues_of_topic
@@ -35,6 +35,7 @@ MOST: Final = 0.9
 
 _MORE_CLIENTS: Final = ("The clients spent their time waiting for answers.", "Raise --clients.")
 _LONGER_RUN: Final = "Raise --time-limit."
+_MORE_MEMORY: Final = "Repeat the run with more memory."
 
 _REQUIREMENTS: Final[Mapping[str, str]] = {
     "send_ok": "sends must be acknowledged",
@@ -89,6 +90,8 @@ def _call_gate_text(facts: Facts, gate: Gate) -> str:
     elif name == "recovered_send_ok":
         span = (last_change(facts) or 0, facts.span.load_end)
     missing = f"The run needs {gate['required']:g} {counted}, and had {gate['actual']:g}."
+    if BoundDoubts(facts).kill_text(span[1]):
+        return f"{missing} {_MORE_MEMORY}"
     if name == "deliveries":
         return f"{missing} The history has the errors of the others."
     return f"{missing} {_usual_outcome(facts, '', span, gate['required']) or 'Raise --time-limit or --rate.'}"
@@ -99,6 +102,8 @@ def _advice(facts: Facts, gate: str, scope: str, required: float) -> tuple[str, 
     meet it. `scope` is its group or its fault."""
     waits = ClientWaits(facts)
     span = facts.span
+    if BoundDoubts(facts).kill_text(warm_up_end(facts) if gate == "warm_send_ok" else span.load_end):
+        return "", _MORE_MEMORY
     if gate == "attempts_per_fault":
         return _fault_advice(facts, waits, next(window for window in facts.windows if window.id == scope), required)
     if gate == "recovered_send_ok":

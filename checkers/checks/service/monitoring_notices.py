@@ -45,6 +45,8 @@ def check_monitoring(facts: Facts) -> Record:
         severity = Severity.NOTE if allowed_delay_s is None else Severity.VIOLATION
         if allowed_delay_s is not None and excused_ns(facts, alert.begin - round(allowed_delay_s * 1e9), alert.begin):
             text, severity = _violation_unless_excused(text, "this machine had just stalled")
+        elif allowed_delay_s is not None:
+            text, severity = _violation_unless_excused(text, machine.kill_text(alert.begin))
         findings.found(Anomaly("without-cause", severity, text, ops=(alert.op,), core=(alert.op,)))
     _report_monitor_command_failures(facts, fault_notices, findings)
     findings.counts["faults"] = len(fault_notices)

@@ -32,6 +32,10 @@ class BoundDoubts:
         cpu = cpu_shortage(self._facts, begin, end)
         if cpu.is_throttled and stalled_s + cpu.throttled * (end - begin) / 1e9 >= excess_s:
             return f"the lab had used up its quota of {cpu.quota:g} CPUs, which may be the reason"
+        return self.kill_text(end)
+
+    def kill_text(self, end: int) -> str:
+        """Return a clause about a node that the machine has killed before `end`; "" without any."""
         if nodes := [killed.kill.node for killed in self._killed if killed.time < end]:
             return f"the kernel had killed {nodes[0]} for lack of memory, which may be the reason"
         return ""

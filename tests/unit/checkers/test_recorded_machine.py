@@ -4,11 +4,13 @@ import pytest
 
 from checkers.checks.counted_bounds import judged_excess
 from checkers.checks.performance.latency import check_latency
+from checkers.checks.service.monitoring_notices import check_monitoring
 from checkers.checks.service.progress_with_quorum import check_progress
 from checkers.checks.soundness.disturbed_runs import disturbed_faults, lack_of_load_text
 from checkers.checks.soundness.processes_healthy import check_process_health
 from checkers.excuses import ExcuseKind
 from checkers.explanation.machine_remark import machine_remark
+from checkers.explanation.unmet_gates import unmet_gate_reasons
 from checkers.facts.facts import gather
 from checkers.facts.machine import Bottleneck, BoundDoubts, shortfall_of
 from checkers.facts.observations import sampling_gaps
@@ -156,6 +158,19 @@ def test_a_kill_for_lack_of_memory_is_undecided_unless_the_node_has_grown(killed
 @pytest.mark.parametrize(("until", "severity"), [(6.8, Severity.VIOLATION), (9, Severity.UNDECIDED)])
 def test_a_long_stall_may_explain_too_many_failures(until, severity):
     assert judged_excess(Run().until(6).stalled(until).until(12).facts(), "")[0] is severity
+
+
+@pytest.mark.parametrize(("last_mb", "is_machines"), [(35, True), (300, False)])
+def test_a_kill_for_lack_of_memory_may_explain_counts_alerts_and_too_few_sends(last_mb, is_machines):
+    run = Run(bounds={"detect_s": 5}, gates={"send_ok": 100}).noted("monitor", command="check").until(5)
+    run.noted("memory-kill", node=A, pid=7, limit_mb=400, is_cgroup_limit=True)
+    run.noted("node-samples", node=A, incarnation=1, t=[0, 4 * SECOND], private=[30 << 20, last_mb << 20])
+    facts = run.until(6).noted("alert", name="check", state="firing", text="down").until(8).facts()
+    severity = Severity.UNDECIDED if is_machines else Severity.VIOLATION
+    assert judged_excess(facts, "")[0] is severity
+    assert [finding.severity for finding in check_monitoring(facts).anomalies] == [severity]
+    reasons = " ".join(unmet_gate_reasons(facts, judge(facts.history).records))
+    assert ("more memory" in reasons, "--rate" in reasons) == (is_machines, not is_machines)
 
 
 @pytest.mark.parametrize(("slow_until", "valid"), [(10, Validity.UNKNOWN), (30, Validity.INVALID)])
