@@ -122,6 +122,7 @@ class DrainPhase:
             clock=clock,
             waits=self._waits,
             poll_s=poll_s,
+            stalled_s=stalled_s,
         )
         self._recovery = recovery  # each group's time left to recover; with None, a hung cluster is not restarted
         self._record_vanished = record_vanished  # records the topics and consumer groups that crashed nodes lack
@@ -289,10 +290,10 @@ class DrainPhase:
         On the first call, if all faults are healed and all nodes run, also record the topics and consumer groups that
         crashed nodes have lost. These may still reappear until `deadline_s`.
         """
-        deadline_s = self._clock.monotonic() + max(limits_s.values())
+        deadline_s = self._clock.monotonic() - self._stalled_s() + max(limits_s.values())
         ready = await self._readiness.wait_until_ready(limits_s)
         if self._read_back_count == 1 and self._is_healed_and_running and self._record_vanished is not None:
-            await self._record_vanished(deadline_s)
+            await self._record_vanished(deadline_s + self._stalled_s())
         return ready
 
     async def _read_time_limit(self, *, is_any_ready: bool) -> Duration:

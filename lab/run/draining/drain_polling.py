@@ -1,7 +1,7 @@
 """Polls the cluster during the drain until its groups are Ready (rule D4), and records the result."""
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -39,6 +39,7 @@ class ReadinessPoller:
     clock: Clock
     waits: Waits
     poll_s: float
+    stalled_s: Callable[[], float]  # for how long the machine has stalled so far
     without_leader: set[str] = field(default_factory=set)  # groups that cannot get one, so that waiting is useless
     is_catching_up: bool = False  # whether a replica still made progress at the end
 
@@ -47,11 +48,15 @@ class ReadinessPoller:
 
         `limits_s` has the time limit of each group.
         """
-        wait = ReadinessWait(self.bounds, limits_s, began=self.clock.monotonic())
+        wait = ReadinessWait(self.bounds, limits_s, began=self._now())
         await self._poll_until_decided(wait)
         if self.held_back is not None:  # the system may have delayed or uncommitted messages
             self.held_back.record_overdue(wait.now)
         return {group.name: self._report_readiness(group, wait) for group in self.topology.groups}
+
+    def _now(self) -> float:
+        """Return the seconds on a clock that stops during the machine's stalls."""
+        return self.clock.monotonic() - self.stalled_s()
 
     async def _poll_until_decided(self, wait: ReadinessWait) -> None:
         """Poll the cluster until all groups have been ready for long enough, or the wait is given up."""
@@ -92,7 +97,7 @@ class ReadinessPoller:
         awaited_reasons = {name: () if name in self.without_leader else reasons[name] for name in reasons}
         lags = self._replication_lags(views)
         # The wait also lasts while replicas still copy data, which shows as a change in their stored amounts.
-        wait.note_poll(self.clock.monotonic(), awaited_reasons, self._unsettled_amounts(views), lags)
+        wait.note_poll(self._now(), awaited_reasons, self._unsettled_amounts(views), lags)
 
     def _replication_lags(self, views: Mapping[str, Views]) -> dict[str, int | None]:
         """Return by group how far its followers are behind their leader."""
@@ -111,9 +116,7 @@ class ReadinessPoller:
             return {}
         by_group = {}
         for name, node_statuses in views.items():
-            descriptions = await self.held_back.reasons(
-                name, node_statuses, other_reasons[name], self.clock.monotonic()
-            )
+            descriptions = await self.held_back.reasons(name, node_statuses, other_reasons[name], self._now())
             if descriptions:
                 by_group[name] = descriptions
         return by_group
@@ -137,7 +140,7 @@ class ReadinessPoller:
             self.waits.end()
             return
         descriptions = [f"{name}: {', '.join(wait.reasons[name])}" for name in wait.unready_groups()]
-        self.waits.note(f"not ready: {'; '.join(descriptions)}", int(wait.next_deadline() * 1e9))
+        self.waits.note(f"not ready: {'; '.join(descriptions)}", int((wait.next_deadline() + self.stalled_s()) * 1e9))
 
     def _report_readiness(self, group: Group, wait: ReadinessWait) -> bool:
         """Record whether a replica group has stayed ready for long enough (`ok`).

@@ -225,6 +225,25 @@ def drained(
     return asyncio.run(phase.run()), steps
 
 
+def test_a_pause_of_the_machine_does_not_use_up_the_wait_for_a_ready_group() -> None:
+    pauses_s: list[float] = []
+    clock = LoopClock()
+    clock.monotonic = lambda: LoopClock.monotonic() + sum(pauses_s)
+
+    def statuses() -> Mapping[str, NodeStatus]:
+        if pauses_s:
+            return {status.node: status for status in (MASTER, SLAVE)}
+        pauses_s.append(1000)
+        return {}
+
+    cluster = FakeCluster()
+    cluster.statuses_now = statuses
+    steps = Steps()
+    options = {"consumes": True, "clock": clock, "stalled_s": lambda: sum(pauses_s)}
+    asyncio.run(DrainPhase(topology(), BOUNDS, cluster, FakeClients(), steps, **options).run())
+    assert steps.kept("D4") == {GROUP.name: True}
+
+
 def test_a_queue_that_consumers_empty_is_read_only_while_they_are_away() -> None:
     def calls(*suspends: bool) -> tuple[list[str], set[str]]:
         clients = FakeClients()
