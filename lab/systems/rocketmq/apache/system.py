@@ -56,6 +56,9 @@ T = TypeVar("T")
 INDEX_PIECE: Final = 100_000
 ESTABLISHED: Final = "01"
 METADATA_POLL_S: Final = 0.5
+POLLS_PER_CREATION: Final = 60
+"""A slave that copies the topics during a creation may get their new version without the new topic. It then copies
+nothing until the version changes, so the topic is created again after this many polls."""
 REGISTRATION_EVERY_S: Final = 2.0
 PERMISSION: Final = "brokerPermission"
 READ_AND_WRITE: Final = "6"
@@ -102,7 +105,7 @@ class RocketMQSystem(RocketMQNodes):
         self._changed_releases: dict[str, Release] = {}
         self._terms = dict.fromkeys((group.name for group in topology.groups), 0)
         self._master_terms = {group.master: 0 for group in topology.groups}  # the term in which each node became master
-        self._created: set[tuple[str, str]] = set()
+        self._polls_left: dict[tuple[str, str], int] = {}  # by master and topic, until that is created again
         self._next_registration_s: dict[str, float] = {}
         self._masters = {group.name: group.master for group in topology.groups}
         self._parts: dict[str, tuple[str, tuple[str, str]]] = {}  # boot time of each broker, with its role and id
@@ -273,14 +276,14 @@ class RocketMQSystem(RocketMQNodes):
         )
 
     async def create_topic(self, node: str, topic: str, queues: int) -> str:
-        """Create the topic on a master, only once. For the load's topic, also wait until each slave answers that it
-        has the topic. Slaves and DLedger's followers copy topics and groups only at a timer, so they are given them."""
+        """Create the topic on a master. For the load's topic, also wait until each slave answers that it has the
+        topic. Slaves and DLedger's followers copy topics and groups only at a timer, so they are given them."""
         may_have_lost_it = self._plan.cluster.has_ephemeral_stores
-        if (node, topic) not in self._created or (may_have_lost_it and not await self._knows(node, topic)):
+        if not self._polls_left.get((node, topic)) or (may_have_lost_it and not await self._knows(node, topic)):
             refusal = await super().create_topic(node, topic, queues)
             if refusal:
                 return refusal
-            self._created.add((node, topic))
+            self._polls_left[node, topic] = POLLS_PER_CREATION
         group = self._topology.group_of(node)
         if group is None or not self._plan.cluster.topic_on_slaves or topic != self._plan.load.topic:
             return ""
@@ -293,6 +296,7 @@ class RocketMQSystem(RocketMQNodes):
             for slave in without_topic:  # one that refuses copies everything by itself
                 await create_used_topics(self._plan, slave, super().create_topic, self.create_group)
         if without_topic:
+            self._polls_left[node, topic] -= 1
             await asyncio.sleep(METADATA_POLL_S)
         hint = f" ({TYPED_TOPICS_HINT})" if is_known_defect else ""
         return f"{', '.join(without_topic)} did not copy the topic from the master yet{hint}" if without_topic else ""

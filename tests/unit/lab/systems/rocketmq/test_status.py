@@ -134,6 +134,28 @@ def test_slaves_are_given_the_topic_unless_they_must_copy_further_ones(
     assert ("did not copy the topic" in refusals[1]) == (given_to == 1)
 
 
+def test_a_topic_is_created_again_if_a_slave_never_copies_it(tmp_path, monkeypatch):
+    creations = []
+
+    async def create(self, node, topic, queues):
+        creations.append(node)
+        return ""
+
+    async def knows(self, node, topic):
+        return len(creations) > 1
+
+    monkeypatch.setattr(system, "release_of", lambda plan: Release("5.5.1", tmp_path))
+    monkeypatch.setattr(system, "METADATA_POLL_S", 0)
+    monkeypatch.setattr(system.RocketMQNodes, "create_topic", create)
+    monkeypatch.setattr(Slave, "_knows", knows)
+    cluster = {"system": "rocketmq", "version": "5.5.1", "mode": "controller"}
+    nodes = Slave(build_plan({"cluster": cluster}, "plan"), tmp_path)
+    polls = system.POLLS_PER_CREATION
+    refusals = [asyncio.run(nodes.create_topic("broker-a-0", "lab", 4)) for _ in range(3 * polls)]
+    assert creations == ["broker-a-0"] * 2
+    assert list(map(bool, refusals)) == [True] * polls + [False] * 2 * polls
+
+
 # How far the queues lead of a log of 900 bytes, and how far behind the broker says that it is; None: no answer.
 AHEAD = (400, 500)
 DONE = (900, 0)
