@@ -172,10 +172,9 @@ class RocketMQWithControllers(RocketMQSystem):
         )
 
     async def _delayed(self, node: str, queues: Mapping[str, Mapping[str, int]]) -> int | None:
-        """Return the number of delayed messages. Only push consumers send messages back, which then wait in the delay
-        queues."""
-        if self._plan.load.consume != "push":
-            return None
+        """Return how many messages wait in the delay queues; None if these have entries and the broker is silent."""
+        if not delayed_of({}, queues):
+            return 0
         runtime = await self._runtime(node)
         return None if runtime is None else delayed_of(runtime, queues)
 

@@ -329,6 +329,8 @@ class RocketMQSystem(RocketMQNodes):
         """Count delayed messages, open transactions and timers. A broker reads its queue of half messages in order and
         appends the open ones again, so all transactions have ended when it has read up to the end."""
         node = master.node
+        if master.delayed is None:
+            return [f"{node} does not report its delayed messages"]
         reasons = [DELAYED.format(count=master.delayed)] if master.delayed else []
         if half_end := master.queues.get(f"{HALF_TOPIC}@0", {}).get("max", 0):
             unread = half_end - (await self.committed(node, HALF_READER, HALF_TOPIC, 0) or 0)

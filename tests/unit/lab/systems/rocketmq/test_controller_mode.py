@@ -237,6 +237,21 @@ def test_a_slave_and_one_that_no_controller_has_answered_yet(replica: Replica) -
     assert (fenced.master, fenced.serving, fenced.epoch[0]) == (False, False, 0)
 
 
+@pytest.mark.parametrize(("runtime", "waiting"), [({"scheduleMessageOffset_2": "7,9"}, 2), (None, None)])
+def test_delayed_messages_are_counted_for_any_consumers(replica, monkeypatch, runtime, waiting):
+    """Otherwise the final read ends before the last ones are due, and they count as lost."""
+
+    async def answer_runtime(node):
+        return runtime
+
+    monkeypatch.setattr(replica, "_runtime", answer_runtime)
+    monkeypatch.setattr(StoreFiles, "queues", lambda store: {"SCHEDULE_TOPIC_XXXX@1": {"min": 0, "max": 9}})
+    replica.told[NODES[0]] = [epochs((1, 0))]
+    master = status(replica)
+    assert master.delayed == waiting
+    assert waiting or asyncio.run(replica.held_back(master)) == ["broker-a-0 does not report its delayed messages"]
+
+
 def test_answers_of_two_epochs_are_never_put_together(replica: Replica) -> None:
     """Planted: it is deposed between the questions. Without this it would be master of an epoch that another has."""
     old = epochs((1, 0))
