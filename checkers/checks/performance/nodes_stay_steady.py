@@ -34,7 +34,13 @@ from checkers.checks.performance.growth import (
 )
 from checkers.checks.performance.node_findings import NodeFindings, report_unanswered
 from checkers.checks.performance.partial_slowdown import Course, courses
-from checkers.checks.performance.peer_comparison import PeerComparison, has_lacked_cpu, slow_nodes, with_enough_answers
+from checkers.checks.performance.peer_comparison import (
+    PeerComparison,
+    has_lacked_cpu,
+    slow_nodes,
+    with_enough_answers,
+    without_lone_warm_up,
+)
 from checkers.checks.performance.replication_lag import replication_lags
 from checkers.checks.performance.response_times import (
     BLOCK,
@@ -91,6 +97,11 @@ class _Run:
     def ends_after_warm_up(self) -> Int:
         """The end times of the operations after the warm-up."""
         return self.operation_ends[int(WARM_UP_SHARE * len(self.operation_ends)) :]
+
+    @property
+    def warm_up_end_ns(self) -> int:
+        """When the warm-up ended; 0 without operations."""
+        return int(self.ends_after_warm_up[0]) if len(self.operation_ends) else 0
 
     def progress_at(self, times_ns: Int) -> Float:
         """Convert times to the thousands of operations that had ended by then. Trends are fitted over these."""
@@ -182,8 +193,9 @@ def _compare_with_peers(run: _Run, reporter: NodeFindings, all_times: Sequence[R
         all_times = [times for times in all_times if not crosses_network(times.kind)]
     reporter.findings.details["answers ms"] = [_median_row(times) for times in with_enough_answers(all_times)]
     middle_ns = _middle_of_load_ns(run.facts)
-    second_half = [times.later(middle_ns) for times in all_times]
-    _report_slower(run, reporter, [all_times, second_half])
+    comparable = without_lone_warm_up(all_times, run.warm_up_end_ns)
+    second_half = [times.later(middle_ns) for times in comparable]
+    _report_slower(run, reporter, [comparable, second_half])
 
 
 def _compare_during_faults(
@@ -196,7 +208,8 @@ def _compare_during_faults(
     if not reporter.faults or 2 * is_normal_load.sum() >= is_load.sum():
         return
     compared = {(times.node, times.kind) for times in with_enough_answers(undisturbed)}
-    for comparison in slow_nodes([*response_times(facts, is_load), *replication_lags(facts, is_load)]):
+    all_times = [*response_times(facts, is_load), *replication_lags(facts, is_load)]
+    for comparison in slow_nodes(without_lone_warm_up(all_times, run.warm_up_end_ns)):
         node, kind = comparison.times.node, comparison.times.kind
         if (node, kind) in compared or (facts.history.meta.apart and crosses_network(kind)):
             continue
@@ -435,8 +448,7 @@ def _report_slowing_subsets(
 ) -> list[_JudgedTrend]:
     """Report and return the trends in which only a subset of a node's sends gets slower, such as those to one queue."""
     sends_by_node = {times.node: times for times in all_times if times.kind == SENT}
-    warm_up_end_ns = int(run.ends_after_warm_up[0])
-    subset_series = courses(run.facts, is_undisturbed, warm_up_end_ns)  # a time series of extra latency for each subset
+    subset_series = courses(run.facts, is_undisturbed, run.warm_up_end_ns)  # the extra latency of each subset over time
     growing = [judged for subset in subset_series for judged in _subset_trend(run, subset) if judged.is_growing]
     for judged in growing:
         _report_latency_growth(run, reporter, sends_by_node[judged.node], judged)

@@ -76,6 +76,18 @@ def with_enough_answers(all_times: Iterable[ResponseTimes]) -> list[ResponseTime
     return sorted(long_enough, key=lambda times: (times.kind, times.node))
 
 
+def without_lone_warm_up(all_times: Sequence[ResponseTimes], warm_up_end_ns: int) -> list[ResponseTimes]:
+    """Drop a node's answers in the warm-up if its peers began only after them, as the successors of a leader do. Cold
+    clients and nodes are slow, so such answers can be compared only with others of that time."""
+    comparable = with_enough_answers(all_times)
+
+    def is_alone_in_warm_up(times: ResponseTimes) -> bool:
+        last_cold_ns = times.asked_at[times.asked_at < warm_up_end_ns].max(initial=0)
+        return all(peer.asked_at[0] > last_cold_ns for peer in _peers_of(times, comparable).times)
+
+    return [times.later(warm_up_end_ns) if is_alone_in_warm_up(times) else times for times in comparable]
+
+
 def slow_nodes(all_times: Iterable[ResponseTimes]) -> Iterator[PeerComparison]:
     """Yield a comparison for each node and kind of request in which the node is much slower than its peers."""
     comparable = with_enough_answers(all_times)
@@ -114,17 +126,17 @@ def has_lacked_cpu(cpu_times: CpuTimes, comparison: PeerComparison) -> bool:
     """Tell whether waiting for a free CPU explains why a node is slower than its peers. A node that needs much more CPU
     time per operation than peers in the same role is not excused."""
     requests, peers = comparison.times, comparison.peers
-    span = (int(requests.asked_at[0]), int(requests.answered_at[-1]))
-    if peers.have_same_role and _uses_more_cpu(cpu_times, requests.node, peers, span):
+    if peers.have_same_role and _uses_more_cpu(cpu_times, requests, peers):
         return False
-    cpu_wait_ms = cpu_times.explains(requests.node, *span)  # how much of one latency such waits may explain
+    cpu_wait_ms = cpu_times.explains(requests.node, *requests.span)  # how much of one latency such waits may explain
     return comparison.node_ms - comparison.peers_ms <= cpu_wait_ms * peers.tolerance  # more lenient across roles
 
 
-def _uses_more_cpu(cpu_times: CpuTimes, node: str, peers: _Peers, span: tuple[int, int]) -> bool:
-    """Tell whether a node's CPU time per operation in a span is at least `DEARER` times its peers' median."""
-    peers_cost = float(np.median([cpu_times.cost(peer.node, *span) for peer in peers.times]))
-    return cpu_times.cost(node, *span) >= DEARER * peers_cost
+def _uses_more_cpu(cpu_times: CpuTimes, requests: ResponseTimes, peers: _Peers) -> bool:
+    """Tell whether a node's CPU time per operation is at least `DEARER` times its peers' median. Each is measured while
+    it answered these requests, since a leader's successor did less work as a follower."""
+    peers_cost = float(np.median([cpu_times.cost(peer.node, *peer.span) for peer in peers.times]))
+    return cpu_times.cost(requests.node, *requests.span) >= DEARER * peers_cost
 
 
 def _much_slower_quantile(times: ResponseTimes, peers: _Peers) -> PeerComparison | None:

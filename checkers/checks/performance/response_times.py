@@ -68,6 +68,11 @@ class ResponseTimes:
         """Return how many milliseconds each answer took."""
         return (self.answered_at - self.asked_at) / 1e6
 
+    @property
+    def span(self) -> tuple[int, int]:
+        """Return the time of the first request, and that of the answer to the last."""
+        return int(self.asked_at[0]), int(self.answered_at[-1])
+
     def later(self, since: int) -> ResponseTimes:
         """Return the response times of the requests that were sent at `since` or later."""
         return self.only(self.asked_at >= since)

@@ -47,13 +47,17 @@ FIGURES: Mapping[str, Callable[[float], float]] = {
 Row = tuple[int, int | str, str, str, Any, dict[str, Any]]
 
 
+def in_turn(number):
+    return (A, B)[number % 2]
+
+
 @lru_cache(maxsize=2)
-def sends(ops: int, took: Callable[[str, int], float]) -> list[Row]:
+def sends(ops: int, took: Callable[[str, int], float], serving: Callable[[int], str] = in_turn) -> list[Row]:
     """Return the invocations and completions of the sends of a run; most runs have the same."""
     rows: list[Row] = []
     offsets = {A: 0, B: 0}
     for number in range(ops):
-        node = (A, B)[number % 2]
+        node = serving(number)
         queue = f"t/{node[:-2]}/0"
         begin = number * S // RATE
         wait = took(node, number)
@@ -74,6 +78,7 @@ def steady(
     *,
     ops: int = OPERATIONS + 2000,
     took: Callable[[str, int], float] = lambda node, number: 1 + number % 3,
+    serving: Callable[[int], str] = in_turn,
     wait_ms: float = 0.2,
     fault: str = "",
     fault_s: tuple[int, int] = (1, 2),
@@ -81,11 +86,12 @@ def steady(
     beside: Sequence[Row] = (),
     apart: bool = False,
     clients: int = 0,
+    peer_cpu_s: Callable[[float], float] = lambda ops: 0.1 * ops / RATE,
     **figures: Callable[[float], float],
 ) -> Record:
     """Judge a run: `took` is how many milliseconds the send of a number takes at a node (above a second: it gets no
     answer), each of `figures` what broker-a-0 uses after so many operations, and `beside` what else is seen."""
-    rows: list[Row] = [*beside, *sends(ops, took)]
+    rows: list[Row] = [*beside, *sends(ops, took, serving)]
     end = ops * S // RATE
     if fault:
         for name, at in (("inject", fault_s[0] * S), ("heal", fault_s[1] * S)):
@@ -93,7 +99,7 @@ def steady(
             rows.append((at, "nemesis", "info", fault, value, {}))
     times = list(range(0, end, S // 2))
     for node in (A, B):
-        used = {**FIGURES, **(figures if node == A else {})}
+        used = {**FIGURES, **(figures if node == A else {"cpu_s": peer_cpu_s})}
         value = {"node": node, "incarnation": 1, "t": times, "turns": [t // MS for t in times]}
         value["delayed_ns"] = [wait_ms * t for t in times]
         value["cpu_s"] = [0.1 * t / S for t in times]
@@ -340,6 +346,33 @@ def test_a_fault_explains_a_slow_node_only_until_it_has_warmed_up_again(slow_s, 
 def test_a_fault_during_the_whole_load_excuses_only_a_node_that_it_can_delay(fault, slow_node, verdict, findings):
     record = steady(ops=2000, took=lambda node, _: 12 if node == slow_node else 1, fault=fault, fault_s=(1, 4))
     assert (record.valid.word, len(record.anomalies)) == (verdict, findings)
+
+
+@pytest.mark.parametrize(
+    ("serving", "is_slow"),
+    [
+        pytest.param(lambda number: A if number < 400 else B, False, id="alone in the warm-up"),
+        pytest.param(lambda number: A if number < 1000 else B, True, id="also after the warm-up"),
+        pytest.param(lambda number: in_turn(number) if number < 400 else B, True, id="beside its peer"),
+    ],
+)
+def test_a_cold_node_is_not_compared_with_its_warm_successor(serving, is_slow):
+    record = steady(ops=2000, took=lambda node, _: 12 if node == A else 1, serving=serving)
+    assert types(record) == ({("slower", A)} if is_slow else set())
+
+
+@pytest.mark.parametrize(("ms_per_operation", "is_blamed"), [(0.2, False), (2, True)])
+def test_the_cpu_time_of_a_node_is_compared_with_that_of_its_peer_at_work(ms_per_operation, is_blamed):
+    """B uses 0.2 ms for an operation once it serves, and hardly any before."""
+    record = steady(
+        ops=2000,
+        took=lambda node, _: 12 if node == A else 1,
+        serving=lambda number: A if number < 1000 else B,
+        wait_ms=3,
+        cpu_s=lambda ops: ms_per_operation * ops / 1000,
+        peer_cpu_s=lambda ops: 0.2 * max(ops - 1000, ops / 100) / 1000,
+    )
+    assert types(record) == ({("slower", A)} if is_blamed else set())
 
 
 def test_answers_that_slow_down_with_the_whole_machine_are_no_growth() -> None:
