@@ -156,9 +156,13 @@ def _rules_out_ids(values: Resolved) -> bool:
 
 
 def _to_redeliver_sooner(values: Resolved) -> dict[str, str]:
-    """Return the shortest session that brokers allow by default, and for librdkafka a frequent look at who leads."""
+    """Return a session of 6 s, the shortest that brokers allow a classic group by default, and for librdkafka a
+    frequent look at who leads."""
     timers = {}
-    if not _session_prefix(values) and not values.get("group.min.session.timeout.ms"):
+    if prefix := _session_prefix(values):
+        short_ms = {"session.timeout.ms": "6000", "heartbeat.interval.ms": "1000"}
+        timers = {f"{prefix}{bound}{name}": ms for name, ms in short_ms.items() for bound in ("", "min.")}
+    elif not values.get("group.min.session.timeout.ms"):
         timers = {"client.session.timeout.ms": "6000", "client.heartbeat.interval.ms": "1000"}
     if not is_java(values):
         timers["client.topic.metadata.refresh.interval.ms"] = "5000"

@@ -283,6 +283,12 @@ def test_a_dead_member_keeps_its_partitions_as_long_as_the_timers_of_its_protoco
     assert promise({"group.protocol": "consumer", "group.consumer.session.timeout.ms": 60_000}).redelivery_s == 70
 
 
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+def test_a_search_can_shorten_the_session_of_either_group_protocol(protocol):
+    chosen = {"group.protocol": protocol}
+    assert promise({**chosen, **promise(chosen).to_redeliver_sooner}).redelivery_s == 8
+
+
 def member(monkeypatch, *polled, **tables):
     """Return a member whose library returns these messages and then nothing. Its partition ends at offset 2."""
     library = mock.Mock()
