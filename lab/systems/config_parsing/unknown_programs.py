@@ -20,8 +20,14 @@ _VENDORS_TOOL: Final = re.compile(
     r"|(?:kafka|connect|zookeeper)-.*|.*exporter"
 )
 _UTILITY: Final = re.compile(
-    r"cub|sleep|tail|true|exit|wait|(?:ba|a|da)?sh|curl|wget|nc|tar|rsync|find|date|gzip|crond?"
+    r"cub|sleep|tail|true|exit|wait|(?:ba|a|da)?sh|curl|wget|nc|tar|rsync|find|date|gzip|crond?|openssl"
+    r"|(?:redis|valkey)-check-(?:aof|rdb)|connect-(?:standalone|distributed|mirror-maker)(?:\.sh)?"
+    r"|kafka-(?:storage|topics|acls|configs|cluster|features|dump-log|log-dirs|get-offsets|delete-records|transactions"
+    r"|reassign-partitions|leader-election|metadata-(?:quorum|shell)|broker-api-versions)(?:\.sh)?"
 )
+"""Programs that start no server, whichever files and volumes they get."""
+_IDLING: Final = frozenset({"sleep", "tail", "wait"})
+"""At the end of a script, they keep a container running for a program in the background."""
 _PORT_WAIT: Final = re.compile(r"(?:\S*/)?wait-for(?:-it)?(?:\.sh)?(?: (?:--?\w[\w=]*|(?:[^\s:]+:)?\d+))+")
 """The usual script that waits for a port, without a command that it starts afterwards."""
 _FILE_OR_KEYS: Final = re.compile(r"(?:key|trust)store|\.(?:jsonl?|csv|txt|sh|ya?ml|jks|p12|pem)$")
@@ -36,13 +42,14 @@ _SERVER_FILE: Final = re.compile(r"(?:broker|server|nats|rabbitmq|redis|valkey)[
 def unknown_call(start: Start) -> list[Placed]:
     """Return the words of the command that keeps a container running, unless it is a known tool or utility.
 
-    Of a script's commands, those count that call a file which the lab has not read. So does the last one, unless the
-    script calls a tool.
+    Of a script's commands, those count that call a file which the lab has not read. So does the last one that does not
+    just idle, unless the script calls a tool.
     """
     commands = [words for words in start.commands if words is start.commands[-1] or not _waits_for_port(words)]
     others = [words for words in commands if not _is_tool(words) or _may_serve_store(start, words)]
+    last = next((words for words in reversed(others) if _name(words) not in _IDLING), None)
     for words in reversed(others):
-        is_main = words is others[-1] and len(others) == len(commands)
+        is_main = words is last and len(others) == len(commands)
         if not _UTILITY.fullmatch(_name(words)) and (is_main or _SCRIPT.search(words[0].text)):
             return words
     return []

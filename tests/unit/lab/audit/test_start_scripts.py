@@ -213,3 +213,34 @@ def test_a_setup_service_is_no_second_cluster(tmp_path, name, command, ports, cl
 def test_a_scripts_own_arguments_are_not_the_servers_file(tmp_path):
     server = workload("mq", "valkey/valkey:9.1.0", "/opt/boot primary mq:6379 /conf/valkey.conf")
     assert "ephemeral-store" in errors(audited(tmp_path, server, text="dir /data\nappendonly yes", file="valkey.conf"))
+
+
+@pytest.mark.parametrize(
+    ("image", "command"),
+    [
+        ("apache/kafka:4.1.0", "/opt/kafka/bin/kafka-storage.sh format -t x -c /opt/kafka/config/server.properties"),
+        ("apache/kafka:4.1.0", "kafka-reassign-partitions.sh --execute --reassignment-json-file /data/moves.json"),
+        ("apache/kafka:4.1.0", "kafka-topics.sh --create --topic t --command-config /conf/broker-client.properties"),
+        ("apache/kafka:4.1.0", "connect-standalone.sh /conf/worker.properties /conf/redis-sink.properties"),
+        ("apache/kafka:4.1.0", "kafka-dump-log --files /data/0.log"),
+        ("redis:7.2", "redis-check-aof --fix /data/appendonly.aof"),
+        ("redis:7.2", "redis-check-rdb /data/dump.rdb"),
+        ("rabbitmq:4.1", "sh -c 'openssl rand -hex 20 > /data/.erlang.cookie'"),
+    ],
+)
+def test_a_tool_of_the_image_is_no_second_cluster(tmp_path, image, command):
+    tool = {"image": image, "command": command, "volumes": ["./files:/data"]}
+    (tmp_path / "compose.yaml").write_text(f"services:\n  main: {{image: '{image}'}}\n  tool: {json.dumps(tool)}\n")
+    assert len(audit_source(tmp_path, AuditOptions()).clusters) == 1
+
+
+@pytest.mark.parametrize("end", ["tail -f /dev/null", "wait", "sleep infinity"])
+def test_a_broker_in_the_background_has_its_store_judged(tmp_path, end):
+    audit = audited(tmp_path, workload("mq", IMAGE, f"nohup boot -c /conf/broker.conf & {end}"))
+    assert "messages-outside-volume" in errors(audit)
+
+
+def test_a_server_after_the_formatting_of_its_store_is_judged(tmp_path):
+    server = workload("mq", "apache/kafka:4.1.0", "kafka-storage.sh format -t x; boot /conf/server.properties")
+    audit = audited(tmp_path, server, text="log.dirs=/data\nnode.id=1", file="server.properties")
+    assert "ephemeral-store" in errors(audit)
