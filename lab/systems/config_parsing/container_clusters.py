@@ -16,11 +16,12 @@ from lab.settings.formats.entries import FormatError
 from lab.settings.formats.kubernetes_files import workloads_in
 from lab.settings.formats.kubernetes_resources import CONFIG_MAP, Resource, Resources
 from lab.settings.formats.placed_texts import common_length
-from lab.settings.formats.text_files import TextFile, places_text
+from lab.settings.formats.text_files import Place, TextFile, places_text
 from lab.settings.grouping import grouped
 from lab.systems.config_parsing.container_mistakes import compare_replicas, container_mistakes
 from lab.systems.config_parsing.container_servers import Images, Server
 from lab.systems.config_parsing.unknown_programs import (
+    foreign_container,
     has_data_volume,
     is_equipped_as_server,
     unjudged_container,
@@ -161,6 +162,9 @@ def _clusters(workloads: Sequence[Workload], files: Sequence[TextFile], images: 
             unjudged += _unjudged(starts, of_pod, images)
         except FormatError as error:
             places_by_mistake.setdefault(str(error), []).append(error.where)
+    strangers = [server for server in servers if _only_shares_files(server, servers, images)]
+    servers = [server for server in servers if not any(server is stranger for stranger in strangers)]
+    unjudged += (foreign_container(stranger.start) for stranger in strangers)
     mistakes = [f"{places_text(places)}: {mistake}" for mistake, places in places_by_mistake.items()]
     form = _form_of(workloads[0])
     clusters = grouped(servers, lambda server: images.cluster_of(server, servers)).values()
@@ -174,6 +178,19 @@ def _clusters(workloads: Sequence[Workload], files: Sequence[TextFile], images: 
             name = workloads[0].scope if form is not Form.MANIFEST and len(clusters) == 1 else _name(brokers)
             cluster = _cluster(form, name, sorted(members, key=lambda server: server.is_follower), images)
             yield replace(cluster, omissions=[*cluster.omissions, *unjudged])
+
+
+def _only_shares_files(server: Server, servers: Sequence[Server], images: Images) -> bool:
+    """Return whether a container, such as one for backups, was taken for a server only because it mounts the settings
+    of a known one: it has another image, and no command."""
+    if server.start.container.words or images.has_image(server.start):
+        return False
+    known = (other for other in servers if images.runs_in(other.start))
+    return any(not _lines_of_user(server).isdisjoint(_lines_of_user(other)) for other in known)
+
+
+def _lines_of_user(server: Server) -> set[Place]:
+    return {place for file in server.files for place in file.places if not place.default_of}
 
 
 def _form_of(workload: Workload) -> Form:

@@ -123,3 +123,12 @@ def unjudged_container(start: Start, *, may_be_server: bool) -> Omission:
     weight = Weight.DECIDING if may_be_server else Weight.MINOR
     step = "if it runs a node, add its start script or a dump of the running cluster"
     return Omission(Omitted.FILE, start.container.place, what, weight, step, digest=digest_of(start.container.command))
+
+
+def foreign_container(start: Start) -> Omission:
+    """Return the omission for a container of another image that only mounts the settings of a server."""
+    what = f"the container {start.container.name} mounts the settings of a server, but has another image"
+    step = "if it runs a node, give it its command"
+    return Omission(
+        Omitted.FILE, start.container.place, what, Weight.MINOR, step, digest=digest_of(start.container.image)
+    )

@@ -244,3 +244,16 @@ def test_a_server_after_the_formatting_of_its_store_is_judged(tmp_path):
     server = workload("mq", "apache/kafka:4.1.0", "kafka-storage.sh format -t x; boot /conf/server.properties")
     audit = audited(tmp_path, server, text="log.dirs=/data\nnode.id=1", file="server.properties")
     assert "ephemeral-store" in errors(audit)
+
+
+@pytest.mark.parametrize(("config_map", "brokers", "levels"), [("conf", 1, ["note"]), ("own", 2, [])])
+def test_another_image_without_a_command_is_a_broker_only_with_settings_of_its_own(
+    tmp_path, config_map, brokers, levels
+):
+    other = workload("other", "example.com/agent:1", "")
+    pod = other["spec"]["template"]["spec"]
+    del pod["containers"][0]["command"]
+    pod["volumes"][0]["configMap"]["name"] = config_map
+    own = resource("ConfigMap", "own", data={"broker.conf": SETTINGS + "\nbrokerId=1"})
+    audit = audited(tmp_path, workload("mq", IMAGE, START), other, *[own] * (config_map == "own"))
+    assert (len(audit.nodes.broker), unread(audit)) == (brokers, levels)
