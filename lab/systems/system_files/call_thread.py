@@ -14,6 +14,10 @@ Job = tuple[Callable[[], Any], Future[Any]]
 class NoReturnError(TimeoutError):
     """A call has not returned in time, and may still occupy its thread."""
 
+    def __init__(self, *args: object, waited_s: float = 0.0) -> None:
+        super().__init__(*args)
+        self.waited_s = waited_s
+
 
 def call_name(method: Callable[..., Any]) -> str:
     """Return the name of a system file's method, for a message."""
@@ -47,7 +51,7 @@ async def _result_within(result: asyncio.Future[Any], timeout_s: float) -> Any:
     finally:
         is_late = result.cancel()
     if is_late or result.cancelled():
-        raise NoReturnError(f"it did not return within {timeout_s:g} s")
+        raise NoReturnError(f"it did not return within {timeout_s:g} s", waited_s=timeout_s)
     return result.result()
 
 

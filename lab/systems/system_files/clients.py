@@ -16,6 +16,7 @@ from lab.systems.system_files.api import Node, NotStored
 from lab.systems.system_files.connection import READ_S, Connection, Entry
 from lab.systems.system_files.consumers import FileConsumer
 from lab.systems.system_files.error_kinds import is_answer
+from lab.systems.system_files.hung_calls import record_if_hung
 from lab.systems.system_files.system_file import CallFailedError, SystemFile
 from lab.workloads.client_process import Batch, ClientProcess, Entries, Sentinel, WorkerContext
 from lab.workloads.clients import Clients, Clocks, ConsumerWork, Host
@@ -154,7 +155,7 @@ class FileProcess(ClientProcess):
         try:
             await connection.open()
         except CallFailedError as failure:
-            self._note_mistake(failure)
+            self._note_failure(failure)
             return self._failed_send("fail", fault_text("NOT_SENT", "before-append", str(failure)), is_refusal=False)
         try:
             position = await send(connection)
@@ -162,7 +163,7 @@ class FileProcess(ClientProcess):
             error = fault_text("NOT_SENT", "before-append", self._file.error_text(refusal, "send"))
             return self._failed_send("fail", error, is_refusal=is_answer(refusal.__cause__ or refusal))
         except CallFailedError as failure:
-            self._note_mistake(failure)
+            self._note_failure(failure)
             error = fault_text(failure.code, "request", str(failure))
             return self._failed_send("info", error, is_refusal=failure.is_refusal)
         return Completion("ok", {**acknowledgement(self.context), "offset": position, "attempts": 1})
@@ -264,7 +265,8 @@ class FileProcess(ClientProcess):
         if old is not None:
             self.context.close_in_background(old.close())
 
-    def _note_mistake(self, failure: CallFailedError) -> None:
+    def _note_failure(self, failure: CallFailedError) -> None:
+        record_if_hung(self.context, f"producer-{self.thread}", failure)
         if failure.is_mistake and not self.context.tally.ok:  # later it may follow from a fault
             self._mistake = failure
 

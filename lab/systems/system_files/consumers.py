@@ -9,7 +9,6 @@ from typing import Any, Final
 import msgspec
 
 from checkers.facts.crashes import GROUP_CREATED, GroupCreation
-from checkers.facts.hung_clients import CLIENT_HUNG
 from checkers.workload_routes import Subscription
 from lab.errors import SetupError
 from lab.plans.plan import Load
@@ -17,9 +16,10 @@ from lab.plans.topology import Queue
 from lab.recording.event import LAB, fault_text
 from lab.recording.randomness import random_stream
 from lab.systems.system_files.api import Consumer, Delivery, Node
-from lab.systems.system_files.call_thread import CallsInLoop, CallThread, NoReturnError, call_name
+from lab.systems.system_files.call_thread import CallsInLoop, CallThread, NoReturnError
 from lab.systems.system_files.claims import consumers_can_reject
 from lab.systems.system_files.connection import CLOSE_S, CONNECT_S, READ_S, as_list, is_position
+from lab.systems.system_files.hung_calls import record_if_hung
 from lab.systems.system_files.method_signatures import CONSUMER_METHODS, REJECTING_METHODS
 from lab.systems.system_files.present_brokers import present_brokers
 from lab.systems.system_files.system_file import CallFailedError, SystemFile
@@ -65,12 +65,12 @@ class Member:
         )
         self._consumer: Consumer | None = None
         self._made: Any = None  # what consumer() has returned, even if too late: it must leave the group again
-        self.hung_call: tuple[str, float] | None = None  # its name, and for how many seconds it was awaited
+        self._has_hung = False
 
     @property
     def survives_failure(self) -> bool:
         """Whether the consumer may be used again after its last call has failed."""
-        return self._file.consumer_reconnects and self._consumer is not None and self.hung_call is None
+        return self._file.consumer_reconnects and self._consumer is not None and not self._has_hung
 
     async def rebind(self) -> None:
         """Make the member's filter the bindings of its queue."""
@@ -131,7 +131,7 @@ class Member:
         try:
             return await self._thread.call(call, timeout_s)
         except Exception as error:
-            self.hung_call = (call_name(method), timeout_s) if isinstance(error, NoReturnError) else None
+            self._has_hung = isinstance(error, NoReturnError)
             raise self._file.failure(error, method) from None
 
     def _is_delivery(self, delivery: object) -> bool:
@@ -302,11 +302,7 @@ class FileConsumer:
         """Leave the group unless the consumer reconnects by itself; return the completion of the failed call."""
         if failure.is_mistake and not self._has_acknowledged:  # later it may follow from a fault
             raise SetupError(str(failure))
-        if member.hung_call is not None:
-            call, waited_s = member.hung_call
-            journal = self.process.context.journal
-            hang = {"name": member.name, "call": call, "t_since": journal.now() - round(waited_s * 1e9)}
-            journal.write(LAB, "info", CLIENT_HUNG, hang)
+        record_if_hung(self.process.context, member.name, failure)
         if not member.survives_failure:
             self._leave()
         return Completion(kind, {"error": fault_text("CONSUMER", "client", str(failure))})

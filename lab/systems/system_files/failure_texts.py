@@ -11,7 +11,7 @@ from typing import Any, Final, TypeVar
 from checkers.text.escaping import visible_line
 from checkers.text.passwords import masked_text
 from lab.errors import LabError, PlanError
-from lab.systems.system_files.call_thread import NoReturnError
+from lab.systems.system_files.call_thread import NoReturnError, call_name
 from lab.systems.system_files.error_kinds import error_code, is_answer
 from lab.systems.system_files.whole_numbers import NUMBER_FIELDS, is_whole
 
@@ -30,6 +30,7 @@ class CallFailedError(Exception):
     is_final = False  # the file says that another attempt will fail, too
     code = "ERROR"  # for the history
     is_refusal = False  # a server has answered with this error
+    hung_call: tuple[str, float] | None = None  # the method that did not return, and the seconds that it was awaited
 
     def __init__(self, text: str, *, is_mistake: bool) -> None:
         super().__init__(text)
@@ -73,6 +74,8 @@ class FileSource:
         failure = CallFailedError(text, is_mistake=self._is_bug_in_file(error))
         failure.code = error_code(error)
         failure.is_refusal = is_answer(error) and not failure.is_mistake
+        if isinstance(error, NoReturnError):
+            failure.hung_call = call_name(method), error.waited_s
         return failure
 
     def _is_bug_in_file(self, error: BaseException) -> bool:

@@ -55,7 +55,7 @@ def test_a_consumer_is_ready_for_the_load_only_after_a_receive_has_succeeded(tmp
             clock.stopped.set()
         return []
 
-    member = AsyncMock(receive=AsyncMock(side_effect=receive), hung_call=None)
+    member = AsyncMock(receive=AsyncMock(side_effect=receive))
     member.name = "member"
     monkeypatch.setattr(consumers, "Member", lambda *_, **__: member)
     monkeypatch.setattr(consumers, "FAILURE_PAUSE_S", 0)
