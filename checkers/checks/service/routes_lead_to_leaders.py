@@ -15,6 +15,7 @@ from operator import attrgetter
 from typing import Final
 
 from checkers.check_names import CheckCode
+from checkers.checks.counted_bounds import SHORTEST_TIMEOUT_NS
 from checkers.checks.declaration import Checker, has_events
 from checkers.checks.fault_excuses import excuse_by_faults, report_unless_excused
 from checkers.checks.service.name_server_disagreement import listing_text
@@ -31,10 +32,10 @@ from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_windows import Window
 from checkers.facts.group_changes import added_at
-from checkers.facts.machine import excused_spans
+from checkers.facts.machine import excused_spans, stalls_that_held_up_load
 from checkers.facts.observations import SIDE_CHANNEL, Listing, Route
 from checkers.facts.rivals import end_of
-from checkers.facts.serving_conditions import has_unknown_cut
+from checkers.facts.serving_conditions import Span, has_unknown_cut, merge_spans
 from checkers.facts.term_leaders import Term, acknowledgements, claims, timeline
 from checkers.facts.text import seconds_text
 from checkers.facts.topic_requests import requested_queue_counts
@@ -218,6 +219,9 @@ class _RouteJudge:
         self._expiry_ns = round(self._meta.routing.dead_s * 1e9)  # until a dead broker is no longer listed
         self._refresh_ns = round(self._meta.routing.refresh_s * 1e9)  # until a client asks again
         self._obstructions = Obstructions(facts, routes)
+        self._stalls = excused_spans(facts)
+        holding = ((stall.begin, stall.settled_at) for stall in stalls_that_held_up_load(facts))
+        self._long_stalls = [(begin, end) for begin, end in merge_spans(holding) if end - begin >= SHORTEST_TIMEOUT_NS]
         self._deaths_by_node: dict[str, NodeDeaths] = {}
         self.violations: list[tuple[Anomaly, Excuse | None]] = []
         self.judged_count = 0
@@ -456,12 +460,13 @@ class _RouteJudge:
                 text += f", in {len(terms.served)} terms"
                 self._findings.found(Anomaly("flapping", Severity.NOTE, text, scope=terms.group))
 
-    def _follows_machine_stall(self, answer: Route) -> bool:
-        """Tell whether a stall of the machine may have delayed a registration, or let one expire, before an answer."""
+    def _follow_stall(self, answers: Sequence[Route], stalls: Sequence[Span]) -> bool:
+        """Tell whether one of these stalls may have delayed a registration, or let one expire, before an answer."""
         return any(
             begin <= answer.time
             and answer.asked_at <= end + self._allowed_lag_ns(answer) + min(end - begin, self._expiry_ns)
-            for begin, end in excused_spans(self._facts)
+            for answer in answers
+            for begin, end in stalls
         )
 
     def _report_violation(
@@ -473,12 +478,21 @@ class _RouteJudge:
         fault: str | None = None,
         excused_by: Window | None = None,
     ) -> None:
-        """Add a violation with these answers as evidence. If a client got the last one, the text names its host."""
-        if kind not in _FINDINGS_WITHOUT_DEADLINE and any(map(self._follows_machine_stall, routes)):
+        """Add a violation with these answers as evidence. If a client got the last one, the text names its host.
+
+        A stall of the machine excuses it only if that held up the load for long enough to make a registration time out.
+        After any other stall it is undecided.
+        """
+        has_deadline = kind not in _FINDINGS_WITHOUT_DEADLINE
+        if has_deadline and self._follow_stall(routes, self._long_stalls):
             return
         source_text = "" if routes[-1].source == SIDE_CHANNEL else f" (asked from {routes[-1].source})"
+        text += source_text
+        severity = Severity.VIOLATION
+        if has_deadline and self._follow_stall(routes, self._stalls):
+            severity, text = Severity.UNDECIDED, f"{text} (a stall of this machine may be the reason)"
         ops = tuple(sorted({route.index for route in routes}))
-        violation = Anomaly(kind, Severity.VIOLATION, text + source_text, scope=group, ops=ops, core=ops, fault=fault)
+        violation = Anomaly(kind, severity, text, scope=group, ops=ops, core=ops, fault=fault)
         excuse = excuse_by_faults(ExcuseKind.UNREGISTERED, kind, [excused_by] if excused_by else [])
         self.violations.append((violation, excuse))
 

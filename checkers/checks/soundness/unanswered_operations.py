@@ -9,7 +9,7 @@ import numpy as np
 from checkers.facts.client_absences import disturbed
 from checkers.facts.command_effects import disturbing_steps
 from checkers.facts.facts import Facts
-from checkers.facts.machine import recorded_stalls
+from checkers.facts.machine import stalls_that_held_up_load
 from checkers.facts.registrations import registered_at
 from checkers.facts.serving_conditions import exits, merge_spans, restarts
 from checkers.history.columns import DRAIN, INFO, INVOKE, NEVER, OK, History, Int, Mask, Reads
@@ -135,10 +135,10 @@ def is_outside_faults(facts: Facts, invoked: Int, end: Int, is_send: Mask) -> Ma
 
 
 def _meets_machine_stall(facts: Facts, begin: Int, end: Int) -> Mask:
-    """Mark the intervals that overlap a stall of the machine or the recovery from it. Unless the stall has caused an
+    """Mark the intervals that overlap a stall which held up the load, or the recovery from it. Unless it has caused an
     election, that recovery takes no longer than the stall."""
     meets = np.zeros(len(begin), dtype=bool)
-    for stall in recorded_stalls(facts) if facts.excuses_stalls else ():
+    for stall in stalls_that_held_up_load(facts):
         recovery_ns = facts.history.meta.recovery_ns
         if stall.settled_at == stall.end:
             recovery_ns = min(recovery_ns, stall.end - stall.begin)

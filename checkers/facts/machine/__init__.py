@@ -21,6 +21,7 @@ if TYPE_CHECKING:
         is_mostly_stalled,
         recorded_stalls,
         stalled_spans,
+        stalls_that_held_up_load,
     )
 
 __all__ = [
@@ -42,6 +43,7 @@ __all__ = [
     "shortfall_text",
     "skipped_operations",
     "stalled_spans",
+    "stalls_that_held_up_load",
     "starved",
 ]
 
@@ -54,6 +56,6 @@ __getattr__ = lazy_exports(
         "memory_kills": "killed_nodes",
         "overload": "Bottleneck shortfall_of shortfall_text skipped_operations",
         "stalls": "did_load_ignore excused_ns excused_silence_ns excused_spans is_mostly_stalled "
-        "recorded_stalls stalled_spans",
+        "recorded_stalls stalled_spans stalls_that_held_up_load",
     },
 )

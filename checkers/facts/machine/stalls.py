@@ -109,6 +109,11 @@ def did_load_ignore(facts: Facts, stall: RecordedStall) -> bool:
     return bool(((stall.begin + margin_ns < acknowledged_at) & (acknowledged_at < stall.end - margin_ns)).any())
 
 
+def stalls_that_held_up_load(facts: Facts) -> list[RecordedStall]:
+    """Return the stalls that are shown to have reached the cluster. Only they can excuse what it failed to do."""
+    return [stall for stall in recorded_stalls(facts) if facts.excuses_stalls and not did_load_ignore(facts, stall)]
+
+
 def excused_silence_ns(facts: Facts, begin: int, end: int) -> int:
     """Return how much of a cluster's silence the machine is shown to have caused.
 

@@ -7,6 +7,7 @@ from checkers.checks.performance.latency import check_latency
 from checkers.checks.service.monitoring_notices import check_monitoring
 from checkers.checks.service.progress_with_quorum import check_progress
 from checkers.checks.soundness.disturbed_runs import disturbed_faults, lack_of_load_text
+from checkers.checks.soundness.history_sound import check_history_sound
 from checkers.checks.soundness.processes_healthy import check_process_health
 from checkers.excuses import ExcuseKind
 from checkers.explanation.machine_remark import machine_remark
@@ -87,6 +88,15 @@ def test_slow_syncs_do_not_add_up_to_an_excuse_for_a_long_silence():
     for second in range(12, 18):
         run.stalled(second + 0.8, "disk").until(second + 1, "fail")
     assert check_progress(run.until(30).facts()).valid is Validity.UNKNOWN
+
+
+@pytest.mark.parametrize(("others", "valid"), [("fail", Validity.VALID), ("ok", Validity.UNKNOWN)])
+def test_a_stalled_disk_excuses_no_timeouts_between_acknowledgements(others, valid):
+    run = Run(gates={"info_ratio": 0.05}).until(10)
+    for process in range(1, 40):
+        run.until(10 + process / 2, others).tell(f"{process}>s(x{process}) {process}?s(x{process})")
+    run.noted("machine-stall", kind="disk", begin=10 * SECOND, end=run.now)
+    assert check_history_sound(run.until(50).facts()).valid is valid
 
 
 def test_a_pause_hides_no_shorter_gap_between_polls():

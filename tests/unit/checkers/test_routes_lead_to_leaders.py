@@ -68,3 +68,19 @@ def test_a_replaced_master_that_wakes_up_may_be_listed_for_a_while(kind, listed_
     story.at(14).fault("away", kind, "heal", targets=[A])
     record = c18(asked(story, (13.0, N1, B, None), (listed_at, N1, A, None)))
     assert ("route-regression" not in types(record)) is is_excused
+
+
+@pytest.mark.parametrize(
+    ("kind", "begin_s", "end_s", "valid"),
+    [
+        ("pause", 13.0, 15.0, Validity.VALID),
+        ("pause", 14.4, 15.0, Validity.UNKNOWN),  # no registration times out in it
+        ("disk", 11.0, 19.0, Validity.UNKNOWN),  # the load went on
+        ("disk", 1.0, 4.0, Validity.INVALID),
+    ],
+)
+def test_only_a_long_stall_that_held_up_the_load_excuses_a_stale_route(kind, begin_s, end_s, valid) -> None:
+    story = appointed(20)
+    story.add("lab", "info", "machine-stall", {"kind": kind, "begin": round(begin_s * 1e9), "end": round(end_s * 1e9)})
+    answers = ((5.0, N1, A, None), (5.0, N2, A, None), (13.0, N2, B, None), (16.0, N1, A, None))
+    assert c18(asked(story, *answers)).valid is valid
