@@ -8,9 +8,10 @@ is unknown, whatever the other checks found. The gates then demand a minimum of 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Final, Protocol
 
+import msgspec
 import numpy as np
 
 from checkers.check_names import CheckCode
@@ -22,11 +23,13 @@ from checkers.checks.soundness.unanswered_operations import inside_windows as in
 from checkers.checks.soundness.unanswered_operations import operations as operations
 from checkers.checks.soundness.unanswered_operations import unanswered_outside_faults as unanswered_outside_faults
 from checkers.facts.client_waits import ClientWaits
+from checkers.facts.crashes import CRASH, GROUP_CREATED, VANISHED, Crash, GroupCreation, Vanished
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window, wanted_faults
 from checkers.facts.group_changes import added_at, is_removed
 from checkers.facts.machine import excused_ns
+from checkers.facts.restarts import FAILED_START, HANG, ROLL, FailedStart, Hang, Roll, recorded_values
 from checkers.facts.served_writes import FaultSuccesses
 from checkers.facts.subscriptions import queues_of_topic, required_sends
 from checkers.history.builder import RULE_DENSE, RULE_KNOWN_RUN, RULE_ONE_OPEN, RULE_PAIRED, RULE_RETIRED, RULE_UNIQUE
@@ -65,6 +68,15 @@ _TEXT_BY_RULE: Final = {
     RULE_UNIQUE: "no value is sent twice",
     RULE_KNOWN_RUN: "every value seen belongs to this run",
 }
+_TYPE_BY_EVENT_OF_HARM: Final[Mapping[str, type[msgspec.Struct]]] = {
+    CRASH: Crash,
+    FAILED_START: FailedStart,
+    GROUP_CREATED: GroupCreation,
+    HANG: Hang,
+    ROLL: Roll,
+    VANISHED: Vanished,
+}
+"""The lab's events that may be the only evidence of a violation."""
 
 
 def is_broken(history: History) -> bool:
@@ -91,6 +103,7 @@ def check_history_sound(facts: Facts) -> Record:
     findings = Findings(NAME, TITLE)
     _report_broken_history(history, findings)
     _check_meta_event(history, findings)
+    _check_events_of_harm(history, findings)
     _check_send_statuses(history, findings)
     _count_outcomes(history, findings)
     _count_failure_reasons(facts, findings)
@@ -133,6 +146,13 @@ def _check_meta_event(history: History, findings: Findings) -> None:
         findings.doubt("there is no meta event: nothing says what the cluster promised")
     if extra_count := len(history.lab("meta")):  # this list omits the first meta event
         findings.doubt(f"there are {extra_count + 1} meta events, and only the first one counts")
+
+
+def _check_events_of_harm(history: History, findings: Findings) -> None:
+    """Make the check undecided if such an event is malformed, since the other checks leave it out."""
+    for name, kind in _TYPE_BY_EVENT_OF_HARM.items():
+        if count := len(history.lab(name)) - len(recorded_values(history, name, kind)):
+            findings.doubt(f"{count} {name} events could not be read")
 
 
 def _check_send_statuses(history: History, findings: Findings) -> None:

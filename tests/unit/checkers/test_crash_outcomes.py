@@ -340,3 +340,13 @@ def test_the_verdict_has_the_operation_the_files_the_last_lines_and_the_known_de
     assert verdict.known_losses == ("torn-meta",)
     assert verdict.to_json()["crashes"][0]["files"][0] == {"path": "db/meta.tmp", "size": 16}
     assert all(part in render_text(verdict) for part in ("rename db/meta", "meta.tmp (16 B)", "[ERR] no size"))
+
+
+@pytest.mark.parametrize("name", ["crash", "failed-start", "group-created", "hang", "roll", "vanished"])
+def test_a_malformed_event_that_may_report_harm_leaves_the_run_unknown(name):
+    story = story_with().tell("0>s(a) 0<s(a)@0")
+    story.add("lab", "info", name, {"node": 5})
+    story.drain("[a]")
+    verdict = judge(story.events)
+    assert verdict.valid is Validity.UNKNOWN
+    assert verdict.record("history-sound").reasons == (f"1 {name} events could not be read",)
