@@ -83,8 +83,10 @@ def skips_only(anomaly: Anomaly, places: set[tuple[str, int]]) -> bool:
     """Tell whether a finding is about a reader that skipped some of these places, and no others."""
     if anomaly.type not in _SKIPS or not places:
         return False
-    between = range(min(anomaly.offsets) + 1, max(anomaly.offsets))  # its offsets are those around the gap
-    return len(between) > 0 and all((anomaly.scope, place) in places for place in between)
+    # The offsets are those around the gap. A read that began too late names no message, but its first skipped offset.
+    begins_in_gap = not anomaly.values
+    skipped = range(min(anomaly.offsets) + (0 if begins_in_gap else 1), max(anomaly.offsets))
+    return len(skipped) > 0 and all((anomaly.scope, place) in places for place in skipped)
 
 
 class LostMessages:

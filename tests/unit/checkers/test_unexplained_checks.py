@@ -127,7 +127,8 @@ def test_a_gap_in_an_index_explains_a_reader_that_skips_only_that_gap(skipped, u
     facts = gather(failover().end().history())
     offset = int(facts.history.sends.offset[0])
     queue = facts.queue_name(int(facts.send_queue[0]))
-    skip = Anomaly("poll-skip", Severity.VIOLATION, "", scope=queue, offsets=(offset - 1, offset + skipped))
+    around = (offset - 1, offset + skipped)
+    skip = Anomaly("poll-skip", Severity.VIOLATION, "", scope=queue, values=("a",), offsets=around)
     record = Record(CheckCode.READ_AS_WRITTEN, "", Validity.INVALID, anomalies=(skip,))
     trace = LossTrace(outcome=NOT_INDEXED, cause="", first_sent=0, last_ack=0, rows=[0])
     verdict = SimpleNamespace(causes=(), records=(record,))
@@ -450,3 +451,11 @@ def test_a_gap_in_an_index_excuses_the_final_read_of_its_queue(rows, is_excused)
     gap = LossTrace(outcome=NOT_INDEXED, cause="", first_sent=0, last_ack=0, rows=rows)
     left = other_failures(facts, judge(facts.history), [(gap, [Recognized("gap", ())])])
     assert ("acknowledged-survive" not in left["gap"]) is is_excused
+
+
+@pytest.mark.parametrize(("asked", "others"), [(2, ()), (1, ("read-as-written",))])
+def test_a_loss_explains_a_read_that_begins_too_late_only_if_it_skips_nothing_else(asked, others):
+    sends = " ".join(f"0>s({value}) 0<s({value})@{offset}" for offset, value in enumerate("abcd"))
+    story = Story().tell(f"{sends} 1>read@{asked} 1<read=[3:d]")
+    story.drain("[0:a,1:b,3:d]")
+    assert judge(story.events).other_failures["lost"] == others
