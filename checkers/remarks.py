@@ -14,6 +14,7 @@ from typing import Any, Final
 from checkers.text.formatting import joined
 
 LABELS_NAMED: Final = 4
+MARK: Final = " *"
 OWN_NODES: Final = "brokerlab's own nodes, not Apache RocketMQ"
 
 
@@ -105,7 +106,7 @@ def is_remarked(sentence: str, remarks: Iterable[Remark]) -> bool:
 def marked(text: str, figure: Figure, remarks: Iterable[Remark]) -> str:
     """Return the text of a measurement, with an asterisk if the machine's trouble may have inflated it."""
     is_inflated = any(remark.kind is RemarkKind.MACHINE and figure in remark.figures for remark in remarks)
-    return f"{text} *" if is_inflated else text
+    return text + MARK if is_inflated else text
 
 
 def system_remarks(system: str, *, is_simulated: bool) -> Iterator[Remark]:

@@ -16,7 +16,7 @@ from checkers.explanation.explain_verdict import LOSSES_EXPLAINED
 from checkers.explanation.loss_explanations import UNKNOWN
 from checkers.facts.restarts import FAILED_START
 from checkers.reasons import SentenceKind, texts_of
-from checkers.remarks import RemarkKind, is_remarked
+from checkers.remarks import MARK, RemarkKind, is_remarked
 from checkers.report.terminal import (
     claims_text,
     example_lines,
@@ -131,7 +131,8 @@ class _Result:
         """Return all sentences and rows in full, without the faults."""
         reasons = [line for sentence in self.why for line in self.screen.wrapped(sentence)]
         rows = measured_rows(self.verdict, self.summary) | further_rows(self.verdict, self.summary)
-        parts = (self._head(), reasons, self.example, self._advice(), self._footer(rows, _Layout(promise_rows=None)))
+        footer = self._footer(rows, _Layout(promise_rows=None), has_marks=True)  # the full tables follow
+        parts = (self._head(), reasons, self.example, self._advice(), footer)
         return "\n\n".join("\n".join(part) for part in parts if part)
 
     def text(self, layout: _Layout) -> str:
@@ -160,9 +161,9 @@ class _Result:
         evidence += screen.wrapped(outage[0]) if outage else []
         rows = measured_rows(self.verdict, summary) if layout.has_measurements else {}
         rows["more"] = self._more_text(shown=why[: len(reasons)], hidden=why[len(reasons) :])
-        footer = self._footer(rows, layout)
         reason_lines = [line for reason in reasons for line in reason]
         faults = fault_lines(self.verdict, screen, is_minimal=layout.is_minimal)
+        footer = self._footer(rows, layout, has_marks=any(MARK in (text or "") for text in (*faults, *rows.values())))
         head = self.verdict_lines() if layout.is_folded and layout.is_minimal else self._head()
         parts = (head, reason_lines, evidence, self._advice(), faults, footer)
         return ("\n\n" if layout.has_blank_lines else "\n").join("\n".join(part) for part in parts if part)
@@ -209,7 +210,7 @@ class _Result:
         lines += [line for command in summary.advice for line in (heading, *_command_lines(screen, command))]
         return lines + [line for text in self.verdict.needed_releases for line in screen.wrapped(text, "  ")]
 
-    def _footer(self, more_rows: Rows, layout: _Layout) -> list[str]:
+    def _footer(self, more_rows: Rows, layout: _Layout, *, has_marks: bool) -> list[str]:
         """Return the last lines: the promise, linearizability, the remarks, `more_rows`, and the report."""
         verdict, summary = self.verdict, self.summary
         lines = []
@@ -219,7 +220,7 @@ class _Result:
         if summary.linearizable is not None:
             line = visible_line(summary.linearizable.render())
             lines += textwrap.wrap(line, self.screen.columns, subsequent_indent=" " * NAME_COLUMNS)
-        lines += self._labelled("remarks", self._remark_lines(layout))
+        lines += self._labelled("remarks", self._remark_lines(layout, has_marks=has_marks))
         differences = None if layout.is_folded and layout.is_minimal else verdict.vendor_differences
         rows: Rows = {"try it": differences.command if differences else None}
         rows["assumed"] = None if layout.is_brief and not verdict.valid else claims_text(verdict)
@@ -233,15 +234,15 @@ class _Result:
             lines += self._labelled(name, [visible(_with_relative_path(text))] if text else [])
         return lines
 
-    def _remark_lines(self, layout: _Layout) -> list[str]:
+    def _remark_lines(self, layout: _Layout, *, has_marks: bool) -> list[str]:
         """Render the remarks. One is cut only as the last resort of a failed result, and never one about the machine,
-        which may be the result's cause."""
+        which may be the result's cause. That one gets its asterisk only if a figure on the screen refers to it."""
         indent = " " * NAME_COLUMNS
         lines = []
         folded = []
         for remark in self.remarks:
             if remark.kind is RemarkKind.MACHINE:
-                lines += self.screen.wrapped(remark.footnote, indent)
+                lines += self.screen.wrapped(remark.footnote if has_marks else remark.text, indent)
             elif layout.is_folded and remark.figures:
                 folded.append(remark)
             else:

@@ -90,8 +90,8 @@ def test_a_downtime_that_the_machine_may_have_inflated_is_marked(figure, is_mark
     remarks = (Remark(RemarkKind.MACHINE, "Paused.", (figure,)),)
     paused = replace(verdict(Validity.VALID), faults=(fault(1),), remarks=remarks)
     shown = render_screen(paused, summary(Validity.VALID, "Fine."), Screen())
-    assert "* Paused." in shown
-    assert ("0.7 s *" in shown) is is_marked
+    assert "Paused." in shown
+    assert ("0.7 s *" in shown) is ("* Paused." in shown) is is_marked
 
 
 @pytest.mark.parametrize("system", ["python", "rocketmq 5.3.3", ""])
