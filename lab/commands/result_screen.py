@@ -7,7 +7,7 @@ at the end.
 import os
 import re
 import textwrap
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -43,6 +43,8 @@ WHY_ROWS: Final = 8
 WHY_LEAST: Final = 3
 SENTENCES_OF_LOSS: Final = 3
 """They say when the messages were sent, what took them, and which setting allowed that."""
+COURSE_ROWS: Final = 7
+"""The story of a loss without a known cause ends with its best evidence: the faults and the later leader."""
 DEFECT_ROWS: Final = 4
 CRASH_ROWS: Final = 2
 LOGGED_ROWS: Final = 3
@@ -64,6 +66,7 @@ class _Layout:
     is_brief: bool = False  # shortens the remarks, and the evidence of a known defect
     is_minimal: bool = False  # also leaves out the lines that only name a fault's nodes, and a defect's log lines
     is_folded: bool = False  # only counts the remarks on measurements, and shortens the description of a defect
+    course_rows: int = COURSE_ROWS
 
 
 _LAYOUTS: Final = (
@@ -107,7 +110,8 @@ def render_screen(
     layouts = _LAYOUTS + (_FOLDED_LAYOUTS if screen.is_terminal else ())
     # The end of a promise says what can still be lost, so it is cut last.
     with_cut_promise = [replace(layout, promise_rows=SENTENCE_ROWS) for layout in layouts if layout.is_brief]
-    for layout in (*layouts, *with_cut_promise):
+    with_cut_course = [replace(layout, course_rows=SENTENCE_ROWS) for layout in layouts if result.courses]
+    for layout in (*layouts, *with_cut_promise, *with_cut_course):
         text = result.text(layout)
         if screen.rows(text.splitlines()) <= ROWS - PROMPT + added_rows:
             return text
@@ -126,6 +130,7 @@ class _Result:
         self.remarks = [remark for remark in verdict.remarks if remark.text != self.headline]
         self.why = [text for text in why if not is_remarked(text, self.remarks)]
         self.example = example_lines(summary.operations) if verdict.valid is Validity.INVALID else []
+        self.courses = _course_texts(summary)
 
     def complete_text(self) -> str:
         """Return all sentences and rows in full, without the faults."""
@@ -144,12 +149,13 @@ class _Result:
         onset = () if summary.lost else texts_of(summary.sentences_of(SentenceKind.ONSET))[:1]
         candidates = texts_of(summary.sentences_of(SentenceKind.CANDIDATES))
         why = [sentence for sentence in self.why if sentence not in (*defects, *outage, *onset, *candidates)]
-        reason_rows = max(layout.reason_rows, self._rows_of_causes(why))
+        rows_of = dict.fromkeys(self.courses, layout.course_rows)
+        reason_rows = max(layout.reason_rows, self._rows_of_causes(why, rows_of))
         # The first reason of an unknown verdict ends with what would decide the next run, and that of unhandled
         # messages with their cause.
         needs_ending = self.verdict.valid is Validity.UNKNOWN or (len(summary.causes) == 1 and not summary.lost)
-        first_rows = reason_rows if needs_ending else SENTENCE_ROWS
-        reasons = _fitting_reasons(why, screen, reason_rows, first_rows)
+        rows_of |= dict.fromkeys(why[:1] if needs_ending else (), reason_rows)
+        reasons = _fitting_reasons(why, screen, reason_rows, rows_of)
         if layout.is_folded:
             defects = tuple(" ".join(_shorten_reason(text, screen, DEFECT_ROWS)) for text in defects)
         evidence = [line for text in (*onset, " ".join(defects)) if text for line in screen.wrapped(text)]
@@ -195,13 +201,14 @@ class _Result:
         text = f"also failed: {', '.join(failed)}" if failed else f"{findings}all checks and measurements"
         return cut(f"lab show ({text})", self.screen.columns - NAME_COLUMNS)
 
-    def _rows_of_causes(self, why: Sequence[str]) -> int:
+    def _rows_of_causes(self, why: Sequence[str], rows_of: Mapping[str, int]) -> int:
         """Return how many rows the first reasons need, which no layout may leave out."""
         causes = min(len({cause.name for cause in self.summary.causes}), LOSSES_EXPLAINED)
         count = SENTENCES_OF_LOSS if causes == 1 else causes
+        count = max((number for number, text in enumerate(why, 1) if text in self.courses), default=count)
         if self.example:  # its description, after a loss and its cause
             count = max(count, 3 if self.summary.operations and self.summary.operations.lost_keys else 1)
-        return sum(len(_shorten_reason(text, self.screen)) for text in why[:count])
+        return sum(len(_shorten_reason(text, self.screen, rows_of.get(text, SENTENCE_ROWS))) for text in why[:count])
 
     def _advice(self) -> list[str]:
         summary, screen = self.summary, self.screen
@@ -268,6 +275,16 @@ def _with_relative_path(text: str) -> str:
         return text
 
 
+def _course_texts(summary: Summary) -> tuple[str, ...]:
+    """Return the story of the largest loss of each cause, if one of the causes is unknown."""
+    causes = {cause.name for cause in summary.causes}
+    story = summary.sentences_of(SentenceKind.LOSS)
+    if UNKNOWN not in causes or not story:
+        return ()
+    is_single = bool(story[0].standalone)  # among several losses, each is one sentence with its own subject
+    return texts_of(story[: SENTENCES_OF_LOSS if is_single else len(causes)])
+
+
 def _are_logs_quoted(summary: Summary) -> bool:
     """Log lines are quoted only where they tell more: for a known defect, or without any cause."""
     is_unexplained = any(cause.name == UNKNOWN for cause in summary.causes) or not (summary.causes or summary.advice)
@@ -305,11 +322,11 @@ def _command_lines(screen: Screen, command: str) -> list[str]:
     return [f"  {screen.styled(visible(command), bold=True)}"]
 
 
-def _fitting_reasons(why: Sequence[str], screen: Screen, rows: int, first_rows: int) -> list[list[str]]:
-    """Return the lines of each reason, as long as they fit into `rows`. The first may take `first_rows`."""
+def _fitting_reasons(why: Sequence[str], screen: Screen, rows: int, rows_of: Mapping[str, int]) -> list[list[str]]:
+    """Return the lines of each reason, as long as they fit into `rows`. Those in `rows_of` may take so many."""
     reasons: list[list[str]] = []
     for sentence in why:
-        lines = _shorten_reason(sentence, screen, SENTENCE_ROWS if reasons else first_rows)
+        lines = _shorten_reason(sentence, screen, rows_of.get(sentence, SENTENCE_ROWS))
         rows -= len(lines)
         if rows < 0:
             break

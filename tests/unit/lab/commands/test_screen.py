@@ -216,6 +216,28 @@ def test_a_long_story_ends_with_a_whole_sentence() -> None:
     assert f"{first} At 28.7 s broker-a-1 was promoted. …" in " ".join(shown.split())
 
 
+@pytest.mark.parametrize("before", ["nothing", "a known loss", "its beginning"])
+def test_a_loss_without_a_cause_is_told_up_to_its_faults_and_its_leader(before: str) -> None:
+    sent = "were sent 3.5–4.2 s, and no known cause explains the loss. broker-a-1 last delivered one of them at 4.2 s."
+    course = (
+        "broker-a-1 acknowledged them. Faults until they were missed: kill follower on broker-a-0 at 6.3 s and corrupt "
+        "follower on broker-a-0 at 14.2 s. By then broker-a-1 still led, and its final log lacks them."
+    )
+    story = [Sentence(SentenceKind.LOSS, f"{count} of broker-a {sent} {course}") for count in (9, 8, 7)]
+    causes = [Cause("unknown", "lost", 24)]
+    if before == "a known loss":
+        story[0] = Sentence(SentenceKind.LOSS, "9 of broker-a were sent at 1.0 s, just before the power was cut.")
+        causes.append(Cause("unsynced", "lost", 9))
+    elif before == "its beginning":
+        story = [Sentence(SentenceKind.LOSS, f"They {sent}", standalone=sent), Sentence(SentenceKind.LOSS, course)]
+    logged = tuple(LoggedKind("broker-a-0", f"WARN trouble {number}", 1, is_warning=True) for number in range(3))
+    found = summary(Validity.INVALID, "24 are lost.", *(sentence.text for sentence in story))
+    found = replace(found, sentences=tuple(story), causes=tuple(causes), lost=24, logged=logged)
+    shown = render_screen(verdict(Validity.INVALID, *map(fault, range(3))), found, Screen())
+    assert course in " ".join(shown.split())
+    assert len(shown.splitlines()) < ROWS
+
+
 def test_all_of_it_has_every_sentence() -> None:
     found = summary(Validity.INVALID, "Lost.", *(f"{number} {LONG}" for number in range(9)))
     words = render_screen(verdict(Validity.INVALID), found, Screen(), complete=True).split()
