@@ -103,8 +103,9 @@ def differences(first: Mapping[str, Any], second: Mapping[str, Any]) -> dict[str
 
 
 def settings_text(settings: Settings) -> str:
-    """Render settings as one line."""
-    return ", ".join(f"{key}={value}" if value else f"no {key}" for key, value in settings.items())
+    """Render settings as one line. A list of runs cuts it, so the long faults and the absent settings come last."""
+    ordered = sorted(settings.items(), key=lambda setting: (not setting[1], setting[0] == "faults"))
+    return ", ".join(f"{key}={value}" if value else f"no {key}" for key, value in ordered)
 
 
 def _settings_with_defaults(tables: Mapping[str, Any]) -> Settings:

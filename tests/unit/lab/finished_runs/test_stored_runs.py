@@ -258,6 +258,11 @@ def test_what_a_run_lacks_of_its_plan_is_told() -> None:
     assert settings_text(changed_settings(tomllib.loads(write_plan(plan)))) == "no slaveTimeout, no faults"
 
 
+def test_the_value_of_a_cell_comes_before_the_settings_that_it_lacks() -> None:
+    changed = {"brokerRole": "", "faults": "kill:leader", "mode": "dledger"}
+    assert settings_text(changed) == "mode=dledger, faults=kill:leader, no brokerRole"
+
+
 TOML = st.recursive(
     st.none() | st.booleans() | st.integers() | st.floats() | st.text(max_size=9),
     lambda inner: st.lists(inner, max_size=3) | st.dictionaries(st.text(max_size=9) | KEYS, inner, max_size=4),
