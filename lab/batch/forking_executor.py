@@ -1,5 +1,6 @@
 """Carries out the simulated runs of a suite, each in a process that is forked from one that has imported everything."""
 
+import sys
 import traceback
 from collections.abc import Callable
 from concurrent.futures import Future
@@ -56,6 +57,7 @@ class ForkingExecutor:
                 future.set_result(result)
 
     def _result(self, plan: Plan) -> Outcome | Exception:
+        sys.argv = [""]  # advice must repeat this run's plan, and not the command of the whole batch
         try:
             return self._examine(outcome_of(self._carry_out(plan, self._out).folder))
         except LabError as error:

@@ -13,6 +13,7 @@ from click.testing import CliRunner
 
 import brokerlab
 from checkers.check_names import CheckCode
+from checkers.history import load_history
 from checkers.text.passwords import masked_command
 from lab.batch import suite
 from lab.batch.comparison.combinations import combinations
@@ -212,6 +213,8 @@ def test_a_power_cut_separates_the_flush_modes_also_in_python(tmp_path):
     assert {"quick-routing", "fault-length"} <= kinds
     (advice,) = read_outcome(Path(lossy["runs"][0]["folder"], "verdict.json")).advice
     assert "--vary" not in advice
+    history = load_history(Path(lossy["runs"][0]["folder"], "history.jsonl.zst"))
+    assert not history.meta.started.command, "advice would repeat the comparison of a plan with its own `vary`"
     (page,) = tmp_path.glob("runs/*-compared-*.html")
     assert str(Path(safe["runs"][0]["report"]).relative_to(page.parent)) in page.read_text()
 
