@@ -22,7 +22,7 @@ import msgspec
 import numpy as np
 import numpy.typing as npt
 
-from checkers.facts.facts import gather
+from checkers.facts.facts import Facts, gather
 from checkers.facts.log_operations import (
     empty_reads,
     entries_read,
@@ -103,9 +103,10 @@ def read(
     return as_logs(history, lines) if model == "append-log" else LabOperations(history, _fifo(history), lines)
 
 
-def as_logs(history: History, lines: Sequence[int] | None = None) -> LabOperations:
-    """Return the operations of a loaded history on logs without gaps. `lines` has the line of each event."""
-    rows, positions, names = _log(history)
+def as_logs(history: History, lines: Sequence[int] | None = None, facts: Facts | None = None) -> LabOperations:
+    """Return the operations of a loaded history on logs without gaps. `lines` has the line of each event. A caller
+    that has the history's `facts` saves deriving them again."""
+    rows, positions, names = _log(history, facts)
     offsets = rows.offset
     renumbered = {}
     for queue, places in rows_by_queue(rows.queue).items():
@@ -212,7 +213,7 @@ def _sends(history: History, code: Code) -> _Rows:
     )  # fmt: skip
 
 
-def _log(history: History) -> tuple[_Rows, dict[int, Int], Sequence[str]]:
+def _log(history: History, facts: Facts | None) -> tuple[_Rows, dict[int, Int], Sequence[str]]:
     """Return the operations with their recorded positions, by queue all positions that have had a message, and the
     names of the values. Queues in which brokers keep copies, such as those for retries, are left out."""
     appends = _sends(history, Code.APPEND)
@@ -222,7 +223,7 @@ def _log(history: History) -> tuple[_Rows, dict[int, Int], Sequence[str]]:
         code=int(Code.LOG_END), outcome=OK, queue=empty.queue, call=empty.invoked, event=empty.returned, value=NULL,
         offset=empty.offset, node=empty.node,
     )  # fmt: skip
-    skips = list(_skipping_reads(history))
+    skips = list(_skipping_reads(history, facts))
     positions = _positions([appends, messages_read, *skips])
     skipped = [
         _reads(history, Code.LOG_END, np.full(len(missing), drain)[:SKIPPED_MAX], NULL, missing[:SKIPPED_MAX])
@@ -234,7 +235,7 @@ def _log(history: History) -> tuple[_Rows, dict[int, Int], Sequence[str]]:
     return rows if is_of_log.all() else rows.at(np.flatnonzero(is_of_log)), positions, names
 
 
-def _skipping_reads(history: History) -> Iterator[_Rows]:
+def _skipping_reads(history: History, facts: Facts | None) -> Iterator[_Rows]:
     """Yield reads for the messages that readers skipped: one that got 11 and then 13 was given 13 for offset 12."""
     entries = history.entries
     reads = history.reads
@@ -242,7 +243,7 @@ def _skipping_reads(history: History) -> Iterator[_Rows]:
     polled = polled[np.lexsort((reads.queue[entries.read[polled]], reads.process[entries.read[polled]]))]
     if not (np.diff(entries.offset[polled]) > 1).any():  # saves deriving the facts
         return
-    facts = gather(history)
+    facts = facts or gather(history)
     after = entries_after_skips(facts)
     after = after[reads.kind[entries.read[after]] != DRAIN][:SKIPPED_MAX]
     logs = facts.logs

@@ -72,7 +72,7 @@ def queue_section(facts: Facts) -> QueueSection:
     """Judge each queue of a run."""
     if reason := why_no_logs(facts.history):
         return QueueSection([], not_judged=reason)
-    logs = as_logs(facts.history)
+    logs = as_logs(facts.history, facts=facts)
     queues = [_Queue(name, rows, logs.renumbered.get(name, "")) for name, rows in logs.parts().items() if len(rows)]
     ranks = {"invalid": 0, "unknown": 1, "valid": 2}
     queues.sort(key=lambda queue: (ranks[queue.decision.verdict], len(queue.name), queue.name))
