@@ -41,7 +41,7 @@ def _flip_on_one_node(trace: LossTrace) -> Sequence[LogEntry] | None:
 
 def _gap_while_catching_up(trace: LossTrace) -> Sequence[LogEntry] | None:
     """A node that syncs every write was down, lost power after its return, and lacks the messages. All of them were
-    acknowledged between its first stop and that power cut."""
+    acknowledged before that power cut. Some may precede its stop, since a restarted node can copy them again."""
     if trace.cause != "gap-after-power-cut" or not trace.claims.synced:
         return None
     ending = [fault for fault in trace.faults if Effect.ENDS_PROCESS in fault.effects]
@@ -50,7 +50,7 @@ def _gap_while_catching_up(trace: LossTrace) -> Sequence[LogEntry] | None:
         cuts = (fault for fault in ending if Effect.LOSES_UNSYNCED in fault.effects and fault.begin > absence.begin)
         ends = [cut.end for cut in cuts if set(absence.targets) & set(cut.targets) - trace.copies.keys()]
         if ends:
-            spans.append((absence.begin - RESOLUTION_NS, min(ends)))
+            spans.append((0, min(ends)))
     return () if trace.is_acknowledged_within(spans) else None
 
 

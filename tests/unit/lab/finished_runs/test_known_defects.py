@@ -194,7 +194,11 @@ CATCHING_UP = (fault(KILL, "b", 10, 25), fault(POWER, "b", 26, 27))
         ),
         ("nats 2.15.3", loss("gap-after-power-cut", claims=SYNCED, faults=CATCHING_UP), ["nats-catch-up"]),
         ("nats 2.15.3", loss("gap-after-power-cut", claims=SYNCED, faults=CATCHING_UP[1:]), []),
-        ("nats 2.15.3", loss("gap-after-power-cut", claims=SYNCED, faults=CATCHING_UP, ack_times=(5 * S, 22 * S)), []),
+        (
+            "nats 2.15.3",
+            loss("gap-after-power-cut", claims=SYNCED, faults=CATCHING_UP, ack_times=(5 * S, 22 * S)),
+            ["nats-catch-up"],
+        ),
         ("nats 2.15.3", loss("gap-after-power-cut", claims=SYNCED, faults=CATCHING_UP, ack_times=(20 * S, 40 * S)), []),
         ("nats 2.15.3", loss("power-lost", claims=SYNCED, faults=CATCHING_UP), []),
         (
