@@ -34,13 +34,7 @@ from checkers.checks.performance.growth import (
 )
 from checkers.checks.performance.node_findings import NodeFindings, report_unanswered
 from checkers.checks.performance.partial_slowdown import Course, courses
-from checkers.checks.performance.peer_comparison import (
-    PeerComparison,
-    has_lacked_cpu,
-    slow_nodes,
-    with_enough_answers,
-    without_lone_warm_up,
-)
+from checkers.checks.performance.peer_comparison import PeerComparison, has_lacked_cpu, slow_nodes, with_enough_answers
 from checkers.checks.performance.replication_lag import replication_lags
 from checkers.checks.performance.response_times import (
     BLOCK,
@@ -193,9 +187,8 @@ def _compare_with_peers(run: _Run, reporter: NodeFindings, all_times: Sequence[R
         all_times = [times for times in all_times if not crosses_network(times.kind)]
     reporter.findings.details["answers ms"] = [_median_row(times) for times in with_enough_answers(all_times)]
     middle_ns = _middle_of_load_ns(run.facts)
-    comparable = without_lone_warm_up(all_times, run.warm_up_end_ns)
-    second_half = [times.later(middle_ns) for times in comparable]
-    _report_slower(run, reporter, [comparable, second_half])
+    second_half = [times.later(middle_ns) for times in all_times]
+    _report_slower(run, reporter, [all_times, second_half])
 
 
 def _compare_during_faults(
@@ -209,7 +202,7 @@ def _compare_during_faults(
         return
     compared = {(times.node, times.kind) for times in with_enough_answers(undisturbed)}
     all_times = [*response_times(facts, is_load), *replication_lags(facts, is_load)]
-    for comparison in slow_nodes(without_lone_warm_up(all_times, run.warm_up_end_ns)):
+    for comparison in slow_nodes(all_times, run.warm_up_end_ns):
         node, kind = comparison.times.node, comparison.times.kind
         if (node, kind) in compared or (facts.history.meta.apart and crosses_network(kind)):
             continue
@@ -513,7 +506,7 @@ def _median_row(times: ResponseTimes) -> dict[str, Any]:
 def _report_slower(run: _Run, reporter: NodeFindings, periods: Sequence[Sequence[ResponseTimes]]) -> None:
     """Report nodes that are slower than their peers in one of these `periods`, once for each kind of request."""
     first: dict[tuple[str, str], PeerComparison] = {}
-    for comparison in chain.from_iterable(map(slow_nodes, periods)):
+    for comparison in chain.from_iterable(slow_nodes(period, run.warm_up_end_ns) for period in periods):
         first.setdefault((comparison.times.node, comparison.times.kind), comparison)
     for (node, _kind), comparison in first.items():
         lacked_cpu = has_lacked_cpu(run.cpu_times, comparison)
@@ -527,7 +520,8 @@ def _is_slow_without_faults(
 ) -> bool:
     """Tell whether a node is also slower than its peers outside the faults and the warm-ups after them."""
     undisturbed = [times.only(~_disturbed_times(run, reporter, slow.node, times.asked_at)) for times in all_times]
-    return any((one.times.node, one.times.kind) == (slow.node, slow.kind) for one in slow_nodes(undisturbed))
+    comparisons = slow_nodes(undisturbed, run.warm_up_end_ns)
+    return any((one.times.node, one.times.kind) == (slow.node, slow.kind) for one in comparisons)
 
 
 CHECKER: Final = Checker(

@@ -76,25 +76,22 @@ def with_enough_answers(all_times: Iterable[ResponseTimes]) -> list[ResponseTime
     return sorted(long_enough, key=lambda times: (times.kind, times.node))
 
 
-def without_lone_warm_up(all_times: Sequence[ResponseTimes], warm_up_end_ns: int) -> list[ResponseTimes]:
-    """Drop a node's answers in the warm-up if its peers began only after them, as the successors of a leader do. Cold
-    clients and nodes are slow, so such answers can be compared only with others of that time."""
-    comparable = with_enough_answers(all_times)
-
-    def is_alone_in_warm_up(times: ResponseTimes) -> bool:
-        last_cold_ns = times.asked_at[times.asked_at < warm_up_end_ns].max(initial=0)
-        return all(peer.asked_at[0] > last_cold_ns for peer in _peers_of(times, comparable).times)
-
-    return [times.later(warm_up_end_ns) if is_alone_in_warm_up(times) else times for times in comparable]
-
-
-def slow_nodes(all_times: Iterable[ResponseTimes]) -> Iterator[PeerComparison]:
+def slow_nodes(all_times: Iterable[ResponseTimes], warm_up_end_ns: int) -> Iterator[PeerComparison]:
     """Yield a comparison for each node and kind of request in which the node is much slower than its peers."""
     comparable = with_enough_answers(all_times)
     for times in comparable:
-        comparison = _much_slower_quantile(times, _peers_of(times, comparable))
-        if comparison is not None:
+        peers = _peers_of(times, comparable)
+        judged = _without_lone_warm_up(times, peers, warm_up_end_ns)
+        if len(judged.asked_at) >= MIN_ANSWERS_TO_COMPARE and (comparison := _much_slower_quantile(judged, peers)):
             yield comparison
+
+
+def _without_lone_warm_up(times: ResponseTimes, peers: _Peers, warm_up_end_ns: int) -> ResponseTimes:
+    """Drop a node's answers in the warm-up if its peers began only after them, as the successors of a leader do. Cold
+    clients and nodes are slow, so such answers prove nothing against their node. They still count against its peers."""
+    last_cold_ns = times.asked_at[times.asked_at < warm_up_end_ns].max(initial=0)
+    is_alone = all(peer.asked_at[0] > last_cold_ns for peer in peers.times)
+    return times.later(warm_up_end_ns) if is_alone else times
 
 
 def _peers_of(times: ResponseTimes, all_times: Sequence[ResponseTimes]) -> _Peers:

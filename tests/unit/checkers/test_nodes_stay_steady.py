@@ -361,6 +361,11 @@ def test_a_cold_node_is_not_compared_with_its_warm_successor(serving, is_slow):
     assert types(record) == ({("slower", A)} if is_slow else set())
 
 
+def test_a_slow_successor_is_compared_with_a_node_that_served_only_while_cold():
+    record = steady(ops=2000, took=lambda node, _: 1 if node == A else 50, serving=lambda sent: A if sent < 400 else B)
+    assert (record.valid, types(record)) == (Validity.INVALID, {("slower", B)})
+
+
 @pytest.mark.parametrize(("ms_per_operation", "is_blamed"), [(0.2, False), (2, True)])
 def test_the_cpu_time_of_a_node_is_compared_with_that_of_its_peer_at_work(ms_per_operation, is_blamed):
     """B uses 0.2 ms for an operation once it serves, and hardly any before."""
