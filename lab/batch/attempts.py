@@ -17,6 +17,7 @@ from lab.finished_runs.outcome import Outcome
 from lab.plans.plan import Plan
 from lab.plans.planfile import write_plan
 from lab.show import Show
+from lab.systems.system_files.source_files import digest_of, source_of
 
 REFUSALS: Final = 3
 """The search gives up after so many refusals in a row. A refused run says nothing about its plan."""
@@ -90,3 +91,12 @@ class Attempts:
 def plan_digest(plan: Plan) -> str:
     """Return a digest of a plan's content, by which its runs are found."""
     return sha256(write_plan(plan).encode()).hexdigest()[:16]
+
+
+def digest_with_files(plan: Plan) -> str:
+    """Return a digest of a plan and of its own faults and checks, without executing them. Raises PlanError.
+
+    A batch continues only while it stays the same, since earlier verdicts say nothing about a changed demand.
+    """
+    digests = [digest_of(source_of(Path(file), "fault or check")) for file in plan.files]
+    return " ".join([plan_digest(plan), *digests])

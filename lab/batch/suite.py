@@ -75,6 +75,7 @@ class Suite(msgspec.Struct, frozen=True, kw_only=True):
     repeat: int | None = None
     options: tuple[str, ...] = ()
     nodes: str = ""  # digest of the nodes under test: a table must not mix results of different versions
+    plans: tuple[str, ...] = ()  # digest of each cell's plan with its files
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Final
 
 from checkers.safe_files import is_inside
-from lab.batch.attempts import plan_digest
+from lab.batch.attempts import digest_with_files
 from lab.batch.bisection.inference import Answer, Bisection
 from lab.batch.bisection.release_runs import ReleaseRuns
 from lab.batch.bisection.releases import plan_to_bisect, releases_to_try, with_release
@@ -55,7 +55,7 @@ def run_bisection(
     out = out or _default_out(run)
     ask_for_consent(plan, yes=yes)
     # Another --good or --confidence keeps the runs. A rebuilt server of the user does not.
-    batch = {"plan": plan_digest(plan), "failure": failure, "builds": product.build_checksums(plan)}
+    batch = {"plan": digest_with_files(plan), "failure": failure, "builds": product.build_checksums(plan)}
     with contextlib.closing(progress_display()) as show, sigterm_as_interrupt(), fetching(show):
         for sentence in render_foreign_programs(plan):
             show.line(sentence)

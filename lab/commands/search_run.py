@@ -15,7 +15,7 @@ from checkers.remarks import SharedRemark, shared_remarks
 from checkers.safe_files import replace_file
 from checkers.text.escaping import clipped, visible_line
 from lab.batch.admission import simulations_at_once
-from lab.batch.attempts import plan_digest
+from lab.batch.attempts import digest_with_files, plan_digest
 from lab.batch.process import run_once
 from lab.batch.result_file import ResultFile
 from lab.batch.seed_search import FAILURES, SeedSearch, render_counts
@@ -147,7 +147,7 @@ def run_search(path: Path, overrides: RunOptions, options: SearchOptions, out: P
         result.findings.append(finding(plan, trial, f"seed-{trial.seed}", trial.reason))
         show.line(_render_finding(result.findings[-1]))
 
-    batch = {"nodes": digest(), "first": options.first}
+    batch = {"nodes": digest(), "first": options.first, "plan": digest_with_files(base)}
     try:
         with ResultFile(folder / "results.jsonl", batch, SimulatedResult, show, fresh=options.fresh) as results:
             if results.results:

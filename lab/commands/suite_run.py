@@ -7,6 +7,7 @@ from pathlib import Path
 import click
 
 from lab.assessment.trials.costs import plan_demand
+from lab.batch.attempts import digest_with_files
 from lab.batch.suite import FILE, Execution, Suite, TableRuns
 from lab.batch.suite_cells import Cell, CellRun, State
 from lab.batch.suite_table import NOT_YET, Table, build_table, render_document, render_text, write_page
@@ -44,7 +45,6 @@ def run_suite(
     option_arguments = option_words(options)
     if simulated:
         repeat = repeat or 1  # a cell in which an expected loss does not happen is run again all the same
-    suite = Suite(cells=tuple(cell.key for cell in cells), repeat=repeat, options=option_arguments, nodes=digest())
     show = progress_display()
 
     def plan_of_cell(cell: Cell, seed: int, rate: int) -> Plan:
@@ -57,6 +57,13 @@ def run_suite(
         return (*arguments, "--seed", str(seed), "--rate", str(rate), *option_arguments)
 
     plans = [plan_of_cell(cell, cell.seed, cell.rate) for cell in cells]
+    suite = Suite(
+        cells=tuple(cell.key for cell in cells),
+        repeat=repeat,
+        options=option_arguments,
+        nodes=digest(),
+        plans=tuple(map(digest_with_files, plans)),
+    )
     for sentence in dict.fromkeys(sentence for plan in plans for sentence in render_foreign_programs(plan)):
         show.line(sentence)
     if execution.is_admitted:

@@ -19,6 +19,7 @@ from lab.batch.suite import FILE, Execution, Suite, TableRuns, carry_out_suite, 
 from lab.batch.suite_cells import Cell, CellRun, State, next_run, state
 from lab.batch.suite_table import build_table, render_cell, render_document, write_page
 from lab.commands.scenarios import match, read_scenarios, select_cells
+from lab.commands.suite_run import run_suite
 from lab.errors import ExitCode, PlanError
 from lab.finished_runs.outcome import NOT_RUN, REFUSAL, Fault, Outcome
 from lab.plan_checks.options import RunOptions
@@ -303,6 +304,26 @@ def test_a_table_continues_after_an_interruption_with_the_cells_that_have_no_ver
     with TableRuns(tmp_path / FILE, "batch", tmp_path, Execution(), Silent()) as runs:
         runs.carry_out(cells, planned)
     assert (runs.interrupted, asked[4:]) == (False, ["changed", "refused", "interrupted"])
+
+
+@pytest.mark.parametrize(("edited", "runs"), [("notes.txt", 1), ("plan.toml", 2), ("own.py", 2)])
+def test_a_suite_starts_over_if_a_plan_or_its_check_has_changed(edited, runs, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (plans := Path("plans")).mkdir()
+    scenario = '{name = "S", text = "", plan = "plan.toml", expect = {any = "valid"}}'
+    (plans / "scenarios.toml").write_text(f"scenario = [{scenario}]\n[configuration.any]")
+    (plans / "plan.toml").write_text('name = "own"\n[judge]\nadd = ["own.py"]\n')
+    (plans / "own.py").write_text("def check(rows, faults): return []\n")
+    made = []
+    monkeypatch.setattr(LocalExecutor, "_carry_out", lambda *run: made.append(run) or Outcome(verdict="valid"))
+    monkeypatch.setattr(TableRuns, "finish", lambda _: None)  # as after Ctrl-C
+    options = dict.fromkeys(("repeat", "system", "version", "scheduler"))
+    suite = partial(run_suite, tmp_path, only=(), jobs=1, fresh=False, as_markdown=False, **options)
+    suite()
+    with (plans / edited).open("a") as file:
+        file.write("bounds = {}" if edited == "own.py" else "bounds = {rto_s = 1}")
+    suite()
+    assert len(made) == runs
 
 
 def test_a_start_that_the_plans_mistake_prevents_is_a_result_and_is_not_repeated(tmp_path, monkeypatch):

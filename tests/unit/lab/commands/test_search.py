@@ -163,6 +163,22 @@ def test_a_search_starts_over_with_other_checkers(search, monkeypatch, tmp_path,
     assert "has the verdicts of other checks or nodes" in capsys.readouterr().err
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(("result", "seeds"), [("[]", [1, 2, 3]), ("['wrong']", [1, 2, 1, 2, 3])])
+def test_a_search_starts_over_if_the_plans_own_check_has_changed(search, monkeypatch, tmp_path, result, seeds):
+    runs = PlayedRuns("none")
+    monkeypatch.setattr(seed_search, "run_trials", runs)
+    (tmp_path / "plan.toml").write_text('name = "mixed"\njudge.add = ["own.py"]')
+    (tmp_path / "own.py").write_text("def check(rows, faults): return []")
+    runs.interrupt_at = 3
+    with pytest.raises(KeyboardInterrupt):
+        search(seeds=3)
+    (tmp_path / "own.py").write_text(f"def check(rows, faults): return {result}")
+    runs.interrupt_at = None
+    search(seeds=3)
+    assert runs.seeds == seeds
+
+
 ENDLESS_RUNS = """
 import os, signal
 from lab.batch import simulated_runs
