@@ -129,7 +129,9 @@ def state(cell: Cell, runs: Sequence[CellRun]) -> State:
         return State.DECIDED if cell.expected is None else State.OTHERWISE
     if cell.expected == INVALID or not _mostly_valid(runs) or any(map(suggests_failure, outcomes)):
         return State.OPEN
-    return State.DECIDED if cell.expected is None else State.EXPECTED
+    if cell.expected is None:
+        return State.DECIDED
+    return State.EXPECTED if cell.expected == VALID else State.OTHERWISE
 
 
 def suggests_failure(outcome: Outcome) -> bool:

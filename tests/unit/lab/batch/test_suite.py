@@ -72,6 +72,11 @@ def test_what_proves_nothing_is_tried_again_with_the_same_load():
     assert state(MUST_HOLD, [one(MUST_HOLD, "unknown")]) is State.OPEN
 
 
+def test_a_valid_run_is_not_the_unknown_one_that_a_cell_expects():
+    cell = replace(MUST_HOLD, expected="unknown")
+    assert state(cell, [one(cell, "valid")]) is State.OTHERWISE
+
+
 def test_one_run_that_held_does_not_speak_for_many_that_proved_nothing():
     tries = [one(MUST_HOLD, "valid"), one(MUST_HOLD, "unknown", 8)]
     assert (state(MUST_HOLD, tries), render_cell(MUST_HOLD, tries)) == (State.EXPECTED, "valid; 1 of 2")
