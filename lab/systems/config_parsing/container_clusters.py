@@ -24,6 +24,7 @@ from lab.systems.config_parsing.unknown_programs import (
     foreign_container,
     has_data_volume,
     is_equipped_as_server,
+    may_start_server,
     unjudged_container,
     unknown_call,
 )
@@ -182,10 +183,12 @@ def _clusters(workloads: Sequence[Workload], files: Sequence[TextFile], images: 
 
 def _only_shares_files(server: Server, servers: Sequence[Server], images: Images) -> bool:
     """Return whether a container, such as one for backups, was taken for a server only because it mounts the settings
-    of a known one: it has another image, and no command."""
-    if server.start.container.words or images.has_image(server.start):
+    of a known one: it has another image, and no command that may start a server."""
+    start = server.start
+    known = [other for other in servers if images.runs_in(other.start)]
+    has_their_image = any(other.start.container.image_name == start.container.image_name for other in known)
+    if has_their_image or images.has_image(start) or any(map(may_start_server, start.commands)):
         return False
-    known = (other for other in servers if images.runs_in(other.start))
     return any(not _lines_of_user(server).isdisjoint(_lines_of_user(other)) for other in known)
 
 

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from lab.findings.omission import Omission, Omitted, Weight, digest_of
-from lab.settings.formats.container_start import Start
+from lab.settings.formats.container_start import EDITORS, Start
 from lab.settings.formats.containers import Container
 from lab.settings.formats.placed_texts import Placed
 
@@ -66,8 +66,16 @@ def _waits_for_port(words: Sequence[Placed]) -> bool:
 def _is_tool(words: Sequence[Placed]) -> bool:
     """A program that gets a server's file may start that server, and so does one such as mqbroker-with-exporter."""
     name = _name(words).partition("with")[0]
-    has_server_file = any(_SERVER_FILE.search(word.text) for word in words[1:])
-    return name.startswith("-") or "reload" in name or (bool(_TOOL.search(name)) and not has_server_file)
+    return name.startswith("-") or "reload" in name or (bool(_TOOL.search(name)) and not _gets_server_file(words))
+
+
+def _gets_server_file(words: Sequence[Placed]) -> bool:
+    return any(_SERVER_FILE.search(word.text) for word in words[1:])
+
+
+def may_start_server(words: Sequence[Placed]) -> bool:
+    """Return whether a command calls a file that the lab has not read, or gets a server's file and is no editor."""
+    return bool(_SCRIPT.search(words[0].text)) or (_gets_server_file(words) and _name(words) not in EDITORS)
 
 
 def _may_serve_store(start: Start, words: Sequence[Placed]) -> bool:
@@ -128,7 +136,7 @@ def unjudged_container(start: Start, *, may_be_server: bool) -> Omission:
 def foreign_container(start: Start) -> Omission:
     """Return the omission for a container of another image that only mounts the settings of a server."""
     what = f"the container {start.container.name} mounts the settings of a server, but has another image"
-    step = "if it runs a node, give it its command"
+    step = "if it runs a node, name the server in its command"
     return Omission(
         Omitted.FILE, start.container.place, what, Weight.MINOR, step, digest=digest_of(start.container.image)
     )

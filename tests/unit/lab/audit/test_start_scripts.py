@@ -257,3 +257,21 @@ def test_another_image_without_a_command_is_a_broker_only_with_settings_of_its_o
     own = resource("ConfigMap", "own", data={"broker.conf": SETTINGS + "\nbrokerId=1"})
     audit = audited(tmp_path, workload("mq", IMAGE, START), other, *[own] * (config_map == "own"))
     assert (len(audit.nodes.broker), unread(audit)) == (brokers, levels)
+
+
+@pytest.mark.parametrize(
+    ("image", "script", "brokers"),
+    [
+        ("example.com/agent:1", "restic backup /data /conf", 1),
+        ("example.com/agent:1", "aws s3 sync /data s3://copies; sleep 3600", 1),
+        ("example.com/agent:1", "boot -c /conf/broker.conf", 2),
+        ("example.com/agent:1", "/opt/run.sh", 2),
+        ("example.com/mq:1", "boot", 2),
+        ("example.com/mq:1", "", 2),
+    ],
+)
+def test_sharing_a_brokers_file_takes_its_image_or_a_start_to_be_a_broker(tmp_path, image, script, brokers):
+    other = workload("other", image, script)
+    if not script:
+        del other["spec"]["template"]["spec"]["containers"][0]["command"]
+    assert len(audited(tmp_path, workload("mq", "example.com/mq:1", START), other).nodes.broker) == brokers
