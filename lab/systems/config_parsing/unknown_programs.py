@@ -20,7 +20,7 @@ _VENDORS_TOOL: Final = re.compile(
     r"|(?:kafka|connect|zookeeper)-.*|.*exporter"
 )
 _UTILITY: Final = re.compile(
-    r"cub|sleep|tail|true|exit|wait|(?:ba|a|da)?sh|curl|wget|nc|tar|rsync|find|date|gzip|crond?|openssl"
+    r"cub|sleep|tail|true|exit|wait|(?:ba|a|da)?sh|curl|wget|nc|tar|rsync|find|date|gzip|crond?|openssl|trap|set|cd|du|df"
     r"|(?:redis|valkey)-check-(?:aof|rdb)|connect-(?:standalone|distributed|mirror-maker)(?:\.sh)?"
     r"|kafka-(?:storage|topics|acls|configs|cluster|features|dump-log|log-dirs|get-offsets|delete-records|transactions"
     r"|reassign-partitions|leader-election|metadata-(?:quorum|shell)|broker-api-versions)(?:\.sh)?"
@@ -42,15 +42,15 @@ _SERVER_FILE: Final = re.compile(r"(?:broker|server|nats|rabbitmq|redis|valkey)[
 def unknown_call(start: Start) -> list[Placed]:
     """Return the words of the command that keeps a container running, unless it is a known tool or utility.
 
-    Of a script's commands, those count that call a file which the lab has not read. So does the last one that does not
-    just idle, unless the script calls a tool.
+    Of a script's commands, those count that `may_start_server`. So does the last one that does not just idle, unless
+    the script calls a tool.
     """
     commands = [words for words in start.commands if words is start.commands[-1] or not _waits_for_port(words)]
     others = [words for words in commands if not _is_tool(words) or _may_serve_store(start, words)]
     last = next((words for words in reversed(others) if _name(words) not in _IDLING), None)
     for words in reversed(others):
         is_main = words is last and len(others) == len(commands)
-        if not _UTILITY.fullmatch(_name(words)) and (is_main or _SCRIPT.search(words[0].text)):
+        if not _UTILITY.fullmatch(_name(words)) and (is_main or may_start_server(words)):
             return words
     return []
 

@@ -275,3 +275,17 @@ def test_sharing_a_brokers_file_takes_its_image_or_a_start_to_be_a_broker(tmp_pa
     if not script:
         del other["spec"]["template"]["spec"]["containers"][0]["command"]
     assert len(audited(tmp_path, workload("mq", "example.com/mq:1", START), other).nodes.broker) == brokers
+
+
+@pytest.mark.parametrize(
+    "end", ["sleep 9; curl mq; wait", "while true; do sleep 1; done", "mqadmin updateTopic -t t; wait", "exit 1"]
+)
+def test_a_program_that_gets_the_brokers_file_is_judged_whatever_follows(tmp_path, end):
+    audit = audited(tmp_path, workload("mq", IMAGE, f"boot -c /conf/broker.conf & {end}"))
+    assert "messages-outside-volume" in errors(audit)
+
+
+@pytest.mark.parametrize("first", ["trap : TERM INT", "set -e", "cd /data", "du -sh /data", "df -h"])
+def test_an_idle_container_with_the_brokers_image_and_volumes_is_none(tmp_path, first):
+    idle = workload("debug", IMAGE, f"{first}; sleep infinity & wait", kind="Deployment")
+    assert len(audited(tmp_path, workload("mq", IMAGE, START), idle).nodes.broker) == 1
