@@ -89,6 +89,10 @@ class FileProduct(Product):
 
         return replace(plan, versions={DIGEST_KEY: digest_of(source_of(path_of(plan)))} | self.build_checksums(plan))
 
+    def polls_per_round(self, plan: Plan) -> int:
+        """Return 0, since an empty answer takes half a second: such polls need too little room to count."""
+        return 0
+
     def with_possible_load(self, plan: Plan) -> Plan:
         from lab.systems.system_files.plan_checks import with_possible_readers
         from lab.systems.system_files.possible_routes import with_possible_routes

@@ -41,6 +41,16 @@ def test_the_size_counts_empty_polls():
     assert run_size(checked(queues=40)).disk_mb < recorded_mb / 3
 
 
+def test_consumers_that_wait_on_the_server_add_little_to_the_size():
+    def memory_mb(consumers):
+        load = {"consumers": consumers, "handling": "5ms"}
+        return run_size(
+            plan_of_tables({"time_limit": "8h", "cluster": {"system": "nats"}, "load": load}, SOURCE)
+        ).memory_mb
+
+    assert memory_mb(8) - memory_mb(1) < 200  # each has two empty answers a second at most
+
+
 def test_a_dry_run_shows_the_pause_of_the_run():
     shown = tomllib.loads(checked_preview({"simulated": True, "load": {"queues": 40}}, SOURCE))
     assert shown["load"]["poll_pause"] == "200ms"
