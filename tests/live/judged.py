@@ -2,7 +2,8 @@
 
 On a machine that tests share, a run may be too slow for a verdict, or for showing a planted slow node. If its recording
 shows a shortage of CPU time, it is repeated once, alone: it waits until other labs have ended, and those of other tests
-wait for it. The end of the test run lists repeated runs with that measurement (`tests/conftest.py`).
+wait for it. So is an invalid run in which a stall has disturbed a fault, but its repetition must be invalid, too.
+The end of the test run lists repeated runs with that measurement (`tests/conftest.py`).
 """
 
 import contextlib
@@ -21,6 +22,7 @@ from typing import Any
 import pytest
 import zstandard
 
+from checkers.checks.soundness.disturbed_runs import DISTURBED_FAULT
 from checkers.reasons import ReasonKind, SentenceKind
 from lab.plans.planfile import build_plan, read_plan, write_plan
 from lab.plans.shipped_plans import shipped_text
@@ -43,6 +45,7 @@ simulated_and_real = pytest.mark.parametrize(
     ],
 )
 """For a test of behaviour: it runs in virtual time, and in `make test-all` on a real cluster, too."""
+INVALID = 1
 UNKNOWN = 3
 
 
@@ -96,7 +99,18 @@ def lab(folder: Path, *arguments: str, shall_be_unknown: bool = False) -> Judged
             made_again.append(f"{shortage}; {why}")
             with alone():
                 judged = _run(folder, arguments)
+    elif judged.code == INVALID and _has_disturbed_fault(judged):
+        first = str(judged)
+        made_again.append("a stall of the machine has disturbed a fault of an invalid run")
+        with alone():
+            judged = _run(folder, arguments)
+        assert judged.code == INVALID, first
     return judged
+
+
+def _has_disturbed_fault(judged: Judged) -> bool:
+    records = judged.verdict["records"] if (judged.run / "verdict.json").exists() else ()
+    return any(reason["finding"] == DISTURBED_FAULT for record in records for reason in record["typed_reasons"])
 
 
 def _is_overloaded(judged: Judged) -> bool:
@@ -149,8 +163,10 @@ def _why(judged: Judged) -> str:
 
 
 def _run(folder: Path, arguments: tuple[str, ...]) -> Judged:
+    """The lab gets a session of its own, as in a user's terminal. Linux shares the CPUs equally among sessions, and
+    each node has one, so all labs and tests in one session would starve."""
     argv = [sys.executable, "-m", "lab", *arguments, "--out", str(folder)]
-    done = subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
+    done = subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, timeout=TIMEOUT_S, start_new_session=True)
     return Judged(done.returncode, done.stdout, done.stderr, folder)
 
 

@@ -38,7 +38,8 @@ def commands_of(page, sections):
 
 def shell(line, folder):
     environment = os.environ | ENVIRONMENT
-    return subprocess.run(line, shell=True, cwd=folder, env=environment, capture_output=True, text=True)
+    options = {"capture_output": True, "text": True, "start_new_session": True}  # for its own share of the CPUs
+    return subprocess.run(line, shell=True, cwd=folder, env=environment, **options)
 
 
 def difference(command, folder):
