@@ -105,7 +105,8 @@ class ExcuseKind(StrEnum):
     """A node is slow, or grows, only during faults that can change its work and the warm-up after them."""
     MACHINE_STALL = "machine-stall"
     """A silence, a timeout, a stale route or a gap between polls lies in a recorded pause of the lab or stall of its
-    disk, or in an election that began with it. The rest of a silence must be within the window."""
+    disk, or in an election that began with it. The rest of a silence must be within the window. Timeouts and
+    stale routes need a stall that held up the load."""
     CPU_SHORTAGE = "cpu-shortage"
     """A node is slow by no more than its sampled waits for a CPU explain."""
 

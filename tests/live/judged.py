@@ -163,8 +163,11 @@ def _why(judged: Judged) -> str:
 
 
 def _run(folder: Path, arguments: tuple[str, ...]) -> Judged:
-    """The lab gets a session of its own, as in a user's terminal. Linux shares the CPUs equally among sessions, and
-    each node has one, so all labs and tests in one session would starve."""
+    """Run the command once, in a process session of its own.
+
+    Linux's autogroups share the CPUs equally among sessions. Each node has one, so labs that shared theirs with all
+    tests would wait long for a CPU.
+    """
     argv = [sys.executable, "-m", "lab", *arguments, "--out", str(folder)]
     done = subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, timeout=TIMEOUT_S, start_new_session=True)
     return Judged(done.returncode, done.stdout, done.stderr, folder)

@@ -1,4 +1,4 @@
-"""A producer whose library does not return from a send is replaced, and the result names the call."""
+"""The result names the call if a producer's library does not return from a send."""
 
 import asyncio
 import itertools
@@ -17,7 +17,7 @@ from tests.model.virtual_run import recorded_run
 
 
 @pytest.mark.parametrize(("error", "hung"), [(NoReturnError(waited_s=5), ["send"]), (TimeoutError(), [])])
-def test_a_producer_that_hangs_is_replaced_and_its_call_is_named(monkeypatch, tmp_path, error, hung):
+def test_the_call_in_which_a_producer_hangs_is_named(monkeypatch, tmp_path, error, hung):
     """The model's calls have no time limit, so the send itself raises the lab's error."""
     usual = Client.send
     numbers = itertools.count()

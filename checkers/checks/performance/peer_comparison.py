@@ -77,7 +77,10 @@ def with_enough_answers(all_times: Iterable[ResponseTimes]) -> list[ResponseTime
 
 
 def slow_nodes(all_times: Iterable[ResponseTimes], warm_up_end_ns: int) -> Iterator[PeerComparison]:
-    """Yield a comparison for each node and kind of request in which the node is much slower than its peers."""
+    """Yield a comparison for each node and kind of request in which the node is much slower than its peers.
+
+    A node's answers before `warm_up_end_ns` count against it only if a peer had begun to answer by then.
+    """
     comparable = with_enough_answers(all_times)
     for times in comparable:
         peers = _peers_of(times, comparable)
