@@ -89,7 +89,7 @@ def conclusion(comparison: Comparison) -> str:
         clauses += [*_time_differences(comparison, candidates)] or [no_difference]
     kept = cells_of[Standing.KEPT]  # among cells without a failover, a warning about some would commend the others
     if weaker := [cell for cell in kept if any(one.kind is RemarkKind.VENDOR_DIFFERS for one in cell.remarks)]:
-        clauses.append(f"the vendor's servers may lose messages with {_names(weaker)}")
+        clauses.append(f"the vendor's servers may lose messages with the settings of {_names(weaker)}")
     return f"In these runs, {'; '.join(clauses)}."
 
 
