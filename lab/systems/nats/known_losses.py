@@ -244,8 +244,8 @@ KNOWN_LOSSES: Final = (
         needs_effect=Effect.ENDS_PROCESS,
         symptom=_LOSS,
         control=_ON_2_12_1,
-        tries=4,
-        frequency=Frequency(4, 6),
+        tries=5,
+        frequency=Frequency(6, 16),
     ),
     KnownLoss(
         "what a killed consumer held, with the ack policy `none`",
