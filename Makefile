@@ -131,7 +131,7 @@ test-interop: install ## Apache RocketMQ's own clients on our cluster, and our c
 test-all: install ## all tests, with more examples, seeds and runs for each behaviour: for a night, or before a release
 	@BROKERLAB_THOROUGH=1 $(MAKE) --no-print-directory --jobs=1 --keep-going CLUSTER_JOBS=2 lint test-others test-clusters test-compiled
 
-track-record: install ## run every known defect until it shows, and then its control (as root; 90 minutes on two cores; goes on where it was); ARGS="--only nats" or --list
+track-record: install ## run every known defect until it shows, and then its control (as root; 70 minutes on two cores; goes on where it was); ARGS="--only nats" or --list
 	$(BIN)/python -m lab.campaigns.track_record $(ARGS)
 
 pictures: install ## write the pictures of the manual from real runs (as root, with Chromium); ARGS="cluster report" picks some
