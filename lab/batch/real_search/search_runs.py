@@ -146,7 +146,7 @@ class SearchRuns:
         """Carry out runs until none is due. A run is asked for only when it can start.
 
         Once the search `is_over`, the runs that go on are interrupted, and so they are by KeyboardInterrupt or an
-        error. An interrupted run counts only if it has proven a violation.
+        error. `_examined` says which interrupted runs count.
         """
         running: dict[Future[Outcome], _Running] = {}
         try:
@@ -156,8 +156,9 @@ class SearchRuns:
                 if isinstance(self._executor, EndsRuns):
                     self._await_ends(self._executor, running)
                 for future, ended in running.items():
-                    if future.done() and future.exception() is None and (outcome := _examined(future)).symptom:
-                        self._store(ended, outcome.accepting(self._accepted), is_repetition=is_repetition)
+                    has_result = future.done() and future.exception() is None
+                    if has_result and (outcome := _examined(future, self._accepted)).symptom:
+                        self._store(ended, outcome, is_repetition=is_repetition)
             raise
 
     @staticmethod
@@ -196,7 +197,7 @@ class SearchRuns:
             for future in wait(running, TICK_S, FIRST_COMPLETED).done:
                 with interrupts_deferred():  # a run that is neither running nor stored would be lost
                     ended = running.pop(future)
-                    outcome = _examined(future).accepting(self._accepted)
+                    outcome = _examined(future, self._accepted)
                     if not is_over() or outcome.ran:
                         self._store(ended, outcome, is_repetition=is_repetition)
                         progress_due_s = 0.0
@@ -261,14 +262,21 @@ def examine_keeping_report(search_folder: Path, outcome: Outcome) -> Outcome:
     return examine(outcome)
 
 
-def _examined(future: "Future[Outcome]") -> ExaminedRun:
-    """Return the result of a run. An error costs only this run, and the result of the search names it."""
+def _examined(future: "Future[Outcome]", accepted: Collection[str]) -> ExaminedRun:
+    """Return the result of a run, given the ids of the `accepted` defects. An error costs only this run, and the result
+    of the search names it.
+
+    An interrupted run counts only if it has proven a violation. With accepted defects, it must also have decided what
+    was lost, since otherwise the lab cannot tell whether one of them caused the violation.
+    """
     try:
         outcome = future.result()
     except (LabError, LabBugError) as error:
         return not_run(str(error))
     assert isinstance(outcome, ExaminedRun)
-    return not_run("the run was interrupted") if outcome.interrupted and outcome.symptom is None else outcome
+    if outcome.interrupted and (outcome.symptom is None or (accepted and outcome.undecided)):
+        return not_run("the run was interrupted")
+    return outcome.accepting(accepted)
 
 
 def _without_folder(outcome: ExaminedRun) -> ExaminedRun:

@@ -435,8 +435,18 @@ def test_the_first_finding_interrupts_the_other_runs(played, search):
     assert result["tried"]["verdicts"] == {"invalid": 1}
 
 
-@pytest.mark.parametrize(("ending", "code", "runs"), [(LOSS, ExitCode.INVALID, 1), ("unknown", ExitCode.UNKNOWN, 0)])
-def test_an_interrupted_search_reports_the_loss_of_the_run_that_it_ends(played, search, ending, code, runs):
+@pytest.mark.parametrize(
+    ("ending", "options", "undecided", "runs"),
+    [
+        (LOSS, "", 100, 1),
+        ("unknown", "", 0, 0),
+        (LOSS, "--accept lost-tail", 0, 1),
+        (LOSS, "--accept lost-tail", 100, 0),  # without the final read, the accepted defect could not be recognized
+    ],
+)
+def test_an_interrupted_search_reports_the_loss_of_the_run_that_it_ends(
+    played, search, defects, ending, options, undecided, runs
+):
     going_on = Future()
     submit = played.submit
     played.slots = 2
@@ -445,13 +455,14 @@ def test_an_interrupted_search_reports_the_loss_of_the_run_that_it_ends(played, 
     def submit_until_interrupted(plan, name):
         if plan.seed == 2:
             raise KeyboardInterrupt
-        outcome = dataclasses.replace(submit(plan, name).result(), interrupted=True)
+        outcome = dataclasses.replace(submit(plan, name).result(), interrupted=True, undecided=undecided)
         played.end_running = lambda: going_on.set_result(outcome)
         return going_on
 
     played.submit = submit_until_interrupted
-    called = search("--json")
+    called = search(f"--json {options}")
     result = json.loads(called.stdout)
+    code = ExitCode.INVALID if runs else ExitCode.UNKNOWN
     assert (called.exit_code, result["tried"]["runs"], len(result["findings"])) == (code, runs, runs)
 
 
