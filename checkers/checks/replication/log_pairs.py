@@ -10,7 +10,7 @@ import numpy as np
 from checkers.checks.replication.replicas_match_clients import (
     had_become_equal,
 )
-from checkers.checks.replication.single_log import record_text, report_in_dumps
+from checkers.checks.replication.single_log import last_end_marker_offset, record_text, report_in_dumps
 from checkers.facts.facts import Facts
 from checkers.facts.replica_dumps import Dump, Epoch
 from checkers.history.columns import Int, Mask
@@ -252,7 +252,7 @@ def _report_missing_tail(facts: Facts, pair: _LogPair, findings: Findings) -> No
         shorter = pair.left
         first_missing_row = pair.right_rows[pair.equal_count]
     missing_offset = int(longer.offset[first_missing_row])
-    end_marker_offset = _last_end_marker_offset(facts, longer)
+    end_marker_offset = last_end_marker_offset(facts, longer)
     has_end_marker = end_marker_offset >= 0
     is_conclusive = has_end_marker and shorter.problem is None and had_become_equal(facts, pair.left.group)
     if not is_conclusive:
@@ -263,12 +263,3 @@ def _report_missing_tail(facts: Facts, pair: _LogPair, findings: Findings) -> No
         severity = Severity.VIOLATION
     text = f"{shorter.node} of {pair.left.group} lacks what {longer.node} holds from {missing_offset} on"
     pair.report(findings, "unreconciled-tail", severity, text, missing_offset)
-
-
-def _last_end_marker_offset(facts: Facts, dump: Dump) -> int:
-    """Return the offset of the last acknowledged sentinel in a replica's log, or -1. A sentinel is a message with which
-    the lab marks the end of a queue for its final read."""
-    sends = facts.history.sends
-    sentinels = sends.value[(sends.sentinel == 1) & facts.is_acknowledged_by_send]
-    rows = np.flatnonzero(np.isin(dump.value, sentinels))
-    return int(dump.offset[rows[-1]]) if len(rows) else -1

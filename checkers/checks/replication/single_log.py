@@ -123,12 +123,30 @@ def _must_be_indexed(facts: Facts, dump: Dump) -> Mask:
 
 def _report_unindexed(facts: Facts, dump: Dump, must_be_indexed: Mask, replica: str, findings: Findings) -> None:
     """Report log records that are missing from their queue's index. If the broker may still index a record later, the
-    finding is undecided."""
+    finding is undecided, unless the record came after the lab's last end-of-queue marker."""
     _doubt_unknown_indexing(dump, replica, findings)
     is_missing = must_be_indexed & (dump.indexed == 0)  # 1 is indexed, and negative is unknown
     is_overdue = _indexing_is_due(facts, dump)
     _report_index_misses(facts, dump, np.flatnonzero(is_missing & is_overdue), Severity.VIOLATION, findings)
-    _report_index_misses(facts, dump, np.flatnonzero(is_missing & ~is_overdue), Severity.UNDECIDED, findings)
+    is_open = is_missing & ~is_overdue & ~_may_be_in_transit(facts, dump)
+    _report_index_misses(facts, dump, np.flatnonzero(is_open), Severity.UNDECIDED, findings)
+
+
+def _may_be_in_transit(facts: Facts, dump: Dump) -> Mask:
+    """Mark the records that follow the last end-of-queue marker in a group whose replicas had caught up. A broker
+    writes them by itself, such as a consumer's retries, and a replica may even lack them."""
+    end_marker_offset = last_end_marker_offset(facts, dump)
+    is_conclusive = end_marker_offset >= 0 and dump.commit is not None and had_become_equal(facts, dump.group)
+    return (dump.offset > end_marker_offset) & is_conclusive
+
+
+def last_end_marker_offset(facts: Facts, dump: Dump) -> int:
+    """Return the offset of the last acknowledged sentinel in a replica's log, or -1. A sentinel is a message with which
+    the lab marks the end of a queue for its final read."""
+    sends = facts.history.sends
+    sentinels = sends.value[(sends.sentinel == 1) & facts.is_acknowledged_by_send]
+    rows = np.flatnonzero(np.isin(dump.value, sentinels))
+    return int(dump.offset[rows[-1]]) if len(rows) else -1
 
 
 def _doubt_unknown_indexing(dump: Dump, replica: str, findings: Findings) -> None:
