@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from typing import Final, NamedTuple
 
 import numpy as np
@@ -13,7 +14,7 @@ from checkers.explanation.consumer_explanations import POSITION_REUSED, SKIPPED
 from checkers.explanation.loss_consequences import places_of_sends
 from checkers.facts.facts import Facts
 from checkers.history.columns import Int
-from checkers.node_logs.traces import LOST, LossTrace, Matches
+from checkers.node_logs.traces import LOST, NOT_INDEXED, LossTrace, Matches, Recognized
 from checkers.results.verdict import Anomaly
 
 _UNACKNOWLEDGED_READS: Final = ("unacked-dirty-read", "unacked-vanished-read")
@@ -81,6 +82,30 @@ class OffsetShifts:
         number = history.value_numbers[value]
         sent_at = history.events.time[history.sends.invoked[history.sends.value == number]]
         return bool((sent_at <= shifted_at).any() or self._facts.logs.in_final_read_by_value[number])
+
+
+def with_reassigned_offsets(facts: Facts, matches: Matches) -> Matches:
+    """Give the defects that have shortened a replica's queues also to the messages that got the freed offsets once that
+    replica led. The other replicas still have the earlier messages there, and so cannot index these."""
+    gaps = [(trace, defects) for trace, defects in matches if trace.outcome == NOT_INDEXED]
+
+    def defects_of(trace: LossTrace) -> Iterator[Recognized]:
+        for gap, defects in gaps:
+            if (shifting := [one for one in defects if one.shifts_positions]) and _fills_gap(facts, trace, gap):
+                yield from (replace(defect, shifted_since=gap.first_sent) for defect in shifting)
+
+    return [(trace, defects or tuple(defects_of(trace))) for trace, defects in matches]
+
+
+def _fills_gap(facts: Facts, trace: LossTrace, gap: LossTrace) -> bool:
+    """Tell whether unindexed messages all got offsets of the earlier messages of a gap, and a replica with that gap has
+    indexed them there. So its queues had ended just before these offsets."""
+    if trace.outcome != NOT_INDEXED or trace.first_sent <= gap.first_sent:
+        return False
+    shortened = (node for node, copies in gap.copies.items() if not all(copy.is_indexed for copy in copies))
+    copies_by_replica = (trace.copies.get(node, ()) for node in shortened)
+    has_indexed_all = any(sum(copy.is_indexed for copy in copies) >= len(trace.rows) for copies in copies_by_replica)
+    return has_indexed_all and places_of_sends(facts, trace.rows) <= places_of_sends(facts, gap.rows)
 
 
 def are_skipped_after_shift(facts: Facts, skipped: LossTrace, losses: Matches) -> bool:

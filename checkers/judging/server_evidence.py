@@ -29,6 +29,7 @@ from checkers.explanation.loss_traces import (
 )
 from checkers.explanation.message_causes import causes_of_lost, totals
 from checkers.explanation.named_harms import other_failures
+from checkers.explanation.offset_shifts import with_reassigned_offsets
 from checkers.explanation.regression_traces import regression_traces
 from checkers.explanation.rollback_traces import rollback_traces
 from checkers.explanation.server_logs import log_reader, shown_text
@@ -91,6 +92,7 @@ def with_server_evidence(
         matches = [(trace, recognize(trace) if recognize else ()) for trace in (*traces, *without_logs)]
         if recognize:
             matches += [(trace, recognize(trace)) for trace in _traces_beside_shifts(matches)]
+            matches = list(with_reassigned_offsets(facts, matches))
         if recognize and any(matched for _, matched in matches):
             traced = {(trace.cause, trace.regression) for trace in traces}
             regressions = regression_traces(facts, complete, read_logs)

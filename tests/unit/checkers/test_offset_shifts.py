@@ -7,10 +7,10 @@ import numpy as np
 import pytest
 
 from checkers.declarations.check_names import CheckCode
-from checkers.explanation.offset_shifts import OffsetShifts, are_skipped_after_shift
+from checkers.explanation.offset_shifts import OffsetShifts, are_skipped_after_shift, with_reassigned_offsets
 from checkers.facts.facts import gather
 from checkers.facts.replica_dumps import Replicas
-from checkers.node_logs.traces import LOST, NEVER_HANDLED, LossTrace, Recognized, TracedFault
+from checkers.node_logs.traces import LOST, NEVER_HANDLED, NOT_INDEXED, LossTrace, Recognized, StoredCopy, TracedFault
 from checkers.results.verdict import Anomaly, Severity
 from tests.unit.checkers.story import QUEUE, Story
 
@@ -62,3 +62,23 @@ def test_the_first_shifted_entry_may_send_a_reader_backwards(finding, offsets, i
     shifts = OffsetShifts(facts, [(loss, [Recognized("known", (), shifts_positions=True)])])
     violation = Anomaly(finding, Severity.VIOLATION, "", QUEUE, offsets=offsets, ops=(len(facts.history) - 1,))
     assert shifts.explain(CheckCode.READ_AS_WRITTEN, violation) is is_explained
+
+
+@pytest.mark.parametrize(
+    ("offset", "indexed_by", "shifts", "is_explained"),
+    [(1, "short", True, True), (2, "short", True, False), (1, "whole", True, False), (1, "short", False, False)],
+)
+def test_a_shortened_queue_explains_only_the_offsets_that_its_replica_assigned_again(
+    offset, indexed_by, shifts, is_explained
+):
+    story = Story().tell("0>s(a) 0<s(a)@0 0>s(b) 0<s(b)@1")
+    facts = gather(story.at(6).tell(f"0>s(c) 0<s(c)@{offset}").drain("[a,b]").history())
+    cut = TracedFault(frozenset(), (), 3 * 10**9, 4 * 10**9)
+    copies = {node: [StoredCopy(place, node == "whole", 0) for place in (0, 1)] for node in ("short", "whole")}
+    gap = LossTrace(outcome=NOT_INDEXED, cause="", first_sent=0, last_ack=0, rows=[0, 1], copies=copies, faults=(cut,))
+    later_copies = {node: [StoredCopy(2, node == indexed_by, 6 * 10**9)] for node in copies}
+    later = replace(gap, first_sent=6 * 10**9, last_ack=6 * 10**9, rows=[2], copies=later_copies)
+    matches = with_reassigned_offsets(facts, [(later, ()), (gap, [Recognized("known", (), shifts_positions=shifts)])])
+    clash = Anomaly("inconsistent-offsets", Severity.VIOLATION, "", QUEUE, offsets=(1,), ops=(len(facts.history) - 1,))
+    assert [defect.id for defect in matches[0][1]] == (["known"] if is_explained else [])
+    assert OffsetShifts(facts, matches).explain(CheckCode.READ_AS_WRITTEN, clash) is is_explained
