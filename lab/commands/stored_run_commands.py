@@ -71,7 +71,8 @@ def runs(out: Path, every: bool, as_json: bool) -> None:
 def compare(first: str, second: str, page: Path | None, as_json: bool) -> None:
     """Compare two runs: the settings that differ, then the results side by side.
 
-    By default the latest run is compared with the previous one.
+    By default the latest run is compared with the previous one. To run a plan with several settings, use
+    `lab run --vary`.
     """
     from lab.finished_runs.comparison import compare as compared
     from lab.finished_runs.run_folders import require_run

@@ -12,6 +12,7 @@ from lab.batch.drills.rendering import render_sections
 from lab.generator.situations.catalogue import SITUATIONS
 from lab.plans.system_names import ENTRIES
 from lab.reference.pages import FOLDER
+from lab.reference.report_links import with_links
 from lab.systems.interface.known_loss_texts import remedies_text, versions_text
 from lab.systems.interface.known_losses import KnownLoss
 from lab.systems.registry import product_named
@@ -26,7 +27,7 @@ def updated_chapters() -> dict[Path, str]:
     tables = {FOLDER / "settings.md": _modes_table(), FOLDER / "search-details.md": _situations_table()}
     for name in ENTRIES:
         if losses := [loss for loss in product_named(name).known_losses() if not loss.is_defect]:
-            tables[FOLDER.parent / f"{name}.md"] = _losses_table(losses)
+            tables[FOLDER.parent / f"{name}.md"] = with_links(_losses_table(losses), name)
     return {path: _with_table(path, table) for path, table in tables.items()} | updated_drill_pages()
 
 

@@ -49,6 +49,9 @@ class MarkdownHelp(click.HelpFormatter):
 
     def write_dl(self, rows: Iterable[tuple[str, str]], col_max: int = 30, col_spacing: int = 2) -> None:
         """Add a table of terms and their meanings, and a line that names the common options among them."""
+        if self._heading == "Events":  # they have a page of their own
+            self.blocks.append("The help also lists [the events](events.md#all-events).")
+            return
         rows = list(rows)
         if own_rows := [row for row in rows if row not in self._common_options]:
             self.blocks.append(_meanings_table(self._heading.lower().removesuffix("s"), own_rows))

@@ -1,19 +1,19 @@
 """The page of the known defects, and their totals for the README."""
 
-import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Final
 
 from checkers.text.formatting import many
 from lab.commands.defect_runs.defects import defects_by_system, selected_defects
+from lab.reference.report_links import with_links
 from lab.reference.table import Section, Table, code
 from lab.systems.interface.known_loss_texts import effect_sentence, range_text, remedies_text, versions_text
 from lab.systems.interface.known_losses import Category, KnownLoss
 from lab.systems.interface.reproductions import ControlKind, Fix, LostMessages
 
 _MEANINGS: Final = {
-    Category.FOUND: "The lab found it, and we know no public report. No vendor has confirmed it.",
+    Category.FOUND: "The lab found it, and we found no public report up to August 2026. No vendor has confirmed it.",
     Category.REDISCOVERED: "The lab found it, but the vendor had already fixed it.",
     Category.REPRODUCED: "Others have reported it publicly.",
     Category.PITFALL: "The vendor probably intends this behaviour (model-labelled). Not counted as a defect.",
@@ -31,18 +31,6 @@ changes are in `benches/planted_bugs/changes`. Several defects have
 [a report for RocketMQ's maintainers](../../examples/rocketmq-reports/README.md)."""
 _HEADINGS: Final = {True: "messages are lost", False: "other defects"}
 _SEARCH: Final = {True: "`lab search` has found it.", False: "`lab search` has not found it.", None: ""}
-_REPOSITORIES: Final = {
-    "nats": "nats-io/nats-server",
-    "rocketmq": "apache/rocketmq",
-    "dledger": "openmessaging/dledger",
-    "rabbitmq": "rabbitmq/rabbitmq-server",
-    "ra": "rabbitmq/ra",
-    "valkey": "valkey-io/valkey",
-    "redis": "redis/redis",
-    "kafka": "apache/kafka",
-    "librdkafka": "confluentinc/librdkafka",
-}
-_REPORT: Final = re.compile(rf"(?:\b(?P<project>{'|'.join(_REPOSITORIES)}) )?#(?P<number>\d+)|KAFKA-\d+")
 
 
 def totals() -> Counter[Category]:
@@ -94,9 +82,9 @@ def _entry(system: str, defect: KnownLoss) -> str:
         f"* **Runs:** {_joined(_frequency_text(defect), _SEARCH[defect.found_by_search])}",
         f"* **Control:** {_control_text(defect)}",
         *(_fix_lines(defect.fix) if defect.fix else ()),
-        f"* **Reports:** {_with_links(defect.source, system)}{_draft_link(defect)}",
+        f"* **Reports:** {defect.source}{_draft_link(defect)}",
     ]
-    return "\n".join(lines)
+    return with_links("\n".join(lines), system)
 
 
 def _joined(*sentences: str) -> str:
@@ -150,15 +138,3 @@ def _loss_text(messages: LostMessages) -> str:
 def _draft_link(defect: KnownLoss) -> str:
     """Return the end of the line about reports, with a link from the page to the lab's own report if there is one."""
     return f"; [our report](../../{defect.draft_report}) has not been submitted" if defect.draft_report else ""
-
-
-def _with_links(text: str, system: str) -> str:
-    """Return the text with each number of a report as a link. A bare number is one of the system's own tracker."""
-
-    def link(report: re.Match[str]) -> str:
-        if report["number"] is None:
-            return f"[{report[0]}](https://issues.apache.org/jira/browse/{report[0]})"
-        repository = _REPOSITORIES[report["project"] or system]
-        return f"[{report[0]}](https://github.com/{repository}/issues/{report['number']})"
-
-    return _REPORT.sub(link, text)

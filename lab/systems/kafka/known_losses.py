@@ -48,7 +48,7 @@ KNOWN_LOSSES: Final = (
         seen_in=("4.1.0",),
         affects=BY_DESIGN,
         remedies=(Remedy({"enable.auto.offset.store": "false"}), Remedy(client="java")),
-        source="librdkafka #1122, #2609",
+        source="librdkafka #1122, librdkafka #2609",
     ),
     KnownLoss(
         "what was sent before a group's first commit, with `auto.offset.reset=latest`",
