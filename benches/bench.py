@@ -9,9 +9,11 @@ from pathlib import Path
 from typing import Any, Final
 
 import click
+import msgspec
 
 from benches.figures import Figure, rows, table
-from lab.campaigns.machine import machine
+from benches.machine import machine
+from lab.batch.origin import OriginMeter, render_origins
 from lab.errors import LabError
 
 STDOUT: Final = "-"
@@ -97,15 +99,25 @@ class Bench:
         figures: list[Figure] = []
         with tempfile.TemporaryDirectory(prefix="brokerlab-bench-") as folder:
             session = Session(options, Path(folder), machine())
+            meter = OriginMeter()
             try:
                 for name in only:
                     figures += self.parts[name](session)
             except LabError as error:
                 raise click.ClickException(str(error)) from None
-        written = {"machine": session.machine, "figures": rows(figures), "notes": session.notes, **session.details}
+        origin = meter.origin()
+        written = {
+            "origin": msgspec.to_builtins(origin),
+            "machine": session.machine,
+            "figures": rows(figures),
+            "notes": session.notes,
+            **session.details,
+        }
         text = json.dumps(written, indent=1, ensure_ascii=False) + "\n"
         if out == STDOUT:
             sys.stdout.write(text)
+            session.say(render_origins([origin]))
             return
         Path(out).write_text(text, encoding="utf-8")
-        click.echo("\n".join([table(figures), *(f"note: {note}" for note in session.notes), f"written to {out}"]))
+        notes = (f"note: {note}" for note in session.notes)
+        click.echo("\n".join([table(figures), *notes, render_origins([origin]), f"written to {out}"]))

@@ -20,6 +20,7 @@ from benches.planted_bugs.builds import prepared_version
 from benches.planted_bugs.lab_process import running_lab
 from benches.planted_bugs.subjects import SUBJECTS, Kind, Subject
 from checkers.safe_files import replace_file
+from lab.batch.origin import Origin, OriginMeter
 from lab.batch.real_search.examined_run import Category
 from lab.batch.real_search.search_runs import SearchRun
 from lab.batch.result_file import END, code_digest, has_runs_of_other_code
@@ -53,6 +54,7 @@ class Score(msgspec.Struct, kw_only=True):
     stalls: list[FailedRun] = []
     other_findings: list[FailedRun] = []
     branches: dict[str, Branches] = {}  # by area of the code, if the search has measured them
+    origin: Origin | None = None  # of the call in which the search ended
 
     def add_miss(self, run: SearchRun, accepted_defects: Sequence[str]) -> None:
         """Record a run that did not hit the searched bug, unless it passed.
@@ -162,11 +164,13 @@ class Search:
         log = self.folder / "output.txt"
         is_probed = self.subject.kind is Kind.COVERAGE
         version = str(self._probed_build().folder) if is_probed else prepared_version(self.subject)
+        meter = OriginMeter()
         with running_lab(self.arguments(version), log) as process:
             while process.returncode is None:
                 with contextlib.suppress(subprocess.TimeoutExpired):
                     process.wait(POLL_INTERVAL_S)
                 if (score := self._final_score()) is not None:
+                    score.origin = meter.origin()
                     return score
         raise SetupError(f"lab search ended early with the exit code {process.returncode}; see {log}")
 

@@ -8,6 +8,7 @@ from benches.java_coverage.reports import render_branches
 from benches.planted_bugs.searches import FailedRun, Score, Search
 from benches.planted_bugs.subjects import SUBJECTS, Kind
 from checkers.text.formatting import many
+from lab.batch.origin import render_origins
 from lab.batch.real_search.result_text import render_span
 
 
@@ -54,7 +55,7 @@ def render_scores(searches: Sequence[Search]) -> str:
 
 
 def _summary_lines(scores: Mapping[Search, Score]) -> list[str]:
-    """Return a bullet for each kind of server, and a warning if the scores come from different versions of the lab."""
+    """Return a bullet for each kind, a warning if the lab's code differs between the scores, and their origin."""
     lines = []
     for kind in Kind:
         of_kind = {search: score for search, score in scores.items() if search.subject.kind is kind}
@@ -63,6 +64,8 @@ def _summary_lines(scores: Mapping[Search, Score]) -> list[str]:
             lines.append(f"* {kind.word}: {summary}")
     if len({score.code for score in scores.values()}) > 1:
         lines.append("* The lab's code has changed between these searches.")
+    if scores:
+        lines += ["", render_origins(score.origin for score in scores.values())]
     return lines
 
 

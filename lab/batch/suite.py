@@ -34,6 +34,7 @@ from lab.batch.executors import (
     unchanged,
 )
 from lab.batch.forking_executor import ForkingExecutor
+from lab.batch.origin import Origin, OriginMeter, present_origin
 from lab.batch.result_file import ResultFile
 from lab.batch.suite_cells import INVALID, Cell, CellRun, expected_demand, next_run
 from lab.batch.suite_table import render_outcome
@@ -246,6 +247,7 @@ class _Running:
     cell: Cell
     seed: int
     rate: int
+    origin: Callable[[], Origin] = present_origin  # is called when the run has ended
     had_company: bool = False
     ended_phases: set[Phase] = field(default_factory=set)
 
@@ -276,6 +278,7 @@ class _Running:
             fingerprint=self.cell.fingerprint,
             had_company=self.had_company,
             cluster=self.cell.cluster,
+            origin=self.origin(),
         )
 
 
@@ -306,6 +309,7 @@ def carry_out_suite(
             while len(running) < executor.slots and (
                 run := _next(cells, results, repeat, running.values(), admission, in_turns=in_turns)
             ):
+                run.origin = _origin_source(executor)
                 running[_started(executor, plan_of_cell, run)] = run
             for run in running.values():
                 run.had_company |= len(running) > 1 and run.is_under_load and not isinstance(executor, DaskExecutor)
@@ -326,6 +330,13 @@ def carry_out_suite(
             elif describe is not None and time.monotonic() >= shown_s + every_s:
                 show.progress(progress([run.cell for run in running.values()]))
                 shown_s = time.monotonic()
+
+
+def _origin_source(executor: Executor) -> Callable[[], Origin]:
+    """Return what tells the origin of a run that begins now. The load matters only to real runs on this machine."""
+    if isinstance(executor, DaskExecutor):
+        return partial(msgspec.structs.replace, present_origin(), machine="a scheduler's workers")
+    return OriginMeter().origin if isinstance(executor, LocalExecutor) else present_origin
 
 
 @contextmanager

@@ -12,6 +12,7 @@ from checkers.results.reasons import SentenceKind
 from checkers.results.remarks import Figure, Remark, RemarkKind
 from checkers.results.verdict import Validity
 from lab.batch.admission import Demand
+from lab.batch.origin import Origin
 from lab.finished_runs.expectation import are_expected, contradict
 from lab.finished_runs.outcome import Outcome
 from lab.plans.judge_table import LOST
@@ -80,6 +81,7 @@ class CellRun(msgspec.Struct, frozen=True, kw_only=True):
     fingerprint: str = ""
     had_company: bool = False  # other runs of the table went on on its machine before its load had ended
     cluster: str = ""  # that of its cell
+    origin: Origin | None = None
 
     @property
     def key(self) -> tuple[str, str]:

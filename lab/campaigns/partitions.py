@@ -16,6 +16,7 @@ import click
 import msgspec
 
 from checkers.text.tables import render_markdown
+from lab.batch.origin import Origin, render_origins
 from lab.batch.partitions.matrix import render_course
 from lab.batch.partitions.measured_cut import cut_of, with_cut
 from lab.batch.partitions.screen import brief_text, linearizable_word
@@ -67,16 +68,13 @@ class Run(msgspec.Struct, kw_only=True):
     brief: str = ""
     linearizable: str = ""
     lasted_s: float | None = None
-    load_average: float | None = None
     known_defects: list[str] = []
 
 
 class Call(msgspec.Struct, kw_only=True):
     """What is kept of the JSON of one `lab run partitions`."""
 
-    commit: str
-    machine: str
-    date: str
+    origins: list[Origin] = []
     took_s: int
     cells: list[Run]
 
@@ -92,7 +90,7 @@ def calls_in(folder: Path) -> list[Call]:
 
 
 def _judged_again(cell: Mapping[str, Any], folder: str) -> Run:
-    """Return one run of a cell in the JSON of a matrix. Only its worst run has a load average."""
+    """Return one run of a cell in the JSON of a matrix."""
     report_again(Path(folder))
     outcome = with_cut(replace(read_outcome(RunDir(Path(folder)).verdict), folder=folder))
     cut = cut_of(outcome)
@@ -103,7 +101,6 @@ def _judged_again(cell: Mapping[str, Any], folder: str) -> Run:
         brief=brief_text(outcome),
         linearizable=linearizable_word(outcome),
         lasted_s=round(cut.lasted_s, 1) if cut else None,
-        load_average=round(cell["load_average"], 1) if folder == cell["folder"] else None,
         known_defects=list(outcome.known_losses),
     )
 
@@ -112,10 +109,11 @@ def render_tables(calls: Mapping[str, Sequence[Call]]) -> dict[str, str]:
     """Return the two tables of the chapter as Markdown, by the names of their places."""
     names = [name for name in COLUMNS if calls.get(name)]
     cells = [(f"`{cut}`", *(_cell_text(cut, calls[name]) for name in names)) for cut in ROWS]
-    origins = [(COLUMNS[name][0], f"`{COLUMNS[name][1]}`", *_origin(calls[name])) for name in names]
+    columns = [(COLUMNS[name][0], f"`{COLUMNS[name][1]}`", _minutes(calls[name])) for name in names]
+    origins = (origin for name in names for call in calls[name] for origin in call.origins or [Origin()])
     return {
         "cells": render_markdown(("cut", *(COLUMNS[name][0] for name in names)), cells),
-        "origins": render_markdown(("column", "options", "minutes", "load average", "commit", "machine"), origins),
+        "origins": f"{render_markdown(('column', 'options', 'minutes'), columns)}\n\n{render_origins(origins)}",
     }
 
 
@@ -126,14 +124,8 @@ def _cell_text(cut: str, calls: Sequence[Call]) -> str:
     return "; ".join(dict.fromkeys(forms.get(run.verdict, "? {}").format(run.brief) for run in runs)) or "–"
 
 
-def _origin(calls: Sequence[Call]) -> tuple[str, str, str, str]:
-    loads = [run.load_average for call in calls for run in call.cells if run.load_average is not None]
-    return (
-        " + ".join(f"{call.took_s / 60:.0f}" for call in calls),
-        f"{min(loads):.0f}–{max(loads):.0f}" if loads else "",
-        ", ".join(dict.fromkeys(call.commit for call in calls)),
-        "; ".join(dict.fromkeys(call.machine for call in calls)),
-    )
+def _minutes(calls: Sequence[Call]) -> str:
+    return " + ".join(f"{call.took_s / 60:.0f}" for call in calls)
 
 
 def with_tables(chapter: str, tables: Mapping[str, str]) -> str:

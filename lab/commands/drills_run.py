@@ -13,7 +13,7 @@ from checkers.text.escaping import markdown_cell
 from lab.assessment.trials.costs import plan_demand
 from lab.batch.drills.catalogue import ENGLISH, Drill, drills_named
 from lab.batch.drills.figures import FILE, Column, figures_of, store_column
-from lab.batch.drills.rendering import column_title, render_figures, render_table
+from lab.batch.drills.rendering import column_title, origin_lines, render_figures, render_table
 from lab.batch.suite import Execution, Suite, TableRuns
 from lab.batch.suite_cells import Cell, CellRun, worst_run
 from lab.batch.suite_table import Labels, Table, build_table, render_outcome, write_page
@@ -121,19 +121,21 @@ class _DrillSuite:
         The tested system is one column of that table, and each drill is a cell with the measurements (`figures`) of its
         worst run. The text is the Markdown if `as_markdown`, and else a summary with the file's path.
         """
-        outcomes = self._worst_outcome_by_drill(runs)
-        self._column.figures.update({name: figures_of(outcome) for name, outcome in outcomes.items() if outcome.ran})
+        worst = self._worst_run_by_drill(runs)
+        self._column.figures.update(
+            {name: figures_of(run.outcome, run.origin) for name, run in worst.items() if run.outcome.ran}
+        )
         table = build_table(
             self._cells, runs.of, self._replay_command, simulated=self._options.simulated, render=_outcome_text
         )
         markdown, page = _write_results(table, self._column, out)  # `page`: the HTML file's path
         # `refused`: this machine could not start some run.
-        code = table_exit_code(table, refused=not all(outcome.ran for outcome in outcomes.values()))
+        code = table_exit_code(table, refused=not all(run.outcome.ran for run in worst.values()))
         return code, markdown if as_markdown else render_result(table, page, f"table: {page.with_suffix('.md')}")
 
-    def _worst_outcome_by_drill(self, runs: TableRuns) -> dict[str, Outcome]:
-        """Return the outcome of the worst run of each drill (a cell of the table) that has any runs."""
-        return {cell.scenario: worst_run(runs.of(cell)).outcome for cell in self._cells if runs.of(cell)}
+    def _worst_run_by_drill(self, runs: TableRuns) -> dict[str, CellRun]:
+        """Return the worst run of each drill (a cell of the table) that has any runs."""
+        return {cell.scenario: worst_run(runs.of(cell)) for cell in self._cells if runs.of(cell)}
 
     def _resume_key(self, repeat: int | None) -> Suite:
         """Return what must be unchanged for an interrupted command to be resumed.
@@ -162,6 +164,7 @@ def _write_results(run_table: Table, new_figures: Column, out: Path) -> tuple[st
     try:
         figures_of_all_systems = store_column(out / FILE, new_figures)
         markdown = render_table(figures_of_all_systems)
+        markdown += "".join(f"\n\n{line}" for line in origin_lines(figures_of_all_systems))
         if footnotes := run_table.footnotes.markdown():
             markdown += f"\n\nOn the column {markdown_cell(column_title(new_figures))}:\n\n{footnotes}"
         page = write_page(run_table, out, PAGE_LABELS)

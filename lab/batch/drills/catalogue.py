@@ -8,6 +8,7 @@ from typing import Final
 
 import msgspec
 
+from lab.batch.origin import OriginPhrases
 from lab.errors import PlanError
 from lab.plans.shipped_plans import SHIPPED, SUFFIX
 from lab.plans.synonyms import nearest
@@ -81,6 +82,7 @@ class Phrases(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     lost: str
     nothing_lost: str
     duplicates: str
+    origin: OriginPhrases = OriginPhrases()
 
 
 class Catalogue(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

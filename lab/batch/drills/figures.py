@@ -11,6 +11,7 @@ from checkers.facts.group_outages import GroupOutage, avoided_group_outages
 from checkers.results.summary import Interval
 from checkers.safe_files import read_regular, replace_file
 from lab.batch.drills.catalogue import FOLDER
+from lab.batch.origin import Origin
 from lab.finished_runs.outcome import SURVIVAL, Outcome
 
 FILE: Final = "drills.json"
@@ -35,6 +36,7 @@ class Figures(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     failover_s: float | None = None  # until another broker was seen to lead
     slave_reads: int = 0  # the messages that consumers got from a slave while its master was dead
     consumer_stall_s: Interval | None = None  # the longest one
+    origin: Origin | None = None
 
 
 class Column(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -46,7 +48,7 @@ class Column(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     figures: dict[str, Figures]
 
 
-def figures_of(outcome: Outcome) -> Figures:
+def figures_of(outcome: Outcome, origin: Origin | None = None) -> Figures:
     """Extract from a run's outcome the numbers that the table of failure drills shows."""
     avoided = []  # outages of one broker group, during which producers used the others
     for fault in outcome.faults:
@@ -66,6 +68,7 @@ def figures_of(outcome: Outcome) -> Figures:
         failover_s=max((fault.failover_s for fault in outcome.faults if fault.failover_s is not None), default=None),
         slave_reads=sum(fault.follower_reads for fault in outcome.faults),
         consumer_stall_s=outcome.longest_standstill_s or outcome.consumer_rto_s,
+        origin=origin,
     )
 
 

@@ -10,6 +10,7 @@ from checkers.text.escaping import markdown_cell
 from checkers.text.tables import render_markdown
 from lab.batch.drills.catalogue import ENGLISH, Drill, Extra, Phrases, catalogue
 from lab.batch.drills.figures import Column, Figures
+from lab.batch.origin import render_origins
 from lab.batch.suite_cells import VALID
 
 TERMINAL_WIDTH: Final = 80
@@ -106,6 +107,14 @@ def column_title(column: Column, language: str = ENGLISH) -> str:
     return phrases.simulated if column.simulated else phrases.own_nodes
 
 
+def origin_lines(columns: Sequence[Column], language: str = ENGLISH) -> Iterator[str]:
+    """Yield a line for each column with figures, which says where they come from."""
+    phrases = catalogue().phrases[language]
+    for column in (column for column in columns if column.figures):
+        origins = render_origins((figures.origin for figures in column.figures.values()), phrases.origin)
+        yield f"{column_title(column, language)}{phrases.colon}{origins}"
+
+
 def render_table(columns: Sequence[Column], language: str = ENGLISH) -> str:
     """Return the Markdown table of all drills that have figures in one of the columns."""
     phrases = catalogue().phrases[language]
@@ -123,8 +132,8 @@ def render_table(columns: Sequence[Column], language: str = ENGLISH) -> str:
 
 def render_sections(columns: Sequence[Column], language: str) -> str:
     """Return a Markdown section for each drill: its question as the heading, its command, its answer, its results
-    on each system (`columns`), and the advice."""
-    paragraphs = []
+    on each system (`columns`), and the advice. The origin of the results comes first."""
+    paragraphs = [*origin_lines(columns, language)]
     for drill in catalogue().drills:
         texts = drill.texts[language]
         results = [f"* {markdown_cell(_result_line(drill, column, language))}" for column in columns]
@@ -141,7 +150,7 @@ def _result_line(drill: Drill, column: Column, language: str) -> str:
 
 def render_list(drills: Sequence[Drill], columns: Sequence[Column], language: str) -> str:
     """Render the failure drills for a terminal: each one's question, command, answer and results on each system
-    (`columns`). A general paragraph follows."""
+    (`columns`). Their origin and a general paragraph follow."""
     lines = []
     for drill in drills:
         texts = drill.texts[language]
@@ -151,6 +160,8 @@ def render_list(drills: Sequence[Drill], columns: Sequence[Column], language: st
         for column in columns:
             lines += _wrapped(_result_line(drill, column, language), language, f"{INDENT}- ")
         lines.append("")
+    for line in origin_lines(columns, language):
+        lines += [*_wrapped(line, language, ""), ""]
     return "\n".join(lines + _wrapped(catalogue().phrases[language].introduction, language, ""))
 
 

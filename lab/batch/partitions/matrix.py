@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from checkers.results.fault_course import FaultCourse
 from lab.batch.attempts import plan_digest
 from lab.batch.executors import Examine
+from lab.batch.origin import Origin
 from lab.batch.partitions.cases import Case
 from lab.batch.partitions.measured_cut import with_cut
 from lab.batch.suite import Execution, TableRuns
@@ -42,6 +43,7 @@ class Matrix:
     notes: Sequence[str] = ()
     took_s: float = 0.0
     is_interrupted: bool = False
+    origins: Sequence[Origin] = ()  # of all runs
 
     @property
     def verdicts(self) -> list[str]:
@@ -125,6 +127,7 @@ def run_matrix(
         notes,
         time.monotonic() - began_s,
         runs.interrupted,
+        [run.origin for run in runs.ended if run.origin],
     )
 
 

@@ -1,6 +1,5 @@
 """Reads from a run's history which links its partition has cut, for how long, and who took over meanwhile."""
 
-import os
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -14,8 +13,7 @@ from lab.finished_runs.outcome import Outcome
 from lab.recording.rundir import RunDir
 
 CUT: Final = "cut"
-LOAD_AVERAGE: Final = "load_average"
-"""The keys in `Outcome.examined`."""
+"""The key in `Outcome.examined`."""
 LEADING_LABELS: Final = ("master", "leader")
 
 
@@ -39,13 +37,12 @@ class Cut(msgspec.Struct, frozen=True):
 
 
 def with_cut(outcome: Outcome) -> Outcome:
-    """Return the outcome with the `Cut` of its run, and with the machine's load average of the last minute."""
+    """Return the outcome with the `Cut` of its run."""
     if outcome.folder is None or not outcome.ran:
         return outcome
     history = RunDir(Path(outcome.folder)).history
     cut = cut_in(list(read_events(history))) if history.exists() else None
-    examined = {CUT: msgspec.to_builtins(cut), LOAD_AVERAGE: None if outcome.simulated else os.getloadavg()[0]}
-    return replace(outcome, examined=outcome.examined | examined)
+    return replace(outcome, examined=outcome.examined | {CUT: msgspec.to_builtins(cut)})
 
 
 def cut_of(outcome: Outcome) -> Cut | None:

@@ -2,26 +2,22 @@
 
 import csv
 import io
-import os
-import platform
 from collections.abc import Callable, Sequence
-from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
 import msgspec
-import psutil
 from markupsafe import Markup
 
 from checkers.safe_files import replace_file
 from checkers.text.escaping import spreadsheet_cell
+from lab.batch.origin import render_origins
 from lab.batch.partitions.drawing import LEGEND, render_cut
 from lab.batch.partitions.matrix import Matrix, course_of, render_course
-from lab.batch.partitions.measured_cut import LOAD_AVERAGE, cut_of
+from lab.batch.partitions.measured_cut import cut_of
 from lab.batch.partitions.screen import MAJORITY, answer, linearizable_word, overview
 from lab.batch.suite_table import Labels, write_page
 from lab.finished_runs.outcome import Outcome
-from lab.version import commit
 
 
 def write_files(
@@ -40,7 +36,8 @@ def write_files(
             texts = (Markup('<div class="soft">{}</div>').format(line) for line in lines if line)
             pictures[key] = render_cut(cut) + Markup().join(texts)
     rows, legend = overview(matrix)
-    values = {"answer": answer(matrix), "overview": rows, "notes": [*legend, *matrix.notes, _origin(matrix)]}
+    notes = [*legend, *matrix.notes, render_origins(matrix.origins)]
+    values = {"answer": answer(matrix), "overview": rows, "notes": notes}
     labels = Labels(title, "cut", command, page.name, LEGEND, template="batch/partitions/page.html.j2")
     write_page(matrix.table, page.parent, labels, pictures, values)
     replace_file(page.with_suffix(".json"), render_json(matrix, title, command).encode())
@@ -58,22 +55,6 @@ def _explanations(outcome: Outcome) -> list[str]:
     return lines
 
 
-def _load_averages(matrix: Matrix) -> list[float]:
-    return [load for outcome in matrix.outcomes.values() if (load := outcome.examined.get(LOAD_AVERAGE)) is not None]
-
-
-def _machine() -> str:
-    return (
-        f"{os.cpu_count()} CPUs, {psutil.virtual_memory().total / 1e9:.0f} GB, {platform.system()} {platform.release()}"
-    )
-
-
-def _origin(matrix: Matrix) -> str:
-    loads = _load_averages(matrix)
-    load = f", at load averages of {min(loads):.1f} to {max(loads):.1f}" if loads else ""
-    return f"Measured with commit {commit()} of brokerlab, from a machine with {_machine()}{load}."
-
-
 def cell_json(cut: str, column: str, outcome: Outcome) -> dict[str, Any]:
     """Return a cell with the outcome of its worst run as JSON values."""
     course, measured = course_of(outcome), cut_of(outcome)
@@ -87,7 +68,6 @@ def cell_json(cut: str, column: str, outcome: Outcome) -> dict[str, Any]:
         "majority_unused": course and course.left_majority_unused,
         "linearizable": linearizable_word(outcome),
         "lasted_s": measured and round(measured.lasted_s, 1),
-        "load_average": outcome.examined.get(LOAD_AVERAGE),
         "folder": outcome.folder,
         "known_defects": list(outcome.known_losses),
         "course": course and course.to_json(),
@@ -105,9 +85,7 @@ def render_json(matrix: Matrix, title: str, command: str) -> str:
         "title": title,
         "conclusion": " ".join(answer(matrix)),
         "command": command,
-        "commit": commit(),
-        "machine": _machine(),
-        "date": datetime.now(UTC).date().isoformat(),
+        "origins": matrix.origins,
         "took_s": round(matrix.took_s),
         "simulated": matrix.table.simulated,
         "cells": [

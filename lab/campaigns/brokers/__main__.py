@@ -1,15 +1,14 @@
 """`make brokers`: assesses each cluster that has no result yet, and then writes the page."""
 
-import os
 import sys
 import time
 from collections.abc import Callable
-from datetime import UTC, datetime
 from pathlib import Path
 
 import click
 
 from lab.assessment.assess import assess
+from lab.batch.origin import OriginMeter
 from lab.campaigns.brokers.clusters import CLUSTERS
 from lab.campaigns.brokers.column import Column, column_of, read_columns, with_repeated_cells, write_columns
 from lab.campaigns.brokers.page import page
@@ -114,18 +113,14 @@ def _assessed(name: str, out: Path, jobs: int | None, events: tuple[str, ...] = 
     Raises LabError, and KeyboardInterrupt after Ctrl-C.
     """
     cluster = CLUSTERS[name]
-    load_before = os.getloadavg()[0]
+    meter = OriginMeter()
     plan = cluster.write_plan(out / f"{name}.toml")
     began = time.monotonic()
     advice = cluster.is_shipped and not events
     assessment = assess(plan, only=events, advice=advice, zones=cluster.zones, latency=False, jobs=jobs, out=out)
     wall_s = round(time.monotonic() - began, 1)
     pace = f"{jobs} at a time" if jobs else "as many at a time as fitted"
-    circumstances = (
-        f"The runs ended on {datetime.now(UTC):%Y-%m-%d}, on {os.cpu_count()} CPUs, {pace}; "
-        f"the load average before them was {load_before:.1f}."
-    )
-    return column_of(assessment, circumstances, wall_s)
+    return column_of(assessment, f"The runs went on {pace}.", wall_s, meter.origin())
 
 
 if __name__ == "__main__":

@@ -11,6 +11,7 @@ from checkers.text.formatting import sentence
 from lab.assessment.conclusions.table import Result, Table, row_result
 from lab.assessment.rendering import phrases, steps
 from lab.assessment.result import AdviceStep, Assessment, Candidate, Goal, Row, Worse
+from lab.batch.origin import Origin
 from lab.campaigns.brokers.older_columns import add_typed_values
 from lab.campaigns.forecast_fit import Fit, fit_of
 
@@ -48,7 +49,7 @@ class Column:
     """The assessment of one cluster. Its mappings have the names of events as their keys."""
 
     version: str
-    conditions: str  # sentences about the cluster, the load, the date and the machine
+    conditions: str  # sentences about the cluster, its load, and the number of parallel runs
     as_shipped: Mapping[str, Cell]  # without the lab's advice; also of a recommended cluster
     with_advice: Mapping[str, Cell]  # empty if the lab advises nothing
     advice: Sequence[tuple[str, str]]  # each setting with its value, and the vendor's view of it
@@ -60,10 +61,13 @@ class Column:
     wall_s: float | None = None  # None unless one call has made all runs
     is_older: bool = False  # measured by release 0.3.0
     repeated: Sequence[str] = ()  # the events whose cells in `as_shipped` are newer than all others
+    origins: Sequence[Origin] = ()  # of the assessment, and then of each repetition
 
 
-def column_of(assessment: Assessment, circumstances: str, wall_s: float | None = None) -> Column:
-    """Return the column for the assessment of one cluster. `circumstances` says when and where it was made."""
+def column_of(
+    assessment: Assessment, circumstances: str, wall_s: float | None = None, origin: Origin | None = None
+) -> Column:
+    """Return the column for the assessment of one cluster. `circumstances` says how its runs were made."""
     (candidate,) = assessment.candidates
     unhelped = Table(candidate.rows).unhelped
     return Column(
@@ -78,6 +82,7 @@ def column_of(assessment: Assessment, circumstances: str, wall_s: float | None =
         [event for event, each in candidate.worsenings.items() if each.kind is Worse.FAILED_CHECK],
         [_step(candidate, step) for step in candidate.steps],
         None if any(row.is_resumed for row in candidate.rows) else wall_s,
+        origins=[origin] if origin else [],
     )
 
 
@@ -89,6 +94,7 @@ def with_repeated_cells(column: Column, newer: Column) -> Column:
         conditions=f"{column.conditions} Repeated without the advice: {events}. {newer.conditions}",
         as_shipped={**column.as_shipped, **newer.as_shipped},
         repeated=sorted({*column.repeated, *newer.as_shipped}),
+        origins=[*(column.origins or [Origin()]), *newer.origins],
     )
 
 

@@ -1,11 +1,14 @@
 """Renders the page from the columns of the assessed clusters."""
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from typing import Final
 
 from checkers.text.tables import render_markdown
 from lab.assessment.rendering.steps import LABELS
 from lab.assessment.result import Result
+from lab.batch.origin import Origin, render_origins
 from lab.campaigns.brokers.clusters import CLUSTERS, ClusterColumn
 from lab.campaigns.brokers.column import Cell, Column
 from lab.campaigns.brokers.stalls import EVENTS, Stall, Stalls
@@ -28,7 +31,8 @@ OLDER: Final = (
 )
 LEGEND: Final = (
     "In the next tables, ✓ means no loss, and that the settings rule one out. ~ means no loss without such a promise, "
-    "and a dash that the event was not run. The guide explains [the other results](../assess.md#the-table)."
+    "and a dash that the event was not run. The guide explains [the other results](../assess.md#the-table). "
+    "A number in parentheses refers to [what the vendor announces](#the-clusters-and-what-their-manuals-announce)."
 )
 STALLS: Final = (
     "These are the longest stalls in runs that had the machine to themselves. They depend on the clients' timeouts, "
@@ -44,8 +48,8 @@ and Kafka's client is librdkafka. With the advice, [only some events](../assess.
 step that concerns it. The advice can lengthen stalls: with an fsync for each message, a slow disk may stop all sends.
 RocketMQ's pairs also need [a shorter connect timeout](../rocketmq.md#producers), which the measured advice lacks.
 
-The runs for the verdicts shared their machine, so this page shows none of their stalls. `brokers.json`, beside this
-page, has the date, machine, load and assumptions of each assessment, and the cause of each loss."""
+The runs for the verdicts share their machine, so this page shows none of their stalls. `brokers.json`, beside this
+page, has the origin and the assumptions of each assessment, and the cause of each loss."""
 REPEATED: Final = "In *With the advice*, {events} are not comparable with the other tables: their faults differ."
 UNMEASURED: Final = "These events were not measured: {events}."
 OLDER_MARK: Final = "(brokerlab 0.3.0)"
@@ -63,6 +67,7 @@ def page(columns: Mapping[str, Column], stalls: Mapping[str, Stalls] | None = No
 def _blocks(columns: Mapping[str, Column], stalls: Mapping[str, Stalls]) -> Iterator[str]:
     assessed = [(cluster, columns[name]) for name, cluster in CLUSTERS.items() if name in columns]
     yield HEAD
+    yield render_origins(origin for _, column in assessed for origin in column.origins or [Origin()])
     if missing := [cluster.title for name, cluster in CLUSTERS.items() if name not in columns]:
         yield f"Not assessed: {'; '.join(missing)}."
     if older := [cluster.title for cluster, column in assessed if column.is_older]:
@@ -71,15 +76,16 @@ def _blocks(columns: Mapping[str, Column], stalls: Mapping[str, Stalls]) -> Iter
     head = ("broker", "as shipped", "as the vendor recommends", "the lab's advice", "with the advice")
     yield render_markdown(head, [_overview(name, columns) for name in shipped])
     yield LEGEND
-    yield from _verdicts("As shipped", _cells_of(shipped, columns))
+    footnotes = _announcements((each for name in shipped for each in _with_recommended(name)), columns)
+    yield from _verdicts("As shipped", _cells_of(shipped, columns, footnotes))
     recommended = (CLUSTERS[name].recommended for name in shipped)
-    yield from _verdicts("As the vendor recommends", _cells_of(recommended, columns))
+    yield from _verdicts("As the vendor recommends", _cells_of(recommended, columns, footnotes))
     advised = {_label(cluster, column): column.with_advice for cluster, column in assessed if column.with_advice}
     yield from _verdicts("With the advice", advised)
     yield from _stalls(stalls)
     yield "## The clusters, and what their manuals announce"
     for name in shipped:
-        yield from _broker(name, columns)
+        yield from _broker(name, columns, footnotes)
     yield from ("## Method", METHOD)
     if unmeasured := _unmeasured_events(columns.values()):
         yield UNMEASURED.format(events=_quoted(unmeasured))
@@ -100,8 +106,21 @@ def _label(cluster: ClusterColumn, column: Column) -> str:
     return f"{cluster.title} {OLDER_MARK}" if column.is_older else cluster.title
 
 
-def _cells_of(names: Iterable[str], columns: Mapping[str, Column]) -> dict[str, Cells]:
-    return {_label(CLUSTERS[name], columns[name]): columns[name].as_shipped for name in names if name in columns}
+def _cells_of(names: Iterable[str], columns: Mapping[str, Column], footnotes: Sequence[str]) -> dict[str, Cells]:
+    """Return the cells without the advice by the titles of their clusters. Each loss gets its footnote's number."""
+
+    def numbered(name: str, event: str, cell: Cell) -> Cell:
+        if not cell.lost:
+            return cell
+        return replace(cell, result=f"{cell.result} ({footnotes.index(_announcement(name, event)) + 1})")
+
+    return {
+        _label(CLUSTERS[name], columns[name]): {
+            event: numbered(name, event, cell) for event, cell in columns[name].as_shipped.items()
+        }
+        for name in names
+        if name in columns
+    }
 
 
 def _verdicts(heading: str, columns: Mapping[str, Cells]) -> Iterator[str]:
@@ -130,8 +149,8 @@ def _stalls(stalls: Mapping[str, Stalls]) -> Iterator[str]:
         for name, cluster in CLUSTERS.items()
         if name in stalls
     ]
-    occasions = sorted({f"{measured.date} with {measured.cpus} CPUs" for measured in stalls.values()})
-    yield from (render_markdown(head, rows), f"{STALLS} {STALLS_COMMAND} measured them on {', '.join(occasions)}.")
+    origins = render_origins(measured.origin for measured in stalls.values())
+    yield from (render_markdown(head, rows), f"{STALLS} {STALLS_COMMAND} measures them.", origins)
 
 
 def _figures(stall: Stall | None) -> tuple[str, str]:
@@ -186,32 +205,32 @@ def _quoted(names: Iterable[str]) -> str:
 
 
 def _findings(cells: Cells) -> str:
-    """Return a line for each result but "no loss", with its events, so that an undecided run is never hidden."""
-    others = {event: cell for event, cell in cells.items() if not cell.kind.is_survived}
-    results = {event: "✗ loses messages" if cell.lost else cell.result for event, cell in others.items()}
-    lines = [f"{result}: {events}" for result, events in _events_by_text(results)]
-    return "<br>".join([*lines, f"no loss in {len(cells) - len(others)} of {len(cells)} events"])
+    """Return a line for each result, with the number of its events, so that an undecided run is never hidden."""
+    others = [cell for cell in cells.values() if not cell.kind.is_survived]
+    counts = Counter("✗ loses messages" if cell.lost else cell.result for cell in others)
+    lines = [f"{result}: {count}" for result, count in counts.items()]
+    return "<br>".join([*lines, f"no loss: {len(cells) - len(others)} of {len(cells)} events"])
 
 
-def _broker(name: str, columns: Mapping[str, Column]) -> Iterator[str]:
-    """Describe a shipped cluster with its recommended one, and say which of their losses the vendor announces."""
+def _announcement(name: str, event: str) -> str:
+    """Return what the vendor's manual says about the loss of a cluster in an event."""
+    return CLUSTERS[name].announcements.get(event, NOT_ANNOUNCED)
+
+
+def _announcements(names: Iterable[str], columns: Mapping[str, Column]) -> list[str]:
+    """Return the distinct texts about the losses of these clusters without the advice."""
+    cells = ((name, *each) for name in names if name in columns for each in columns[name].as_shipped.items())
+    return list(dict.fromkeys(_announcement(name, event) for name, event, cell in cells if cell.lost))
+
+
+def _with_recommended(name: str) -> list[str]:
+    return list(dict.fromkeys((name, CLUSTERS[name].recommended or name)))
+
+
+def _broker(name: str, columns: Mapping[str, Column], footnotes: Sequence[str]) -> Iterator[str]:
+    """Describe a shipped cluster with its recommended one, and give the footnotes of their losses."""
     shipped = CLUSTERS[name]
-    clusters = {each: CLUSTERS[each] for each in (name, shipped.recommended or name)}
-    backgrounds = "\n".join(cluster.background for cluster in clusters.values())
+    backgrounds = "\n".join(CLUSTERS[each].background for each in _with_recommended(name))
     yield f"**[{shipped.title}](../{shipped.chapter}).**\n{backgrounds}"
-    events_by_text: dict[str, dict[str, None]] = {}
-    for each, cluster in clusters.items():
-        cells = columns[each].as_shipped if each in columns else {}
-        for event in (event for event, cell in cells.items() if cell.lost):
-            text = cluster.announcements.get(event, NOT_ANNOUNCED)
-            is_announced_only_as_shipped = text == NOT_ANNOUNCED and event in shipped.announcements
-            label = f"`{event}` as recommended" if is_announced_only_as_shipped else f"`{event}`"
-            events_by_text.setdefault(text, {})[label] = None
-    if events_by_text:
-        yield "\n".join(f"* {', '.join(events)}: {text}" for text, events in events_by_text.items())
-
-
-def _events_by_text(texts: Mapping[str, str]) -> Iterable[tuple[str, str]]:
-    """Return each distinct text that is not empty, with the names of the events that have it."""
-    distinct = dict.fromkeys(filter(None, texts.values()))
-    return [(text, _quoted(event for event in texts if texts[event] == text)) for text in distinct]
+    if texts := _announcements(_with_recommended(name), columns):
+        yield "\n".join(f"* ({number}) {text}" for number, text in enumerate(footnotes, 1) if text in texts)

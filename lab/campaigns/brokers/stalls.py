@@ -1,11 +1,8 @@
 """Measures how long clients stall when a leader fails. A stall says something about a broker only on a quiet machine,
 so these runs are apart from those of the verdicts, and have their own file beside the page."""
 
-import os
-import time
 from collections.abc import Mapping
 from dataclasses import dataclass
-from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final
 
@@ -15,14 +12,11 @@ from checkers.safe_files import replace_file
 from lab.assessment.assess import assess
 from lab.assessment.rendering import phrases
 from lab.assessment.result import INVALID, VALID, Row
-from lab.batch.machine_load import machine_load
+from lab.batch.origin import Origin, OriginMeter
 from lab.campaigns.brokers.clusters import CLUSTERS
 from lab.errors import SetupError
 
 EVENTS: Final = ("kill-leader", "isolate-leader")
-MOST_OTHER_CPUS: Final = 0.3
-"""The machine is quiet if other programs keep at most so many CPUs busy."""
-_SAMPLE_S: Final = 3.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,27 +34,27 @@ class Stalls:
     """The stalls of one cluster. An event whose run gave no usable figure is missing in `by_event`."""
 
     version: str
-    date: str
-    cpus: int
+    origin: Origin
     by_event: Mapping[str, Stall]
 
 
 def measure_stalls(name: str, out: Path) -> Stalls:
     """Run the events on one of `CLUSTERS`, one run at a time, in the folder `out`.
 
-    Raises SetupError if the machine is busy before or after the runs, and whatever `assess` raises.
+    Raises SetupError if the machine was busy during the runs, and whatever `assess` raises.
     """
     cluster = CLUSTERS[name]
     plan = cluster.write_plan(out / f"{name}.toml")
-    _require_quiet_machine("before")
+    meter = OriginMeter()
     # An earlier call may have left runs because the machine was busy, so none is reused.
     assessment = assess(
         plan, only=EVENTS, advice=False, zones=cluster.zones, latency=False, jobs=1, fresh=True, out=out
     )
-    _require_quiet_machine("after")
+    if not (origin := meter.origin()).is_quiet:
+        raise SetupError(f"other processes used {origin.other_cpus} CPUs during the runs; stalls need a quiet machine")
     (candidate,) = assessment.candidates
     by_event = {row.event: _stall(row) for row in candidate.rows if _has_usable_figures(row)}
-    return Stalls(candidate.version, f"{datetime.now(UTC):%Y-%m-%d}", os.cpu_count() or 1, by_event)
+    return Stalls(candidate.version, origin, by_event)
 
 
 def _has_usable_figures(row: Row) -> bool:
@@ -74,21 +68,13 @@ def _stall(row: Row) -> Stall:
     return Stall(producers, consumers, bool(row.lost), row.needs_promotion)
 
 
-def _require_quiet_machine(when: str) -> None:
-    if (busy := busy_cpus()) > MOST_OTHER_CPUS:
-        raise SetupError(f"other programs used {busy:.1f} CPUs {when} the runs; stalls need a quiet machine")
-
-
-def busy_cpus() -> float:
-    """Return how many CPUs are busy on average during the next seconds."""
-    used_before = machine_load().budgets["machine"].used_s
-    time.sleep(_SAMPLE_S)
-    return (machine_load().budgets["machine"].used_s - used_before) / _SAMPLE_S
-
-
 def read_stalls(path: Path) -> dict[str, Stalls]:
     """Return the stalls of a file by the names of their clusters, without those of other versions than the page's."""
-    stored = msgspec.json.decode(path.read_bytes(), type=dict[str, Stalls]) if path.exists() else {}
+    rows = msgspec.json.decode(path.read_bytes()) if path.exists() else {}
+    for row in rows.values():
+        if "origin" not in row:  # stored by a release up to 0.9.0
+            row["origin"] = Origin(date=row["date"], machine=f"{row['cpus']} CPUs", is_quiet=True)
+    stored = msgspec.convert(rows, dict[str, Stalls])
     versions = {name: cluster.version for name, cluster in CLUSTERS.items()}
     return {name: stalls for name, stalls in stored.items() if stalls.version == versions.get(name)}
 

@@ -8,8 +8,7 @@ import click
 
 from lab.campaigns.compared.cells import read_cells
 from lab.campaigns.compared.page import page, result_text
-from lab.campaigns.compared.results import read_machine, read_results, run_cell, write_results
-from lab.campaigns.machine import machine
+from lab.campaigns.compared.results import read_results, run_cell, write_results
 from lab.errors import ExitCode, LabError
 
 RESULTS: Final = Path("docs/measured/compared.json")
@@ -58,9 +57,6 @@ def _compare(
     order = {cell.name: number for number, cell in enumerate(comparison.cells)}
     finished = set() if repeat_all else {(result.cell, result.turn) for result in results if result.ran}
     missing_runs = [(cell, turn) for cell in cells for turn in range(runs) if (cell.name, turn) not in finished]
-    facts = (
-        machine() if missing_runs else read_machine(results_file)
-    )  # without new runs, the page keeps the machine of the stored results
     for number, (cell, turn) in enumerate(missing_runs, 1):
         click.echo(f"{number} of {len(missing_runs)}: {cell.name}, run {turn + 1}", err=True)
         try:
@@ -76,9 +72,9 @@ def _compare(
         )
         results = [result for result in results if (result.cell, result.turn) != (cell.name, turn)] + [result]
         results.sort(key=lambda result: (order.get(result.cell, len(order)), result.turn))
-        write_results(results_file, results, facts)
-        path.write_text(page(comparison, results, facts), encoding="utf-8")
-    path.write_text(page(comparison, results, facts), encoding="utf-8")
+        write_results(results_file, results)
+        path.write_text(page(comparison, results), encoding="utf-8")
+    path.write_text(page(comparison, results), encoding="utf-8")
     click.echo(f"{sum(result.ran for result in results)} runs in {results_file}, shown in {path}")
     if not all(result.ran for result in results):
         sys.exit(ExitCode.SETUP_FAILED)

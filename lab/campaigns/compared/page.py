@@ -8,6 +8,7 @@ from checkers.declarations.words import Words
 from checkers.report.terminal import loss_text, recovery_text
 from checkers.results.summary import RecoveryState, outage_text
 from checkers.text.tables import render_markdown
+from lab.batch.origin import render_origins
 from lab.campaigns.compared.cells import Cell, ComparisonTable
 from lab.campaigns.compared.results import Result
 
@@ -38,9 +39,11 @@ USAGE: Final = """## Run it again
 | `--list` | prints the commands and runs nothing |
 """
 NOTHING: Final = "not run yet"
+IN_ORIGIN: Final = frozenset({"brokerlab", "commit", "kernel"})
+"""The versions of a run that its origin names already."""
 
 
-def page(comparison: ComparisonTable, results: Sequence[Result], machine: Mapping[str, object]) -> str:
+def page(comparison: ComparisonTable, results: Sequence[Result]) -> str:
     """Render the page. Below each table are the reasons for verdicts other than valid."""
     names = {cell.name for cell in comparison.cells}
     shown_results = [result for result in results if result.cell in names]
@@ -54,9 +57,7 @@ def page(comparison: ComparisonTable, results: Sequence[Result], machine: Mappin
         ]
         parts.append(_reasons(cells, shown_results))
     return "\n".join(
-        part
-        for part in (*parts, _facts(shown_results, len(comparison.cells), machine), USAGE, _commands(comparison))
-        if part
+        part for part in (*parts, _facts(shown_results, len(comparison.cells)), USAGE, _commands(comparison)) if part
     )
 
 
@@ -87,32 +88,18 @@ def rto_text(row: Mapping[str, Any] | None) -> str:
     return f"all {row['rto'][0]:.1f} s of the fault, {recovery}"
 
 
-def _facts(results: Sequence[Result], cells: int, machine: Mapping[str, object]) -> str:
+def _facts(results: Sequence[Result], cells: int) -> str:
     ran = [result for result in results if result.ran]
     if not ran:
         return "Nothing has been run yet.\n"
-    loads = [result.load for result in ran]
-    keys = sorted({key for result in ran for key in result.versions})
-    versions = ", ".join(f"{key} {_join_distinct(result.versions.get(key) for result in ran)}" for key in keys)
-    machine_text = ", ".join(f"{key.replace('_', ' ')} {value}" for key, value in machine.items() if key not in keys)
-    has_slow_times = any(result.rto is not None and result.load > _cores(machine) for result in ran)
+    keys = sorted({key for result in ran for key in result.versions} - IN_ORIGIN)
     facts = {
-        "runs": f"{len(ran)}, of {len({result.cell for result in ran})} of {cells} cells, "
-        f"{min(result.began for result in ran)} to "
-        f"{max(result.began for result in ran)} UTC",
+        "runs": f"{len(ran)}, of {len({result.cell for result in ran})} of {cells} cells",
         "seeds": _join_distinct(str(result.seed) for result in ran),
-        "commit": _join_distinct(result.commit for result in ran),
-        "versions": versions,
-        "machine": machine_text,
-        "load average before each run": f"{min(loads):g} to {max(loads):g}"
-        + (" (a busy machine: take times as upper bounds)" if has_slow_times else ""),
+        "versions": ", ".join(f"{key} {_join_distinct(result.versions.get(key) for result in ran)}" for key in keys),
     }
-    return "## Measured on\n\n" + "\n".join(f"- {key}: {value}" for key, value in facts.items()) + "\n"
-
-
-def _cores(machine: Mapping[str, object]) -> float:
-    cores = machine.get("cpus")
-    return float(cores) if isinstance(cores, int) else 1.0
+    lines = "\n".join(f"- {key}: {value}" for key, value in facts.items())
+    return f"## Measured on\n\n{render_origins(result.origin for result in ran)}\n\n{lines}\n"
 
 
 def _table(comparison: ComparisonTable, cells: Sequence[Cell], results: Sequence[Result]) -> str:

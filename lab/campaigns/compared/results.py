@@ -4,21 +4,23 @@ import json
 import os
 import time
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict, dataclass, replace
-from datetime import UTC, datetime
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
+import msgspec
+
 from checkers.results.fault_row import FaultRow
 from checkers.results.verdict import Verdict
+from lab.batch.origin import Origin, OriginMeter
 from lab.batch.process import run
 from lab.campaigns.compared.cells import ROOT, Cell
+from lab.campaigns.older_origins import older_origin
 from lab.commands.run_and_judge import plan_of
 from lab.errors import LabError
 from lab.finished_runs.outcome import NOT_RUN
 from lab.finished_runs.settings import stored_plan
 from lab.recording.rundir import RunDir
-from lab.version import commit
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,10 +34,8 @@ class Result:
     why: tuple[str, ...]
     promise: str
     versions: Mapping[str, str]
-    began: str
     took_s: float
-    commit: str
-    load: float  # load average of the machine in the minute before
+    origin: Origin | None = None
     rto: Mapping[str, Any] | None = None
     consumer_rto: Mapping[str, Any] | None = None
     rpo: Mapping[str, Any] | None = None
@@ -51,6 +51,7 @@ def run_cell(cell: Cell, turn: int, out: Path) -> Result:
     """Run a cell with the plan's seed plus `turn`. If it cannot run, the result has the reason."""
     base = plan_of(ROOT / cell.plan, cell.options)
     seed = (base.seed or 0) + turn
+    meter = OriginMeter()
     began = time.monotonic()
     result = Result(
         cell=cell.name,
@@ -60,10 +61,7 @@ def run_cell(cell: Cell, turn: int, out: Path) -> Result:
         why=(),
         promise="",
         versions={},
-        began=datetime.now(UTC).strftime("%Y-%m-%d %H:%M"),
         took_s=0.0,
-        commit=commit(),
-        load=round(os.getloadavg()[0], 1),
     )
     try:
         verdict = run(plan_of(ROOT / cell.plan, replace(cell.options, seed=seed)), out)
@@ -71,7 +69,8 @@ def run_cell(cell: Cell, turn: int, out: Path) -> Result:
         return replace(result, why=(str(error),), took_s=round(time.monotonic() - began, 1))
     assert verdict.folder is not None
     versions = stored_plan(RunDir(Path(verdict.folder))).versions
-    return with_verdict(replace(result, versions=dict(versions), took_s=round(time.monotonic() - began, 1)), verdict)
+    took_s = round(time.monotonic() - began, 1)
+    return with_verdict(replace(result, versions=dict(versions), took_s=took_s, origin=meter.origin()), verdict)
 
 
 def with_verdict(result: Result, verdict: Verdict) -> Result:
@@ -92,26 +91,24 @@ def with_verdict(result: Result, verdict: Verdict) -> Result:
 def read_results(path: Path) -> tuple[Result, ...]:
     """Read all results so far; none if the file does not exist. Raises LabError for a file with other content."""
     try:
-        rows = json.loads(path.read_text(encoding="utf-8"))["results"]
-        return tuple(Result(**{**row, "why": tuple(row["why"])}) for row in rows)
+        stored = json.loads(path.read_text(encoding="utf-8"))
+        return tuple(_result_of(row, stored.get("machine", {})) for row in stored["results"])
     except FileNotFoundError:
         return ()
-    except (OSError, ValueError, KeyError, TypeError) as error:
+    except (OSError, ValueError, KeyError, TypeError, msgspec.ValidationError) as error:
         raise LabError(f"{path} has no results of this comparison ({error}): move it away to start over") from None
 
 
-def read_machine(path: Path) -> Mapping[str, object]:
-    """Read the description of the machine of the stored results; it is empty if there is none."""
-    try:
-        machine = json.loads(path.read_text(encoding="utf-8")).get("machine")
-    except FileNotFoundError:
-        return {}
-    return machine if isinstance(machine, dict) else {}
+def _result_of(row: dict[str, Any], machine: Mapping[str, Any]) -> Result:
+    """Convert a stored result. Only the files of earlier releases have one `machine` for all results."""
+    if "origin" not in row:
+        row = row | {"origin": older_origin(row, machine, row["versions"].get("brokerlab", ""))}
+    return msgspec.convert(row, Result)
 
 
-def write_results(path: Path, results: Sequence[Result], machine: Mapping[str, object]) -> None:
+def write_results(path: Path, results: Sequence[Result]) -> None:
     """Write all results atomically, so that an interrupted comparison loses one run at most."""
     temporary = path.with_name(f".{path.name}.{os.getpid()}")
-    rows = {"machine": dict(machine), "results": [asdict(result) for result in results]}
+    rows = {"results": msgspec.to_builtins(results)}
     temporary.write_text(json.dumps(rows, indent=1, ensure_ascii=False) + "\n", encoding="utf-8")
     temporary.replace(path)

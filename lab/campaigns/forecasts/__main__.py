@@ -7,6 +7,7 @@ from pathlib import Path
 import click
 
 from lab.assessment.chosen_candidates import fetch_servers
+from lab.batch.origin import render_origins
 from lab.batch.suite import Execution
 from lab.batch.termination import sigterm_as_interrupt
 from lab.campaigns.forecasts.deployments import choices_of, systems
@@ -62,6 +63,8 @@ def _compare(draws: Sequence[Draw], out: Path, execution: Execution) -> ExitCode
     with sigterm_as_interrupt():
         comparisons = comparisons_of(draws, out, execution, progress_display())
     click.echo("\n".join(report_lines(comparisons)))
+    if comparisons:
+        click.echo(render_origins(origin for measured in comparisons for origin in measured.origins))
     if missing := len(draws) - len(comparisons):
         click.echo(f"interrupted with {missing} draws to go; the same command without --fresh continues", err=True)
     return exit_code_of(comparisons, is_complete=not missing)

@@ -7,6 +7,7 @@ from enum import StrEnum
 
 from lab.assessment.contradictions import contradiction_text, measured_service
 from lab.assessment.result import Result, Row
+from lab.batch.origin import Origin
 from lab.campaigns.forecasts.draws import Draw, hits_leader, is_safe
 from lab.errors import ExitCode
 from lab.findings.forecast import SERVICE_TEXT, Loss
@@ -30,6 +31,7 @@ class MeasuredDraw:
 
     draw: Draw
     row: Row
+    origins: tuple[Origin | None, ...] = ()  # of its runs
 
     @property
     def contradiction(self) -> str:

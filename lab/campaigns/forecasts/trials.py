@@ -50,7 +50,12 @@ def comparisons_of(draws: Sequence[Draw], out: Path, execution: Execution, show:
     with TableRuns(out / FILE, "forecasts", out / "runs", execution, show, examination) as runs:
         runs.carry_out([trial.event_cell.cell for trial in trials.values()], plan_of, describe=described)
     finished = (trial for trial in trials.values() if not runs.lacks(trial.event_cell.cell))
-    return [MeasuredDraw(trial.draw, trial.candidate.final_row(trial.event_cell, runs)) for trial in finished]
+    return [_measured(trial, runs) for trial in finished]
+
+
+def _measured(trial: _Trial, runs: TableRuns) -> MeasuredDraw:
+    origins = tuple(run.origin for run in runs.of(trial.event_cell.cell))
+    return MeasuredDraw(trial.draw, trial.candidate.final_row(trial.event_cell, runs), origins)
 
 
 def _trial_of(draw: Draw) -> _Trial:

@@ -1,22 +1,20 @@
 """`make libraries`: measures each library and setting without a result, and writes the page after each cluster."""
 
-import os
 import sys
 from collections.abc import Iterable, Sequence
-from datetime import UTC, datetime
 from pathlib import Path
 
 import click
+from msgspec.structs import replace
 
+from lab.batch.origin import OriginMeter
 from lab.campaigns.libraries.building import built_folder
 from lab.campaigns.libraries.catalogue import Case, Library, Setting, read_libraries
 from lab.campaigns.libraries.page import cells_of, page
-from lab.campaigns.libraries.results import Circumstances, Result, read_results, unmeasured, write_results
+from lab.campaigns.libraries.results import Result, read_results, unmeasured, write_results
 from lab.campaigns.libraries.shared_run import measured_together
-from lab.campaigns.machine import machine
 from lab.errors import ExitCode, LabError, PlanError
 from lab.show import Plain
-from lab.version import commit
 
 
 @click.command()
@@ -105,17 +103,17 @@ def _results_of_cluster(cases: Sequence[Case], out: Path) -> list[Result]:
             folders[name] = built_folder(library, out / "programs")
         except LabError as error:
             problems[name] = str(error)
-    began = datetime.now(UTC).strftime("%Y-%m-%d %H:%M")
-    load = round(os.getloadavg()[0], 1)
-    circumstances = Circumstances(began, commit(), load, machine())
+    meter = OriginMeter()
     measured = list[Result]()
     if built := [case for case in cases if case.library.name in folders]:
         try:
-            measured = measured_together(built, folders, circumstances, out, Plain())
+            measured = measured_together(built, folders, out, Plain())
         except LabError as error:
             problems |= dict.fromkeys(folders, str(error))
     failed = [case for case in cases if case.library.name in problems]
-    return measured + [unmeasured(case, circumstances, problems[case.library.name]) for case in failed]
+    results = measured + [unmeasured(case, problems[case.library.name]) for case in failed]
+    origin = meter.origin()
+    return [replace(result, origin=origin) for result in results]
 
 
 if __name__ == "__main__":

@@ -1,9 +1,10 @@
 """Renders the results as docs/measured/libraries.md."""
 
 import tomllib
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
+from lab.batch.origin import render_origins
 from lab.campaigns.libraries.catalogue import Defaults, Library, Setting
 from lab.campaigns.libraries.results import Result
 
@@ -24,6 +25,9 @@ once it is killed. A program that exits is started again. `make libraries` write
 
 Each row is a single run. No loss in it does not prove that a setting is safe, and no consumer is killed here.
 [`lab try`](../../examples/libraries/README.md) tries other faults, and your own program."""
+SHARING: Final = (
+    "[Programs share clusters](../../examples/libraries/measured.toml), and a busy machine lengthens stalls."
+)
 HEAD: Final = """\
 | library | options | sent | lost | skipped | duplicates | stall of sending | stall of handling |
 |---|---|--:|--:|--:|--:|--:|--:|"""
@@ -45,9 +49,10 @@ def page(libraries: Sequence[Library], results: Sequence[Result]) -> str:
     """Return the page. It has a row for each library and setting, also without a result."""
     by_row = {(result.library, result.setting): result for result in results}
     parts = [INTRODUCTION]
+    if origins := [result.origin for result in results if result.counts is not None]:
+        parts.append(f"{render_origins(origins)} {SHARING}")
     for plan in dict.fromkeys(library.plan for library in libraries):
         parts += _section([library for library in libraries if library.plan == plan], by_row)
-    parts += _circumstances([result for result in results if result.counts is not None])
     return "\n\n".join(parts) + "\n"
 
 
@@ -117,26 +122,3 @@ def _remarks(library: Library, results: Results) -> Iterator[str]:
         elif result.exits:
             times = "once" if result.exits == 1 else f"{result.exits} times"
             yield f"**{library.name}, {setting}:** A program exited {times}."
-
-
-def _circumstances(results: Sequence[Result]) -> Iterator[str]:
-    if not results:
-        return
-    runs = [result.circumstances for result in results]
-    loads = [run.load for run in runs]
-    times = [run.began for run in runs]
-    facts = {
-        "command": "`make libraries`; [programs share clusters](../../examples/libraries/measured.toml)",
-        "time": f"{min(times)} to {max(times)} UTC",
-        "commit": _distinct(run.commit for run in runs),
-        "machine": _distinct(
-            f"{run.machine['cpus']} CPUs, {run.machine['memory_gb']} GB, Linux {run.machine['kernel']}" for run in runs
-        ),
-        "load average before each run": f"{min(loads):g} to {max(loads):g}; a busy machine lengthens stalls",
-    }
-    yield "## Measured on"
-    yield "\n".join(f"- {name}: {value}" for name, value in facts.items())
-
-
-def _distinct(texts: Iterable[str]) -> str:
-    return "; ".join(dict.fromkeys(texts))

@@ -2,11 +2,14 @@
 
 from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path
+from typing import Any
 
 import msgspec
 
 from checkers.safe_files import replace_file
+from lab.batch.origin import Origin
 from lab.campaigns.libraries.catalogue import Case, Setting
+from lab.campaigns.older_origins import older_origin
 from lab.errors import LabError
 
 
@@ -19,22 +22,13 @@ class Counts(msgspec.Struct, frozen=True):
     duplicates: int  # the keys that were handled more than once
 
 
-class Circumstances(msgspec.Struct, frozen=True):
-    """When and where a cluster has run."""
-
-    began: str
-    commit: str
-    load: float  # the machine's load average in the minute before
-    machine: dict[str, object]
-
-
 class Result(msgspec.Struct, frozen=True, kw_only=True):
     """One row of the page. Without `counts` it was not measured, and `problem` says why."""
 
     library: str
     version: str
     setting: Setting
-    circumstances: Circumstances
+    origin: Origin | None = None
     counts: Counts | None = None
     problem: str = ""
     sending_stall_s: float | None = None  # None if the program did not resume
@@ -44,16 +38,10 @@ class Result(msgspec.Struct, frozen=True, kw_only=True):
     longest_fault_s: float | None = None  # until its healing was proven, which includes the restart of a node
 
 
-def unmeasured(case: Case, circumstances: Circumstances, problem: str = "") -> Result:
+def unmeasured(case: Case, problem: str = "") -> Result:
     """Return the result of a case without any figure."""
     library = case.library
-    return Result(
-        library=library.name,
-        version=library.version,
-        setting=case.setting,
-        circumstances=circumstances,
-        problem=problem,
-    )
+    return Result(library=library.name, version=library.version, setting=case.setting, problem=problem)
 
 
 def counts_of(
@@ -76,10 +64,14 @@ def counts_of(
 def read_results(path: Path) -> list[Result]:
     """Return the stored results; none if the file does not exist. Raises LabError for a file with other content."""
     try:
-        return msgspec.json.decode(path.read_bytes(), type=list[Result])
+        rows = msgspec.json.decode(path.read_bytes(), type=list[dict[str, Any]])
+        for row in rows:
+            if older := row.get("circumstances"):
+                row["origin"] = older_origin(older, older["machine"])
+        return msgspec.convert(rows, list[Result])
     except FileNotFoundError:
         return []
-    except (OSError, msgspec.MsgspecError) as error:
+    except (OSError, KeyError, TypeError, msgspec.MsgspecError) as error:
         raise LabError(f"{path} has no results of libraries ({error}): move it away to start over") from None
 
 

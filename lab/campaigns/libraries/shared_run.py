@@ -18,7 +18,7 @@ from checkers.programs.handling import handled_counts
 from checkers.programs.judge import fault_findings
 from checkers.programs.standstill import LATE_ANSWER_NS, longest_silence_s
 from lab.campaigns.libraries.catalogue import Case
-from lab.campaigns.libraries.results import Circumstances, Result, counts_of, unmeasured
+from lab.campaigns.libraries.results import Result, counts_of, unmeasured
 from lab.cluster_server.cluster import Cluster
 from lab.cluster_server.trial import Application, checked_trial, with_probe_topic
 from lab.errors import UnprovenError
@@ -55,9 +55,7 @@ class _Shop:
         return any(key in self.consumer.handled_times for key in latest)
 
 
-def measured_together(
-    cases: Sequence[Case], folders: Mapping[str, Path], circumstances: Circumstances, out: Path, show: Show
-) -> list[Result]:
+def measured_together(cases: Sequence[Case], folders: Mapping[str, Path], out: Path, show: Show) -> list[Result]:
     """Return a result for each of these cases, which have one plan. `folders` has the built programs by the name of
     their library. Faults aim at the topic of the first case. Raises LabError if the cluster or a fault fails."""
     first = cases[0]
@@ -70,7 +68,7 @@ def measured_together(
     with cluster:
         cluster.keeps_folder = True
         show.line(f"cluster up: {cluster.folder}")
-        shops = _started_shops(cluster, cases, folders, circumstances)
+        shops = _started_shops(cluster, cases, folders)
         if first.library.creates_topic and not cluster.follow(first.topic):
             raise UnprovenError(f"{first.name} has not created {first.topic}")
         faults = _played_faults(cluster, plan, shops, show)
@@ -86,9 +84,7 @@ def _await(holds: Callable[[], bool], timeout_s: float) -> None:
         time.sleep(POLL_S)
 
 
-def _started_shops(
-    cluster: Cluster, cases: Sequence[Case], folders: Mapping[str, Path], circumstances: Circumstances
-) -> list[_Shop]:
+def _started_shops(cluster: Cluster, cases: Sequence[Case], folders: Mapping[str, Path]) -> list[_Shop]:
     """Start all producers, and then all consumers. Raises UnprovenError if one of them prints no key."""
 
     def spawn(case: Case, *, places: bool, bills: bool) -> Program:
@@ -107,7 +103,7 @@ def _started_shops(
     shops = []
     for case, producer in zip(cases, producers, strict=True):
         consumer = spawn(case, places=False, bills=True) if case.library.bill else producer
-        shops.append(_Shop(case, unmeasured(case, circumstances), producer, consumer))
+        shops.append(_Shop(case, unmeasured(case), producer, consumer))
     _await(lambda: all(shop.consumer.handled_ns for shop in shops), START_S)
     if idle := [shop.case.name for shop in shops if not shop.consumer.handled_ns]:
         raise UnprovenError(f"{', '.join(idle)} handled nothing within {START_S:g} s")

@@ -126,6 +126,7 @@ class _DefectRuns:
                 ending_of(defect, run.outcome),
                 has_timer_slack=by_fingerprint[run.fingerprint].has_timer_slack,
                 is_earlier=self._runs.is_earlier(run),
+                origin=run.origin,
             )
             for run in self._runs.ended
             if run.fingerprint in by_fingerprint

@@ -8,6 +8,7 @@ from enum import StrEnum
 from checkers.text.escaping import clipped
 from checkers.text.formatting import listed, many
 from lab.batch.bisection.release_runs import omission_of
+from lab.batch.origin import Origin, render_origins
 from lab.batch.same_failure import Ending
 from lab.errors import ExitCode
 from lab.finished_runs.outcome import Outcome
@@ -39,6 +40,7 @@ class JudgedRun:
     ending: Ending
     has_timer_slack: bool = False
     is_earlier: bool = False  # an earlier call has carried it out
+    origin: Origin | None = None
 
     @property
     def text(self) -> str:
@@ -114,13 +116,15 @@ def exit_code_of(results: Sequence[DefectResult]) -> ExitCode:
 
 
 def report_lines(results: Sequence[DefectResult]) -> Iterator[str]:
-    """Yield a line for each defect, the last run of each one that does not hold, and the totals."""
+    """Yield a line for each defect, the last run of each one that does not hold, the origin, and the totals."""
     for result in results:
         yield f"{result.defect.id}: {result.standing} ({_runs_text(result)})"
         if result.standing is not Standing.HOLDS and result.open_series:
             last = result.open_series[-1]
             yield f"  the last run {last.text}"
             yield from [f"  {last.outcome.folder}"] if last.outcome.folder else []
+    if origins := [run.origin for result in results for run in (*result.tries, *result.controls) if run.origin]:
+        yield render_origins(origins)
     counts = Counter(result.standing for result in results)
     totals = [f"{counts[standing]} × {standing}" for standing in Standing if counts[standing]]
     yield f"{many(len(results), 'plan')}: {listed(totals)}"

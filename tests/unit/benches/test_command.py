@@ -43,8 +43,9 @@ def test_chosen_parts_are_printed_and_written(bench):
     written = json.loads(Path("out.json").read_text())
     assert [(row["name"], row["met"]) for row in written["figures"]] == [("start", False), ("stop", True)]
     assert (written["machine"], written["notes"]) == ({"cpus": 2}, ["a note"])
+    assert written["origin"]["machine"] in done.stdout
     for words in (["--only", "slow", "--only", "fast"], ["--only", "slow,fast"]):
-        assert run(bench, *words).stdout == done.stdout
+        assert run(bench, *words).stdout.partition("Measured")[0] == done.stdout.partition("Measured")[0]
     assert [row["name"] for row in json.loads(run(bench, "--only", "fast", "--out", "-").stdout)["figures"]] == ["stop"]
     assert run(bench, "--only", "none").exit_code == 2
 

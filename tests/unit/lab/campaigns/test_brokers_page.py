@@ -1,6 +1,7 @@
 """`make brokers` has plans that the lab accepts, continues after an interruption, and hides no missing cluster."""
 
 import json
+import re
 import shutil
 from dataclasses import replace
 from pathlib import Path
@@ -9,6 +10,7 @@ import pytest
 from click.testing import CliRunner
 
 from lab.assessment.result import AdviceStep, Goal
+from lab.batch.origin import Origin
 from lab.campaigns.brokers import __main__ as program
 from lab.campaigns.brokers import stalls
 from lab.campaigns.brokers.clusters import CLUSTERS
@@ -106,17 +108,23 @@ def line_of_page(start):
     return next(line for line in lines if line.startswith(start))
 
 
+def footnote_of(title):
+    number = re.search(r"\((\d+)\)\*\*", line_of_page(f"| {title} |"))[1]
+    return line_of_page(f"* ({number}) ")
+
+
 def test_each_loss_says_whether_the_manual_announces_it():
-    assert "Kafka's manual announces" in line_of_page("* `power-all`:")
-    assert NOT_ANNOUNCED in line_of_page("* `isolate-leader`:")
+    titles = {row.event: row.title for row in advised().rows}
+    assert "Kafka's manual announces" in footnote_of(titles["power-all"])
+    assert NOT_ANNOUNCED in footnote_of(titles["isolate-leader"])
 
 
-def test_the_overview_names_every_event_that_was_not_survived():
+def test_the_overview_counts_every_event_that_was_not_survived():
     _, _, as_shipped, _, _, with_advice, _ = line_of_page("| Kafka (4.4.0)").split("|")
-    assert "loses messages: `isolate-leader`, `power-all`" in as_shipped
-    assert "undecided: `pause-leader`" in as_shipped
-    assert "not tried: `disk-full`" in with_advice
-    assert "no recovery: `kill-leader`" in with_advice
+    assert "loses messages: 2" in as_shipped
+    assert "undecided: 1" in as_shipped
+    assert "not tried: 1" in with_advice
+    assert "no recovery: 1" in with_advice
 
 
 def test_a_cautious_forecast_is_not_counted_as_exactly_right():
@@ -148,7 +156,7 @@ def test_steps_are_shown_and_the_wall_time_is_stored(tmp_path):
     assert "0.3.0" not in text
 
 
-def measure_kafka(tmp_path, monkeypatch, rows, busy_cpus=(0.0, 0.0)):
+def measure_kafka(tmp_path, monkeypatch, rows, *, is_quiet=True):
     """Call the command with --stalls and a canned assessment; return its exit code."""
 
     def assess(plan, only, jobs, fresh, **_):
@@ -156,7 +164,7 @@ def measure_kafka(tmp_path, monkeypatch, rows, busy_cpus=(0.0, 0.0)):
         return assessment(candidate(*rows, version=CLUSTERS["kafka"].version))
 
     monkeypatch.setattr(stalls, "assess", assess)
-    monkeypatch.setattr(stalls, "busy_cpus", iter(busy_cpus).__next__)
+    monkeypatch.setattr(stalls.OriginMeter, "origin", lambda _: Origin(is_quiet=is_quiet))
     return make_brokers(tmp_path, monkeypatch, "--stalls", "--only", "kafka")[0]
 
 
@@ -169,10 +177,16 @@ def test_only_stalls_that_were_measured_alone_are_shown(tmp_path, monkeypatch):
     assert "| Kafka | 9.1–9.3 s | 9.4–9.9 s | 12.2–12.4 s ✗ | 9.4–9.9 s |" in path.read_text()
 
 
-@pytest.mark.parametrize("busy_cpus", [(1.0, 0.0), (0.0, 1.0)])
-def test_stalls_of_a_busy_machine_are_not_stored(tmp_path, monkeypatch, busy_cpus):
-    assert measure_kafka(tmp_path, monkeypatch, (LUCKY, LOSING), busy_cpus) == ExitCode.SETUP_FAILED
+def test_stalls_of_a_busy_machine_are_not_stored(tmp_path, monkeypatch):
+    assert measure_kafka(tmp_path, monkeypatch, (LUCKY, LOSING), is_quiet=False) == ExitCode.SETUP_FAILED
     assert stalls.read_stalls(stalls.stalls_file(tmp_path / "brokers.md")) == {}
+
+
+def test_the_stalls_of_an_earlier_release_keep_their_origin(tmp_path):
+    older = {"version": CLUSTERS["kafka"].version, "date": "2026-12-30", "cpus": 2, "by_event": {}}
+    (tmp_path / "stalls.json").write_text(json.dumps({"kafka": older}))
+    origin = stalls.read_stalls(tmp_path / "stalls.json")["kafka"].origin
+    assert origin == Origin(date="2026-12-30", machine="2 CPUs", is_quiet=True)
 
 
 @pytest.mark.parametrize("flaw", [{"processor_wait_s": 6.2}, {"overload": "12 sends/s"}, {"verdict": "unknown"}])

@@ -12,6 +12,7 @@ from click.testing import CliRunner
 
 import lab.commands.run_and_judge
 from checkers.results.verdict import Validity, Verdict
+from lab.batch.origin import Origin
 from lab.campaigns.compared import __main__ as program
 from lab.campaigns.compared.cells import ROOT, Cell, read_cells
 from lab.campaigns.compared.page import page, rto_text
@@ -28,7 +29,7 @@ from lab.systems.rocketmq.setting_values import settings_of
 COMPARISON = read_cells()
 CELLS = {cell.name: cell for cell in COMPARISON.cells}
 FIRST = COMPARISON.cells[0]
-MACHINE = {"cpus": 2, "kernel": "6.1"}
+ORIGIN = Origin(commit="abc1234", machine="2 CPUs", is_quiet=True)
 
 
 def result(cell: str = FIRST.name, **changed: Any) -> Result:
@@ -40,10 +41,8 @@ def result(cell: str = FIRST.name, **changed: Any) -> Result:
         why=("all of it was there",),
         promise="SEND_OK: a promise",
         versions={"brokerlab": "0.1", "rocketmq": "5.3.3", "python": "3.11", "kernel": "6.1"},
-        began="2026-01-02 03:04",
         took_s=61.0,
-        commit="abc1234",
-        load=0.5,
+        origin=ORIGIN,
         rto={"state": "recovered", "rto": [0.25, 0.5], "gap": 0.3},
         rpo={"rpo_count": [0, 0], "rpo_time": [0.0, 0.0], "lost weaker": 0},
     )
@@ -131,9 +130,8 @@ def test_results_last(tmp_path: Path) -> None:
     path = tmp_path / "compared.json"
     assert read_results(path) == ()
     results = (result(), result(turn=1, seed=8, verdict="unknown", rto=None, rpo=None))
-    write_results(path, results, MACHINE)
+    write_results(path, results)
     assert read_results(path) == results
-    assert json.loads(path.read_text())["machine"] == MACHINE
     for broken in ("[]", '{"results": [{"cell": "x"}]}', "{"):
         path.write_text(broken)
         with pytest.raises(LabError, match="move it away"):
@@ -186,12 +184,10 @@ def test_the_page_shows_systems_side_by_side() -> None:
     results = [
         result(),
         result(turn=1, seed=8),
-        result(
-            "5.3.3/master-slave/kill/python-30s", verdict="invalid", why=("3 messages are gone",), rpo=lost, load=7.25
-        ),
+        result("5.3.3/master-slave/kill/python-30s", verdict="invalid", why=("3 messages are gone",), rpo=lost),
         result("4.9.7/dledger/kill/python-30s", verdict=NOT_RUN, why=("not built",), rto=None, rpo=None),
     ]
-    text = page(COMPARISON, results, MACHINE)
+    text = page(COMPARISON, results)
     row = next(
         line for line in text.splitlines() if line.startswith("| kill -9 of the writer | Python, 30 s | **valid**")
     )
@@ -202,9 +198,9 @@ def test_the_page_shows_systems_side_by_side() -> None:
     assert " | Java, 30 s | " not in text  # nothing of it has been run
     assert "- 5.3.3/master-slave/kill/python-30s (seed 7): invalid: 3 messages are gone" in text
     assert "- 4.9.7/dledger/kill/python-30s (seed 7): not run: not built" in text
-    assert "- versions: brokerlab 0.1, kernel 6.1, python 3.11, rocketmq 5.3.3\n- machine: cpus 2\n" in text
+    assert "- versions: python 3.11, rocketmq 5.3.3\n" in text
     assert "runs: 3, of 2 of 120 cells" in text
-    assert "0.5 to 7.25 (a busy machine: take times as upper bounds)" in text
+    assert "Measured with commit abc1234. Machine: 2 CPUs. Load: quiet." in text
     for cell in COMPARISON.cells:  # its command can be put together from the page
         assert " ".join(cell.parts()) == cell.command()
         assert all(f"| `{part}` |" in text for part in cell.parts())
@@ -212,14 +208,14 @@ def test_the_page_shows_systems_side_by_side() -> None:
 
 def test_a_row_in_which_all_systems_agree_is_only_counted() -> None:
     results = [result(f"{system}/master-slave/kill/python-30s") for system in COMPARISON.systems]
-    text = page(COMPARISON, results, MACHINE)
+    text = page(COMPARISON, results)
     assert "All systems have the result **valid** · 0.25–0.50 s · 0 lost in 1 of the combinations" in text
     assert "| kill -9 of the writer | Python, 30 s |" not in text
 
 
 def test_the_page_of_no_results_says_so() -> None:
     """Nothing is claimed."""
-    text = page(COMPARISON, [], {})
+    text = page(COMPARISON, [])
     assert "Nothing has been run yet." in text
     assert "**valid**" not in text
 
@@ -234,7 +230,6 @@ def test_a_comparison_goes_on_where_it_was(tmp_path: Path, monkeypatch: pytest.M
         return result(cell.name, turn=turn, verdict=fate[cell.name])
 
     monkeypatch.setattr(program, "run_cell", play)
-    monkeypatch.setattr(program, "machine", lambda: MACHINE)
     path = tmp_path / "compared.md"
     words = ["--page", str(path), *(word for name in fate for word in ("--only", name))]
     done = CliRunner().invoke(program.main, words)
@@ -251,14 +246,15 @@ def test_a_comparison_goes_on_where_it_was(tmp_path: Path, monkeypatch: pytest.M
     assert len(read_results(path.with_suffix(".json"))) == 4
 
 
-def test_a_page_that_is_written_anew_keeps_its_machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_page_from_the_results_of_an_earlier_release_has_their_origin(tmp_path: Path) -> None:
     """Where nothing is run, the machine of this moment has measured nothing."""
     path = tmp_path / "compared.md"
-    write_results(path.with_suffix(".json"), [result()], {"cpus": 96})
-    monkeypatch.setattr(program, "machine", lambda: MACHINE)
+    row = msgspec.to_builtins(result()) | {"began": "2026-01-02 03:04", "commit": "abc1234", "load": 0.5}
+    del row["origin"]
+    path.with_suffix(".json").write_text(json.dumps({"machine": {"cpus": 96}, "results": [row]}))
     done = CliRunner().invoke(program.main, ["--page", str(path), "--only", FIRST.name])
     assert done.exit_code == 0, done.output
-    assert "- machine: cpus 96\n" in path.read_text()
+    assert "brokerlab 0.1 (commit abc1234) on 2026-01-02. Machine: 96 CPUs." in path.read_text()
 
 
 def test_an_interrupted_run_ends_the_comparison_and_is_not_kept(
@@ -272,7 +268,6 @@ def test_an_interrupted_run_ends_the_comparison_and_is_not_kept(
         return result(cell.name, interrupted=True)
 
     monkeypatch.setattr(program, "run_cell", play)
-    monkeypatch.setattr(program, "machine", lambda: MACHINE)
     path = tmp_path / "new" / "compared.md"
     done = CliRunner().invoke(program.main, ["--only", "ours/dledger/kill/*", "--page", str(path)])
     assert done.exit_code == ExitCode.SETUP_FAILED

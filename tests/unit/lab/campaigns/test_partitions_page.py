@@ -12,9 +12,7 @@ def test_the_chapter_has_the_stored_tables():
 
 def test_a_repetition_stands_beside_the_first_run():
     def call(verdict, brief):
-        return Call(
-            commit="c", machine="m", date="d", took_s=60, cells=[Run(cut="replication", verdict=verdict, brief=brief)]
-        )
+        return Call(took_s=60, cells=[Run(cut="replication", verdict=verdict, brief=brief)])
 
     tables = render_tables({"nats": [call("invalid", "lost 3"), call("valid", "down"), call("valid", "down")]})
     assert "| `replication` | **✗ lost 3**; down |" in tables["cells"]

@@ -1,4 +1,4 @@
-"""Describes the machine on which figures were measured."""
+"""The details of the machine that a benchmark stores beside the origin of its figures."""
 
 import os
 import platform
