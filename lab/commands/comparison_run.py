@@ -277,4 +277,4 @@ def _with_runs(comparison: Comparison, cells: Sequence[_CheckedCell], execution:
         checked.result([Run(run.seed, run.shown_outcome, runs.is_earlier(run)) for run in runs.of(cell)])
         for cell, checked in checked_of.items()
     ]
-    return replace(comparison, cells=results)
+    return replace(comparison, cells=results, origins=[run.origin for run in runs.ended if run.origin])

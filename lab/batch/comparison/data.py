@@ -6,6 +6,8 @@ import json
 from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
+import msgspec
+
 from checkers.results.linearizability_result import NO, YES
 from checkers.text.escaping import spreadsheet_cell
 from lab.batch.comparison.conclusion import conclusion, standing_of
@@ -43,6 +45,7 @@ def render_json(comparison: Comparison) -> str:
         "conclusion": conclusion(comparison),
         "recommendation": comparison.recommendation or None,
         "command": comparison.command,
+        "origins": msgspec.to_builtins(comparison.origins),
         "fixed_settings": list(comparison.fixed_settings),
         "remarks": [remark.render(None) for remark in notes.remarks],
     }

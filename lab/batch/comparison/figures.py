@@ -16,6 +16,7 @@ from checkers.results.remarks import Remark
 from checkers.results.summary import Interval
 from lab.batch.comparison.guarantee import Guarantee
 from lab.batch.comparison.stored_results import StoredCell
+from lab.batch.origin import Origin
 from lab.batch.suite_cells import INVALID, VALID
 from lab.finished_runs.formatting import NOTHING
 from lab.finished_runs.outcome import LATENCY, RECOVERY, SURVIVAL, Outcome, down_part
@@ -243,6 +244,7 @@ class Comparison:
     has_equal_faults: bool = True  # apart from those that a varied key chooses
     stored_servers: str = ""  # those of the cells' stored results, with their release
     recommendation: str = ""  # the manual's, which does not follow from these runs
+    origins: Sequence[Origin] = ()  # of its runs
 
     @property
     def announced(self) -> set[str]:

@@ -10,6 +10,7 @@ from lab.batch.comparison import table
 from lab.batch.comparison.conclusion import Standing, conclusion, has_vendor_warning, recommendation, standing_of
 from lab.batch.comparison.data import render_csv, render_json
 from lab.batch.comparison.figures import CellResult, Comparison, Figure
+from lab.batch.origin import render_origins
 from lab.errors import SetupError
 from lab.finished_runs.html_pages import render_page
 from lab.finished_runs.index_page import write_index
@@ -34,6 +35,7 @@ def write_files(comparison: Comparison, page: Path) -> None:
         colours=[_colour(comparison, cell) for cell in comparison.cells],
         axis_ends={figure: end for figure, end in axis_ends.items() if end},
         relative=partial(os.path.relpath, start=page.parent),
+        origin=render_origins(comparison.origins),
         stem=page.stem,
     )
     try:

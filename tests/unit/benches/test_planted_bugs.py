@@ -138,6 +138,8 @@ def test_a_search_continues_after_an_interruption_and_stops_at_the_harm(tmp_path
     assert (score.runs, score.found.after_s) == (2, 130)
     assert search.stored_score() == score
     (search.folder / "score.json").unlink()
+    assert score.origin.machine
+    score.origin = None  # a call that runs nothing has not observed the machine
     assert carry_out(search) == score  # without a further step
 
 
