@@ -41,8 +41,8 @@ class Stretch(NamedTuple):
 
 def refuse_unreachable_gates(plan: Plan) -> None:
     """Raise PlanError if a gate cannot be met although the load waits for it as long as it may. A plan that
-    expects an unknown verdict needs no gate."""
-    if plan.judge.expect == "unknown":
+    expects the verdict unknown or invalid needs no gate."""
+    if plan.judge.expect in ("unknown", "invalid"):
         return
     for stretch in _short_stretches(plan):
         if stretch.may_grow:

@@ -101,5 +101,6 @@ def test_such_a_gate_is_refused_beside_other_needs_and_in_batches(typed, has_com
     assert ("Try:" in refused.output) is has_command
 
 
-def test_a_plan_that_expects_an_unknown_verdict_may_miss_its_gates():
-    refuse_unreachable_gates(build_plan({**SLOW, "judge": {"expect": "unknown", "gates": {"send_ok": 1e6}}}, "plan"))
+@pytest.mark.parametrize("expect", ["unknown", "invalid"])
+def test_a_plan_that_expects_an_unknown_verdict_or_any_violation_may_miss_its_gates(expect):
+    refuse_unreachable_gates(build_plan({**SLOW, "judge": {"expect": expect, "gates": {"send_ok": 1e6}}}, "plan"))
