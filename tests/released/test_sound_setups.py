@@ -3,7 +3,6 @@
 import pytest
 
 from checkers.judging.judgement import judge
-from checkers.results.verdict import Validity
 from tests.released.programs import typed
 from tests.simulated import SMALL, simulate
 from tests.unit.checkers.check_scripts import Script
@@ -71,39 +70,37 @@ def test_a_sound_setup_is_valid(name, tmp_path):
 
 
 CONTROLLERS = (
-    "run controller groups.broker-a.flush=SYNC_FLUSH claims="
+    "run controller groups.broker-a.flush=SYNC_FLUSH not_applicable.C7=undumped claims="
     '{"abilities":{"reads_committed":true,"acknowledgements_name_node":true},"successor":"in-sync","leader_synced":true}'
 )
 FAILOVER = "inject kill broker-a-0; c9 sends y: failed; heal kill"
-# The check and the history of set-ups that no simulation has.
+ONE_OUT_OF_SYNC = 'status all end=100 broker-a-2.end=5 broker-a-0.out_of_sync=["broker-a-2"]'
+# The histories of set-ups that no simulation has, up to their final read.
 HISTORIES = {
     "a controller's master that refuses sends without its slaves": (
-        "acknowledgement-levels-hold",
-        (
-            f"{CONTROLLERS}; c0 sends a: SEND_OK at 0 ack=replicated; inject kill broker-a-1 broker-a-2; "
-            "c0 sends x: failed; heal kill; c0 sends b: SEND_OK at 1 ack=replicated; drain: a@0 b@1"
-        ),
+        f"{CONTROLLERS}; c0 sends a: SEND_OK at 0 ack=replicated; inject kill broker-a-1 broker-a-2; "
+        "c0 sends x: failed; heal kill; c0 sends b: SEND_OK at 1 ack=replicated"
     ),
     "a failover that takes back only what nobody has read": (
-        "no-dirty-reads",
-        (
-            f"{CONTROLLERS}; c0 sends a: SEND_OK at 0; c1 sends x: unknown; c2 reads from 0: a@0; {FAILOVER}; "
-            "broker-a-1 leads term 2; c0 sends b: SEND_OK at 1; drain: a@0 b@1"
-        ),
+        f"{CONTROLLERS}; c0 sends a: SEND_OK at 0; c1 sends x: unknown; c2 reads from 0: a@0; {FAILOVER}; "
+        "broker-a-1 leads term 2; c0 sends b: SEND_OK at 1"
     ),
     "a system file's failover that takes back a read": (
-        "no-dirty-reads",
-        (
-            f"run declared; c0 sends a: SEND_OK at 0; c1 sends x: unknown; c2 reads from 0: a@0 x@1; {FAILOVER}; "
-            "c0 sends b: SEND_OK at 1; drain: a@0 b@1"
-        ),
+        f"run declared; c0 sends a: SEND_OK at 0; c1 sends x: unknown; c2 reads from 0: a@0 x@1; {FAILOVER}; "
+        "c0 sends b: SEND_OK at 1"
     ),
     "a failover by controllers": (
-        "progress-with-quorum",
-        (
-            f"{CONTROLLERS} system=rocketmq; load until 5 s; status all; inject kill broker-a-0; "
-            "load until 15 s: failed; broker-a-1 leads term 2; load until 30 s; heal kill; load until 45 s; drain"
-        ),
+        f"{CONTROLLERS} system=rocketmq; load until 5 s; status all; inject kill broker-a-0; "
+        "load until 15 s: failed; broker-a-1 leads term 2; load until 30 s; heal kill; load until 45 s"
+    ),
+    "a slow recovery of a system file that names no time for it": (
+        "run declared not_applicable.C15=unsaid; load until 5 s; inject kill broker-a-0; heal kill; "
+        "load until 30 s: failed; load until 45 s"
+    ),
+    "an election of a replica that is in sync": (
+        "run declared declared.successor=in-sync groups.broker-a.elects=in-sync; "
+        f"load until 8 s, each second {ONE_OUT_OF_SYNC}; inject pause broker-a-0; load until 9 s: failed; "
+        "status broker-a-1: leader term=2 end=100; load until 12 s; heal pause; load until 15 s"
     ),
 }
 
@@ -111,11 +108,12 @@ HISTORIES = {
 @pytest.mark.slow
 @pytest.mark.parametrize("name", HISTORIES)
 def test_a_sound_history_is_valid(name, tmp_path):
-    check, history = HISTORIES[name]
-    script = Script(tmp_path, check)
-    script.do(history)
-    record = judge(script.events(), tmp_path).record(check)
-    assert record.valid is Validity.VALID, record.anomalies
+    script = Script(tmp_path, "")
+    script.do(HISTORIES[name])
+    acknowledged = [event for event in script.events() if (event.f, event.type) == ("send", "ok")]
+    script.do("drain: " + " ".join(f"{event.value}@{event.offset}" for event in acknowledged))
+    summary = judge(script.events(), tmp_path).summary
+    assert summary.verdict == "valid", summary.why
 
 
 @pytest.mark.parametrize(
@@ -133,12 +131,13 @@ def test_sound_consumers_pass_in_any_groups(handled, memberships):
 
 
 @pytest.mark.slow
-def test_comments_on_their_own_lines_pass_an_audit(tmp_path):
+@pytest.mark.parametrize("more", ["", "dLedgerGroup=shop\n"], ids=["alone", "beside a needless spelling"])
+def test_comments_on_their_own_lines_pass_an_audit(more, tmp_path):
     for number in range(3):
         (tmp_path / f"n{number}.conf").write_text(
             "# one of three\N{NO-BREAK SPACE}members // see the wiki\nbrokerName=shop\nflushDiskType = SYNC_FLUSH\n"
             "enableDLegerCommitLog=true\ndLegerGroup=shop\ndLegerPeers=n0-a:40911;n1-b:40911;n2-c:40911\n"
-            f"dLegerSelfId=n{number}\nnamesrvAddr=ns1:9876;ns2:9876\nstorePathRootDir=/srv//store\n"
+            f"dLegerSelfId=n{number}\nnamesrvAddr=ns1:9876;ns2:9876\nstorePathRootDir=/srv//store\n{more}"
         )
     done = typed("lab", "audit", str(tmp_path), "--version", "4.9.7")
     assert done.code == 0, done

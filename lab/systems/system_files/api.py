@@ -179,7 +179,8 @@ class Promise:
     says otherwise."""
     stall_s: float | None = None
     """The longest time without service that the system's timers explain; by default `election_s`. A longer downtime
-    makes a run invalid if the needed nodes worked and reached each other. Without both, it is only a figure."""
+    makes a run invalid if the needed nodes worked and reached each other. Without both, a downtime after a
+    fault is only a figure."""
     successor: str = ""
     """Who may become the next leader: a replica that has all that a "majority" has, one that is "in-sync", or "any".
     By default that is "majority" if `copies` is a majority of the replicas, and else "any"."""
