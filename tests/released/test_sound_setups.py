@@ -99,8 +99,8 @@ HISTORIES = {
     ),
     "an election of a replica that is in sync": (
         "run declared declared.successor=in-sync groups.broker-a.elects=in-sync; "
-        f"load until 8 s, each second {ONE_OUT_OF_SYNC}; inject pause broker-a-0; load until 9 s: failed; "
-        "status broker-a-1: leader term=2 end=100; load until 12 s; heal pause; load until 15 s"
+        f"status all end=100 broker-a-2.end=5; load until 8 s, each second {ONE_OUT_OF_SYNC}; inject pause broker-a-0; "
+        "load until 9 s: failed; status broker-a-1: leader term=2 end=100; load until 12 s; heal pause; load until 15 s"
     ),
 }
 
