@@ -30,7 +30,8 @@ SLACK_NS: Final = 5_000_000_000
 """An outage may outlast its timer by so much, for connecting and for sends that were under way."""
 ROUTE_POLL: Final = "route poll"
 ANSWER_CHARS: Final = 80
-_SENDER_AND_CODE: Final = re.compile(r"^\S+: (?:info|fail): (?:[A-Z_]+: )?")
+_SENDER_AND_CODE: Final = re.compile(r"^(?:.*; )?\S+: (?:info|fail): (?:[A-Z_]+: )?")
+"""What precedes the error of a send's last attempt."""
 
 
 class ElectionDelays:

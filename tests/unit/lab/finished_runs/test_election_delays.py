@@ -95,7 +95,7 @@ def test_an_older_recording_gets_its_time_for_rerouting(system, successor, rerou
 @pytest.mark.slow
 @pytest.mark.parametrize(("routing", "names"), [("as-java", ["route poll"]), ("pinned", None)])
 def test_producers_that_keep_their_route_prolong_the_outage(routing, names, tmp_path):
-    load = {**SMALL["load"], "rate": 15, "route_poll": "10s", "routing": routing}
+    load = {**SMALL["load"], "rate": 15, "route_poll": "10s", "routing": routing, "retries": 2}
     fault = {"kind": "kill:leader", "at": "3s", "for": "12s"}
     verdict = simulate({**SMALL, "time_limit": "20s", "load": load, "fault": [fault]}, tmp_path).verdict
     course = verdict.fault_rows[0].course
