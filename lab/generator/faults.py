@@ -38,6 +38,8 @@ def fault_schedule(plan: Plan, seed: int, *, adds_causes: bool = True) -> tuple[
     earlier: dict[str, FaultPlan] = {}
     listed = [fault for number in range(len(plan.fault)) for fault in written_fault(plan, number, earlier)]
     drawn = drawn_faults(plan, seed)
+    if plan.nemesis.skip_missed and plan.judge.bounds:  # it needs no causes for a verdict, and they may exceed a bound
+        adds_causes = False
     return tuple(sorted(with_causes(listed, drawn) if adds_causes else [*listed, *drawn], key=lambda one: one.at_ns))
 
 

@@ -56,6 +56,24 @@ TABLES_AND_FAULTS = {
     "a cut between a client and a follower": ({}, [fault("partition:[[client-1],[follower]]", 3, 8)]),
     "an election while a client is cut off": ({}, [fault("partition:isolate-client", 3, 8), KILL]),
     "random faults of the leader": ({"nemesis": {"faults": ["pause:leader", "kill:leader"]}}, []),
+    "a bound that fits the drawn length of a fault, under bursts": (
+        PAIR
+        | load(rate=8, burst_every="1s")
+        | {"time_limit": "30s", "nemesis": {"faults": ["pause:master"]}, "judge": {"bounds": {"rto_s": 6.5}}},
+        [],
+    ),
+    "a bound beside a fault that is skipped": (
+        {
+            "nemesis": {"faults": ["pause:follower", "kill:one,when=behind,within=2s"], "skip_missed": True},
+            "judge": {"bounds": {"rto_s": 2}},
+            "time_limit": "24s",
+        },
+        [],
+    ),
+    "a random fault that waits for an election": (
+        {"time_limit": "24s", "nemesis": {"faults": ["kill:leader", "pause:one,when=elected"], "skip_missed": True}},
+        [],
+    ),
     "random halves": ({"nemesis": {"faults": ["partition:halves"]}}, []),
     "an election with a follower that lags": ({}, [fault("pause:follower", 2, 4), fault("kill:leader", 6, 4)]),
 }

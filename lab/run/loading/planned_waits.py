@@ -116,9 +116,17 @@ class PlannedWaits:
         load = self._load
         passed_ns = load.clock.now() - injected_ns
         is_sending = not (load.pool.is_idle() or load.clock.stopped.is_set())
-        if is_sending and passed_ns < load.gate_waits.attempts_ns(ENOUGH_ATTEMPTS):
+        if is_sending and passed_ns < self._enough_attempts_ns():
             with self._waiting(Awaited.ATTEMPTS, fault_id):
                 await load.gate_waits.await_attempts(load.clock, passed_ns)
+
+    def _enough_attempts_ns(self) -> int:
+        """Return the length from which a fault is not lengthened. A longer fault may exceed a bound, so a plan with
+        bounds gets no margin."""
+        gate_waits = self._load.gate_waits
+        if self._plan.judge.bounds:
+            return int(1e9 * gate_waits.gates.attempts_per_fault / self._plan.load.rate)
+        return gate_waits.attempts_ns(ENOUGH_ATTEMPTS)
 
     async def _await_failover(self, fault: FaultPlan, injection: Record, injected_ns: int) -> None:
         """Wait until other nodes lead in place of those that a fault has hit, and have acknowledged some sends.
