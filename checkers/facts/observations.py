@@ -58,6 +58,7 @@ class Status:
     disk_used: float | None = None  # the share of the disk that holds its store
     dropped_slaves: int = 0  # of a master: how many running slaves its controllers do not list as in sync
     dropped_nodes: tuple[str, ...] = ()  # of any leader: the replicas that are known to be out of sync
+    in_sync_nodes: tuple[str, ...] = ()  # of a master: its connected slaves, except any that are out of sync
 
     @property
     def leads(self) -> bool:
@@ -291,24 +292,28 @@ def _parse_master_slave_status(history: History, event: Event) -> Status | None:
     if status is None or not status.answered:
         return status
     epoch = event.value.get("epoch")
-    peers = _dropped_peers(event.value.get("slaves"))
-    addresses = history.meta.addresses.items() if peers else ()
+    dropped = _marked_peers(event.value.get("slaves"), "dropped")
     return replace(
         status,
         role="follower" if status.role == "slave" else "leader",
         serving=event.value.get("state") == "serving",
         term=as_integer(epoch.get("number")) if isinstance(epoch, Mapping) else None,
-        dropped_slaves=len(peers),
-        dropped_nodes=tuple(sorted({node for address, node in addresses if address.rpartition(":")[0] in peers})),
+        dropped_slaves=len(dropped),
+        dropped_nodes=_nodes_at(history, dropped),
+        in_sync_nodes=_nodes_at(history, _marked_peers(event.value.get("slaves"), "connected")),
     )
 
 
-def _dropped_peers(slaves: Any) -> list[Any]:
-    """Return the address of each slave that a master's status lists outside the in-sync set; none if the list is
-    malformed."""
+def _marked_peers(slaves: Any, mark: str) -> list[Any]:
+    """Return the address of each slave that has this mark in a master's status; none if the list is malformed."""
     if not isinstance(slaves, Sequence):
         return []
-    return [slave.get("peer") for slave in slaves if isinstance(slave, Mapping) and slave.get("dropped") is True]
+    return [slave.get("peer") for slave in slaves if isinstance(slave, Mapping) and slave.get(mark) is True]
+
+
+def _nodes_at(history: History, peers: Sequence[Any]) -> tuple[str, ...]:
+    addresses = history.meta.addresses.items() if peers else ()
+    return tuple(sorted({node for address, node in addresses if address.rpartition(":")[0] in peers}))
 
 
 def _with_registered_slaves(statuses: Iterable[Status]) -> Iterator[Status]:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from itertools import product
 from typing import Final
 
 import numpy as np
@@ -22,6 +23,7 @@ from checkers.facts.bound_queues import groups_sharing_sends
 from checkers.facts.client_absences import runs_on
 from checkers.facts.facts import Facts
 from checkers.facts.outages import ScopeOperations
+from checkers.facts.send_answers import PROMISED, send_answers
 from checkers.facts.serving.expected_service import ExpectedService
 from checkers.facts.serving.obligations import Obligation
 from checkers.facts.serving_conditions import Span
@@ -75,23 +77,32 @@ def _send_stalls(facts: Facts, services: Mapping[str, ExpectedService], group: s
 def _bypassed_stalls(
     facts: Facts, services: Mapping[str, ExpectedService], group: str, allowed_ns: int
 ) -> Iterator[Stall]:
-    """Yield the times in which a group acknowledged nothing while producers kept repeating sends at the other groups.
-    No send fails then. All groups must be able to serve, or the first attempts may have gone to another one."""
-    sends = facts.history.sends
-    is_repeated = sends.is_from_workload & np.isin(sends.invoked, list(facts.history.other_attempts))
-    if len(services) < 2 or not is_repeated.any() or not producers_choose_queues(facts):
+    """Yield the times in which a group acknowledged nothing, although producers that may use any group needed it.
+
+    Either they kept repeating sends at the other groups, which must all be able to serve, or the first attempts may
+    have gone to another one. Or their sends failed, whichever group they name, for more than a round of all queues.
+    """
+    history = facts.history
+    if len(services) < 2 or not producers_choose_queues(facts):
         return
-    repeated_at = np.sort(facts.history.events.time[sends.invoked[is_repeated]])
+    sends = history.sends
+    sent_at = history.events.time[sends.invoked]
+    is_repeated = sends.is_from_workload & np.isin(sends.invoked, list(history.other_attempts))
+    has_failed = sends.is_from_workload & (send_answers(facts) != PROMISED)
+    queue_count = sum(sum(by_group.values()) for by_group in history.meta.topics.values())
+    evidence = ((is_repeated, list(services.values()), 0), (has_failed, [services[group]], queue_count))
     ack_times, _ = acknowledgement_and_send_times(facts, group)
-    for gap in gaps_under_load(facts.idle, ack_times, (facts.span.load_begin, facts.span.load_end), allowed_ns):
-        for span in _expected_parts(gap, list(services.values()), facts.history.meta.clients):
-            first, stop = np.searchsorted(repeated_at, span).tolist()
-            if stop - first < MIN_SENDS_FOR_SHARE:
+    gaps = gaps_under_load(facts.idle, ack_times, (facts.span.load_begin, facts.span.load_end), allowed_ns)
+    for gap, (is_evidence, needed, round_length) in product(gaps, evidence):
+        for since, until in _expected_parts(gap, needed, history.meta.clients):
+            rows = np.flatnonzero(is_evidence & (since <= sent_at) & (sent_at < until))
+            count_by_thread = np.bincount(sends.process[rows] % max(history.meta.threads, 1))
+            if len(rows) < MIN_SENDS_FOR_SHARE or count_by_thread.max() <= round_length:
                 continue
-            begin, end = int(repeated_at[first]), int(repeated_at[stop - 1])
+            begin, end = int(sent_at[rows].min()), int(sent_at[rows].max())
             if facts.idle.non_idle_ns(begin, end) > allowed_ns:
                 has_ended = bool((ack_times >= end).any())
-                yield Stall(group, "send", begin, end, count=stop - first, has_ended=has_ended, onset=gap[0])
+                yield Stall(group, "send", begin, end, count=len(rows), has_ended=has_ended, onset=gap[0])
 
 
 def _unserved_spans(

@@ -84,7 +84,7 @@ class _Timeline:
         self._starts = [*restarts(facts), *((node, 0, ready_at) for node, ready_at in self._replacements.items())]
         self._promotions = promotions(facts, group)
         self._used_brokers = _brokers_used_by_clients(facts, group)
-        self._led_until = 0
+        self._led_by, self._led_until = "", 0
         self._behind_until: dict[str, int] = {}
         self._disturbed_until: int | None = None  # of any voter
         self._controlled_until = 0
@@ -171,9 +171,15 @@ class _Timeline:
             return []
         if self._elects != "in-sync":
             return candidates
-        catch_up_ns = round(grace_s(self._meta, for_deliveries=False) * 1e9)
-        behind = {node for node, until in self._behind_until.items() if until + catch_up_ns > self._led_until}
-        return [node for node in candidates if node not in behind]
+        return [node for node in candidates if not self._may_be_behind(node)]
+
+    def _may_be_behind(self, node: str) -> bool:
+        """Tell whether a follower was away shortly before its leader failed, and was not listed as in sync again."""
+        back_at = self._behind_until.get(node)
+        if back_at is None or back_at + round(grace_s(self._meta, for_deliveries=False) * 1e9) <= self._led_until:
+            return False
+        answers = self._facts.answers.statuses(self._led_by, back_at, self._led_until)
+        return not answers or node not in answers[-1].in_sync_nodes
 
     def _note_followers(self, state: FaultState, members: Participants, leader: str) -> None:
         """Note which followers a running leader may have dropped from its in-sync set, so that none is elected."""
@@ -184,7 +190,7 @@ class _Timeline:
             possible_leaders(self._facts, state, members)
         ):
             return  # it is cut off from those who keep the set
-        self._led_until = state.end
+        self._led_by, self._led_until = leader, state.end
         for node in members.voters:
             is_away = node in state.down | state.degraded or not state.connected(host_of(leader), host_of(node))
             if is_away and node != leader:

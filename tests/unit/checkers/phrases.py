@@ -385,6 +385,7 @@ class Teller:
         assert isinstance(self.story, RaftStory)
         if isinstance(fields.get("epoch"), int):  # of a broker under a controller, which tells no term
             told = {"epoch": {"number": fields["epoch"], "id": ""}, "state": "serving"}
+            told |= {"slaves": fields["slaves"]} if "slaves" in fields else {}
             roles = zip(THREE, ("SYNC_MASTER", "SLAVE", "SLAVE"), strict=True)
             for node, role in roles if words[0] == "all" else [(words[0], answer[0])]:
                 self.story.status(node, role, term="drop", serving="drop", commit="drop", **told)

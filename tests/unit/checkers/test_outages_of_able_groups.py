@@ -94,3 +94,35 @@ def test_retries_at_another_group_do_not_cover_for_one_that_refuses(are_repeated
         elif event.f == "send" and are_repeated and 6e9 < event.time < 20e9:
             event.tries = [{"queue": "t/broker-b/0", "outcome": "fail"}, {"queue": event.queue, "outcome": "ok"}]
     assert judge(story.events, tmp_path).record("progress-with-quorum").valid.word == result
+
+
+@pytest.mark.parametrize(
+    ("killed", "queue_count", "result"),
+    [
+        (["broker-a-0"], 1, "unknown"),
+        (["broker-a-0", "broker-b-0"], 1, "valid"),
+        (["broker-a-0"], 1000, "valid"),  # the producer may have tried only the queues of the dead master
+    ],
+)
+def test_a_group_that_is_down_does_not_cover_for_another_one(killed, queue_count, result, tmp_path):
+    story = ClusterStory(groups=2, name_servers=["namesrv-1"]).until(6)
+    story.events[0].value["topics"]["t"]["broker-a"] = queue_count
+    story.fault("kill", "kill", targets=killed, lasts=0.001)
+    story.roles |= dict.fromkeys(killed)
+    serving, story.serving = story.serving, dict.fromkeys(story.serving)
+    story.until(30).heal("kill", "kill")
+    story.roles |= dict.fromkeys(killed, "ASYNC_MASTER")
+    story.serving = serving
+    for event in story.until(35).events:
+        if event.f == "send" and event.type != "ok":
+            event.queue = None
+    assert judge(story.events, tmp_path).record("progress-with-quorum").valid.word == result
+
+
+@pytest.mark.parametrize(("is_in_sync", "result"), [("true", "unknown"), ("false", "valid")])
+def test_a_slave_that_was_away_may_be_elected_once_it_is_listed_as_in_sync(is_in_sync, result, tmp_path):
+    away = "inject pause broker-a-1 broker-a-2; load until 8 s: failed; heal pause; load until 10 s"
+    slaves = ",".join(f'{{"peer":"10.0.0.{number}","connected":{is_in_sync}}}' for number in (2, 3))
+    listing = f"status broker-a-0: SYNC_MASTER epoch=1 slaves=[{slaves}]"
+    steps = f"status all epoch=1; {away}; {listing}; inject kill broker-a-0; {LONG_OUTAGE}; heal kill"
+    assert verdict_about(tmp_path, "controller", steps).record("progress-with-quorum").valid.word == result
