@@ -34,7 +34,12 @@ CHECKED_CLAIMS: Final = (
     ),
     CheckedClaim(("min_in_sync",), "A leader with fewer replicas in sync refuses new sends.", _IMPOSSIBLE),
     CheckedClaim(
-        ("all_in_sync", "successor"),
+        ("all_in_sync",),
+        "Every replica in sync has a message when it is acknowledged.",
+        {**_LOST, CheckCode.ONE_LEADER_PER_TERM: ("impossible-ack",)},
+    ),
+    CheckedClaim(
+        ("successor",),
         "The next leader has every acknowledged message.",
         {**_LOST, CheckCode.ACKNOWLEDGEMENT_LEVELS_HOLD: ("lost-promised", "forbidden-election")},
     ),

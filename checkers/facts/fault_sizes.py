@@ -59,6 +59,13 @@ def limits_memory(asked: str) -> bool:
     return "memory" in _options(asked)
 
 
+def blocks_replication(meta: Meta, asked: str) -> bool:
+    """Tell whether the options of a fault name the port through which followers copy the log."""
+    claims = meta.claims
+    port = claims.periodic_copy.log_port if claims.periodic_copy else claims.replication_port
+    return port is not None and _options(asked).get("port") == str(port)
+
+
 def _known_ports(meta: Meta) -> set[str]:
     """Return the ports at which the brokers serve and replicate."""
     return {str(meta.claims.replication_port), *(address.rpartition(":")[2] for address in meta.addresses)}

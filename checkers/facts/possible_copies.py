@@ -6,18 +6,23 @@ The count is an upper bound. So a promise that needs more copies was certainly b
 from __future__ import annotations
 
 from collections.abc import Sequence
-from itertools import combinations
-from typing import NamedTuple
+from itertools import combinations, groupby
+from typing import Final, NamedTuple
 
 import numpy as np
 
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import STOPS_WORK, Effect
+from checkers.facts.fault_sizes import blocks_replication
+from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.operator_actions import Action, operator_actions
 from checkers.facts.serving.leaders import spans_without_leader
-from checkers.facts.serving_conditions import surely_disconnected, surely_down
+from checkers.facts.serving_conditions import Span, merge_spans, surely_disconnected, surely_down
 from checkers.facts.weaker_promises import find_drop_in_majority_size
-from checkers.history.columns import Int, Mask
+from checkers.history.columns import NEVER, Int, Mask
+
+LISTING_DELAY_NS: Final = 2_000_000_000
+"""Controllers may list a follower as in sync for so long after its leader has asked them to drop it."""
 
 
 class Intervals(NamedTuple):
@@ -62,7 +67,7 @@ def possible_copies(facts: Facts, group: str, leader: str | None, intervals: Int
         running: Int = is_up.sum(axis=0)
         return running
     is_linked = {
-        (a, b): is_up[a] & is_up[b] & ~intervals.lie_within(surely_disconnected(facts, members[a], members[b]))
+        (a, b): is_up[a] & is_up[b] & ~intervals.lie_within(_surely_apart(facts, members[a], members[b]))
         for a, b in combinations(range(len(members)), 2)
     }
     if leader in members:
@@ -74,6 +79,40 @@ def possible_copies(facts: Facts, group: str, leader: str | None, intervals: Int
     may_lead = is_up & ~np.array([_surely_follows(facts, group, node, intervals) for node in members])
     most: Int = np.where(may_lead.any(axis=0), (sizes * may_lead).max(axis=0), sizes.max(axis=0))
     return most
+
+
+def unreached_in_sync(facts: Facts, group: str, leader: str | None, intervals: Intervals) -> list[str]:
+    """Return for each interval a follower that was in sync throughout, and that the `leader` could not reach; "" if
+    none is known, or if the leader need not wait for all that are in sync."""
+    unreached = np.full(len(intervals.begin), "", dtype=object)
+    if leader is not None and facts.history.meta.claims.all_in_sync:
+        for node in replicas(facts, group):
+            is_apart = intervals.lie_within(_surely_apart(facts, leader, node))
+            if is_apart.any():
+                unreached[is_apart & intervals.lie_within(_surely_in_sync(facts, leader, node))] = node
+    return list(unreached)
+
+
+def _surely_in_sync(facts: Facts, leader: str, follower: str) -> list[Span]:
+    """Return the spans in which each answer of a leader listed a follower as in sync."""
+    answers = facts.answers.statuses(leader, -1, int(NEVER))
+    by_listing = groupby(answers, lambda answer: (follower in answer.in_sync_nodes, answer.term))
+    streaks = (list(streak) for (is_listed, _), streak in by_listing if is_listed)
+    return merge_spans((streak[0].time, streak[-1].asked_at - LISTING_DELAY_NS) for streak in streaks)
+
+
+def _surely_apart(facts: Facts, node: str, peer: str) -> list[Span]:
+    """Return when neither of two nodes can have copied from the other: a link or the port for that was blocked."""
+    hosts = {facts.history.meta.host_of(node), facts.history.meta.host_of(peer)}
+    blocks = (fault for fault in facts.windows if _is_block(facts, fault) and len(hosts & set(fault.targets)) == 2)
+    blocked = ((fault.inject_end, fault.heal_begin) for fault in blocks)
+    return merge_spans([*surely_disconnected(facts, node, peer), *blocked])
+
+
+def _is_block(facts: Facts, fault: RecordedFault) -> bool:
+    """Tell whether a fault is proven to have blocked the port for replication among its targets."""
+    is_network_fault = fault.has_only(Effect.DEGRADES_NETWORK) and fault.is_injection_proven
+    return is_network_fault and blocks_replication(facts.history.meta, fault.asked)
 
 
 def replicas(facts: Facts, group: str) -> list[str]:
@@ -121,7 +160,8 @@ def fault_and_events(facts: Facts, events: Sequence[int], time: int) -> tuple[st
     """Return the id of the first fault that kept a node down or cut off at a time (or None), and the events of its
     injection together with these."""
     for fault in facts.windows:
-        if fault.inject_end <= time <= fault.heal_begin and (fault.cut or fault.has(*STOPS_WORK)):
+        is_active = fault.inject_end <= time <= fault.heal_begin
+        if is_active and (fault.cut or fault.has(*STOPS_WORK) or _is_block(facts, fault)):
             injection = (index for index in fault.ops if facts.history.time_of(index) < fault.heal_begin)
             return fault.id, tuple(sorted((*events, *injection)))
     return None, tuple(sorted(events))

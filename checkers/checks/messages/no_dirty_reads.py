@@ -212,7 +212,7 @@ CHECKER: Final = Checker(
         "or a lost store. Without the claim `reads_committed`, also around a fault or a change of the leader.",
         "unacked-vanished-read": "A reader saw an unacknowledged message that is gone; a note in the same cases.",
         UNCONFIRMED_READ: "A reader saw a message while too few replicas reached each other to confirm it, although "
-        "readers are promised only what a majority has.",
+        "readers are promised only what a majority has, or all replicas in sync.",
     },
     phrases={
         "dirty-read": "read of a message that was later replaced",

@@ -1,7 +1,7 @@
-"""Did a reader get a message that no majority can have had yet? A part of C12.
+"""Did a reader get a message that cannot have been confirmed yet? A part of C12.
 
-Where readers see only what a majority has, that breaks the promise even if the message is kept in the end. An in-sync
-set may shrink to its leader, so there only a message that is taken back shows such a read.
+Where readers see only what a majority has, or all replicas in sync, that breaks the promise even if the message is kept
+in the end. An in-sync set may shrink to its leader, so there the status answers must show who was in it.
 """
 
 from __future__ import annotations
@@ -13,7 +13,13 @@ import numpy as np
 
 from checkers.checks.capped_findings import report_capped
 from checkers.facts.facts import Facts
-from checkers.facts.possible_copies import Intervals, fault_and_events, possible_copies, promised_copies
+from checkers.facts.possible_copies import (
+    Intervals,
+    fault_and_events,
+    possible_copies,
+    promised_copies,
+    unreached_in_sync,
+)
 from checkers.facts.term_leaders import group_numbers
 from checkers.facts.text import value_text
 from checkers.facts.weaker_promises import weaker_promises
@@ -30,7 +36,7 @@ def report_unconfirmed_reads(facts: Facts, findings: Findings) -> None:
     if not facts.windows or not meta.abilities.reads_committed or meta.traits.from_programs:
         return
     alone = {promise.group for promise in weaker_promises(facts) if promise.copies == 1}
-    groups = [name for name in meta.groups if meta.elects(name) == "majority" and name not in alone]
+    groups = [name for name in meta.groups if meta.elects(name) in ("majority", "in-sync") and name not in alone]
     entries, sends = _first_reads_and_sends(facts)
     reads = history.entries.read[entries]
     group_by_read = group_numbers(facts, groups)[history.reads.queue[reads]]
@@ -57,19 +63,18 @@ def _report_of_group(facts: Facts, findings: Findings, group: str, sends: Int, r
     history = facts.history
     time = history.events.time
     lifetimes = Intervals(time[history.sends.invoked[sends]], time[history.reads.returned[reads]])
-    copies = possible_copies(facts, group, None, lifetimes)
-    needed = min(promised_copies(facts, group), len(history.meta.groups[group].electors) // 2 + 1)
-    unconfirmed = np.flatnonzero((copies > 0) & (copies < needed) & (lifetimes.begin <= lifetimes.end))
+    if history.meta.elects(group) == "majority":
+        reasons = _without_majority(facts, group, lifetimes)
+    else:
+        reasons = _without_follower_in_sync(facts, group, lifetimes, history.reads.node[reads])
+    unconfirmed = [index for index in sorted(reasons) if lifetimes.begin[index] <= lifetimes.end[index]]
 
     def anomalies() -> Iterator[Anomaly]:
-        for index in unconfirmed.tolist():
+        for index in unconfirmed:
             send, read = int(sends[index]), int(reads[index])
             value = value_text(history, int(history.sends.value[send]))
             queue = facts.queue_name(int(history.reads.queue[read]))
-            text = (
-                f"process {int(history.reads.process[read])} was given {value} of {queue} when at most "
-                f"{int(copies[index])} replica(s) can have had it; a message is confirmed by {needed}"
-            )
+            text = f"process {int(history.reads.process[read])} was given {value} of {queue} when {reasons[index]}"
             cited = (int(history.sends.invoked[send]), int(history.reads.invoked[read]))
             cited_with_answer = (*cited, int(history.reads.returned[read]))
             fault, ops = fault_and_events(facts, cited_with_answer, int(lifetimes.begin[index]))
@@ -78,3 +83,26 @@ def _report_of_group(facts: Facts, findings: Findings, group: str, sends: Int, r
             )
 
     report_capped(findings, anomalies(), total=len(unconfirmed))
+
+
+def _without_majority(facts: Facts, group: str, lifetimes: Intervals) -> dict[int, str]:
+    """Return a clause for each of the messages, by its index, that no majority can have had."""
+    copies = possible_copies(facts, group, None, lifetimes)
+    needed = min(promised_copies(facts, group), len(facts.history.meta.groups[group].electors) // 2 + 1)
+    return {
+        index: f"at most {int(copies[index])} replica(s) can have had it; a message is confirmed by {needed}"
+        for index in np.flatnonzero((copies > 0) & (copies < needed)).tolist()
+    }
+
+
+def _without_follower_in_sync(facts: Facts, group: str, lifetimes: Intervals, read_from: Int) -> dict[int, str]:
+    """Return a clause for each of the messages, by its index, that a leader showed without a follower in sync.
+    `read_from` has the number of the address that served each read."""
+    history = facts.history
+    reasons = {}
+    for number in np.unique(read_from[read_from >= 0]).tolist():
+        leader = history.meta.node_at(history.nodes[number])
+        for index, follower in enumerate(unreached_in_sync(facts, group, leader, lifetimes)):
+            if follower and read_from[index] == number:
+                reasons[index] = f"{follower} was in sync and cannot have confirmed it, since {leader} did not reach it"
+    return reasons

@@ -1,7 +1,8 @@
 """Did an acknowledgement promise more copies than the faults allowed? A part of C8 or, without its terms, of C10.
 
-For example, a master answers that two brokers have a message while its only slave is dead. Only a send that lies wholly
-within proven faults counts, so one that was under way at an injection or a healing is never reported.
+For example, a master answers that two brokers have a message while its only slave is dead, or that all replicas in
+sync have it while one of them is cut off. Only a send that lies wholly within proven faults counts, so one that was
+under way at an injection or a healing is never reported.
 """
 
 from __future__ import annotations
@@ -15,7 +16,14 @@ from checkers.checks.capped_findings import report_capped
 from checkers.checks.replication.leader_acknowledgements import promises_replication
 from checkers.facts.changed_settings import Safeguard, changed_settings
 from checkers.facts.facts import Facts
-from checkers.facts.possible_copies import Intervals, fault_and_events, possible_copies, promised_copies, replicas
+from checkers.facts.possible_copies import (
+    Intervals,
+    fault_and_events,
+    possible_copies,
+    promised_copies,
+    replicas,
+    unreached_in_sync,
+)
 from checkers.facts.term_leaders import Acks, prefix_maximum
 from checkers.facts.text import send_text, value_text
 from checkers.history.columns import NEVER, Int, Mask
@@ -66,14 +74,16 @@ class _Promises:
         self._send_rows = acks.row[rows]
         self._sends = Intervals(acks.begin[rows], acks.end[rows])
         self._possible = possible_copies(facts, group, node, self._sends)
+        self._unreached = unreached_in_sync(facts, group, node, self._sends)
 
     def report(self, findings: Findings) -> None:
         """Report the sends with too few copies. Those that a shrinking in-sync set explains are only noted."""
         impossible = np.flatnonzero(self._are_too_few(self._possible))
         is_allowed = self._may_have_waited_for_shrink(impossible)
+        violations = np.union1d(impossible[~is_allowed], np.flatnonzero([bool(node) for node in self._unreached]))
         for kind, severity, indices in (
-            (IMPOSSIBLE_ACK, Severity.VIOLATION, impossible[~is_allowed]),
-            (IMPOSSIBLE_ACK_WEAK, Severity.NOTE, impossible[is_allowed]),
+            (IMPOSSIBLE_ACK, Severity.VIOLATION, violations),
+            (IMPOSSIBLE_ACK_WEAK, Severity.NOTE, np.setdiff1d(impossible, violations)),
         ):
             report_capped(findings, self._anomalies(indices, kind, severity), total=len(indices))
 
@@ -96,14 +106,19 @@ class _Promises:
 
     def _anomalies(self, indices: Int, kind: str, severity: Severity) -> Iterator[Anomaly]:
         history = self._facts.history
-        leader = self._node or f"the {history.meta.words.leader}"
-        is_leaderless = history.meta.elects(self._group) == "leaderless"
         for index in indices.tolist():
             send = int(self._send_rows[index])
-            copies = int(self._possible[index])
-            obstacle = f"{leader} could reach {copies - 1} other replica(s)"
-            obstacle = f"only {copies} replica(s) ran" if is_leaderless else obstacle
-            text = f"{send_text(history, send)}: that promises {self._promised} copies, but {obstacle} all that time"
+            text = f"{send_text(history, send)}: that promises {self._broken_promise_text(index)} all that time"
             fault, events = fault_and_events(self._facts, history.sends.events_of(send), int(self._sends.begin[index]))
             values = (value_text(history, int(history.sends.value[send])),)
             yield Anomaly(kind, severity, text, scope=self._group, values=values, ops=events, core=events, fault=fault)
+
+    def _broken_promise_text(self, index: int) -> str:
+        meta = self._facts.history.meta
+        leader = self._node or f"the {meta.words.leader}"
+        copies = int(self._possible[index])
+        if self._unreached[index]:
+            return f"a copy on every replica in sync, but {leader} could not reach {self._unreached[index]}"
+        if meta.elects(self._group) == "leaderless":
+            return f"{self._promised} copies, but only {copies} replica(s) ran"
+        return f"{self._promised} copies, but {leader} could reach {copies - 1} other replica(s)"
