@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import takewhile
 from typing import Any, Final, NamedTuple
 
 import numpy as np
@@ -17,7 +18,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.fault_groups import has_independent_groups
 from checkers.facts.restarts import FAILED_START
 from checkers.history.columns import NEVER
-from checkers.node_logs.traces import AFTER_CRASH, STALLED, UNREACHABLE, LossTrace, Matches
+from checkers.node_logs.traces import AFTER_CRASH, REGRESSED, STALLED, UNREACHABLE, LossTrace, Matches
 from checkers.results.verdict import Anomaly, Record, Severity
 
 VANISHED_TOPIC: Final = "vanished-topic"
@@ -50,17 +51,22 @@ class ExplainedOutages:
             self._spans += spans
             if trace.is_topic_gone or trace.cause == VANISHED_TOPIC or any(one.removes_topic for one in defects):
                 self._without_topic += spans
+        # A finding that the user has only named has no lines. A stall outlasts a registration, so none follows.
+        proven = (trace for trace, defects in matches if any(defect.lines for defect in defects))
+        self._misrouted = [_wrong_route(trace) for trace in proven if trace.outcome == REGRESSED and trace.routes]
         self._unmatched = [trace for trace, defects in matches if not defects]
 
     def explain(self, record: Record) -> bool:
         """Return whether each outage that fails a check of progress or downtime lies in such a time."""
         if record.checker == CheckCode.PROGRESS_WITH_QUORUM:
-            outages = list(_stalls_and_hangs(record))
-        elif any(map(self._exceeds_bound_anyway, _downtimes_of_failed_faults(record))):
+            return _all_overlap(_stalls_and_hangs(record), self._spans)
+        if any(map(self._exceeds_bound_anyway, _downtimes_of_failed_faults(record))):
             return False
-        else:  # a bound may be exceeded because of any stall
-            outages = [*long_downtimes(record), *self._unmatched_outages()]
-        return bool(self._spans) and all(any(map(outage.overlaps, self._spans)) for outage in outages)
+        downtimes = list(long_downtimes(record))
+        stalls = list(self._unmatched_outages())  # a bound may be exceeded because of any stall
+        if downtimes and not stalls:
+            return _all_overlap(downtimes, [*self._spans, *self._misrouted])
+        return _all_overlap([*downtimes, *stalls], self._spans)
 
     def last_to_the_end(self, group: str) -> bool:
         """Return whether a defect kept a group from serving until the run ended."""
@@ -83,7 +89,7 @@ class ExplainedOutages:
         begin_s, end_s = downtime["certain"]
         groups = list(self._meta.groups) if downtime["scope"] == DELIVERY else [group]  # any may have kept them waiting
         covered_ns = min(
-            _covered_ns(_Span(one, begin_s * 1e9, end_s * 1e9), self._spans)
+            _covered_ns(_Span(one, begin_s * 1e9, end_s * 1e9), [*self._spans, *self._misrouted])
             for one in (groups if has_independent_groups(self._meta) else [""])
         )
         return bool(downtime["rto"][0] - covered_ns / 1e9 > allowed_s)
@@ -123,6 +129,17 @@ def _outages_of(facts: Facts, trace: LossTrace) -> Iterator[_Span]:
         of_nodes = [name for name, group in groups.items() if not set(trace.nodes).isdisjoint(group.nodes)]
         for group in of_nodes or [""]:  # every group may depend on a name server or a controller
             yield from _outages_after_damage(facts, trace, group)
+
+
+def _wrong_route(trace: LossTrace) -> _Span:
+    """Return the time in which a name server was seen to name the same wrong leader, or none, as in its last answer."""
+    last = trace.routes[-1]
+    *_, first = takewhile(lambda route: route.leader == last.leader, reversed(trace.routes))
+    return _Span(trace.group, first.time, last.time)
+
+
+def _all_overlap(outages: Iterable[_Span], spans: Sequence[_Span]) -> bool:
+    return bool(spans) and all(any(map(outage.overlaps, spans)) for outage in outages)
 
 
 def _outages_after_damage(facts: Facts, trace: LossTrace, group: str) -> Iterator[_Span]:

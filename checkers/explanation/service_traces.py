@@ -15,7 +15,7 @@ from checkers.explanation.loss_traces import members_and_faults, traced_fault
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.group_deliveries import deliveries_to
-from checkers.facts.observations import as_integer
+from checkers.facts.observations import Route, as_integer
 from checkers.history.rare_operations import Operation, operations_of
 from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import REDELIVERED, STALLED, LossTrace, OffsetRollback, Redelivery, TracedRoute
@@ -44,12 +44,13 @@ def stall_traces(facts: Facts, verdict: Verdict, read_logs: _LogReader) -> Itera
             claims=facts.history.meta.claims,
             faults=tuple(map(traced_fault, faults)),
             logs={node: read_logs(node) for node in (*members, *facts.history.meta.name_servers)},
-            routes=[
-                TracedRoute(route.time, route.name_server, route.topic, route.groups[group].brokers)
-                for route in facts.observed.routes
-                if group in route.groups
-            ],
+            routes=[traced_route(route, group) for route in facts.observed.routes if group in route.groups],
         )
+
+
+def traced_route(route: Route, group: str) -> TracedRoute:
+    """Return what a name server's answer says about a group that it lists."""
+    return TracedRoute(route.time, route.name_server, route.topic, route.groups[group].brokers, route.asked_at)
 
 
 def redelivery_traces(facts: Facts, verdict: Verdict, read_logs: _LogReader) -> Iterator[LossTrace]:

@@ -169,8 +169,9 @@ class _DefectConsequences:
         self._affected_servers = AffectedServers(facts, recognized)
         self._explained_findings = _finding_types(recognized)
         self._outages = outages
-        # (type of finding, event indices) for each time that a node went back on a commit, a term or a vote.
-        self._regressions = {(trace.cause, trace.regression.events) for trace in recognized if trace.regression}
+        # (type of finding, event indices, group) for each wrong route, since one answer lists several groups. The
+        # group is empty for each time that a node went back on a commit, a term or a vote.
+        self._regressions = {(one.cause, one.regression.events, one.group) for one in recognized if one.regression}
         self._unexplained_checks = {_CHECK_OF_OUTCOME.get(outcome) for outcome in unexplained_outcomes}
 
     def explain(self, record: Record, named: Collection[Finding]) -> bool:
@@ -204,11 +205,11 @@ class _DefectConsequences:
     def _is_explained(self, check: str, violation: Anomaly) -> bool:
         """Tell whether a known defect explains a violation: by its type, its messages, its offsets or its servers."""
         if violation.type in REGRESSION_FINDINGS:  # a node went back on a commit, a term or a vote
-            return (violation.type, violation.ops) in self._regressions
+            return (violation.type, violation.ops, "") in self._regressions
         is_overtaking = (check, violation.type) == (CheckCode.FIRST_IN_FIRST_OUT, "order")
         return (
             self._explains_all_of(check, violation.type)
-            or (violation.type, violation.ops) in self._regressions
+            or (violation.type, violation.ops, violation.scope) in self._regressions
             or self._outages.explain_missing_route(violation)
             or (self._lost is not None and self._lost.covers(violation))
             or (is_overtaking and not self._skipped_values.isdisjoint(violation.values[:1]))  # the overtaken message

@@ -94,9 +94,10 @@ def with_server_evidence(
             matches += [(trace, recognize(trace)) for trace in _traces_beside_shifts(matches)]
             matches = list(with_reassigned_offsets(facts, matches))
         if recognize and any(matched for _, matched in matches):
-            traced = {(trace.cause, trace.regression) for trace in traces}
+            traced = {(trace.cause, trace.group, trace.regression) for trace in traces}
             regressions = regression_traces(facts, complete, read_logs)
-            matches += [(one, recognize(one)) for one in regressions if (one.cause, one.regression) not in traced]
+            untraced = (one for one in regressions if (one.cause, one.group, one.regression) not in traced)
+            matches += [(one, recognize(one)) for one in untraced]
         defects = [defect for _, matched in matches for defect in matched]
         onsets = onsets_of(facts, verdict, traces)
         logged, logs_at_s = _quotations(facts, folder, read_logs, traces, onsets, defects)

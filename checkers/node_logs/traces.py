@@ -43,8 +43,9 @@ TERMS_DIFFER: Final = "terms differ"
 SHARED_TERMS: Final = "shared terms"
 """Several nodes of a group have led the same term. Such a trace has the time of the run's end."""
 REGRESSED: Final = "regressed"
-"""A node went back on a commit, a term or a vote, or came back into a route as a former leader. The cause of such a
-trace is the name of that finding, and its times enclose the observations that show it."""
+"""A node went back on a commit, a term or a vote, or a route did not name the leader. The cause of such a trace is the
+name of that finding, and its times enclose the observations that show it. That of a route also has the name server's
+log and its `routes` since its start, of which the last is the wrong one."""
 ROLLED_BACK: Final = "rolled back"
 """Unacknowledged messages were read and then taken back, although reads are committed. Such a trace counts no
 `messages`, and its `passed_times` are those of their first reads."""
@@ -53,6 +54,7 @@ ACKNOWLEDGED_ALONE: Final = "acknowledged alone"
 `messages`."""
 COMMIT_FINDINGS: Final = ("commit-decrease", "commit-beyond-end")
 ROUTE_REGRESSION: Final = "route-regression"
+ROUTE_FINDINGS: Final = (ROUTE_REGRESSION, "stale-route", "missing-topic", "disagreement", "unregistered-leader")
 VOTE_FINDINGS: Final = ("double-vote", "forgotten-vote", "term-regression")
 DAMAGE_OUTCOMES: Final = (
     DAMAGED,
@@ -133,6 +135,12 @@ class TracedRoute:
     name_server: str
     topic: str
     brokers: Mapping[str, str]
+    asked_at: int = 0
+
+    @property
+    def leader(self) -> str | None:
+        """The node with the id 0."""
+        return self.brokers.get("0")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -158,7 +166,8 @@ class Redelivery:
 
 @dataclass(frozen=True, slots=True)
 class Regression:
-    """A node that has `REGRESSED`, the events that show it, and the positions that contradict each other, if any."""
+    """A node that has `REGRESSED`, the events that show it, and the positions that contradict each other, if any.
+    The node of a route is the leader that it names, or empty."""
 
     node: str
     events: tuple[int, ...]
@@ -198,9 +207,9 @@ class LossTrace:
     crash: CrashReport | None = None  # only with the outcome `AFTER_CRASH`
     peer_logs: Mapping[str, Sequence[LogEntry]] = field(default_factory=dict)  # likewise: of its groups' other nodes
     start_error: str = ""  # likewise: what the node logged when it did not start
-    routes: Sequence[TracedRoute] = field(default=(), repr=False)  # only with `STALLED`
-    register_s: float = 0.0  # only with `DELAYED`: how often nodes register with the name servers
-    addressees: frozenset[str] = frozenset()  # likewise: the nodes at which sends failed; "" if they had none
+    routes: Sequence[TracedRoute] = field(default=(), repr=False)  # only with `STALLED` and `REGRESSED`
+    register_s: float = 0.0  # only with `DELAYED` and `REGRESSED`: how often nodes register with the name servers
+    addressees: frozenset[str] = frozenset()  # only with `DELAYED`: the nodes at which sends failed, or ""
     rollbacks: Sequence[OffsetRollback] = ()  # only with `REDELIVERED`
     redeliveries: Sequence[Redelivery] = field(default=(), repr=False)  # likewise, in the order of time
     allowed_redeliveries: int = 0  # likewise: this trace's share of the plan's bound
@@ -210,7 +219,7 @@ class LossTrace:
     restarted_at: int | None = None  # likewise: when the lab then restarted all nodes
     last_served: int = 0  # likewise, and with `STALLED`: when the last send began that the group stored before
     refusals: Mapping[tuple[str, str], int] = field(default_factory=dict)  # since then: first times by node and error
-    group: str = ""  # only with `STALLED`, `UNREACHABLE`, `FORKED`, `TERMS_DIFFER` and `SHARED_TERMS`
+    group: str = ""  # only with `STALLED`, `UNREACHABLE`, `FORKED`, `TERMS_DIFFER`, `SHARED_TERMS` and `routes`
     term_starts: Mapping[str, Mapping[int, int]] = field(default_factory=dict)  # `TERMS_DIFFER`: by node and term
     regression: Regression | None = None  # only with `REGRESSED`
     lagging: frozenset[str] = frozenset()  # only with `TERMS_DIFFER`: the replicas that lack the last records

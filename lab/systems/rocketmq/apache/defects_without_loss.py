@@ -4,9 +4,9 @@ from typing import Final
 
 from checkers.declarations.check_names import CheckCode
 from checkers.declarations.remedy import Remedy
-from checkers.facts.fault_effects import Effect
 from lab.systems.interface.known_losses import UNBOUNDED, UNREPORTED, Category, KnownLoss, Versions
 from lab.systems.interface.reproductions import Control, ControlKind, Frequency, Harm, Symptom
+from lab.systems.rocketmq.apache.retaken_routes import late_registration, woken_leader
 from lab.systems.rocketmq.apache.role_change_defects import refused_epoch, woken_master
 from lab.systems.rocketmq.apache.typed_topics import TYPED_TOPICS
 
@@ -94,8 +94,8 @@ DEFECTS_WITHOUT_LOSS: Final = (
         mechanism="It registers as the master once more before it learns the new term.",
         mitigation="A short `registerNameServerPeriod` limits the time without a route.",
         loses_messages=False,
-        needs_effect=Effect.FREEZES_PROCESS,
-        harm=Harm.WRONG_ROUTE,
+        evidence=woken_leader,
+        damages=True,
         symptom=Symptom(CheckCode.ROUTES_LEAD_TO_LEADERS),
         tries=4,
         frequency=Frequency(3, 3),
@@ -112,7 +112,8 @@ DEFECTS_WITHOUT_LOSS: Final = (
         "successor registers again. A run is invalid only if a poll of the lab falls between the two.",
         loses_messages=False,
         same_as="dledger-woken-leader",
-        harm=Harm.WRONG_ROUTE,
+        evidence=late_registration,
+        damages=True,
         symptom=Symptom(CheckCode.ROUTES_LEAD_TO_LEADERS),
         tries=4,
         frequency=Frequency(1, 1),

@@ -9,13 +9,13 @@ from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import LossTrace, Recognized
 from checkers.node_logs.unusual import RESOLUTION_NS
 from lab.systems.rocketmq.apache.defects_without_loss import LATE_REGISTRATION
+from lab.systems.rocketmq.apache.retaken_routes import MASTER_LISTED
 from lab.systems.rocketmq.apache.role_change_defects import BECAME_MASTER, BECAME_SLAVE, STALE_MASTER_ADDRESS
 from lab.systems.rocketmq.availability import REGISTRATION
 
 _FOLLOWED_EPOCH: Final = re.compile(rf"{BECAME_SLAVE.pattern} newMasterEpoch:(?P<epoch>\d+)")
 _ADDRESS_CHANGED: Final = re.compile(r"update master ha address, OLD: \S+ NEW: (?P<host>\S+):\d+")
 _SYNC_FAILED: Final = re.compile(r"Sync[A-Za-z]+ Exception, (?P<host>\S+):\d+")
-_MASTER_LISTED: Final = re.compile(r"master address change from (?P<old>\S+) to (?P<new>\S+)")  # only in 4.x
 _LEAST_WAIT_NS: Final = 2 * RESOLUTION_NS
 _JOINS_WITHIN_NS: Final = 10 * RESOLUTION_NS  # five seconds for its next attempt to connect, and five for a heartbeat
 _TOLD_WITHIN_NS: Final = 7 * RESOLUTION_NS  # a broker asks the controllers for its role every five seconds
@@ -64,7 +64,7 @@ def retaken_route(trace: LossTrace) -> Iterator[Recognized]:
     """Yield the defect by which a name server went back to the former master after the election, if sends then had no
     route."""
     for node in trace.logs if "" in trace.addressees else ():
-        changes = [line for line in trace.logged(node, _MASTER_LISTED) if line[1]["old"] != line[1]["new"]]
+        changes = [line for line in trace.logged(node, MASTER_LISTED) if line[1]["old"] != line[1]["new"]]
         for (listed_at, earlier, _), (time, later, entry) in pairwise(changes):
             is_undone = (later["old"], later["new"]) == (earlier["new"], earlier["old"])
             if is_undone and trace.first_sent - _LEAST_WAIT_NS <= listed_at and time <= trace.last_ack - _LEAST_WAIT_NS:
