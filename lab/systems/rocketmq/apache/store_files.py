@@ -63,11 +63,16 @@ class StoreFiles:
 
     def bounds(self, topic: str, queue_id: int) -> tuple[int, int]:
         """Return the number of a queue's first entry, and one more than that of its last."""
+        begin, end = self._written_bounds(topic, queue_id)
+        return begin, self._true_end(topic, queue_id, begin, end)
+
+    def _written_bounds(self, topic: str, queue_id: int) -> tuple[int, int]:
+        """Return the bounds of the entries in a queue's files, including those that were truncated."""
         files = files_of(self._queue(topic, queue_id))
         if not files:
             return 0, 0
         begin = min(files) // ENTRY.size
-        end = self._true_end(topic, queue_id, begin, max(_end(path, start) for start, path in files.items()))
+        end = max(_end(path, start) for start, path in files.items())
         with files[min(files)].open("rb") as file:
             while begin < end and (block := _whole_entries(file.read(_BATCH))):
                 for _, size, _ in ENTRY.iter_unpack(block):
@@ -113,8 +118,11 @@ class StoreFiles:
         return (message.topic, message.queue_id, message.queue_offset) == (topic, queue_id, number)
 
     def read_index(self, topic: str, queue_id: int, offset: int, most: int) -> tuple[bytes, int, int]:
-        """Return at most `most` entries of a queue from ``offset`` on, with the queue's bounds."""
-        begin, end = self.bounds(topic, queue_id)
+        """Return at most `most` entries of a queue from ``offset`` on, with the bounds of all that are written.
+
+        That includes truncated entries: a start may revive some, and the broker then appends correct ones behind them.
+        """
+        begin, end = self._written_bounds(topic, queue_id)
         offset = max(offset, begin)
         wanted = min(most, end - offset) * ENTRY.size
         if wanted <= 0:

@@ -127,6 +127,16 @@ def test_entries_from_before_a_cut_are_none(tmp_path: Path, stale: int) -> None:
     assert StoreFiles(tmp_path).bounds("lab", 0) == (0, len(positions))
 
 
+def test_correct_entries_between_truncated_ones_are_read(tmp_path: Path) -> None:
+    """A start has revived the entry 5, and the broker has appended two more."""
+    positions, end = two_files(tmp_path)
+    entries = [(position, len(record(position, number)), 1) for number, position in enumerate(positions)]
+    entries[5] = (positions[3] + 7, 90, 1)
+    queue(tmp_path, 0, 0, [*entries, *[(end, 90, 1)] * 3], 20)
+    data, _, _ = StoreFiles(tmp_path).read_index("lab", 0, 6, 2)
+    assert list(ENTRY.iter_unpack(data)) == entries[6:]
+
+
 def test_nothing_is_read_behind_an_end_that_was_cut_back(tmp_path: Path) -> None:
     """A broker that restarted may tell an end below where a dump had come to; a file has a gigabyte behind it."""
     positions, _ = two_files(tmp_path)
