@@ -24,6 +24,7 @@ from checkers.facts.ended_service import LASTING_NS, groups_without_service
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.lost_names import lost_names, unsynced_files
+from checkers.facts.replica_dumps import Dump
 from checkers.facts.restarts import FAILED_START, failed_starts
 from checkers.facts.subscriptions import are_between_filters
 from checkers.history.columns import FAIL, HANDLE, OK, Int
@@ -36,6 +37,7 @@ from checkers.node_logs.traces import (
     UNREACHABLE,
     LogBounds,
     LossTrace,
+    OffsetJump,
     StoredCopy,
     TracedCrash,
     TracedFault,
@@ -69,14 +71,29 @@ def loss_traces(facts: Facts, verdict: Verdict, read_logs: Callable[[str], Seque
     """Return the traces of the losses that a verdict has found, the largest first. `read_logs` takes a node's name."""
     outcomes = {cause.outcome for cause in verdict.causes}
     losses = [*(_lost(facts) if LOST in outcomes else ()), *(_unhandled(facts) if NEVER_HANDLED in outcomes else ())]
-    replicas = verdict.record(CheckCode.REPLICAS_AGREE)
-    if not losses and replicas is not None and replicas.counts.get(INDEX_MISMATCH):
+    if not losses and _has_wrong_index(verdict):
         losses = list(_not_indexed(facts))
     losses.sort(key=lambda loss: -len(loss.rows))
     traces = [_trace(facts, loss, read_logs) for loss in losses[:TRACES_MAX]]
     for group in _groups_never_recovered(verdict)[: TRACES_MAX - len(traces)]:
         traces += filter(None, [_trace_of_outage(facts, group, read_logs)])
     return traces
+
+
+def index_traces_beside(
+    facts: Facts, verdict: Verdict, traces: Sequence[LossTrace], read_logs: Callable[[str], Sequence[LogEntry]]
+) -> list[LossTrace]:
+    """Return the traces of the unindexed messages that are in none of the `traces` of a run's losses."""
+    if not _has_wrong_index(verdict):
+        return []
+    traced = [row for trace in traces if trace.outcome in (LOST, NEVER_HANDLED, NOT_INDEXED) for row in trace.rows]
+    others = list(_not_indexed(facts, traced))[:TRACES_MAX]
+    return [replace(_trace(facts, one, read_logs), messages=0) for one in others]  # results count only the losses
+
+
+def _has_wrong_index(verdict: Verdict) -> bool:
+    replicas = verdict.record(CheckCode.REPLICAS_AGREE)
+    return replicas is not None and bool(replicas.counts.get(INDEX_MISMATCH))
 
 
 def refusal_traces(facts: Facts, read_logs: Callable[[str], Sequence[LogEntry]]) -> list[LossTrace]:
@@ -246,10 +263,11 @@ def _unhandled(facts: Facts) -> Iterator[_Messages]:
         yield _Messages(NEVER_HANDLED, cause, group, np.unique(alike))
 
 
-def _not_indexed(facts: Facts) -> Iterator[_Messages]:
+def _not_indexed(facts: Facts, without_rows: Sequence[int] = ()) -> Iterator[_Messages]:
     """Yield the messages that each replica's index lacks, since a defect of one replica does not explain another's."""
     for group, dumps in facts.replicas.final.items():
         is_open = facts.is_acknowledged_by_send.copy()
+        is_open[list(without_rows)] = False
         for dump in dumps:
             unindexed = dump.value[(dump.indexed == 0) & (dump.queue >= 0)]
             if len(rows := np.flatnonzero(is_open & np.isin(facts.history.sends.value, unindexed))):
@@ -291,6 +309,7 @@ def _trace(facts: Facts, loss: _Messages, read_logs: Callable[[str], Sequence[Lo
         crashes=traced_crashes(facts, members),
         repairs=_repairs(facts, members),
         copies=copies,
+        jumps={dump.node: list(_jumps(facts, dump, loss)) for dump in facts.replicas.final.get(loss.group, ())},
         stored_in=_topics_of_records(facts, loss),
         logs={node: read_logs(node) for node in members},
         bounds=_bounds(facts, loss.group),
@@ -345,13 +364,24 @@ def _copies(facts: Facts, loss: _Messages) -> Mapping[str, list[StoredCopy]]:
     copies = {}
     for dump in facts.replicas.final.get(loss.group, ()):
         held = np.flatnonzero(np.isin(dump.value, sends.value[loss.rows]))
-        records = zip(dump.offset[held].tolist(), dump.indexed[held].tolist(), dump.value[held].tolist(), strict=True)
+        columns = (dump.offset, dump.indexed, dump.value, dump.queue, dump.queue_offset)
+        records = zip(*(column[held].tolist() for column in columns), strict=True)
         if len(held):
             copies[dump.node] = [
-                StoredCopy(offset, indexed != 0, *sent[value], rejections=rejections[value])
-                for offset, indexed, value in records
+                StoredCopy(offset, indexed != 0, *sent[value], rejections[value], facts.queue_name(queue), position)
+                for offset, indexed, value, queue, position in records
             ]
     return copies
+
+
+def _jumps(facts: Facts, dump: Dump, loss: _Messages) -> Iterator[OffsetJump]:
+    """Yield the records of a log whose offsets do not follow each other, in the queues that have these messages."""
+    is_held = np.isin(dump.value, facts.history.sends.value[loss.rows]) & (dump.queue >= 0)
+    for queue in np.unique(dump.queue[is_held]).tolist():
+        log_offsets, offsets = dump.offset[dump.queue == queue], dump.queue_offset[dump.queue == queue]
+        for row in (np.flatnonzero(np.diff(offsets) != 1) + 1).tolist():
+            expected = int(offsets[row - 1]) + 1
+            yield OffsetJump(facts.queue_name(queue), int(log_offsets[row]), int(offsets[row]), expected)
 
 
 def _rejections(facts: Facts, values: Int) -> Counter[int]:

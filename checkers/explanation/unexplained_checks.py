@@ -161,6 +161,7 @@ class _DefectConsequences:
         self._lost = LostMessages(facts) if any(trace.outcome != traces.STALLED for trace in recognized) else None
         unindexed_rows = [row for trace in recognized if trace.outcome == traces.NOT_INDEXED for row in trace.rows]
         self._unindexed_places = places_of_sends(facts, unindexed_rows)
+        self._unindexed_values = _values_with_outcome(facts, recognized, traces.NOT_INDEXED)
         self._skipped_values = _values_with_outcome(facts, recognized, traces.NEVER_HANDLED)
         self._rolled_back_values = _values_with_outcome(facts, recognized, traces.ROLLED_BACK)
         self._lone_values = _values_with_outcome(facts, recognized, traces.ACKNOWLEDGED_ALONE)
@@ -216,6 +217,7 @@ class _DefectConsequences:
             or (violation.type in ROLLBACK_FINDINGS and not self._rolled_back_values.isdisjoint(violation.values))
             or (violation.type == IMPOSSIBLE_ACK and not self._lone_values.isdisjoint(violation.values))
             or skips_only(violation, self._unindexed_places)
+            or (violation.type == "lost-write" and not self._unindexed_values.isdisjoint(violation.values))
             or (bool(violation.values) and self.harmed_values.issuperset(violation.values))
             or self._shifts.explain(check, violation)
             or self._affected_servers.explain(check, violation)

@@ -21,6 +21,7 @@ from checkers.explanation.loss_faults import explained_losses
 from checkers.explanation.loss_sentences import NO_KNOWN_CAUSE
 from checkers.explanation.loss_traces import (
     failed_start_traces,
+    index_traces_beside,
     loss_traces,
     refusal_traces,
     silence_traces,
@@ -92,6 +93,9 @@ def with_server_evidence(
         matches = [(trace, recognize(trace) if recognize else ()) for trace in (*traces, *without_logs)]
         if recognize:
             matches += [(trace, recognize(trace)) for trace in _traces_beside_shifts(matches)]
+            # A wrong index that matches no defect may still follow from a loss.
+            beside = index_traces_beside(facts, verdict, traces, read_logs)
+            matches += [(trace, found) for trace in beside if (found := recognize(trace))]
             matches = list(with_reassigned_offsets(facts, matches))
         if recognize and any(matched for _, matched in matches):
             traced = {(trace.cause, trace.group, trace.regression) for trace in traces}

@@ -80,6 +80,18 @@ class StoredCopy:
     sent: int
     place_in_batch: int = 0
     rejections: int = 0  # at how many different positions consumers have rejected the message
+    queue: str = ""
+    queue_offset: int = -1
+
+
+@dataclass(frozen=True, slots=True)
+class OffsetJump:
+    """A record in a node's final log that has another offset in its queue than is `expected` after the one before."""
+
+    queue: str
+    log_offset: int
+    queue_offset: int
+    expected: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -199,6 +211,7 @@ class LossTrace:
     crashes: tuple[TracedCrash, ...] = ()  # likewise, in the order of time
     repairs: Sequence[TracedRepair] = ()  # likewise
     copies: Mapping[str, Sequence[StoredCopy]] = field(default_factory=dict)  # by node; without nodes that have none
+    jumps: Mapping[str, Sequence[OffsetJump]] = field(default_factory=dict)  # by node, in the queues of its `copies`
     logs: Mapping[str, Sequence[LogEntry]] = field(default_factory=dict)  # of each node of the group, for the whole run
     bounds: Mapping[str, Sequence[LogBounds]] = field(default_factory=dict)  # likewise, in the order of time
     nodes: tuple[str, ...] = ()  # the affected ones, whose lines from `begin` to `end` are quoted

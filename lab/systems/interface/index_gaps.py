@@ -17,6 +17,7 @@ class IndexGap(NamedTuple):
     shifts_positions: bool = False  # later messages take the free positions, so readers may skip as many of those
     shifted_since: int | None = None  # the beginning of a fault after which entries are wrong, even before the gap
     overwritten: range = range(0)  # the log offsets at which entries of any queue point at records that replaced theirs
+    displaces_later: bool = True  # False if `copies` has all messages whose entries the incident has made wrong
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,6 +43,8 @@ def explain_all_messages(gaps: Iterable[IndexGap], trace: LossTrace) -> bool:
 def _displaced(gap: IndexGap, trace: LossTrace) -> list[StoredCopy]:
     """Return the affected messages behind a gap that it explains as well. The index may be wrong for all of them,
     but readers miss at most as many as the gap has."""
+    if not gap.displaces_later:
+        return []
     last_offset = max(copy.log_offset for copy in gap.copies)
     later = [copy for copy in trace.copies[gap.node] if copy.log_offset > last_offset]
     if trace.outcome == NOT_INDEXED:

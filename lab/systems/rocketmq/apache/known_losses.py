@@ -23,6 +23,7 @@ from lab.systems.rocketmq.apache.dledger_defects import DLEDGER_DEFECTS
 from lab.systems.rocketmq.apache.progress_defect import PROGRESS_DEFECTS
 from lab.systems.rocketmq.apache.reported_defects import REPORTED_DEFECTS
 from lab.systems.rocketmq.apache.role_change_defects import ROLE_CHANGE_DEFECTS
+from lab.systems.rocketmq.apache.stale_entries import STALE_QUEUE_ENTRIES
 from lab.systems.rocketmq.apache.unsynced_files import UNSYNCED_FILE_DEFECTS
 from lab.systems.rocketmq.apache.unsynced_folder import UNSYNCED_LOG_FOLDER
 
@@ -362,6 +363,7 @@ KNOWN_LOSSES: Final = (
     UNSYNCED_LOG_FOLDER,
     *DEFECTS_WITHOUT_LOSS,
     *ROLE_CHANGE_DEFECTS,
+    STALE_QUEUE_ENTRIES,
     *DLEDGER_DEFECTS,
     *REPORTED_DEFECTS,
     *CLIENT_DEFECTS,
