@@ -14,12 +14,16 @@ from checkers.facts.drain import split_queue
 from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import LossTrace, OffsetJump, StoredCopy
 from lab.systems.interface.index_gaps import IndexGap, IndexGaps
-from lab.systems.interface.known_losses import UNREPORTED, KnownLoss, Promise, Versions
+from lab.systems.interface.known_losses import KnownLoss, Promise, Versions
 from lab.systems.rocketmq.apache.role_change_defects import BECAME_MASTER
 from lab.systems.rocketmq.apache.store_files import ENTRY
 
 _STARTED: Final = re.compile(r"last shutdown (?:ab)?normally")
-_QUEUES_CUT: Final = re.compile(r"maxPhyOffsetOfConsumeQueue\((?P<end>\d+)\) >= processOffset\((?P<kept>\d+)\)")
+_QUEUES_CUT: Final = re.compile(
+    r"(?:maxPhyOffsetOfConsumeQueue\(|oldReputFromOffset is )(?P<end>\d+)"
+    r"(?:\) >= processOffset\(|, reset reput from offset to )(?P<kept>\d+)"
+)
+"""Up to 5.3.3, a running broker logs only the second form."""
 _QUEUE_RECOVERED: Final = re.compile(
     r"recover (?:current consume queue over|last consume queue file over, last mapped file) "
     r"\S*/consumequeue/(?P<topic>[^/]+)/(?P<id>\d+)/\d{20}(?: (?P<end>\d+))?"
@@ -142,7 +146,8 @@ STALE_QUEUE_ENTRIES: Final = KnownLoss(
     affects=Versions(first="5.0"),
     mode="controller",
     least_replicas=2,
-    source=f"{UNREPORTED}; #10666 and #10755 are similar defects of other files",
+    source="#495, which shows the same entries after two crashes of a master without controllers",
+    reports=("#495",),
     mechanism="`ConsumeQueue.truncateDirtyLogicFiles` moves the end of a queue, but does not erase the entries behind "
     "it. A start keeps those that no new message has overwritten, if they point below the end of the log.",
     breaks=Promise.STORED,

@@ -40,6 +40,7 @@ def trace(lines, copies, jump=None, of_b=()):
     [
         ([CUT, STARTED, RECOVERED, TAKEN], True),
         ([CUT, STARTED.replace("normally", "abnormally"), RECOVERED, TAKEN], True),
+        (["10 INFO oldReputFromOffset is 9000, reset reput from offset to 5000", STARTED, RECOVERED, TAKEN], True),
         ([CUT, STARTED, FULL_FILE, TAKEN], True),
         ([CUT, STARTED, RECOVERED, PASSED], True),
         ([CUT, STARTED, RECOVERED], False),
