@@ -71,7 +71,7 @@ class FlowJudgement:
         printed = self._producer.acknowledged.counts_in_first(lines)
         self._keys = self._stored.single_keys(printed, self._consumers)
         self._lost = set() if reading.doubt or reading.removes else set(self._stored.missing(printed))
-        required_ns = [t_ns for t_ns in self._acknowledged_ns if t_ns < recording.further_ns]
+        required_ns = [t_ns for t_ns in self._acknowledged_ns if not recording.is_further(t_ns)]
         self._idle = idle_consumers(self._consumers, recording.required_faults, max(required_ns, default=0))
         self._to_handle = recording.keys_to_handle(self._keys, self._producer)
         groups = [seen for seen in recording.all(Groups) if seen.topic == flow.topic]
@@ -150,7 +150,7 @@ class FlowJudgement:
     def _weak_answer_findings(self) -> list[ProgramFinding]:
         """Return a note if lost keys were printed during the first of the further faults, which takes a leader's
         followers away. Such a leader acknowledges nothing."""
-        further = self._faults[len(self._recording.required_faults) :][:1]
+        further = [fault for fault in self._faults if self._recording.is_further(fault.at_ns)][:1]
         times_ns = printing_times_by_key(self._producer.acknowledged.first_ns)
         count = sum(one.at_ns < times_ns.get(key, 0) < fault_end_ns(one) for one in further for key in self._lost)
         text = (

@@ -157,7 +157,7 @@ def _are_only_notes(findings: Sequence[ProgramFinding]) -> bool:
 
 
 def _is_after_further_faults(recording: Recording, wait: Wait) -> bool:
-    return wait.awaited is Awaited.NEXT_ACKNOWLEDGEMENT and wait.t_ns > recording.further_ns
+    return wait.awaited is Awaited.NEXT_ACKNOWLEDGEMENT and recording.is_further(wait.t_ns)
 
 
 def _wait_finding(recording: Recording, wait: Wait) -> ProgramFinding | None:
@@ -195,7 +195,7 @@ def _failure_doubts(recording: Recording, flow: Flow) -> Iterator[ProgramFinding
     """Yield an undecided finding for each producer or consumer of a topic that exited with an error and was not started
     again."""
     for program in recording.programs(dict.fromkeys([*flow.producers, *flow.consumers])):
-        if program.exits and program.exits[-1].t_ns > recording.further_ns:
+        if program.exits and recording.is_further(program.exits[-1].t_ns):
             continue  # it has outlasted all faults that it must
         if not program.was_stopped and program.exits and (code := program.exits[-1].code):
             text = f"{program.name} ended with {code}; if a supervisor would start it again, add --restart"

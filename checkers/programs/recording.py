@@ -10,7 +10,7 @@ import msgspec
 
 from checkers.programs.faults import FaultTimes
 from checkers.programs.keys import printing_times_by_key
-from checkers.programs.observations import EVENTS, FaultSeen, FurtherFaults, Observation, Obstacle, Start
+from checkers.programs.observations import EVENTS, FaultSeen, FaultsEnd, FurtherFaults, Observation, Obstacle, Start
 from checkers.programs.output import RecordedProgram
 from checkers.results.risk import Hit
 
@@ -29,9 +29,20 @@ class Recording:
         self._programs: dict[tuple[str, ...], RecordedProgram] = {}
         self.faults = [_fault_times(seen) for seen in self.all(FaultSeen)]
         self.names = list(dict.fromkeys(start.program for start in self.all(Start)))
-        self.further_ns = min((seen.t_ns for seen in self.all(FurtherFaults)), default=math.inf)
-        """From this time on, the producer need not outlast the faults."""
-        self.required_faults = [fault for fault in self.faults if fault.at_ns < self.further_ns]
+        self._further_ns = min((seen.t_ns for seen in self.all(FurtherFaults)), default=math.inf)
+        self._continued_ns = self._continuation_ns()
+        self.required_faults = [fault for fault in self.faults if not self.is_further(fault.at_ns)]
+
+    def is_further(self, t_ns: int) -> bool:
+        """Return whether a moment belongs to the `FurtherFaults`, which programs need not outlast."""
+        return self._further_ns <= t_ns < self._continued_ns
+
+    def _continuation_ns(self) -> float:
+        """Return when a test went on after the further faults, with a fault or a program of its own."""
+        end_ns = min((end.t_ns for end in self.all(FaultsEnd) if end.t_ns >= self._further_ns), default=math.inf)
+        first_starts_ns = {start.program: start.t_ns for start in reversed(self.all(Start))}
+        steps_ns = [*first_starts_ns.values(), *(fault.asked_ns for fault in self.faults)]
+        return min((t_ns for t_ns in steps_ns if t_ns > end_ns), default=math.inf)
 
     def all(self, kind: type[Kind]) -> Sequence[Kind]:
         """Return the observations of one kind."""
@@ -48,9 +59,12 @@ class Recording:
         return self._programs[names]
 
     def keys_to_handle(self, keys: Iterable[str], producer: RecordedProgram) -> list[str]:
-        """Return those of a producer's keys that it has not printed first after `further_ns`."""
+        """Return those of a producer's keys that it has not printed first during the further faults. A test that goes
+        on after those has had no consumer during them, so it gets all keys."""
+        if self._continued_ns < math.inf:
+            return list(keys)
         times_ns = printing_times_by_key(producer.acknowledged.first_ns)
-        return [key for key in keys if times_ns.get(key, 0) < self.further_ns]
+        return [key for key in keys if not self.is_further(times_ns.get(key, 0))]
 
     def programs(self, names: Iterable[str]) -> list[RecordedProgram]:
         """Return the program of each name."""

@@ -6,7 +6,18 @@ from pathlib import Path
 import pytest
 
 from checkers.programs.judge import judge_programs
-from checkers.programs.observations import Awaited, Exit, Flow, FurtherFaults, LastKey, Omission, Wait, WaitEnd
+from checkers.programs.observations import (
+    Awaited,
+    Exit,
+    FaultsEnd,
+    Flow,
+    FurtherFaults,
+    LastKey,
+    Omission,
+    Stop,
+    Wait,
+    WaitEnd,
+)
 from checkers.programs.recording import fault_observation
 from checkers.results.risk import Hit
 from lab.cluster_server.trial import checked_trial
@@ -141,6 +152,23 @@ def test_only_the_keys_from_before_the_further_failover_must_be_handled(handled,
     result = judge_programs(recording(flow, FIRST, *FURTHER, *produced("abcdefgh"), *consumed(handled), *end))
     assert (result.flows[0].never_handled, result.flows[0].only_stored) == (never_handled, 4)
     assert bool(result.findings) is bool(never_handled)
+
+
+@pytest.mark.parametrize(("handled", "never_handled"), [("abcdefgh", ()), ("abcdegh", ("f",))])
+def test_a_consumer_that_a_test_starts_after_the_default_faults_must_handle_every_key(handled, never_handled):
+    flow = Flow(t_ns=0, topic="t", producers=("producer",), consumers=("consumer",), handle_s=5)
+    later = [FaultsEnd(t_ns=ns(8)), *consumed(handled, 9), LastKey(t_ns=ns(21), topic="t", lines=8), reading("abcdefgh")]
+    result = judge_programs(recording(flow, FIRST, *FURTHER, *produced("abcdefgh"), *later))
+    assert (result.flows[0].never_handled, result.flows[0].only_stored) == (never_handled, 0)
+    assert bool(result.findings) is bool(never_handled)
+
+
+@pytest.mark.parametrize(("exit_s", "fails"), [(6, False), (11, True)])
+def test_a_producer_must_outlast_a_fault_that_a_test_injects_after_the_default_ones(exit_s, fails):
+    later = [FaultsEnd(t_ns=ns(8)), fault_observation(fault(10, 12, "own")), LastKey(t_ns=ns(21), topic="t", lines=5)]
+    crash = Exit(t_ns=ns(exit_s), program="producer", code=1, is_own=True)
+    result = judge_programs(recording(FLOW, FIRST, *FURTHER, *produced("abcde"), *later, crash, reading("abcde")))
+    assert any("ended with 1" in finding.text for finding in result.findings) is fails
 
 
 @pytest.mark.parametrize(("stored", "kinds"), [("abcdegh", ["weak-acknowledgement"]), ("acdefgh", [])])
