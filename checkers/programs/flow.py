@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
+from itertools import takewhile
 
 from checkers.programs.copies import find_duplicates, reused_keys_doubts
-from checkers.programs.faults import fault_end_ns
+from checkers.programs.faults import fault_end_ns, last_end_ns
 from checkers.programs.groups import (
     consumers_by_groups,
     division_note,
@@ -40,6 +41,7 @@ from checkers.programs.stored_keys import StoredKeys
 from checkers.programs.unhandled import UnhandledKeys
 from checkers.results.risk import FaultRisk, RiskGap
 from checkers.results.verdict import Severity
+from checkers.text.formatting import many
 
 
 class FlowJudgement:
@@ -92,12 +94,14 @@ class FlowJudgement:
         self.findings += (division_note(share) for share in self._shares if share.is_divided)
         members = list(consumers_by_groups(self._consumers, self._memberships).values()) or [self._consumers]
         self._copies = find_duplicates(self._keys, reading, self._duplicates_reading(), members, flow.once)
-        self.findings += [*self._weak_answer_findings(), *self._copies.findings]
+        self.findings += [*self._loss_notes(), *self._copies.findings]
         is_one_program = len(flow.producers) == 1
         self.findings += reused_keys_doubts(self._producer, reading, self._consumers, is_one_program=is_one_program)
         kills = recording.all(KillAtWork)
         copies = self._stored.copies(self._keys)
-        self._holdings = holding_evidence(kills, self._faults, self._producer, self._consumers, copies)
+        self._holdings = holding_evidence(
+            kills, self._faults, self._producer, self._consumers, copies, self._memberships
+        )
         self._risks = self._fault_risks()
 
     def figures(self, stuck: Sequence[str]) -> FlowFigures:
@@ -147,17 +151,28 @@ class FlowJudgement:
             findings.append(idle_kills_finding(self._holdings))
         return findings
 
-    def _weak_answer_findings(self) -> list[ProgramFinding]:
-        """Return a note if lost keys were printed during the first of the further faults, which takes a leader's
-        followers away. Such a leader acknowledges nothing."""
-        further = [fault for fault in self._faults if self._recording.is_further(fault.at_ns)][:1]
+    def _loss_notes(self) -> list[ProgramFinding]:
+        """Return notes about lost keys whose times point to the producer: its last ones, if no fault came after them,
+        and those from the first of the further faults, whose leader has no follower and so acknowledges nothing."""
+        name = self._producer.name
         times_ns = printing_times_by_key(self._producer.acknowledged.first_ns)
-        count = sum(one.at_ns < times_ns.get(key, 0) < fault_end_ns(one) for one in further for key in self._lost)
-        text = (
-            f"{self._producer.name} reported {count} of the lost keys while the leader had no follower, and so could "
-            "acknowledge nothing. Wait for the result of each send, and check its status and its errors."
-        )
-        return [ProgramFinding(WEAK_ACKNOWLEDGEMENT, Severity.NOTE, text)] if count else []
+        last = list(takewhile(self._lost.__contains__, reversed(list(self._keys))))
+        if len(last) == len(self._keys) or not last or times_ns.get(last[0], 0) <= last_end_ns(self._faults):
+            last = []
+        further = [fault for fault in self._faults if self._recording.is_further(fault.at_ns)][:1]
+        others = self._lost.difference(last)
+        texts = []
+        if last:
+            texts.append(
+                f"The topic lacks the last {many(len(last), 'key')} of {name}, and no fault came after the newest. "
+                "If it sends from a buffer, flush that before it exits, also on SIGTERM."
+            )
+        if count := sum(one.at_ns < times_ns.get(key, 0) < fault_end_ns(one) for one in further for key in others):
+            texts.append(
+                f"{name} reported {count} of the lost keys while the leader had no follower, and so could "
+                "acknowledge nothing. Wait for the result of each send, and check its status and its errors."
+            )
+        return [ProgramFinding(WEAK_ACKNOWLEDGEMENT, Severity.NOTE, text) for text in texts]
 
     def _in_order(self, keys: Iterable[str]) -> tuple[str, ...]:
         """Return each of these keys once, in the order of their acknowledgement."""

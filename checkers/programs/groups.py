@@ -10,7 +10,7 @@ from typing import Generic
 
 from checkers.programs.handling import AnyConsumer, handled_counts, unhandled_keys
 from checkers.programs.keys import keys_text
-from checkers.programs.observations import Membership
+from checkers.programs.observations import GroupState, Membership
 from checkers.programs.output import Consumer
 from checkers.programs.result import NOT_TRIED, UNKNOWN_GROUPS, ProgramFinding, doubt
 from checkers.programs.stored_keys import StoredKeys
@@ -50,6 +50,21 @@ def consumers_by_groups(
         united = groups.union(*(other for other in joined if other & groups))
         joined = [*(other for other in joined if not other & groups), united]
     return {tuple(sorted(groups)): [one for one in consumers if groups_of[one.name] & groups] for groups in joined}
+
+
+def group_of_victims(
+    names: Collection[str], consumers: Sequence[AnyConsumer], memberships: Sequence[Membership]
+) -> tuple[GroupNames, Sequence[AnyConsumer]]:
+    """Return the consumer group of the programs with these names, and its members; no name and all consumers if the
+    programs are not known to share one."""
+    by_groups = consumers_by_groups(consumers, memberships).items()
+    own = ((groups, members) for groups, members in by_groups if {one.name for one in members}.issuperset(names))
+    return next(own, ((), consumers))
+
+
+def states_of(groups: GroupNames, states: Sequence[GroupState]) -> tuple[GroupState, ...]:
+    """Return the brokers' states of these groups; all if none has such a name, which the user may have declared."""
+    return tuple(state for state in states if state.group in groups) or tuple(states)
 
 
 def shares_of(

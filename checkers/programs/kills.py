@@ -8,9 +8,12 @@ from collections.abc import Mapping, Sequence
 from enum import Enum, auto
 from typing import Final
 
+from msgspec.structs import replace
+
 from checkers.programs.faults import FaultTimes
+from checkers.programs.groups import group_of_victims, states_of
 from checkers.programs.keys import split_batch
-from checkers.programs.observations import GroupState, KillAtWork
+from checkers.programs.observations import GroupState, KillAtWork, Membership
 from checkers.programs.output import RecordedProgram
 from checkers.programs.result import ProgramFinding, doubt
 from checkers.programs.risks import has_waiting, waits_of
@@ -38,13 +41,14 @@ def holding_evidence(
     producer: RecordedProgram,
     consumers: Sequence[RecordedProgram],
     copies: Mapping[str, int],
+    memberships: Sequence[Membership] = (),
 ) -> dict[str, Holding | None]:
     """Return for each kill of a consumer, by its id, the evidence on whether the consumer held a message; None if
     there is none.
 
-    ``copies`` says how many messages have each key, as far as that is known.
+    ``copies`` says how many messages have each key, as far as that is known. Only the killed consumer's own group
+    counts, if ``memberships`` tell it.
     """
-    waits = waits_of(producer.acknowledged.first_ns, [consumer.handled.first_ns for consumer in consumers])
     faults_by_id = {fault.id: fault for fault in faults}
     messages = Counter(copies) | _acknowledged_counts(producer)
     found: dict[str, Holding | None] = {}
@@ -53,12 +57,15 @@ def holding_evidence(
         if kill.fault not in faults_by_id:
             continue
         fault = faults_by_id[kill.fault]
-        had_work = has_waiting(waits, fault.asked_ns, fault.asked_ns)
-        if _was_redelivered(fault, consumers, messages):
+        groups, members = group_of_victims(fault.programs, consumers, memberships)
+        own = replace(kill, at_kill=states_of(groups, kill.at_kill))
+        had_work = _had_work(fault, producer, members, consumers)
+        is_alone = len(consumers) == 1 or (len(members) == 1 and all(one.group in groups for one in own.at_kill))
+        if _was_redelivered(fault, members, messages):
             found[fault.id] = Holding.REDELIVERY
-        elif had_work and _was_held(kill, earlier, is_alone=len(consumers) == 1):
+        elif had_work and _was_held(own, earlier, is_alone=is_alone):
             found[fault.id] = Holding.BROKER_STATE
-        elif had_work and {group.held for group in kill.at_kill} == {0}:
+        elif had_work and {group.held for group in own.at_kill} == {0}:
             found[fault.id] = Holding.NOTHING
         else:
             found[fault.id] = None
@@ -87,6 +94,20 @@ def idle_kills_finding(found: Mapping[str, Holding | None]) -> ProgramFinding:
     else:
         text += "Let the producer send faster, or the consumer work longer on each message."
     return doubt(text, NOTHING_AT_RISK)
+
+
+def _had_work(
+    kill: FaultTimes,
+    producer: RecordedProgram,
+    members: Sequence[RecordedProgram],
+    consumers: Sequence[RecordedProgram],
+) -> bool:
+    """Return whether a key was waiting for the ``members`` of a group at a kill. One that only other ``consumers`` ever
+    handle may not be meant for them."""
+    own = _keys_in([line for member in members for line in member.handled.lines])
+    foreign = _keys_in([line for consumer in consumers for line in consumer.handled.lines]) - own
+    handled_ns = [dict.fromkeys(foreign, 0), *(member.handled.first_ns for member in members)]
+    return has_waiting(waits_of(producer.acknowledged.first_ns, handled_ns), kill.asked_ns, kill.asked_ns)
 
 
 def _acknowledged_counts(producer: RecordedProgram) -> Counter[str]:

@@ -83,6 +83,7 @@ class Omission(StrEnum):
     FAULTS_OF_BROKERS = "faults-of-brokers"
     WEAK_ANSWERS = "weak-answers"  # the default faults that put them at risk
     FAILED_SENDS = "failed-sends"  # the default fault that outlasts a client's retries
+    LONG_OUTAGE = "long-outage"  # one that outlasts the retries of a patient client, too
     SHORT_LIFE = "short-life"  # the programs or the cluster were not ready for those faults
     OTHER_CLUSTER = "other-cluster"  # one that gives weak answers
     KILL_OF_CONSUMER = "kill-of-consumer"

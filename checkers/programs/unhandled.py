@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import msgspec
 
-from checkers.programs.groups import Share
+from checkers.programs.groups import Share, states_of
 from checkers.programs.handling import (
     handled_counts,
     skipped_at_start,
@@ -115,8 +115,7 @@ class UnhandledKeys:
         answers = [answer for answer in self._recording.all(Pending) if answer.topic == self._topic]
         if not answers:
             return None
-        own = tuple(state for state in answers[-1].groups if state.group in self._groups)
-        return msgspec.structs.replace(answers[-1], groups=own) if own else answers[-1]
+        return msgspec.structs.replace(answers[-1], groups=states_of(self._groups, answers[-1].groups))
 
     def _count_unhandled_after_end(self) -> int:
         """Return how many unhandled messages the producer sent after the last one that is judged.

@@ -22,6 +22,8 @@ Options = Sequence[tuple[str, str | None]]
 OF_FAULTS: Final = ("--nemesis", "--event", "--time-limit")
 OF_CONSUMERS: Final = ("--consumer", "--group")
 OF_BOUNDS: Final = ("--once", "--max-failed")
+LONG_CUTS: Final = (("--nemesis", "partition:isolate-producer"), ("--time-limit", "12m"))
+"""Each cut lasts longer than the two minutes for which Kafka's clients retry a send."""
 
 
 def options_of(context: click.Context) -> Options:
@@ -65,6 +67,8 @@ def command_for(omission: Omission, options: Options, program: Sequence[str], cl
         added = [*first, ("--event", KILL_CONSUMER)]
     elif omission is Omission.LAGGING_FOLLOWERS:
         added = (("--event", LAGGING_FOLLOWERS),)
+    elif omission is Omission.LONG_OUTAGE:
+        added = LONG_CUTS
     elif omission is Omission.OTHER_CLUSTER:
         words = claims.to_answer_weakly.arguments()
         added = list(zip(words[::2], words[1::2], strict=True))

@@ -10,10 +10,11 @@ from typing import Final
 from msgspec.structs import replace
 
 from checkers.programs.faults import FaultTimes, fault_end_ns, last_end_ns
+from checkers.programs.groups import shares_of, states_of
 from checkers.programs.handling import consumers_silent_since, skipped_at_start, unhandled_keys
 from checkers.programs.keys import printing_times_by_key
 from checkers.programs.kills import are_convincing, holding_evidence
-from checkers.programs.observations import Awaited, FaultsEnd, FurtherFaults, KillAtWork, Obstacle, WaitEnd
+from checkers.programs.observations import Awaited, FaultsEnd, FurtherFaults, KillAtWork, Membership, Obstacle, WaitEnd
 from checkers.programs.pending import pending_keys
 from checkers.programs.standstill import LATE_ANSWER_NS, producer_standstill
 from checkers.programs.stored_keys import StoredKeys
@@ -162,28 +163,33 @@ class FaultedPrograms:
         lost one."""
         so_far = self.cluster.recording.so_far()
         consumers = so_far.programs(consumer.name for consumer in self.consumers)
-        found = holding_evidence(
-            so_far.all(KillAtWork), so_far.faults, so_far.program(self.producer.name), consumers, {}
-        )
-        return bool(found) and (are_convincing(found) or self._has_lost_key())
+        producer = so_far.program(self.producer.name)
+        has_several = len(consumers) > 1
+        memberships = self.cluster.recording.ask_groups(self.topic, self.consumers).memberships if has_several else ()
+        found = holding_evidence(so_far.all(KillAtWork), so_far.faults, producer, consumers, {}, memberships)
+        return bool(found) and (are_convincing(found) or self._has_lost_key(memberships))
 
-    def _has_lost_key(self) -> bool:
-        """Return whether the last kill has lost a message: the consumers have passed an older key, and the brokers will
-        not deliver it again.
+    def _has_lost_key(self, memberships: Sequence[Membership]) -> bool:
+        """Return whether the last kill has lost a message: the killed consumer's group has passed an older key, and the
+        brokers will not deliver it again.
 
         Keys from before the consumers' start do not count.
         """
         times_ns = dict(self.producer.times)
         killed_ns = self.faults[-1].at_ns
         pending = self.cluster.recording.ask_pending(self.topic)
-        missing = unhandled_keys(times_ns, self.consumers)
-        skipped = set(skipped_at_start(missing, printing_times_by_key(times_ns), self.consumers))
+        shares = shares_of(times_ns, self.consumers, memberships, StoredKeys({}))
+        victims = set(self.faults[-1].programs)
+        share = next((one for one in shares if victims <= {member.name for member in one.consumers}), shares[-1])
+        missing = unhandled_keys(share.keys, share.consumers)
+        skipped = set(skipped_at_start(missing, printing_times_by_key(times_ns), share.consumers))
         older = [key for key in missing if times_ns[key] < killed_ns and key not in skipped]
         newer = sum(times_ns[key] >= killed_ns for key in missing)
         has_passed = newer < sum(t_ns >= killed_ns for t_ns in times_ns.values())
         if not (older and has_passed and pending and pending.groups):
             return False
-        return not pending_keys(older, pending, StoredKeys({}), newer)
+        of_share = replace(pending, groups=states_of(share.groups, pending.groups))
+        return not pending_keys(older, of_share, StoredKeys({}), newer)
 
     def _have_gone_on(self) -> bool:
         """Return whether the programs work again: the producer got an acknowledgement, and a consumer (if there is any)

@@ -8,9 +8,11 @@ from typing import Final
 
 from checkers.declarations.claims import Claims
 from checkers.declarations.remedy import Remedy
+from checkers.programs.failed_sends import failure_counts
 from checkers.programs.faults import fault_end_ns
 from checkers.programs.handling import was_killed
-from checkers.programs.observations import Flow, Omission, Untried
+from checkers.programs.observations import FailedSends, Flow, Omission, Untried
+from checkers.programs.output import RecordedProgram
 from checkers.programs.recording import Recording
 from checkers.results.risk import Hit
 from checkers.text.formatting import listed
@@ -44,7 +46,6 @@ class TrialScope:
 
 
 _OBSTRUCTIONS = {
-    Obstruction.OTHER_FAULTS: "the default faults were replaced",
     Obstruction.BOUNDS: "a further failover might break --once, --max-failed or the plan's bounds",
     Obstruction.TIME_LIMIT: "the time limit has no room for a further failover",
     Obstruction.PROMOTION: "a second failover could lose acknowledged messages on this cluster",
@@ -63,19 +64,16 @@ def omissions(
 ) -> Iterator[tuple[Omission, str]]:
     """Yield each thing that a finished trial has not tried, with a clause that says so."""
     claims = scope.claims
-    has_hit_brokers = any(fault.hit is Hit.BROKERS for fault in recording.faults)
-    if has_hit_brokers and may_hide_failover(claims) and all(one.id != FOLLOWERS_AWAY for one in recording.faults):
-        text = "swallowing the error of a send, or reporting success before the answer, since retries may have hidden"
-        yield Omission.FAILED_SENDS if scope.obstruction else Omission.SHORT_LIFE, f"{text} each fault"
-    if not has_hit_brokers:
+    if all(fault.hit is not Hit.BROKERS for fault in recording.faults):
         yield Omission.FAULTS_OF_BROKERS, "the mistakes of producers, since no broker failed"
-    elif claims.to_answer_weakly:
-        text = "ignoring the send status, which does harm only where a master waits for its slave"
-        yield Omission.OTHER_CLUSTER, text
-    elif (
-        claims.weak_answer_s and claims.successor == "by-hand" and (why := _why_no_weak_answer(scope, recording, flow))
-    ):
-        yield why[0], f"ignoring the send status, since {why[1]}"
+    elif scope.obstruction is Obstruction.OTHER_FAULTS:
+        yield Omission.FAULTS_OF_BROKERS, "the usual mistakes of producers, since the default faults were replaced"
+    else:
+        yield from _of_failed_sends(scope, recording, flow)
+        yield from _of_weak_answers(scope, recording, flow)
+    for consumer in recording.programs(name for name in flow.consumers if name not in flow.producers):
+        if crash := _crash_text(consumer, recording):
+            yield Omission.SHORT_LIFE, f"whether the consumers go on after a further failover, since {crash}"
     question = "whether a consumer that crashes loses messages that it has not finished"
     spared = [one.name for one in recording.programs(flow.consumers) if not was_killed([one], recording.faults)]
     if len(spared) == len(flow.consumers):
@@ -100,12 +98,49 @@ def untried_event(t_ns: int, omission: Omission, clause: str, command: str = "")
     return Untried(t_ns=t_ns, omission=omission, text=f"Not tried: {clause}.", command=command)
 
 
+def _of_failed_sends(scope: TrialScope, recording: Recording, flow: Flow) -> Iterator[tuple[Omission, str]]:
+    """Yield why the default faults may not have shown what the producer does after a failed send."""
+    producer = recording.program(*flow.producers)
+    away = next((fault for fault in recording.faults if fault.id == FOLLOWERS_AWAY), None)
+    is_quick = may_hide_failover(scope.claims)
+    if is_quick and away is None:
+        text = "swallowing the error of a send, or reporting success before the answer, since retries may have hidden"
+        yield Omission.FAILED_SENDS if scope.obstruction else Omission.SHORT_LIFE, f"{text} each fault"
+    elif is_quick and away and max(producer.acknowledged.lines_ns, default=0) <= fault_end_ns(away):
+        silence = f"{producer.name} acknowledged nothing after {away.name}: it is done, or hangs"
+        reason = _crash_text(producer, recording) or silence
+        yield Omission.SHORT_LIFE, f"whether the producer goes on after sends have failed, since {reason}"
+    elif not any(sum(failure_counts(recording, one).by_fault.values()) for one in recording.all(FailedSends)):
+        text = "swallowing the error of a send, if its retries have outlasted each outage"
+        yield Omission.LONG_OUTAGE, f"{text}; --failed has counted no failed send"
+
+
+def _of_weak_answers(scope: TrialScope, recording: Recording, flow: Flow) -> Iterator[tuple[Omission, str]]:
+    """Yield why the default faults may not have shown whether the producer ignores the send status."""
+    claims = scope.claims
+    if claims.to_answer_weakly:
+        text = "ignoring the send status, which does harm only where a master waits for its slave"
+        yield Omission.OTHER_CLUSTER, text
+    elif (
+        claims.weak_answer_s and claims.successor == "by-hand" and (why := _why_no_weak_answer(scope, recording, flow))
+    ):
+        yield why[0], f"ignoring the send status, since {why[1]}"
+
+
+def _crash_text(program: RecordedProgram, recording: Recording) -> str:
+    """Return a clause if a program has ended with an error during the faults that it need not outlast."""
+    for end in program.exits[-1:]:
+        if end.is_own and end.code and recording.is_further(end.t_ns):
+            return f"{program.name} ended with {end.code}"
+    return ""
+
+
 def _why_no_weak_answer(scope: TrialScope, recording: Recording, flow: Flow) -> tuple[Omission, str] | None:
     """Return why the producer has not gone through the loss of a leader that has answered weakly; None if it has."""
     if scope.obstruction is Obstruction.PROMOTION:
         return Omission.SETTING, _OBSTRUCTIONS[scope.obstruction]
     if scope.obstruction is not None:
-        return None if scope.provokes_lag else (Omission.WEAK_ANSWERS, _OBSTRUCTIONS[scope.obstruction])
+        return Omission.WEAK_ANSWERS, _OBSTRUCTIONS[scope.obstruction]
     producer = recording.program(*flow.producers)
     by_id = {fault.id.removeprefix(ONLY): fault for fault in recording.faults}
     last_ns = max(producer.acknowledged.lines_ns, default=0)

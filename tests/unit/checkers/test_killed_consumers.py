@@ -3,16 +3,16 @@
 import pytest
 
 from checkers.programs.kills import Holding, are_convincing, holding_evidence
-from checkers.programs.observations import FaultSeen, GroupState, Keys, KillAtWork, PendingSpan, Start
+from checkers.programs.observations import FaultSeen, GroupState, Keys, KillAtWork, Membership, PendingSpan, Start
 from checkers.programs.recording import Recording, event_value, parse_observation
 
 
-def state(*held, has_positions=True):
+def state(*held, has_positions=True, group="billing"):
     ranges = tuple(PendingSpan("p", position, position + 1) for position in held) if has_positions else None
-    return (GroupState(group="billing", held=len(held), unacknowledged=9, ranges=ranges),)
+    return (GroupState(group=group, held=len(held), unacknowledged=9, ranges=ranges),)
 
 
-def found(*states, handled=(), other=None, copies=(), placed_ns=1):
+def found(*states, handled=(), other=None, copies=(), placed_ns=1, groups=()):
     """Judge a kill at 100, 200, … for each pair of states. The consumer handles "1" at 5, and starts again 10 after
     each. ``handled`` and ``other`` have further times and keys, of it and of a second consumer."""
     seen = [Start(t_ns=0, program="shop", acknowledges=True), Start(t_ns=0, program="one", handles=True)]
@@ -28,8 +28,9 @@ def found(*states, handled=(), other=None, copies=(), placed_ns=1):
         seen.append(Start(t_ns=t_ns + 10, program="one", handles=True))
     recording = Recording(sorted(seen, key=lambda one: one.t_ns))
     consumers = recording.programs(["one"] if other is None else ["one", "two"])
+    memberships = [Membership(*pair) for pair in zip(("one", "two"), groups, strict=False)]
     return holding_evidence(
-        recording.all(KillAtWork), recording.faults, recording.program("shop"), consumers, dict(copies)
+        recording.all(KillAtWork), recording.faults, recording.program("shop"), consumers, dict(copies), memberships
     )
 
 
@@ -59,6 +60,21 @@ NOTHING = ((), ())
 )
 def test_only_evidence_that_is_tied_to_the_kill_counts(result, expected):
     assert list(result.values()) == expected
+
+
+@pytest.mark.parametrize(
+    ("own", "handled", "other", "expected"),
+    [
+        (state(4), [(120, "2")], [(6, "1"), (7, "2")], Holding.BROKER_STATE),  # the other group is ahead
+        (state(), [(120, "2")], [(6, "1"), (7, "2")], Holding.NOTHING),  # only that group holds a message
+        (state(), [(120, "2")], [(120, "1")], Holding.NOTHING),  # it is behind, which is no redelivery
+        (state(4), [], [(7, "2")], None),  # the key was not for the killed consumer
+    ],
+)
+def test_only_the_killed_consumers_own_group_counts(own, handled, other, expected):
+    states = (*own, *state(9, group="shipping"))
+    result = found((states, states), handled=handled, other=other, groups=("billing", "shipping"))
+    assert list(result.values()) == [expected]
 
 
 def test_the_brokers_state_ends_the_kills_only_at_the_third():

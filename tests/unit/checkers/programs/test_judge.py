@@ -74,7 +74,7 @@ def test_an_unproven_store_is_a_doubt_unless_the_run_has_a_loss_or_a_violation()
     stores = [UnprovenStore(t_ns=END, text=text) for text in ("one", "two")]
     assert kinds(judged(*stores)) == UNPROVEN * 2
     assert kinds(judged(*stores, stored="abcdeff")) == [*UNPROVEN * 2, "stored-twice note"]
-    assert kinds(judged(*stores, stored="abcde")) == []
+    assert kinds(judged(*stores, stored="abcdf")) == []
     assert kinds(judged(*stores, handled="abdef")) == SKIPPED
 
 

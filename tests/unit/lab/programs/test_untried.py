@@ -9,12 +9,12 @@ from checkers.programs.judge import judge_programs
 from checkers.programs.observations import (
     Awaited,
     Exit,
+    FailedSends,
     FaultsEnd,
     Flow,
     FurtherFaults,
     LastKey,
     Omission,
-    Stop,
     Wait,
     WaitEnd,
 )
@@ -35,6 +35,7 @@ SYNC = ("brokerRole=SYNC_MASTER",)
 FLOW = Flow(t_ns=0, topic="t", producers=("producer",), handle_s=5)
 FIRST = fault_observation(fault(2, 3))
 FURTHER = [FurtherFaults(t_ns=ns(4.5)), *(fault_observation(fault(5, 7, one)) for one in FURTHER_FAILOVER)]
+FAILED = FailedSends(t_ns=ns(20), program="producer", ages_ns=(ns(17.5),))
 
 
 def planned(settings=(), time_limit=None, event=None, **demands):
@@ -69,7 +70,7 @@ def test_a_further_failover_comes_only_where_it_cannot_fail_a_correct_program(ar
     assert [step["id"] for step in tables["fault"] if step["id"] in FURTHER_FAILOVER] == [
         *FURTHER_FAILOVER
     ] * has_further
-    found = untried(scope, FIRST, *FURTHER * has_further, *produced("abcdefghij"))
+    found = untried(scope, FIRST, *FURTHER * has_further, *produced("abcdefghij"), FAILED)
     assert set(found) == {Omission.KILL_OF_CONSUMER, *omissions}
 
 
@@ -78,11 +79,42 @@ def test_sends_are_made_to_fail_where_retries_hide_a_failover():
     plan = checked_trial(tables, source, Application(("true",), "(.+)", "t"))[1]
     last = fault_schedule(plan, 1)[-1]
     assert (last.id, last.spec) == (FURTHER_FAILOVER[0], "kill:followers")
-    assert set(untried(scope, FIRST, *FURTHER[:2], *produced("abc"))) == {
+    assert set(untried(scope, FIRST, *FURTHER[:2], *produced("abcdefgh"), FAILED)) == {
         Omission.OTHER_CLUSTER,
         Omission.KILL_OF_CONSUMER,
     }
     assert Omission.SHORT_LIFE in untried(scope, FIRST, *produced("abc"))
+
+
+@pytest.mark.parametrize("failures", [[], [FailedSends(t_ns=ns(20), program="producer", ages_ns=(ns(19),))]])
+@pytest.mark.parametrize("settings", [(), SYNC])
+def test_without_a_failed_send_a_pass_offers_an_outage_that_outlasts_long_retries(settings, failures):
+    found = untried(planned(settings)[2], FIRST, *FURTHER, *produced("abcdefgh"), *failures)
+    *_, fault_word, _, time_limit, _, _ = shlex.split(found[Omission.LONG_OUTAGE].command)
+    application = Application(("true",), "(.+)", "t")
+    options = RunOptions(settings=settings, nemesis=(fault_word,), time_limit=time_limit)
+    plan = checked_trial(*planned_trial(None, options, application)[:2], application)[1]
+    assert min(cut.heal_ns - cut.at_ns for cut in fault_schedule(plan, 1)) > ns(120)
+
+
+@pytest.mark.parametrize(("code", "reason"), [(1, "producer ended with 1"), (0, "it is done, or hangs")])
+def test_a_producer_that_does_not_outlast_the_kill_of_the_followers_is_named(code, reason):
+    end = Exit(t_ns=ns(6), program="producer", code=code, is_own=True)
+    assert reason in untried(planned()[2], FIRST, *FURTHER[:2], *produced("abcde"), end)[Omission.SHORT_LIFE].text
+
+
+@pytest.mark.parametrize("is_own", [True, False])
+def test_a_consumer_that_crashes_in_the_further_failover_is_named(is_own):
+    flow = Flow(t_ns=0, topic="t", producers=("producer",), consumers=("consumer",), handle_s=5)
+    end = Exit(t_ns=ns(6), program="consumer", code=1, is_own=is_own)
+    found = untried(planned(SYNC)[2], FIRST, *FURTHER, *produced("abcdefgh"), *consumed("abcd"), end, flow=flow)
+    assert (Omission.SHORT_LIFE in found) is is_own
+
+
+def test_a_mild_fault_of_brokers_leaves_the_mistakes_of_producers_untried():
+    scope = planned(SYNC, event="pause-leader")[2]
+    found = untried(scope, FIRST, *produced("abc"), options=[("--topic", "t"), ("--event", "pause-leader")])
+    assert found[Omission.FAULTS_OF_BROKERS].command.endswith("try --topic t -- ./app")
 
 
 def test_beside_a_consumer_the_command_that_makes_sends_fail_has_the_producer_alone():
@@ -156,8 +188,13 @@ def test_only_the_keys_from_before_the_further_failover_must_be_handled(handled,
 
 @pytest.mark.parametrize(("handled", "never_handled"), [("abcdefgh", ()), ("abcdegh", ("f",))])
 def test_a_consumer_that_a_test_starts_after_the_default_faults_must_handle_every_key(handled, never_handled):
-    flow = Flow(t_ns=0, topic="t", producers=("producer",), consumers=("consumer",), handle_s=5)
-    later = [FaultsEnd(t_ns=ns(8)), *consumed(handled, 9), LastKey(t_ns=ns(21), topic="t", lines=8), reading("abcdefgh")]
+    flow = Flow(t_ns=0, topic="t", producers=("producer",), consumers=("consumer",), handle_s=50)
+    later = [
+        FaultsEnd(t_ns=ns(8)),
+        *consumed(handled, 9),
+        LastKey(t_ns=ns(21), topic="t", lines=8),
+        reading("abcdefgh"),
+    ]
     result = judge_programs(recording(flow, FIRST, *FURTHER, *produced("abcdefgh"), *later))
     assert (result.flows[0].never_handled, result.flows[0].only_stored) == (never_handled, 0)
     assert bool(result.findings) is bool(never_handled)
@@ -176,6 +213,13 @@ def test_a_key_from_the_time_without_slaves_points_to_the_send_status(stored, ki
     end = [LastKey(t_ns=ns(21), topic="t", lines=8), reading(stored)]
     result = judge_programs(recording(FLOW, FIRST, *FURTHER, *produced("abcdefgh"), *end))
     assert ([finding.kind for finding in result.findings], len(result.flows[0].lost)) == (kinds, 1)
+
+
+@pytest.mark.parametrize(("keys", "advice"), [("abcdefgh", "flush"), ("abcdef", "status")])
+def test_the_last_keys_point_to_a_missing_flush_if_no_fault_came_after_them(keys, advice):
+    end = [LastKey(t_ns=ns(21), topic="t", lines=len(keys)), reading("abcde")]
+    (finding,) = judge_programs(recording(FLOW, FIRST, *FURTHER, *produced(keys), *end)).findings
+    assert advice in finding.text
 
 
 @pytest.mark.parametrize("name", ["drills/monitoring", "noticed-dledger", "noticed-master-slave"])
