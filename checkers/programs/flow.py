@@ -13,6 +13,7 @@ from checkers.programs.groups import (
     division_note,
     keys_lacking_in_unknown_groups,
     shares_of,
+    union_note,
     unknown_groups_finding,
 )
 from checkers.programs.handling import (
@@ -92,7 +93,9 @@ class FlowJudgement:
         self.findings = self._handling_findings(hang)
         self.findings += self._consumer_findings([*earlier, *self.findings])
         self.findings += (division_note(share) for share in self._shares if share.is_divided)
-        members = list(consumers_by_groups(self._consumers, self._memberships).values()) or [self._consumers]
+        by_groups = consumers_by_groups(self._consumers, self._memberships)
+        self.findings += (union_note(names, own) for names, own in by_groups.items() if len(names) > 1 and len(own) > 1)
+        members = list(by_groups.values()) or [self._consumers]
         self._copies = find_duplicates(self._keys, reading, self._duplicates_reading(), members, flow.once)
         self.findings += [*self._loss_notes(), *self._copies.findings]
         is_one_program = len(flow.producers) == 1

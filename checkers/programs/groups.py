@@ -137,6 +137,16 @@ def division_note(share: Share[AnyConsumer]) -> ProgramFinding:
     return ProgramFinding(NOT_TRIED, Severity.NOTE, text)
 
 
+def union_note(groups: GroupNames, members: Sequence[Consumer]) -> ProgramFinding:
+    """Return the note that several groups with several programs were not judged alone."""
+    text = (
+        f"Not tried: whether one of {listed([member.name for member in members])} skips messages that another has "
+        f"handled. The consumer groups {listed(groups)} have a program in common, so they are judged together. "
+        "To judge a program alone, give it its own --group NAME."
+    )
+    return ProgramFinding(NOT_TRIED, Severity.NOTE, text)
+
+
 def _subscribed_keys(keys: Collection[str], memberships: Sequence[Membership], stored: StoredKeys) -> list[str]:
     if any(seen.selected is None for seen in memberships):
         return list(keys)

@@ -263,6 +263,6 @@ def _valid_text(figures: FlowFigures) -> str:
     state = "were handled" if figures.has_consumers else f"are in {figures.topic}"
     if figures.only_stored:
         handled = (figures.acknowledged or 0) - figures.only_stored
-        state = f"are in {figures.topic}, and the {handled:,} from before the last failover were handled"
+        state = f"are in {figures.topic}, and the {handled:,} from before the last faults were handled"
     later = f"; {figures.unchecked:,} more came after the end, and were not checked" if figures.unchecked else ""
     return f"all {figures.acknowledged:,} acknowledged keys {state}{later}"

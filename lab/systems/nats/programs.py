@@ -11,6 +11,7 @@ from lab.systems.interface.programs import Habit, MessageFilter, ProgramGuide
 
 CREATE_STREAM: Final = re.compile(r"\$JS\.API\.STREAM\.(?:CREATE|UPDATE)\.(.+)")
 CREATE_CONSUMER: Final = re.compile(r"\$JS\.API\.CONSUMER\.(?:DURABLE\.)?CREATE\.([^.]+)")
+PULL: Final = ".CONSUMER.MSG.NEXT."
 LOOK_UP: Final = re.compile(rb"PUB \$JS\.API\.STREAM\.(?:INFO\.|NAMES |LIST )")
 NO_RESPONDER: Final = b"NATS/1.0 503"
 NAME_IN_USE: Final = re.compile(rb'"err_code": ?10058\b')
@@ -39,7 +40,7 @@ def habits(sent: bytes, received: bytes, topic: str, *, has_subjects: bool = Fal
         yield Habit("reaches", "topic.subjects")
     else:
         yield from _places(sent, received, topic)
-    yield from _groups(received)
+    yield from _groups(sent, received)
     for verb, words, payload in _operations(sent):
         subject = words[0]
         if verb == "SUB":
@@ -63,15 +64,20 @@ def habits(sent: bytes, received: bytes, topic: str, *, has_subjects: bool = Fal
             yield Habit("sends", text, message=subject.encode() + b" " + payload)
 
 
-def _groups(received: bytes) -> Iterator[Habit]:
-    """Yield the JetStream consumers that the server has described to a program. Each stands for a consumer group."""
+def _groups(sent: bytes, received: bytes) -> Iterator[Habit]:
+    """Yield the JetStream consumers that the server has described to a program, and that it reads. Each stands for a
+    consumer group. A program may also declare or inspect those of others."""
+    operations = [(verb, words[0]) for verb, words, _ in _operations(sent)]
+    pulled = {subject.partition(PULL)[2] for verb, subject in operations if verb != "SUB"}
     for answer in CONSUMER_ANSWER.findall(received):
         with contextlib.suppress(ValueError, LookupError):  # the answer is cut short, or is an error
             consumer = json.loads(answer)
             config = consumer["config"]
             subjects = config.get("filter_subjects") or [config.get("filter_subject") or ">"]
             selects = None if ">" in subjects else _subject_filter(subjects)
-            yield Habit("joins", consumer["name"], consumer["stream_name"], selects=selects)
+            name, stream = consumer["name"], consumer["stream_name"]
+            if f"{stream}.{name}" in pulled or ("SUB", config.get("deliver_subject")) in operations:
+                yield Habit("joins", name, stream, selects=selects)
 
 
 def _subject_filter(subjects: Sequence[str]) -> MessageFilter:

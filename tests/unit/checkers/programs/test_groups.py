@@ -76,3 +76,8 @@ def test_a_key_that_two_groups_handle_is_no_duplicate(second, kinds):
 def test_a_group_that_skips_the_newest_key_too_has_not_stalled(handled, unacknowledged, kind):
     pending = Pending(t_ns=END, topic="t", groups=(group(unacknowledged, name="billing"),))
     assert failures(judged((handled, KEYS), *TWO_GROUPS, more=[pending])) == [kind]
+
+
+@pytest.mark.parametrize(("more", "kinds"), [((), []), ((member("y", "billing"),), [NOT_TRIED])])
+def test_a_pass_says_that_groups_with_a_common_program_were_judged_together(more, kinds):
+    assert [one.kind for one in judged((KEYS, KEYS), *TWO_GROUPS, *more).findings if one.kind == NOT_TRIED] == kinds

@@ -78,12 +78,24 @@ def test_groups_of_kafka(api, version, body):
     assert groups_of(kafka.habits(sent, has_followers=True)) == {"g": None}
 
 
-@pytest.mark.parametrize(("config", "selected"), [({}, None), ({"filter_subject": "orders.*"}, [0])])
-def test_groups_of_nats(config, selected):
+NEXT = b"PUB $JS.API.CONSUMER.MSG.NEXT.orders.%s _INBOX.2 1\r\n1\r\n"
+
+
+@pytest.mark.parametrize(
+    ("config", "sent", "groups"),
+    [
+        ({}, NEXT % b"g", {"g": None}),
+        ({"filter_subject": "orders.*"}, NEXT % b"g", {"g": [0]}),
+        ({"deliver_subject": "_INBOX.3"}, b"SUB _INBOX.3 workers 2\r\n", {"g": None}),
+        ({}, NEXT % b"other", {}),  # it has only declared the consumer of another service
+        ({"deliver_subject": "_INBOX.3"}, b"SUB _INBOX.4 2\r\n", {}),
+    ],
+)
+def test_groups_of_nats(config, sent, groups):
     answer = {"type": "io.nats.jetstream.api.v1.consumer_info_response", "stream_name": "orders", "name": "g"}
     received = b"MSG _INBOX.1 1 99\r\n" + json.dumps(answer | {"config": config}).encode() + b"\r\n"
     messages = [ReadMessage("p", at, b"", (name,), None) for at, name in enumerate(["orders.eu", "orders.eu.paid"])]
-    assert groups_of(nats.habits(b"CONNECT {}\r\n", received, "orders"), messages) == {"g": selected}
+    assert groups_of(nats.habits(b"CONNECT {}\r\n" + sent, received, "orders"), messages) == groups
 
 
 def test_groups_of_valkey():
