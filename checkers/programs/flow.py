@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from itertools import takewhile
 
@@ -159,9 +159,7 @@ class FlowJudgement:
         and those from the first of the further faults, whose leader has no follower and so acknowledges nothing."""
         name = self._producer.name
         times_ns = printing_times_by_key(self._producer.acknowledged.first_ns)
-        last = list(takewhile(self._lost.__contains__, reversed(list(self._keys))))
-        if len(last) == len(self._keys) or not last or times_ns.get(last[0], 0) <= last_end_ns(self._faults):
-            last = []
+        last = self._lost_last_keys(times_ns)
         further = [fault for fault in self._faults if self._recording.is_further(fault.at_ns)][:1]
         others = self._lost.difference(last)
         texts = []
@@ -176,6 +174,14 @@ class FlowJudgement:
                 "acknowledge nothing. Wait for the result of each send, and check its status and its errors."
             )
         return [ProgramFinding(WEAK_ACKNOWLEDGEMENT, Severity.NOTE, text) for text in texts]
+
+    def _lost_last_keys(self, times_ns: Mapping[str, int]) -> list[str]:
+        """Return the lost keys at the end of the producer's output, if no fault came after the newest. A key from after
+        the required faults must be stored, since the producer may otherwise have stayed with a former leader."""
+        last = list(takewhile(self._lost.__contains__, reversed(list(self._keys))))
+        stored_ns = max((times_ns.get(key, 0) for key in self._keys if key not in self._lost), default=0)
+        has_recovered = stored_ns > last_end_ns(self._recording.required_faults)
+        return last if last and has_recovered and times_ns.get(last[0], 0) > last_end_ns(self._faults) else []
 
     def _in_order(self, keys: Iterable[str]) -> tuple[str, ...]:
         """Return each of these keys once, in the order of their acknowledgement."""

@@ -84,7 +84,7 @@ class Omission(StrEnum):
     WEAK_ANSWERS = "weak-answers"  # the default faults that put them at risk
     FAILED_SENDS = "failed-sends"  # the default fault that outlasts a client's retries
     LONG_OUTAGE = "long-outage"  # one that outlasts the retries of a patient client, too
-    SHORT_LIFE = "short-life"  # the programs or the cluster were not ready for those faults
+    SHORT_LIFE = "short-life"  # the programs or the cluster were not ready for those faults, or too slow
     OTHER_CLUSTER = "other-cluster"  # one that gives weak answers
     KILL_OF_CONSUMER = "kill-of-consumer"
     KILL_OF_OTHER_CONSUMERS = "kill-of-other-consumers"

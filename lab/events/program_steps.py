@@ -37,7 +37,7 @@ from lab.programs.fault_names import (
     OWN_NODE_DIES,
     OWN_NODE_FREEZES,
 )
-from lab.programs.untried import Obstruction, may_hide_failover
+from lab.programs.untried import WEAK_ANSWERS_S, Obstruction, may_hide_failover
 
 KILL_LEADER = "kill-leader"
 ISOLATE_LEADER = "isolate-leader"
@@ -53,8 +53,6 @@ KILLS_TIME_LIMIT: Final = "60s"
 """The time limit of a plan with all kills of a consumer. Its run ends with the last kill that is needed."""
 AWAY_AGAIN: Final = "1s"
 """So long a consumer stays dead after each kill but the first."""
-WEAK_ANSWERS_S: Final = 2.0
-"""A leader without followers answers weakly for so long before it is killed."""
 BACKLOG_BEFORE_S = 2.0
 """Consumers that would empty the queue are frozen so long before a fault."""
 BACKLOG_S = 6.0

@@ -4,6 +4,7 @@ that the settings allow. Pure."""
 from collections.abc import Iterator
 from dataclasses import dataclass
 from enum import StrEnum, auto
+from itertools import pairwise
 from typing import Final
 
 from checkers.declarations.claims import Claims
@@ -23,6 +24,8 @@ from lab.systems.interface.programs import ProgramGuide
 
 RETRIES_S: Final = 5.0
 """Clients usually retry a send for about so long."""
+WEAK_ANSWERS_S: Final = 2.0
+"""A leader without followers answers weakly for so long before it is killed."""
 
 
 class Obstruction(StrEnum):
@@ -147,6 +150,10 @@ def _why_no_weak_answer(scope: TrialScope, recording: Recording, flow: Flow) -> 
     if LONE_LEADER in by_id and LAST_PROMOTION not in by_id and producer.was_stopped:
         return Omission.SHORT_LIFE, "no follower returned in time for a further promotion"
     if LONE_LEADER in by_id and last_ns > fault_end_ns(by_id[LONE_LEADER]):
+        calm_ns = [t_ns for t_ns in producer.acknowledged.lines_ns if t_ns < recording.faults[0].at_ns]
+        pause_s = max((later - earlier for earlier, later in pairwise(calm_ns)), default=0) / 1e9
+        if pause_s > WEAK_ANSWERS_S:
+            return Omission.SHORT_LIFE, f"{producer.name} pauses for {pause_s:.0f} s, and may have got no weak answer"
         return None
     if code := next((end.code for end in producer.exits[-1:] if end.is_own), None):
         return Omission.SHORT_LIFE, f"{producer.name} ended with {code} before the last failover was over"

@@ -111,6 +111,12 @@ def test_a_consumer_that_crashes_in_the_further_failover_is_named(is_own):
     assert (Omission.SHORT_LIFE in found) is is_own
 
 
+@pytest.mark.parametrize(("first_s", "is_named"), [(0, False), (-5, True)])
+def test_a_producer_with_long_pauses_may_have_got_no_weak_answer(first_s, is_named):
+    found = untried(planned(SYNC)[2], FIRST, *FURTHER, *produced("z", first_s), *produced("abcdefgh"))
+    assert (Omission.SHORT_LIFE in found) is is_named
+
+
 def test_a_mild_fault_of_brokers_leaves_the_mistakes_of_producers_untried():
     scope = planned(SYNC, event="pause-leader")[2]
     found = untried(scope, FIRST, *produced("abc"), options=[("--topic", "t"), ("--event", "pause-leader")])
@@ -220,6 +226,12 @@ def test_the_last_keys_point_to_a_missing_flush_if_no_fault_came_after_them(keys
     end = [LastKey(t_ns=ns(21), topic="t", lines=len(keys)), reading("abcde")]
     (finding,) = judge_programs(recording(FLOW, FIRST, *FURTHER, *produced(keys), *end)).findings
     assert advice in finding.text
+
+
+@pytest.mark.parametrize(("stored", "has_advice"), [("abcd", True), ("ab", False)])
+def test_a_producer_that_may_have_stayed_with_a_former_leader_is_not_told_to_flush(stored, has_advice):
+    end = [LastKey(t_ns=ns(21), topic="t", lines=6), reading(stored)]
+    assert bool(judge_programs(recording(FLOW, FIRST, *produced("abcdef"), *end)).findings) is has_advice
 
 
 @pytest.mark.parametrize("name", ["drills/monitoring", "noticed-dledger", "noticed-master-slave"])
