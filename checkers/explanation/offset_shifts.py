@@ -64,9 +64,11 @@ class OffsetShifts:
         places = {(violation.scope, offset) for offset in violation.offsets}
         if violation.type in _OF_REUSED_POSITION and places and places <= self._reused_places:
             return True
+        if (check, violation.type) == (CheckCode.READ_AS_WRITTEN, "hole"):
+            return self._names_overwriting_message(violation)
         if violation.type not in _FINDINGS_BY_CHECK.get(check, ()):
             return False
-        if not self._overwriting_values.isdisjoint(violation.values):  # it keeps its own offset in another queue
+        if self._names_overwriting_message(violation):
             return True
         if not (times := [shift.time for shift in self._shifts if _is_in_place(shift, violation)]):
             return False
@@ -75,6 +77,16 @@ class OffsetShifts:
         if check == CheckCode.NO_DIRTY_READS:  # it compares with the final log, so earlier reads differ too
             return True
         return any(self._facts.history.time_of(index) >= min(times) for index in violation.ops)
+
+    def _names_overwriting_message(self, violation: Anomaly) -> bool:
+        """Tell whether a finding is about a message that keeps its own offset when it is read in another queue. One
+        about the order names only the sends."""
+        values = violation.values
+        if self._overwriting_values and violation.type == "order":
+            history = self._facts.history
+            sent = history.sends.value[np.isin(history.sends.invoked, violation.ops)]
+            values += tuple(history.values[value] for value in sent.tolist())
+        return not self._overwriting_values.isdisjoint(values)
 
     def _may_have_moved(self, value: str, shifted_at: int) -> bool:
         """Tell whether an unacknowledged message was sent before a shift, or can still be read at another offset."""

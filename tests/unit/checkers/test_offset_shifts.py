@@ -21,6 +21,8 @@ from tests.unit.checkers.story import QUEUE, Story
     [
         ("cross-queue", "", [range(1, 2)]),
         ("int-nonmonotonic-poll", "", [range(1, 2)]),
+        ("hole", "", [range(1, 2)]),
+        ("order", "", [range(1, 2)]),
         ("inconsistent-offsets", "position-reused", []),
     ],
 )
@@ -30,9 +32,13 @@ def test_an_overwritten_record_or_a_reused_position_explains_only_its_own_findin
     facts = replace(facts, replicas=Replicas((dump,), {facts.group_of(0): (dump,)}, ()))
     value = facts.history.values[dump.value[row]]
     violation = Anomaly(finding, Severity.VIOLATION, "", scope=QUEUE, values=(value,), offsets=(row,))
+    check = CheckCode.READ_AS_WRITTEN
+    if finding == "order":
+        check = CheckCode.LOG_FOLLOWS_TIME
+        violation = replace(violation, values=(), ops=(int(facts.history.sends.invoked[row]),))
     trace = LossTrace(outcome=NEVER_HANDLED, cause=cause, first_sent=0, last_ack=0, rows=[1])
     shifts = OffsetShifts(facts, [(trace, [Recognized("known", (), overwritten=overwritten)])])
-    assert shifts.explain(CheckCode.READ_AS_WRITTEN, violation) is (row == 1)
+    assert shifts.explain(check, violation) is (row == 1)
 
 
 @pytest.mark.parametrize(

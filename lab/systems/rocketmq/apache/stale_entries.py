@@ -15,6 +15,7 @@ from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import LossTrace, OffsetJump, StoredCopy
 from lab.systems.interface.index_gaps import IndexGap, IndexGaps
 from lab.systems.interface.known_losses import KnownLoss, Promise, Versions
+from lab.systems.interface.reproductions import Frequency
 from lab.systems.rocketmq.apache.role_change_defects import BECAME_MASTER
 from lab.systems.rocketmq.apache.store_files import ENTRY
 
@@ -54,6 +55,10 @@ class _Revival:
         """Tell whether the start found entries at these offsets, and the truncated part had room for their records."""
         most = math.ceil(len(self.truncated) / max(self.life.record_bytes, _SMALLEST_RECORD_BYTES))
         return 0 < len(offsets) <= most and offsets.stop <= self.queue_ends.get(queue, 0)
+
+    def gap(self, node: str, copies: list[StoredCopy], *lines: LogEntry) -> IndexGap:
+        """Return the gap with these copies. A revived entry may point at a record that has replaced its own."""
+        return IndexGap(node, copies, (*lines, *self.lines), overwritten=self.truncated, displaces_later=False)
 
 
 def revived_entries(trace: LossTrace) -> IndexGaps | None:
@@ -96,13 +101,13 @@ def _dropped_entries(trace: LossTrace, revival: _Revival) -> Iterator[IndexGap]:
         queue = (match["topic"], match["id"])
         taken = range(int(match["wanted"]) // ENTRY.size, int(match["end"]) // ENTRY.size)
         if (copy := by_offset.get((queue, taken.start))) and revival.may_have_revived(queue, taken):
-            yield IndexGap(node, [copy], (entry, *revival.lines), displaces_later=False)
+            yield revival.gap(node, [copy], entry)
     by_position = {copy.log_offset: copy for copy in copies}
     for _, match, entry in revival.life.logged(node, _POSITION_PASSED):
         if (copy := by_position.get(int(match["offset"]))) and int(match["end"]) - 1 in revival.truncated:
             taken = range(copy.queue_offset, copy.queue_offset + 1)
             if revival.may_have_revived(_queue_of(copy.queue), taken):
-                yield IndexGap(node, [copy], (entry, *revival.lines), displaces_later=False)
+                yield revival.gap(node, [copy], entry)
 
 
 def _shifted_entries(trace: LossTrace, revival: _Revival) -> Iterator[IndexGap]:
@@ -114,7 +119,7 @@ def _shifted_entries(trace: LossTrace, revival: _Revival) -> Iterator[IndexGap]:
             if is_revived and jump.log_offset > revival.truncated.start and _is_written_in(trace, revival, jump):
                 of_queue = (copy for copy in trace.copies.get(node, ()) if copy.queue == jump.queue)
                 behind = [copy for copy in of_queue if copy.log_offset >= jump.log_offset]
-                yield IndexGap(node, behind, revival.lines, displaces_later=False)
+                yield revival.gap(node, behind)
 
 
 def _is_written_in(trace: LossTrace, revival: _Revival, jump: OffsetJump) -> bool:
@@ -140,7 +145,8 @@ def _queue_of(name: str) -> _Queue:
 
 STALE_QUEUE_ENTRIES: Final = KnownLoss(
     "With controllers, a broker that has truncated its log takes old entries of its consume queues for valid at its "
-    "next start. Once it is the master, consumers miss acknowledged messages of these queues.",
+    "next start. Once it is the master, consumers miss acknowledged messages of these queues, and may get those of "
+    "other queues in their place.",
     "rocketmq/controller-stale-queue-entries",
     seen_in=("5.5.1",),
     affects=Versions(first="5.0"),
@@ -154,4 +160,5 @@ STALE_QUEUE_ENTRIES: Final = KnownLoss(
     evidence=revived_entries,
     is_only_named=True,
     found_by_search=True,
+    frequency=Frequency(1, 1),
 )
