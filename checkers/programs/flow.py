@@ -7,7 +7,7 @@ from dataclasses import replace
 from itertools import takewhile
 
 from checkers.programs.copies import find_duplicates, reused_keys_doubts
-from checkers.programs.faults import fault_end_ns, last_end_ns
+from checkers.programs.faults import FaultTimes, fault_end_ns, last_end_ns
 from checkers.programs.groups import (
     consumers_by_groups,
     division_note,
@@ -271,7 +271,7 @@ class FlowJudgement:
         late = (
             late_consumers(
                 members[0].name,
-                self._recording.required_faults,
+                self._faults_met_by(members),
                 self._acknowledged_ns,
                 handled_times_ns(members),
                 self._flow.handle_s,
@@ -281,6 +281,11 @@ class FlowJudgement:
         stuck = {name for finding in others for name in finding.stuck}
         idle = [self._idle_finding(consumer) for consumer in self._idle if consumer.name not in stuck]
         return [*filter(None, late), *idle]
+
+    def _faults_met_by(self, members: Sequence[RecordedProgram]) -> list[FaultTimes]:
+        """Return the required faults, without those that were over before the first of these consumers started."""
+        started_ns = min(member.started_ns for member in members)
+        return [fault for fault in self._recording.required_faults if fault_end_ns(fault) >= started_ns]
 
     def _idle_finding(self, consumer: RecordedProgram) -> ProgramFinding:
         """Return the finding about a consumer that has handled nothing since the last fault, while another one has.

@@ -108,6 +108,11 @@ class RecordedProgram:
         """Whether its newest process has printed a handled key."""
         return self.handled.has_keys_of_newest_process()
 
+    @property
+    def started_ns(self) -> int:
+        """When its first process was started."""
+        return min((start_ns for start_ns, _ in self._starts), default=0)
+
     def lines_of_process_at(self, t_ns: int) -> range:
         """Return the numbers of the lines with handled keys that were printed by the process which ran at ``t_ns``."""
         first = max((lines for start_ns, lines in self._starts if start_ns <= t_ns), default=0)

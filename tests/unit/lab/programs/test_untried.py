@@ -206,6 +206,15 @@ def test_a_consumer_that_a_test_starts_after_the_default_faults_must_handle_ever
     assert bool(result.findings) is bool(never_handled)
 
 
+@pytest.mark.parametrize(("started_s", "kinds"), [(99, []), (1, ["standstill"])])
+def test_a_consumer_cannot_stall_after_a_fault_that_was_over_before_its_start(started_s, kinds):
+    flow = Flow(t_ns=0, topic="t", producers=("producer",), consumers=("consumer",), handle_s=90)
+    consumer = [*consumed("", started_s), *consumed("abcdefgh", 100)[1:]]
+    end = [LastKey(t_ns=ns(121), topic="t", lines=8), reading("abcdefgh")]
+    result = judge_programs(recording(flow, FIRST, *produced("abcdefgh"), *consumer, *end))
+    assert [finding.kind for finding in result.findings] == kinds
+
+
 @pytest.mark.parametrize(("exit_s", "fails"), [(6, False), (11, True)])
 def test_a_producer_must_outlast_a_fault_that_a_test_injects_after_the_default_ones(exit_s, fails):
     later = [FaultsEnd(t_ns=ns(8)), fault_observation(fault(10, 12, "own")), LastKey(t_ns=ns(21), topic="t", lines=5)]
