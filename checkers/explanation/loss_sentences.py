@@ -116,6 +116,14 @@ def acknowledges_weakly(facts: Facts) -> bool:
     return bool(facts.history.meta.program_habits or unacknowledged_count(facts))
 
 
+def no_cause_clause(facts: Facts) -> str:
+    """Return the clause which says that the cause of a loss is unknown. With a user's program it speaks only of the
+    cluster, since the next sentences may point to a mistake of that program."""
+    if facts.history.meta.traits.from_programs:
+        return ", and no known cause in the cluster explains the loss"
+    return NO_KNOWN_CAUSE
+
+
 def last_seen_text(facts: Facts, loss: Loss) -> str:
     """Return sentences for a loss without a known cause: which node held the last copy that the history shows."""
     history = facts.history
@@ -125,7 +133,7 @@ def last_seen_text(facts: Facts, loss: Loss) -> str:
     lost = np.zeros(len(history.values), dtype=bool)
     lost[history.sends.value[loss.rows]] = True
     copies_by_node = copies_in_logs(facts, loss)
-    sent = f"{sent_text(loss)}{'' if acknowledges_weakly(facts) else NO_KNOWN_CAUSE}."
+    sent = f"{sent_text(loss)}{'' if acknowledges_weakly(facts) else no_cause_clause(facts)}."
     if copies_by_node:
         nodes_text = joined([f"{node} ({count:,})" for node, count in copies_by_node.items()])
         return f"{sent} In the end there are copies in the log of {nodes_text}, out of the readers' reach."

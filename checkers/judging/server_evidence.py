@@ -18,7 +18,7 @@ from checkers.explanation.lone_acknowledgement_traces import lone_acknowledgemen
 from checkers.explanation.loss_course import course_text
 from checkers.explanation.loss_explanations import KNOWN_DEFECT, UNKNOWN
 from checkers.explanation.loss_faults import explained_losses
-from checkers.explanation.loss_sentences import NO_KNOWN_CAUSE
+from checkers.explanation.loss_sentences import no_cause_clause
 from checkers.explanation.loss_traces import (
     failed_start_traces,
     index_traces_beside,
@@ -118,7 +118,7 @@ def with_server_evidence(
     if result := _hidden_messages_text(facts, matches):
         sentences = tuple(Sentence(one.kind, result) if one.kind is SentenceKind.RESULT else one for one in sentences)
     for times in _settled_doubts(matches):
-        sentences = tuple(_reworded(one, f"sent {times}{NO_KNOWN_CAUSE}", f"sent {times}") for one in sentences)
+        sentences = tuple(_reworded(one, f"sent {times}{no_cause_clause(facts)}", f"sent {times}") for one in sentences)
     for course in settled_courses:  # among several losses, it ends the sentence of its own
         sentences = tuple(_reworded(one, f" {course}", "") for one in sentences if one.text != course)
     named = [Sentence(SentenceKind.KNOWN_DEFECT, text) for text in _naming_texts(matches)]

@@ -77,6 +77,10 @@ def test_a_loss_is_explained_by_what_the_program_did(kind):
     assert not any(words in text for words in ("copies", "no known cause", "--brokerlab-set"))
 
 
+def test_a_loss_without_a_known_cause_leaves_room_for_a_mistake_of_the_program():
+    assert "no known cause in the cluster" in " ".join(judged(is_lost=True, kind="kill").summary.why)
+
+
 def test_only_settings_of_the_servers_are_advised_for_a_program():
     summary = judged(is_lost=True, kind="destroy").summary
     assert list(summary.advice) == ["pytest --brokerlab-set min.insync.replicas=2"]
