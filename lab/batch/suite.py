@@ -336,7 +336,7 @@ def _origin_source(executor: Executor) -> Callable[[], Origin]:
     """Return what tells the origin of a run that begins now. The load matters only to real runs on this machine."""
     if isinstance(executor, DaskExecutor):
         return partial(msgspec.structs.replace, present_origin(), machine="a scheduler's workers")
-    return OriginMeter().origin if isinstance(executor, LocalExecutor) else present_origin
+    return OriginMeter().origin if isinstance(executor, SharesMachine) else present_origin
 
 
 @contextmanager
