@@ -18,6 +18,7 @@ from checkers.facts.term_leaders import Term
 from checkers.facts.time_index import FirstAnswers, RunningMaximum
 
 _TERM_NUMBER: Final = attrgetter("number")
+_REGISTRATION_TIMEOUT_NS: Final = 24_000_000_000  # RocketMQ's `registerBrokerTimeoutMills`
 
 
 class TermSighting(NamedTuple):
@@ -227,9 +228,12 @@ class Obstructions:
         """Return the last instant at which a fault may keep a leader from registering with a name server.
 
         That is the end of the fault. If it stopped the process of either node, it lasts until that node first answered
-        again, since a process may need long to start.
+        again, since a process may need long to start. A name server that loses power closes no connection, so a
+        registration that it had just received holds up the later ones until it times out.
         """
         end = last_effect(fault)
+        if name_server in fault.targets and fault.has(Effect.LOSES_UNSYNCED):
+            end = max(end, fault.inject_end + _REGISTRATION_TIMEOUT_NS)
         if not (is_process_fault(fault) and fault.heal_seen):
             return end
         restarted = [node for node in (name_server, leader) if node in fault.targets]
