@@ -46,6 +46,7 @@ def cluster_differences(
     counted = {Counted.IF_VERSION_CHANGED} if new.version != old.version else set()
     if _has_measures(new) and _has_measures(old):
         findings += topic_differences(new, old, topic)
+        findings += _removed_broker_findings(new, old)
         findings += unsafe_restart_findings(new.groups[0].judged.subject, old.groups[0].judged.subject)
     elif old.configuration is None and new.configuration is not None:
         counted = set()  # too little is known of a baseline that was refused
@@ -56,6 +57,17 @@ def cluster_differences(
             counted.add(Counted.IF_NEW_WITH_REPLICAS)
     findings += new_findings(new.findings, old.findings, counted)
     return merge_findings(replace(finding, is_accepted=False) for finding in findings)
+
+
+def _removed_broker_findings(new: Audit, old: Audit) -> Iterator[Finding]:
+    """Yield a finding if brokers were removed, and the only topic to compare is an assumed one without replicas. The
+    topics that applications create may well have had replicas on these brokers."""
+    now, before = (audit.groups[0].judged.subject for audit in (new, old))
+    has_topics = old.configuration is not None and bool(old.configuration.inventory.descriptions)
+    remaining, former = now.shape.cluster.replicas, before.shape.cluster.replicas
+    if not has_topics and before.claims.replicas == 1 and remaining < former:
+        problem = f"{remaining} of {former} brokers are left, and no file says which replicas the topics have"
+        yield not_compared_finding(problem, new.title)
 
 
 def _renamed_cluster_findings(new: Audit, old: Audit) -> Iterator[Finding]:

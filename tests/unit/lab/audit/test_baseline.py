@@ -334,3 +334,10 @@ def test_a_weak_group_excuses_no_other_weakness_of_another(answer):
     old = replaced("broker-a-0*", "=SYNC_MASTER", "=ASYNC_MASTER")(example("rocketmq"))
     new = replaced("broker-b*", "inSyncReplicas=2", "inSyncReplicas=1")(old)
     assert (answer(old, new)[0], answer(new, old)[0], answer(new, new)[0]) == ("less", "no-less", "no-less")
+
+
+@pytest.mark.parametrize(("before", "now", "expected"), [(3, 1, "not-compared"), (3, 3, "no-less"), (3, 5, "no-less")])
+def test_only_fewer_brokers_need_the_definitions_of_queues(answer, before, now, expected):
+    cluster = "apiVersion: rabbitmq.com/v1beta1\nkind: RabbitmqCluster\nmetadata:\n  name: bus\nspec:\n  replicas: {}\n"
+    old, new = (Project({"cluster.yaml": cluster.format(count)}) for count in (before, now))
+    assert answer(old, new)[0] == expected
