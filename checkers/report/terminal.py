@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import textwrap
 from collections.abc import Callable, Mapping, Sequence
+from itertools import compress
 from typing import Any, Final
 
 from checkers.declarations.check_names import CheckCode, is_check_file, name_of
@@ -158,6 +159,7 @@ def _proof_text(fault: FaultRow) -> str:
 
 
 def _render_faults(verdict: Verdict, width: int) -> list[str]:
+    """Return the table of faults, without the columns of checks that have not run, as when only one was asked for."""
     if not verdict.faults:
         return ["Faults: none", ""]
     rows = []
@@ -178,8 +180,12 @@ def _render_faults(verdict: Verdict, width: int) -> list[str]:
             ]
         )
     downtime = marked("downtime", Figure.DOWNTIME, verdict.remarks)
-    head = ["fault", "on", "when", "proof", downtime, *(["lost"] if verdict.has_messages else [])]
-    return ["Faults", *_render_table(head, [row[: len(head)] for row in rows]), ""]
+    head = ["fault", "on", "when", "proof", downtime, "lost"]
+    has_downtime = verdict.record(CheckCode.RECOVERY_TIME) is not None
+    has_losses = verdict.has_messages and verdict.record(CheckCode.LOSS_PER_FAULT) is not None
+    is_shown = (True, True, True, True, has_downtime, has_losses)
+    head, *rows = ([*compress(row, is_shown)] for row in (head, *rows))
+    return ["Faults", *_render_table(head, rows), ""]
 
 
 def example_lines(result: CallResult | None) -> list[str]:
