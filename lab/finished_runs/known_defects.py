@@ -112,7 +112,9 @@ def candidates(verdict: Verdict, meta: Meta, folder: Path) -> list[KnownLoss]:
     """Return the defects without `evidence` whose harm and symptom a run has, unless a named defect or a setting
     explains these."""
     versions = {asked_version(fault.asked) for fault in verdict.fault_rows}
-    losses = [loss for loss in _possible_losses(meta, versions) if loss.evidence is None]
+    losses = [
+        loss for loss in _possible_losses(meta, versions) if loss.evidence is None and not _has_remedy(loss, meta)
+    ]
     if not any(loss.symptom for loss in losses):
         return []
     outcome = replace(decode_outcome(verdict.encode()), folder=str(folder))
@@ -141,6 +143,13 @@ def candidates(verdict: Verdict, meta: Meta, folder: Path) -> list[KnownLoss]:
         if has_harm_of(verdict, loss)
         if loss.symptom is not None and is_open(loss.symptom) and is_shown(loss.symptom)
     ]
+
+
+def _has_remedy(loss: KnownLoss, meta: Meta) -> bool:
+    """Tell whether a run began with all settings of a remedy that needs nothing else."""
+    given = {(setting.name, setting.value) for setting in meta.started.settings}
+    plain = (one for one in loss.remedies if one.settings and not (one.version or one.client or one.topology))
+    return any(given.issuperset(remedy.settings.items()) for remedy in plain)
 
 
 def category_noun_of(ids: Sequence[str]) -> str:

@@ -117,6 +117,17 @@ def test_a_defect_of_a_library_fits_the_release_of_the_client(client, down_s, is
     assert [loss.id for loss in offered] == ["silent-namesrv-kept"] * is_offered
 
 
+@pytest.mark.parametrize(("value", "is_offered"), [("false", True), ("true", False)])
+def test_a_defect_is_not_offered_if_its_remedy_was_in_force(value, is_offered, tmp_path):
+    started = {"settings": [{"name": "slaveReadEnable", "value": value, "source": "--set", "role": "slave"}]}
+    story = after_fault("blackhole", system="rocketmq 5.5.1", started=started, mode="master-slave")
+    history = story.at(70).drain("[a]").history()
+    verdict = judge(history)
+    downtime = replace(verdict.record("recovery-time"), metrics={"consumer RTO f1 s": (60, 60)})
+    offered = candidates(replace(verdict, records=(downtime,)), history.meta, tmp_path)
+    assert ("slave-refuses-reads" in [loss.id for loss in offered]) == is_offered
+
+
 def test_a_forgotten_acknowledgement_is_dated_by_its_redelivery_also_in_the_drain():
     story = after_fault("pause")
     story.at(50).fault("f2", "pause", targets=NODES[:1]).at(51).fault("f2", "pause", "heal", targets=NODES[:1])
