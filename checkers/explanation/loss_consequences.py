@@ -15,6 +15,7 @@ from checkers.declarations.check_names import CheckCode
 from checkers.explanation.harm_order import harm_rank
 from checkers.explanation.rollback_traces import ROLLBACK_FINDINGS, ROLLED_BACK_READS, independent_rollbacks
 from checkers.facts.facts import Facts
+from checkers.history.columns import Int
 from checkers.results.reasons import Reason, ReasonKind
 from checkers.results.verdict import Anomaly, Record, Severity, Validity
 from checkers.text.formatting import many
@@ -80,6 +81,15 @@ def places_of_sends(facts: Facts, rows: Sequence[int]) -> set[tuple[str, int]]:
     return {(facts.queue_name(int(facts.send_queue[row])), int(facts.history.sends.offset[row])) for row in rows}
 
 
+def _places_of_reads(facts: Facts, rows: Int) -> set[tuple[str, int]]:
+    """Return the queue and the offset at which each of these sends was read. The acknowledgement of a delayed message,
+    for example, names no offset."""
+    logs = facts.logs
+    is_of_send = np.isin(logs.value, facts.history.sends.value[rows])
+    names = map(facts.queue_name, logs.queue[is_of_send].tolist())
+    return set(zip(names, logs.offset[is_of_send].tolist(), strict=True))
+
+
 def skips_only(anomaly: Anomaly, places: set[tuple[str, int]]) -> bool:
     """Tell whether a finding is about a reader that skipped some of these places, and no others."""
     if anomaly.type not in _SKIPS or not places:
@@ -101,7 +111,7 @@ class LostMessages:
         self._is_any_acknowledged = len(rows) > len(lost.weak)
         self._values = {facts.history.values[value] for value in sends.value[rows].tolist()}
         self._ops = {int(index) for column in (sends.invoked, sends.returned) for index in column[rows]}
-        self._places = places_of_sends(facts, rows.tolist())
+        self._places = places_of_sends(facts, rows.tolist()) | _places_of_reads(facts, rows[sends.offset[rows] < 0])
         self._queues = {facts.queue_name(queue) for queue in np.unique(facts.send_queue[rows]).tolist()}
 
     def loss(self, record: Record, reason: Reason) -> bool:
