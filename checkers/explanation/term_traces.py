@@ -30,8 +30,9 @@ def term_traces(facts: Facts, read_logs: Callable[[str], Sequence[LogEntry]]) ->
     for group, dumps in facts.replicas.final.items():
         distinct_tables = {dump.epochs for dump in dumps}
         pairs = _pairs_with_longest_log(facts, group) if len(distinct_tables) > 1 else []
-        if pairs and all(_is_prefix(dump, longest) for dump, longest in pairs):
-            lagging = frozenset(dump.node for dump, longest in pairs if len(dump.offset) < len(longest.offset))
+        are_readable = all(dump.problem is None for dump in dumps)
+        if pairs and are_readable and all(_is_part_of(dump, longest) for dump, longest in pairs):
+            lagging = frozenset(dump.node for dump, longest in pairs if dump.end < longest.end)
             yield replace(_term_trace(facts, group, read_logs), lagging=lagging)
 
 
@@ -65,7 +66,7 @@ def _pairs_with_longest_log(facts: Facts, group: str) -> list[tuple[Dump, Dump]]
     pairs = []
     for state in filter(None, (facts, facts.before_restart)):
         if dumps := state.replicas.final.get(group):
-            longest = max(dumps, key=lambda dump: len(dump.offset))
+            longest = max(dumps, key=lambda dump: (dump.end, len(dump.offset)))
             pairs += [(dump, longest) for dump in dumps]
     return pairs
 
@@ -89,11 +90,13 @@ def _term_trace(facts: Facts, group: str, read_logs: Callable[[str], Sequence[Lo
     )
 
 
-def _is_prefix(dump: Dump, longer: Dump) -> bool:
-    """Tell whether a replica's log was read without a problem, and another log begins with the same records."""
-    count = len(dump.offset)
-    has_same_offsets = np.array_equal(dump.offset, longer.offset[:count])
-    return dump.problem is None and has_same_offsets and np.array_equal(dump.digest, longer.digest[:count])
+def _is_part_of(dump: Dump, longer: Dump) -> bool:
+    """Tell whether another log has a replica's records at the same offsets. Retention may have removed the first
+    records of either."""
+    own = dump.offset >= longer.begin
+    others = (longer.offset >= dump.begin) & (longer.offset <= dump.offset.max(initial=-1))
+    has_same_offsets = np.array_equal(dump.offset[own], longer.offset[others])
+    return has_same_offsets and np.array_equal(dump.digest[own], longer.digest[others])
 
 
 def _term_starts(dump: Dump) -> dict[int, int]:

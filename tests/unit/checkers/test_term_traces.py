@@ -19,10 +19,11 @@ from tests.unit.checkers.check_scripts import Script
 from tests.unit.checkers.partitioned import failover
 
 
-def dump(node, start, digests=(7, 8, 9), problem=None):
+def dump(node, start, digests=(7, 8, 9), problem=None, begin=0):
     epochs = (Epoch(1, "", 0), Epoch(2, "", start))
-    offsets = np.arange(len(digests))
-    return SimpleNamespace(node=node, time=0, epochs=epochs, offset=offsets, digest=np.array(digests), problem=problem)
+    end = begin + len(digests)
+    records = {"offset": np.arange(begin, end), "digest": np.array(digests), "begin": begin, "end": end}
+    return SimpleNamespace(node=node, time=0, epochs=epochs, problem=problem, **records)
 
 
 @pytest.mark.parametrize(
@@ -36,6 +37,8 @@ def dump(node, start, digests=(7, 8, 9), problem=None):
         (dump("c", 2, digests=(7, 8)), "unreconciled-tail", "g", False),
         (dump("c", 2, digests=(7, 8)), "term-table-mismatch", "g", True),
         (dump("c", 2, digests=(7, 0)), "term-table-mismatch", "g", False),
+        (dump("c", 2, digests=(8,), begin=1), "term-table-mismatch", "g", True),
+        (dump("c", 2, digests=(7,), begin=1), "term-table-mismatch", "g", False),
         (dump("c", 2, problem="cut off"), "prefix-violation", "g", False),
     ],
 )

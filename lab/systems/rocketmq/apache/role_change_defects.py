@@ -33,9 +33,11 @@ _EPOCH_REFUSED: Final = re.compile(
 )
 _TRUNCATED: Final = re.compile(r"truncateOffset is (?P<offset>\d+)")
 _FIRST_EPOCHS_DIFFER: Final = re.compile(
-    r"Failed to find a consistent point between masterEpoch:\[EpochEntry\{epoch=(?P<epoch>\d+), "
+    r"Failed to find a consistent point between masterEpoch:\[.*EpochEntry\{epoch=(?P<epoch>\d+), "
     r"startOffset=(?P<of_master>\d+).* and slaveEpoch:\[EpochEntry\{epoch=(?P=epoch), startOffset=(?P<of_slave>\d+)"
 )
+"""The first epoch that the slave still has need not be the master's first."""
+_RECONNECTS_WITHIN_NS: Final = 30 * RESOLUTION_NS
 _STEPS_DOWN_WITHIN_NS: Final = 15 * RESOLUTION_NS  # three of a broker's requests for its role
 _UNLISTED_WITHIN_NS: Final = 4 * RESOLUTION_NS  # it registers as a slave at once, but may wait for a timeout of 3 s
 
@@ -127,7 +129,10 @@ def moved_epoch(trace: LossTrace) -> Sequence[LogEntry] | None:
         return refused[0] if refused and len(refused) == len(trace.logs) - 1 else None
     if trace.outcome != TERMS_DIFFER:
         return None
-    refused = [_lines_of_refused_slave(trace, node, trace.last_ack) for node in sorted(trace.lagging)]
+    refused = [
+        _lines_of_refused_slave(trace, node, trace.last_ack) or _lines_of_repeated_copy(trace, node, trace.last_ack)
+        for node in sorted(trace.lagging)
+    ]
     if not all(refused):
         return None
     # Of each other replica: the start offset by epoch.
@@ -216,6 +221,22 @@ def _lines_of_refused_slave(trace: LossTrace, node: str, until: int) -> list[Log
     start_offsets = {int(refusal["of_master"]), int(refusal["of_slave"])}
     starts = _repeated_epoch_start_lines(trace, int(refusal["epoch"]), start_offsets)
     return [*starts, comparison.entry] if starts and len(start_offsets) > 1 else []
+
+
+def _lines_of_repeated_copy(trace: LossTrace, node: str, until: int) -> list[LogEntry]:
+    """Return the log lines which show that a slave kept truncating its log up to the time `until`, each time to where
+    its master had first begun a moved epoch; otherwise an empty list."""
+    last_two = [line for line in trace.logged(node, _TRUNCATED) if line[0] <= until][-2:]
+    offsets = {int(match["offset"]) for _, match, _ in last_two}
+    if len(last_two) < 2 or len(offsets) > 1 or last_two[-1][0] < until - _RECONNECTS_WITHIN_NS:
+        return []
+    for epoch, start in trace.term_starts.get(node, {}).items():
+        for master in trace.logs if start in offsets else ():
+            starts = epoch_start_lines(trace, master, epoch)
+            moves = (entry for offset, entry in starts.items() if offset > start)
+            if start in starts and any((entry.time or 0) <= last_two[0][0] for entry in moves):
+                return [*starts.values(), last_two[-1][2]]
+    return []
 
 
 def _repeated_epoch_start_lines(trace: LossTrace, epoch: int, start_offsets: set[int]) -> list[LogEntry]:

@@ -117,6 +117,41 @@ def test_slaves_that_cannot_rejoin_after_the_first_epoch_has_moved(of_master, of
     assert named(hung) == named(differing) == ["controller-moved-epoch"] * is_named
 
 
+TRIMMED_AND_REFUSED = (
+    "31 ERROR Failed to find a consistent point between masterEpoch:[EpochEntry{epoch=1, startOffset=0, "
+    "endOffset=500}, EpochEntry{epoch=2, startOffset=500, endOffset=500}] and slaveEpoch:[EpochEntry{epoch=2, "
+    "startOffset=100, endOffset=400}]"
+)
+
+
+def truncations(offset, *seconds):
+    return [f"{second} INFO truncateOffset is {offset}" for second in seconds]
+
+
+@pytest.mark.parametrize(
+    ("of_slave", "is_named"),
+    [
+        ([TRIMMED_AND_REFUSED], True),
+        (truncations(100, 50, 70), True),
+        (truncations(100, 70), False),  # it has copied nothing since, for another reason
+        (truncations(100, 35, 45), False),
+        (truncations(100, 20, 70), False),
+        (truncations(200, 50, 70), False),
+    ],
+)
+def test_a_slave_that_stays_behind_after_a_later_epoch_has_moved(of_slave, is_named):
+    trace = LossTrace(
+        outcome=TERMS_DIFFER,
+        cause="",
+        first_sent=0,
+        last_ack=80 * S,
+        logs=logs(a=RESTARTED, b=of_slave),
+        term_starts={"a": {1: 0, 2: 500}, "b": {1: 0, 2: 100}},
+        lagging={"b"},
+    )
+    assert named(trace) == ["controller-moved-epoch"] * is_named
+
+
 DISCARDED = [master(10), "20 INFO truncateOffset is 100"]
 
 
