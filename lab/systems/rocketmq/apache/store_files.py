@@ -136,12 +136,17 @@ class StoreFiles:
             return _whole_entries(file.read(wanted)), begin, end
 
     def indexed_end(self) -> int:
-        """Return the log offset after the last record that any queue points to; 0 without one."""
+        """Return a log offset up to which the broker has written entries; 0 without any.
+
+        If truncated entries follow a queue's last one, that may be an old one, too, which points to a later record of
+        the same size by chance. It then counts only up to the record's beginning.
+        """
         latest = 0
         for name, bounds in self.queues().items():
             topic, _, queue_id = name.rpartition("@")
-            for offset, size, _ in ENTRY.iter_unpack(self.read_index(topic, int(queue_id), bounds["max"] - 1, 1)[0]):
-                latest = max(latest, offset + size)
+            last, _, written_end = self.read_index(topic, int(queue_id), bounds["max"] - 1, 1)
+            for offset, size, _ in ENTRY.iter_unpack(last):
+                latest = max(latest, offset + size if written_end == bounds["max"] else offset)
         return latest
 
     def _queue(self, topic: str, queue_id: int) -> Path:

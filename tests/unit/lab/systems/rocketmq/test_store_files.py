@@ -166,6 +166,14 @@ def test_how_far_the_log_is_indexed(tmp_path: Path) -> None:
     assert files.indexed_end() == 400
 
 
+@pytest.mark.parametrize("truncated", [0, 2])
+def test_an_entry_before_truncated_ones_does_not_show_that_the_log_is_indexed(tmp_path: Path, truncated: int) -> None:
+    positions, end = two_files(tmp_path)
+    entries = [(position, len(record(position, number)), 1) for number, position in enumerate(positions)]
+    queue(tmp_path, 0, 0, [*entries, *[(end, 90, 1)] * truncated], 20)
+    assert StoreFiles(tmp_path).indexed_end() == (positions[-1] if truncated else end)
+
+
 def test_index_entries(tmp_path: Path) -> None:
     """From an offset on, to the end of a file, and never more than asked for."""
     entries = [(n * 100, 100, 1) for n in range(6)]
