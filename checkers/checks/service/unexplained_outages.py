@@ -96,7 +96,8 @@ def _bypassed_stalls(
     for gap, (is_evidence, needed, round_length) in product(gaps, evidence):
         for since, until in _expected_parts(gap, needed, history.meta.clients):
             rows = np.flatnonzero(is_evidence & (since <= sent_at) & (sent_at < until))
-            count_by_thread = np.bincount(sends.process[rows] % max(history.meta.threads, 1))
+            _, of_requests = np.unique(sends.invoked[rows], return_index=True)  # a batch tries only one queue
+            count_by_thread = np.bincount(sends.process[rows[of_requests]] % max(history.meta.threads, 1))
             if len(rows) < MIN_SENDS_FOR_SHARE or count_by_thread.max() <= round_length:
                 continue
             begin, end = int(sent_at[rows].min()), int(sent_at[rows].max())

@@ -97,14 +97,16 @@ def test_retries_at_another_group_do_not_cover_for_one_that_refuses(are_repeated
 
 
 @pytest.mark.parametrize(
-    ("killed", "queue_count", "result"),
+    ("killed", "queue_count", "batch_size", "result"),
     [
-        (["broker-a-0"], 1, "unknown"),
-        (["broker-a-0", "broker-b-0"], 1, "valid"),
-        (["broker-a-0"], 1000, "valid"),  # the producer may have tried only the queues of the dead master
+        (["broker-a-0"], 1, 1, "unknown"),
+        (["broker-a-0"], 1, 10, "unknown"),
+        (["broker-a-0", "broker-b-0"], 1, 1, "valid"),
+        (["broker-a-0"], 200, 1, "valid"),  # the producer may have tried only the queues of the dead master
+        (["broker-a-0"], 200, 10, "valid"),  # a batch goes to one queue
     ],
 )
-def test_a_group_that_is_down_does_not_cover_for_another_one(killed, queue_count, result, tmp_path):
+def test_a_group_that_is_down_does_not_cover_for_another_one(killed, queue_count, batch_size, result, tmp_path):
     story = ClusterStory(groups=2, name_servers=["namesrv-1"]).until(6)
     story.events[0].value["topics"]["t"]["broker-a"] = queue_count
     story.fault("kill", "kill", targets=killed, lasts=0.001)
@@ -116,6 +118,8 @@ def test_a_group_that_is_down_does_not_cover_for_another_one(killed, queue_count
     for event in story.until(35).events:
         if event.f == "send" and event.type != "ok":
             event.queue = None
+        if event.f == "send" and batch_size > 1 and 7e9 < event.time < 29e9:
+            event.value = [f"{event.value}-{number}" for number in range(batch_size)]
     assert judge(story.events, tmp_path).record("progress-with-quorum").valid.word == result
 
 
