@@ -17,7 +17,7 @@ def memberships_of(joins: Collection[tuple[str, Habit]], topic: str, read: Topic
     messages = messages_in(topic, read)
     by_member: dict[tuple[str, str], list[Habit]] = {}
     broadcasting = {(program, habit.text) for program, habit in joins if habit.is_broadcast}  # a pull does not say so
-    for program, habit in joins:
+    for program, habit in _own_joins(joins):
         group = f"{habit.text} ({program})" if (program, habit.text) in broadcasting else habit.text
         by_member.setdefault((program, group), []).append(habit)
     memberships = []
@@ -27,3 +27,11 @@ def memberships_of(joins: Collection[tuple[str, Habit]], topic: str, read: Topic
         takes_all = any(habit.selects is None for habit in habits)
         memberships.append(Membership(program, group, None if takes_all else tuple(map(place_of, selected))))
     return tuple(memberships)
+
+
+def _own_joins(joins: Collection[tuple[str, Habit]]) -> list[tuple[str, Habit]]:
+    """Return the joins without the groups that a program has only declared for others. If nobody reads any group that
+    it knows, those are its own: it cannot be the standby of another program."""
+    read_groups = {habit.text for _, habit in joins if not habit.is_only_declared}
+    served = {program for program, habit in joins if habit.text in read_groups}
+    return [(program, habit) for program, habit in joins if not (habit.is_only_declared and program in served)]

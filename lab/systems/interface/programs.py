@@ -55,3 +55,4 @@ class Habit:
     message: bytes = b""  # it counts only if these bytes have a key that a program has acknowledged
     selects: MessageFilter | None = None  # with "joins": takes a message's keys and properties; None selects all
     is_broadcast: bool = False  # with "joins": every member of the group gets each message
+    is_only_declared: bool = False  # with "joins": the program has created or looked up the group, and not read it

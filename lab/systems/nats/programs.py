@@ -65,8 +65,8 @@ def habits(sent: bytes, received: bytes, topic: str, *, has_subjects: bool = Fal
 
 
 def _groups(sent: bytes, received: bytes) -> Iterator[Habit]:
-    """Yield the JetStream consumers that the server has described to a program, and that it reads. Each stands for a
-    consumer group. A program may also declare or inspect those of others."""
+    """Yield the JetStream consumers that the server has described to a program. Each stands for a consumer group.
+    A program may also declare or inspect those of others, which it does not read."""
     operations = [(verb, words[0]) for verb, words, _ in _operations(sent)]
     pulled = {subject.partition(PULL)[2] for verb, subject in operations if verb != "SUB"}
     for answer in CONSUMER_ANSWER.findall(received):
@@ -76,8 +76,8 @@ def _groups(sent: bytes, received: bytes) -> Iterator[Habit]:
             subjects = config.get("filter_subjects") or [config.get("filter_subject") or ">"]
             selects = None if ">" in subjects else _subject_filter(subjects)
             name, stream = consumer["name"], consumer["stream_name"]
-            if f"{stream}.{name}" in pulled or ("SUB", config.get("deliver_subject")) in operations:
-                yield Habit("joins", name, stream, selects=selects)
+            is_read = f"{stream}.{name}" in pulled or ("SUB", config.get("deliver_subject")) in operations
+            yield Habit("joins", name, stream, selects=selects, is_only_declared=not is_read)
 
 
 def _subject_filter(subjects: Sequence[str]) -> MessageFilter:

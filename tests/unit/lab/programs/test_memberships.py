@@ -87,8 +87,6 @@ NEXT = b"PUB $JS.API.CONSUMER.MSG.NEXT.orders.%s _INBOX.2 1\r\n1\r\n"
         ({}, NEXT % b"g", {"g": None}),
         ({"filter_subject": "orders.*"}, NEXT % b"g", {"g": [0]}),
         ({"deliver_subject": "_INBOX.3"}, b"SUB _INBOX.3 workers 2\r\n", {"g": None}),
-        ({}, NEXT % b"other", {}),  # it has only declared the consumer of another service
-        ({"deliver_subject": "_INBOX.3"}, b"SUB _INBOX.4 2\r\n", {}),
     ],
 )
 def test_groups_of_nats(config, sent, groups):
@@ -96,6 +94,26 @@ def test_groups_of_nats(config, sent, groups):
     received = b"MSG _INBOX.1 1 99\r\n" + json.dumps(answer | {"config": config}).encode() + b"\r\n"
     messages = [ReadMessage("p", at, b"", (name,), None) for at, name in enumerate(["orders.eu", "orders.eu.paid"])]
     assert groups_of(nats.habits(b"CONNECT {}\r\n" + sent, received, "orders"), messages) == groups
+
+
+@pytest.mark.parametrize("config", [{}, {"deliver_subject": "_INBOX.3"}])
+@pytest.mark.parametrize(
+    ("declared", "read", "groups"),
+    [
+        ("ab", "b", ["b"]),  # it declares the consumer of another service, too
+        ("a", "", []),  # a standby
+        ("b", "", ["b"]),  # a service that never begins to read
+    ],
+)
+def test_a_consumer_of_nats_that_a_program_only_declares_is_its_own_if_nobody_reads_it(config, declared, read, groups):
+    def joins(program, declared, read):
+        answer = {"type": "io.nats.jetstream.api.v1.consumer_create_response", "stream_name": "orders"}
+        received = "".join(json.dumps(answer | {"name": name, "config": config}) + "\r\n" for name in declared)
+        sent = b"CONNECT {}\r\nSUB _INBOX.4 2\r\n" + b"".join(NEXT % name.encode() for name in read)
+        return [(program, habit) for habit in nats.habits(sent, received.encode(), "orders") if habit.kind == "joins"]
+
+    found = memberships_of([*joins("first", "a", "a"), *joins("second", declared, read)], "orders", TopicRead())
+    assert [one.group for one in found if one.program == "second"] == groups
 
 
 def test_groups_of_valkey():
