@@ -151,7 +151,7 @@ class FlowJudgement:
         risks = zip(self._faults, self._risks, strict=True)
         findings = risk_findings([risk for fault, risk in risks if fault.id not in self._holdings], needed)
         if self._holdings and not are_convincing(self._holdings):
-            findings.append(idle_kills_finding(self._holdings))
+            findings.append(idle_kills_finding(self._holdings, is_alone=len(self._consumers) == 1))
         return findings
 
     def _loss_notes(self) -> list[ProgramFinding]:

@@ -82,14 +82,17 @@ def are_convincing(found: Mapping[str, Holding | None]) -> bool:
     return counts[Holding.REDELIVERY] > 0 or counts[Holding.BROKER_STATE] - counts[Holding.NOTHING] >= CONVINCING_STATES
 
 
-def idle_kills_finding(found: Mapping[str, Holding | None]) -> ProgramFinding:
-    """Return the doubt about kills that are not convincing. ``found`` is the result of `holding_evidence`."""
+def idle_kills_finding(found: Mapping[str, Holding | None], *, is_alone: bool) -> ProgramFinding:
+    """Return the doubt about kills that are not convincing. ``found`` is the result of `holding_evidence`, and
+    ``is_alone`` says whether the killed consumer was the only one."""
     counts = Counter(found.values())
     text = (
         f"In {many(len(found), 'kill')}, no message came again, and the brokers' state showed a held message at "
         f"{counts[Holding.BROKER_STATE] or 'none'} of them, which is too few. "
     )
-    if empty := counts[Holding.NOTHING]:
+    if not is_alone:
+        text += "The other consumers may hide what it holds: try it as the only consumer."
+    elif empty := counts[Holding.NOTHING]:
         text += f"At {empty} the consumer held none in spite of its backlog, so it may acknowledge before its work."
     else:
         text += "Let the producer send faster, or the consumer work longer on each message."

@@ -2,10 +2,11 @@
 
 import pytest
 
-from checkers.programs.observations import Pending
+from checkers.programs.observations import KillAtWork, Pending
+from checkers.programs.recording import fault_observation
 from checkers.programs.result import NOT_TRIED
 from tests.unit.checkers.programs.grouped_consumers import END, KEYS, TWO_GROUPS, failures, judged, member
-from tests.unit.checkers.programs.recordings import group
+from tests.unit.checkers.programs.recordings import fault, group, ns
 
 THREE_GROUPS = (*TWO_GROUPS, member("z", "audit"))
 FILTERED = (member("x", "billing"), member("y", "shipping", "bdf"))
@@ -81,3 +82,10 @@ def test_a_group_that_skips_the_newest_key_too_has_not_stalled(handled, unacknow
 @pytest.mark.parametrize(("more", "kinds"), [((), []), ((member("y", "billing"),), [NOT_TRIED])])
 def test_a_pass_says_that_groups_with_a_common_program_were_judged_together(more, kinds):
     assert [one.kind for one in judged((KEYS, KEYS), *TWO_GROUPS, *more).findings if one.kind == NOT_TRIED] == kinds
+
+
+@pytest.mark.parametrize(("handled", "advice"), [((KEYS,), "before its work"), ((KEYS, KEYS), "the only consumer")])
+def test_a_state_that_may_be_another_consumers_does_not_accuse_the_killed_one(handled, advice):
+    kill = fault_observation(fault(4, 4.5, "kill", "kill:x", programs=("x",)))
+    state = KillAtWork(t_ns=ns(4), fault="kill", at_kill=(group(0),))
+    assert any(advice in finding.text for finding in judged(handled, more=[kill, state]).findings)
