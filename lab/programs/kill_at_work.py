@@ -26,6 +26,8 @@ printed after the work."""
 POLL_S: Final = 0.001
 LINE_S: Final = 10.0
 """So long the fault waits for a line."""
+COMMIT_TIMER_S: Final = 5.0
+"""The clients of Kafka and RocketMQ commit their offsets so often by default."""
 
 
 def output_size(spec: NodeSpec) -> int:
@@ -41,18 +43,23 @@ class KillAtWorkFault(ProgramFault):
         self._name = name
         self._cluster = cluster
         self._phase = PHASES[attempt % len(PHASES)]
+        self._is_first = attempt == 0
 
     async def inject(self, world: World, fault_id: str) -> Done:
         """Let the frozen consumer work for a moment, and kill it. The evidence has what the brokers say that it holds.
 
         They are asked while the consumer is frozen again, since some take its messages back as soon as it is dead.
+
+        Where they cannot tell, a redelivery ends the kills. A consumer that commits by a timer gets one even if it
+        commits too much. So before the first kill it stays frozen with its backlog until that timer is due.
         """
-        with contextlib.suppress(LeverError):  # the program has ended, which the kill reports
-            await self._await_work(world)
-        begun_ns = world.now_ns()
-        with contextlib.suppress(LeverError):
-            await self._supervisor.pause(self._name)
+        begun_ns = await self._freeze_at_work(world)
         groups = await self._ask_group_states()
+        if self._is_first and all(group["held"] is None for group in groups):
+            await self._freeze_at_work(world)  # its first lines may have preceded the fetch of the backlog
+            await asyncio.sleep(COMMIT_TIMER_S)
+            begun_ns = await self._freeze_at_work(world)
+            groups = await self._ask_group_states()
         done = await super().inject(world, fault_id)
         return replace(done, t_begun_ns=begun_ns, evidence={AT_KILL: groups})
 
@@ -60,6 +67,15 @@ class KillAtWorkFault(ProgramFault):
         """Start the consumer again. The evidence has the state of the consumer groups just before that."""
         groups = await self._ask_group_states()
         return replace(await super().heal(world), evidence={AT_RESTART: groups})
+
+    async def _freeze_at_work(self, world: World) -> int:
+        """Let the frozen consumer work for a moment, freeze it again, and return the time of that."""
+        with contextlib.suppress(LeverError):  # the program has ended, which the kill reports
+            await self._await_work(world)
+        frozen_ns = world.now_ns()
+        with contextlib.suppress(LeverError):
+            await self._supervisor.pause(self._name)
+        return frozen_ns
 
     async def _await_work(self, world: World) -> None:
         """Resume the frozen consumer, and return at a moment when it is probably working on a message.

@@ -183,10 +183,11 @@ class FaultedPrograms:
         share = next((one for one in shares if victims <= {member.name for member in one.consumers}), shares[-1])
         missing = unhandled_keys(share.keys, share.consumers)
         skipped = set(skipped_at_start(missing, printing_times_by_key(times_ns), share.consumers))
-        older = [key for key in missing if times_ns[key] < killed_ns and key not in skipped]
-        newer = sum(times_ns[key] >= killed_ns for key in missing)
-        has_passed = newer < sum(t_ns >= killed_ns for t_ns in times_ns.values())
-        if not (older and has_passed and pending and pending.groups):
+        newest_handled_ns = max((times_ns[key] for key in set(share.keys).difference(missing)), default=0)
+        passed_ns = min(killed_ns, newest_handled_ns)
+        older = [key for key in missing if times_ns[key] < passed_ns and key not in skipped]
+        newer = sum(times_ns[key] >= passed_ns for key in missing)
+        if not (older and pending and pending.groups):
             return False
         of_share = replace(pending, groups=states_of(share.groups, pending.groups))
         return not pending_keys(older, of_share, StoredKeys({}), newer)

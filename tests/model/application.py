@@ -18,6 +18,8 @@ EXITS = "the producer exits after a failed send"
 STARTS_LATE = "the consumer skips the first three messages"
 DROPS_AT_START = "the consumer skips the first message after a restart"
 ACKNOWLEDGES_FIRST = "the consumer acknowledges each message before its work"
+COMMITS_FETCHED = "every five seconds, the consumer acknowledges all messages that it has fetched"
+COMMITS_HANDLED = "every five seconds, the consumer acknowledges the messages that it has handled"
 WORKS_AT_ONCE = "the consumer needs no time for a message, and acknowledges it at once"
 SECOND_WAITS = "a second consumer waits as a standby"
 SECOND_HANGS = "a second consumer hangs after its first messages"
@@ -117,8 +119,28 @@ class Programs:
         self.billed[message] += 1
         say(f"billed {self._shop.key_of(message.value)}")
 
+    async def _consume_with_timer(self, say, stop):
+        consumer = await ModelSystem().consumer((), TOPIC, "billing", "billing")
+        waiting, to_commit = [], []
+        committed_s = self.broker.now
+        while not stop.is_set():
+            fetched = [] if waiting else await consumer.receive(3 * RETRY_S)
+            if self.broker.now >= committed_s + 5:
+                committed_s = self.broker.now
+                while to_commit:
+                    consumer.acknowledge(to_commit.pop())
+            waiting += fetched
+            to_commit += fetched if self._shop.flaw == COMMITS_FETCHED else ()
+            if waiting:
+                await asyncio.sleep(self._scenario.handling_s)
+                delivery = waiting.pop(0)
+                self._bill(delivery.receipt[1].message, say)
+                to_commit += [delivery] if self._shop.flaw == COMMITS_HANDLED else ()
+
     async def consume(self, say, stop):
         """Acknowledge the deliveries only after the next ones have come, so that a kill brings some again."""
+        if self._shop.flaw in (COMMITS_FETCHED, COMMITS_HANDLED):
+            await self._consume_with_timer(say, stop)
         consumer = None
         handled = []
         to_skip = {STARTS_LATE: 3 * (not self.billed), DROPS_AT_START: bool(self.billed)}.get(self._shop.flaw, 0)

@@ -14,8 +14,11 @@ from lab.cluster_server.trial import Application, checked_trial
 from lab.commands.cli import main
 from lab.plan_checks.checked_plan import NOWHERE
 from lab.programs.fault_names import KILLS_AT_WORK
+from lab.programs.trial_faults import FaultedPrograms
 from tests.model.application import (
     ACKNOWLEDGES_FIRST,
+    COMMITS_FETCHED,
+    COMMITS_HANDLED,
     DROPS_AT_START,
     SECOND_HANGS,
     SECOND_WAITS,
@@ -68,6 +71,20 @@ def test_the_kill_of_a_consumer_is_repeated_until_it_has_met_a_message(tmp_path,
     (trial,) = trials
     assert (row.programs.result, row.programs.lost or 0) == (result, missed["kill-consumer"]), row.programs.reason
     assert kills_of(trial) in kills
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("flaw", "result"), [(COMMITS_FETCHED, ProgramResult.LOSS), (COMMITS_HANDLED, ProgramResult.NO_LOSS)]
+)
+def test_the_first_kill_follows_a_timers_commit_in_the_backlog(tmp_path, monkeypatch, flaw, result):
+    """On Kafka a redelivery comes right after the restart, and so ends the kills."""
+    monkeypatch.setattr(FaultedPrograms, "_have_kills_shown_enough", lambda _: True)
+    behaviour = replace(SOUND.behaviour, names_partition=False, batch=1000, redelivery_s=8.0)
+    scenario = replace(SOUND, behaviour=behaviour)
+    assessment, missed = assessed_with(tmp_path, ("kill-consumer",), flaw, scenario, resume_within=30.0)
+    (row,) = assessment.rows
+    assert (row.programs.result, row.programs.lost or 0) == (result, missed["kill-consumer"]), row.programs.reason
 
 
 @pytest.mark.slow
