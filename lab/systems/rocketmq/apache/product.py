@@ -59,6 +59,9 @@ METRICS_WAIT: Final = IdleFeature(
 CODEC_THREADS: Final = IdleFeature(
     "a second thread for each connection that decodes its requests", "serverNettyWorkerGroupEnable", "false", "true"
 )
+CHECK_BACK_INTERVAL: Final = {"transactionCheckInterval": 4000}
+"""From 5.1 on, a broker records outcomes only every 3 s. If it asks again before that, it can commit the same
+transactions for ever."""
 
 
 class ApacheRocketMQ(RocketMQProduct):
@@ -176,6 +179,8 @@ class ApacheRocketMQ(RocketMQProduct):
         if unused and not any(change.version for _, change in changes_of(plan)):
             lacking = [key for key in unused if self.version(plan).startswith("4.") or _has_setting(plan, key) is False]
             plan = replace(plan, broker={key: value for key, value in plan.broker.items() if key not in lacking})
+        if plan.load.traits.in_transactions:
+            plan = replace(plan, broker={**CHECK_BACK_INTERVAL, **plan.broker})
         return super().with_needs(plan)
 
     def prepare_next_start(self, plan: Plan, node_folders: Sequence[Path], say: Callable[[str], None]) -> None:
