@@ -114,7 +114,7 @@ class FlowJudgement:
         ``stuck`` names the programs that never resumed, whose stalls have no length.
         """
         all_keys = self._stored.single_keys(self._producer.acknowledged.counts, self._consumers)
-        handled_ns = handled_times_ns(self._consumers) if set(stuck).isdisjoint(self._flow.consumers) else []
+        groups = self._readers_of_all_keys() if set(stuck).isdisjoint(self._flow.consumers) else []
         acknowledged_ns = self._acknowledged_ns if set(stuck).isdisjoint(self._flow.producers) else []
         return FlowFigures(
             topic=self._flow.topic,
@@ -129,8 +129,8 @@ class FlowJudgement:
             stored_twice=self._copies.stored_twice,
             handled_twice=self._copies.handled_twice,
             redelivered=self._copies.redelivered,
-            stall_s=self._longest_silence_s(handled_ns),
-            stall_after_first_fault_s=self._longest_silence_s(handled_ns, after_first_fault=True),
+            stall_s=self._longest_stall_s(groups),
+            stall_after_first_fault_s=self._longest_stall_s(groups, after_first_fault=True),
             producer_stall_s=self._longest_silence_s(acknowledged_ns),
             served_during=tuple(fault.id for fault in self._faults if is_served_during(fault, self._acknowledged_ns)),
             gaps={fault.id: risk.gap for fault, risk in zip(self._faults, self._risks, strict=True)},
@@ -194,6 +194,22 @@ class FlowJudgement:
         return next(
             (reading for reading in readings if reading.counts_copies and reading.topic == self._flow.topic), None
         )
+
+    def _readers_of_all_keys(self) -> list[Sequence[RecordedProgram]]:
+        """Return the members of each consumer group that subscribes to every key, or else all consumers together. A
+        group with a filter may pause for lack of work."""
+        whole = [share.consumers for share in self._shares if len(share.keys) + len(self._lost) >= len(self._to_handle)]
+        return whole or [self._consumers]
+
+    def _longest_stall_s(
+        self, groups: Iterable[Sequence[RecordedProgram]], *, after_first_fault: bool = False
+    ) -> float | None:
+        """Return the longest silence of any of these consumer groups; None if none has one."""
+        silences_s = (
+            self._longest_silence_s(handled_times_ns(members), after_first_fault=after_first_fault)
+            for members in groups
+        )
+        return max((silence_s for silence_s in silences_s if silence_s is not None), default=None)
 
     def _longest_silence_s(self, times_ns: Sequence[int], *, after_first_fault: bool = False) -> float | None:
         """Return the longest pause between the times at which programs printed message keys; None without faults or
@@ -267,7 +283,6 @@ class FlowJudgement:
         """
         if not self._consumers:
             return []
-        whole = [share.consumers for share in self._shares if len(share.keys) + len(self._lost) >= len(self._to_handle)]
         late = (
             late_consumers(
                 members[0].name,
@@ -276,7 +291,7 @@ class FlowJudgement:
                 handled_times_ns(members),
                 self._flow.handle_s,
             )
-            for members in whole or [self._consumers]
+            for members in self._readers_of_all_keys()
         )
         stuck = {name for finding in others for name in finding.stuck}
         idle = [self._idle_finding(consumer) for consumer in self._idle if consumer.name not in stuck]

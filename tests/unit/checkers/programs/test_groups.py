@@ -2,7 +2,7 @@
 
 import pytest
 
-from checkers.programs.observations import KillAtWork, Pending
+from checkers.programs.observations import Keys, KillAtWork, Pending
 from checkers.programs.recording import fault_observation
 from checkers.programs.result import NOT_TRIED
 from tests.unit.checkers.programs.grouped_consumers import END, KEYS, TWO_GROUPS, failures, judged, member
@@ -89,3 +89,9 @@ def test_a_state_that_may_be_another_consumers_does_not_accuse_the_killed_one(ha
     kill = fault_observation(fault(4, 4.5, "kill", "kill:x", programs=("x",)))
     state = KillAtWork(t_ns=ns(4), fault="kill", at_kill=(group(0),))
     assert any(advice in finding.text for finding in judged(handled, more=[kill, state]).findings)
+
+
+@pytest.mark.parametrize(("memberships", "stall_s"), [(TWO_GROUPS, 3.0), ((member("x", "g"), member("y", "g")), 1.0)])
+def test_a_group_that_goes_on_does_not_hide_the_stall_of_another(memberships, stall_s):
+    after_stall = Keys(t_ns=ns(8), program="x", handled=tuple("bcdef"))
+    assert judged(("a", KEYS), *memberships, more=[after_stall]).flows[0].stall_s == stall_s
