@@ -20,7 +20,7 @@ overlap it. All times are nanoseconds. These are the rules:
 * If a fault hits the cluster between the last acknowledgement and the first unserved send, the lower end counts from
   that fault. So does the upper end, if no other fault was active.
 * A send with a status that promises nothing, such as `FLUSH_SLAVE_TIMEOUT`, counts as failed only next to another
-  failed send.
+  failed send, among all sends or among those to its group.
 * If a send is in flight when a fault is injected or the load ends, its waiting time counts, but its failure does not.
 * If only the last send or transaction fails, after the recovery from all faults, it does not count.
 * If a recording breaks off during the load, its last moment does not count, since the nodes end with the lab. That
@@ -69,7 +69,8 @@ class ScopeOperations:
     the time for which each operation was planned, or -1; the sends of one transaction or batch share it. `harmless` has
     the ids of the faults that cannot begin an outage of this scope. `idle` is the time in which nobody asked for the
     service, which is no part of any length. `members` has the threads of the consumers that serve it, unless all do.
-    `consumer_group` is set for the waits of its messages."""
+    `consumer_group` is set for the waits of its messages. `failed_in_group` marks the sends that count as failed among
+    those to their own replica group."""
 
     name: str
     begin: Int
@@ -82,6 +83,7 @@ class ScopeOperations:
     idle: IdleTime = field(default_factory=IdleTime)
     members: frozenset[int] | None = None
     consumer_group: str = ""
+    failed_in_group: Mask | None = None
 
     def __len__(self) -> int:
         return len(self.begin)
@@ -107,11 +109,11 @@ class ScopeOperations:
     @cached_property
     def failed(self) -> Mask:
         """Mark the operations that failed. A weak acknowledgement, such as FLUSH_SLAVE_TIMEOUT, is forgiven if no other
-        operation was unsuccessful between the same two successes."""
+        operation was unsuccessful between the same two successes. Those of another group do not part them."""
         is_unsuccessful = self.answer != PROMISED  # PROMISED is a full acknowledgement
         has_weak_status = self.answer == WEAKER
         failed: Mask = is_unsuccessful & ~(has_weak_status & self._exactly_one_between_successes(is_unsuccessful))
-        return failed
+        return failed if self.failed_in_group is None else failed | self.failed_in_group
 
     def _exactly_one_between_successes(self, marked: Mask) -> Mask:
         """Tell for each operation whether its gap contains exactly one `marked` operation, such as an isolated failure.
@@ -126,7 +128,9 @@ class ScopeOperations:
     def selected(self, is_kept: Mask) -> ScopeOperations:
         """Return a copy with only the marked operations."""
         due = None if self.due is None else self.due[is_kept]
-        return replace(self, begin=self.begin[is_kept], end=self.end[is_kept], answer=self.answer[is_kept], due=due)
+        in_group = None if self.failed_in_group is None else self.failed_in_group[is_kept]
+        begin, end, answer = self.begin[is_kept], self.end[is_kept], self.answer[is_kept]
+        return replace(self, begin=begin, end=end, answer=answer, due=due, failed_in_group=in_group)
 
     def success_before(self, instant: int) -> int:
         """Return the time of the last success up to an instant; without one, the instant itself."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import Final, NamedTuple
 
 import numpy as np
@@ -115,10 +116,16 @@ def _ignore_failures_while_others_succeed(writes: _Sends) -> _Sends:
 def send_scopes(facts: Facts) -> Iterator[ScopeOperations]:
     """Yield all sends of the load, then those to each replica group, then those to each queue."""
     sends = _sends_for_outage_search(facts, send_answers(facts))
-    yield _scope_of_sends(facts, sends, ALL_SENDS, sends.is_counted)
     groups = {split_queue(queue).group for queue in facts.history.queues} - {""}
+    of_groups = []
+    failed_in_group = np.zeros(len(sends.begin), dtype=bool)
     for group in sorted(groups):
-        yield _scope_of_sends(facts, sends, f"send {group}", sends.is_counted & sends_to(facts, group))
+        is_to_group = sends.is_counted & sends_to(facts, group)
+        of_groups.append(_scope_of_sends(facts, sends, f"send {group}", is_to_group))
+        failed_in_group[is_to_group] |= of_groups[-1].failed
+    of_all = _scope_of_sends(facts, sends, ALL_SENDS, sends.is_counted)
+    yield replace(of_all, failed_in_group=failed_in_group[sends.is_counted])
+    yield from of_groups
     if not producers_choose_queues(facts):  # a producer that may choose does not depend on any single queue
         yield from _queue_scopes(facts, sends)
 

@@ -179,3 +179,15 @@ def test_a_loss_counts_the_messages_that_no_consumer_got(reader, kept, undeliver
     story.reader = reader
     story.tell("0>s(a) 0<s(a)@0 0>s(b) 0<s(b)@1 0>s(c) 0<s(c)@2 1>poll 1<poll=[a,b]")
     assert judge(story.drain(kept).events).summary.lost_undelivered == undelivered
+
+
+@pytest.mark.parametrize(("weak_until", "expected"), [(15, Validity.INVALID), (4, Validity.VALID)])
+def test_weaker_answers_of_one_group_are_an_outage_between_the_acknowledgements_of_another(weak_until, expected):
+    story = ClusterStory(groups=2, name_servers=["namesrv-1"], bounds={"rto_s": 5})
+    story.until(2).fault("slave", "kill", targets=[f"{A}-1"]).until(15).heal("slave", "kill").until(20)
+    for event in story.events:
+        if event.f == "send" and event.type == "invoke":
+            event.queue = None
+        elif event.f == "send" and A in event.queue and 2e9 < event.time < weak_until * 1e9:
+            event.status, event.ack = "SLAVE_NOT_AVAILABLE", "weak"
+    assert verdict_of(story).record("recovery-time").valid is expected
