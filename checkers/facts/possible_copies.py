@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 
 import numpy as np
 
+from checkers.facts.changed_settings import Safeguard, changed_settings
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import STOPS_WORK, Effect
 from checkers.facts.fault_sizes import blocks_replication
@@ -50,6 +51,20 @@ def promised_copies(facts: Facts, group: str) -> int:
         return min(copies, *(change.quorum for change in changes))
     smaller = find_drop_in_majority_size(facts, group)
     return copies if smaller is None else min(copies, smaller.copies)
+
+
+def is_promise_dropped(facts: Facts, group: str, intervals: Intervals) -> Mask:
+    """Mark the intervals in which an operator's step had made a node of a group wait for fewer copies. The result's
+    promise says so."""
+    is_dropped = np.zeros(len(intervals.begin), dtype=bool)
+    changes = changed_settings(facts.history)
+    step_begins = {step.id: step.inject_begin for step in facts.windows}
+    for number, change in enumerate(changes):
+        if Safeguard.COPIES in change.dropped and change.node in replicas(facts, group):
+            since = step_begins.get(change.fault, change.time)
+            until = next((later.time for later in changes[number + 1 :] if later.node == change.node), int(NEVER))
+            is_dropped |= (intervals.end >= since) & (intervals.begin <= until)
+    return is_dropped
 
 
 def possible_copies(facts: Facts, group: str, leader: str | None, intervals: Intervals) -> Int:

@@ -18,6 +18,7 @@ from functools import cached_property
 import numpy as np
 import numpy.typing as npt
 
+from checkers.facts.changed_settings import Safeguard, changed_settings
 from checkers.facts.drain import Drain, promises
 from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.recreations import Recreation, find_recreations
@@ -407,7 +408,8 @@ def _offset_guarantees(
     is_truncatable_queue = truncatable_queues(history, faults, of_committed=of_committed)
     is_truncatable, lacks_evidence = reports.truncatable_rows(faults, is_truncatable_queue, of_committed=of_committed)
     is_truncatable_after_read = is_truncatable
-    if history.meta.abilities.reads_committed and not of_committed:
+    waits_for_fewer = any(Safeguard.COPIES in change.dropped for change in changed_settings(history))
+    if history.meta.abilities.reads_committed and not of_committed and not waits_for_fewer:
         may_lose_committed = truncatable_queues(history, faults, of_committed=True)
         is_truncatable_after_read, lacks_evidence = reports.truncatable_rows(
             faults, may_lose_committed, of_committed=True

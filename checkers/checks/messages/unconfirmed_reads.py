@@ -16,6 +16,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.possible_copies import (
     Intervals,
     fault_and_events,
+    is_promise_dropped,
     possible_copies,
     promised_copies,
     unreached_in_sync,
@@ -99,10 +100,11 @@ def _without_follower_in_sync(facts: Facts, group: str, lifetimes: Intervals, re
     """Return a clause for each of the messages, by its index, that a leader showed without a follower in sync.
     `read_from` has the number of the address that served each read."""
     history = facts.history
+    is_promised = ~is_promise_dropped(facts, group, lifetimes)
     reasons = {}
     for number in np.unique(read_from[read_from >= 0]).tolist():
         leader = history.meta.node_at(history.nodes[number])
         for index, follower in enumerate(unreached_in_sync(facts, group, leader, lifetimes)):
-            if follower and read_from[index] == number:
+            if follower and read_from[index] == number and is_promised[index]:
                 reasons[index] = f"{follower} was in sync and cannot have confirmed it, since {leader} did not reach it"
     return reasons

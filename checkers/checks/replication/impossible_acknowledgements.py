@@ -14,19 +14,18 @@ import numpy as np
 
 from checkers.checks.capped_findings import report_capped
 from checkers.checks.replication.leader_acknowledgements import promises_replication
-from checkers.facts.changed_settings import Safeguard, changed_settings
 from checkers.facts.facts import Facts
 from checkers.facts.possible_copies import (
     Intervals,
     fault_and_events,
+    is_promise_dropped,
     possible_copies,
     promised_copies,
-    replicas,
     unreached_in_sync,
 )
 from checkers.facts.term_leaders import Acks, prefix_maximum
 from checkers.facts.text import send_text, value_text
-from checkers.history.columns import NEVER, Int, Mask
+from checkers.history.columns import Int, Mask
 from checkers.results.verdict import Anomaly, Findings, Severity
 
 IMPOSSIBLE_ACK: Final = "impossible-ack"
@@ -41,25 +40,12 @@ def report_impossible_acknowledgements(facts: Facts, acks: Acks, findings: Findi
     """Report the acknowledgements whose promised copies cannot have been made."""
     if facts.history.meta.traits.from_programs:  # a program may ask for less than the plan
         return
-    is_promised = promises_replication(facts, acks) & ~_is_promise_dropped(facts, acks)
+    is_promised = promises_replication(facts, acks).copy()
+    for number, name in enumerate(acks.groups):
+        is_promised &= ~((acks.group == number) & is_promise_dropped(facts, name, Intervals(acks.begin, acks.end)))
     for group, node in sorted(set(zip(acks.group[is_promised].tolist(), acks.node[is_promised].tolist(), strict=True))):
         rows = np.flatnonzero(is_promised & (acks.group == group) & (acks.node == node))
         _Promises(facts, acks, rows, acks.groups[group], acks.nodes[node] if node >= 0 else None).report(findings)
-
-
-def _is_promise_dropped(facts: Facts, acks: Acks) -> Mask:
-    """Mark the acknowledgements of the groups in which an operator's step had made a node wait for fewer copies. The
-    result's promise says so."""
-    is_dropped = np.zeros(len(acks), dtype=bool)
-    changes = changed_settings(facts.history)
-    step_begins = {step.id: step.inject_begin for step in facts.windows}
-    for number, change in enumerate(changes):
-        if Safeguard.COPIES in change.dropped:
-            groups = [group for group, name in enumerate(acks.groups) if change.node in replicas(facts, name)]
-            since = step_begins.get(change.fault, change.time)
-            until = next((later.time for later in changes[number + 1 :] if later.node == change.node), int(NEVER))
-            is_dropped |= np.isin(acks.group, groups) & (acks.end >= since) & (acks.begin <= until)
-    return is_dropped
 
 
 class _Promises:

@@ -183,7 +183,8 @@ def _abilities(plan: Plan, promise: SendOkPromise) -> Abilities:
     is_raft = mode == DLEDGER
     elects = mode != MASTER_SLAVE
     # With allAckInSyncStateSet, consumers read only up to the confirm offset, which every replica in sync has reached.
-    has_confirm_offset = promise.all_in_sync and min(plan.cluster.nodes) > 1
+    shows_all = values_of(plan).get("readUnCommitted", "").lower() == "true"
+    has_confirm_offset = promise.all_in_sync and min(plan.cluster.nodes) > 1 and not shows_all
     return Abilities(
         reports_terms=is_raft,
         one_leader_per_term=elects,

@@ -71,3 +71,10 @@ def test_only_a_block_of_the_port_for_the_log_rules_out_a_copy(block, result, tm
     script.do('run groups.broker-a.copies=2 claims={"periodic_copy":{"period_s":65,"log_port":10912}}')
     script.do(f'inject block {block} effects=["degrades-network"]; c0 sends a: SEND_OK at 0 ack=replicated')
     assert script.do("heal block; drain: a@0; check")[0] == result
+
+
+@pytest.mark.parametrize("finding", CLIENTS)
+@pytest.mark.parametrize(("later", "count"), [("", 0), ("; lab changed-settings node=broker-a-0 fault=g", 1)])
+def test_a_master_need_not_wait_while_an_operator_has_told_it_so(finding, later, count, tmp_path):
+    change = f'lab changed-settings node=broker-a-0 fault=f dropped=["copies"]{later}'
+    assert len(violations(tmp_path, finding, f"{IN_SYNC}; {change}; {CUT}; ...; wait 3 s; {IN_SYNC}")) == count

@@ -63,6 +63,7 @@ def with_controllers(broker, **tables):
     [
         (ALL_IN_SYNC, {}, True),
         ({"inSyncReplicas": "2"}, {}, False),
+        (ALL_IN_SYNC | {"readUnCommitted": True}, {}, False),
         (ALL_IN_SYNC, {"enableElectUncleanMaster": True}, False),
     ],
 )
