@@ -139,7 +139,7 @@ class LostMessages:
         if anomaly.values:
             return not self._values.isdisjoint(anomaly.values)
         if anomaly.type == "order" and anomaly.offsets and self._is_in_truncated_tail(anomaly):
-            return True
+            return not self._is_about_kept_sends(anomaly)
         return not self._ops.isdisjoint(anomaly.ops) if anomaly.ops else anomaly.scope in self._queues
 
     def _is_in_truncated_tail(self, anomaly: Anomaly) -> bool:
@@ -153,6 +153,15 @@ class LostMessages:
         between = range(min(anomaly.offsets), max(anomaly.offsets) + 1)
         is_truncated = all((anomaly.scope, offset) in self._vacated_places for offset in between)
         return is_truncated and any((anomaly.scope, offset) in self._places for offset in between)
+
+    def _is_about_kept_sends(self, anomaly: Anomaly) -> bool:
+        """Tell whether the final read has a message of the finding's sends at each of its offsets. They have then only
+        taken the places of truncated ones, which changes nothing about their own order."""
+        logs, history = self._facts.logs, self._facts.history
+        sent = history.sends.value[np.isin(history.sends.invoked, anomaly.ops)]
+        is_in_queue = logs.queue == history.queue_numbers[anomaly.scope]
+        is_kept = is_in_queue & logs.in_final_read_by_row & np.isin(logs.value, sent)
+        return set(anomaly.offsets) <= set(logs.offset[is_kept].tolist())
 
     def _follows_kept_message(self, anomaly: Anomaly) -> bool:
         """Tell whether the message before a finding's offsets has survived, and was sent before the finding's last

@@ -35,6 +35,8 @@ _FINDINGS_BY_CHECK: Final[Mapping[str, tuple[str, ...]]] = {
 """The findings in a queue whose messages have moved to other positions."""
 _READ_ELSEWHERE: Final = ("duplicated", "fresh", "cross-queue")
 """The findings about a record at which another message's entry points."""
+_OF_FOREIGN_OFFSET: Final = ("hole", "order")
+"""The findings that such a record causes only if it is read in another queue than its own."""
 _OF_REUSED_POSITION: Final = ("inconsistent-offsets", "unacked-dirty-read")
 
 
@@ -86,7 +88,17 @@ class OffsetShifts:
             history = self._facts.history
             sent = history.sends.value[np.isin(history.sends.invoked, violation.ops)]
             values += tuple(history.values[value] for value in sent.tolist())
-        return not self._overwriting_values.isdisjoint(values)
+        named = self._overwriting_values.intersection(values)
+        if violation.type in _OF_FOREIGN_OFFSET:
+            return any(self._is_foreign_in(violation.scope, value) for value in named)
+        return bool(named)
+
+    def _is_foreign_in(self, queue: str, value: str) -> bool:
+        """Tell whether a message has its record in another queue than this one."""
+        number = self._facts.history.value_numbers[value]
+        dumps = (dump for of_group in self._facts.replicas.final.values() for dump in of_group)
+        own = {one for dump in dumps for one in dump.queue[dump.value == number].tolist()}
+        return own != {self._facts.history.queue_numbers.get(queue)}
 
     def _may_have_moved(self, value: str, shifted_at: int) -> bool:
         """Tell whether an unacknowledged message was sent before a shift, or can still be read at another offset."""
@@ -104,7 +116,7 @@ def with_reassigned_offsets(facts: Facts, matches: Matches) -> Matches:
     def defects_of(trace: LossTrace) -> Iterator[Recognized]:
         for gap, defects in gaps:
             if (shifting := [one for one in defects if one.shifts_positions]) and _fills_gap(facts, trace, gap):
-                yield from (replace(defect, shifted_since=gap.first_sent) for defect in shifting)
+                yield from (replace(one, shifted_since=gap.first_sent, shifts_other_queues=False) for one in shifting)
 
     return [(trace, defects or tuple(defects_of(trace))) for trace, defects in matches]
 
@@ -171,7 +183,11 @@ def _shifts(facts: Facts, matches: Matches) -> Iterator[_Shift]:
         since = min(beginnings)
         if fault_times := [fault.begin for fault in trace.faults if fault.begin >= since]:
             for group in groups_of_sends(facts, list(trace.rows)):
-                yield _Shift(group, min(fault_times), _first_offsets(facts, group, since))
+                firsts = _first_offsets(facts, group, since)
+                if not any(defect.shifts_other_queues for defect in defects):
+                    own = {queue for queue, _ in places_of_sends(facts, trace.rows)}
+                    firsts = {queue: first for queue, first in firsts.items() if queue in own}
+                yield _Shift(group, min(fault_times), firsts)
 
 
 def _overwriting_values(facts: Facts, matches: Matches) -> Iterator[str]:

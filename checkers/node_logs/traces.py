@@ -261,6 +261,7 @@ class Recognized:
     shifts_positions: bool = False  # True if the other messages of the group get new positions in their queues
     removes_topic: bool = False  # True if a group that it leaves `UNREACHABLE` has lost its topic
     shifted_since: int | None = None  # the messages sent since then may have moved; by default since the first lost one
+    shifts_other_queues: bool = True  # False if only the queues of the trace's own messages are affected
     overwritten: Sequence[range] = ()  # the log offsets whose records may also be read in other queues
     is_timer: bool = False  # only for a `DELAYED` trace: the `id` is a setting, and no defect
 

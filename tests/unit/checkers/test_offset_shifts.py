@@ -15,7 +15,7 @@ from checkers.results.verdict import Anomaly, Severity
 from tests.unit.checkers.story import QUEUE, Story
 
 
-@pytest.mark.parametrize("row", [0, 1, 2])
+@pytest.mark.parametrize(("row", "record_queue"), [(0, 1), (1, 1), (2, 1), (1, 0)])
 @pytest.mark.parametrize(
     ("finding", "cause", "overwritten"),
     [
@@ -26,9 +26,11 @@ from tests.unit.checkers.story import QUEUE, Story
         ("inconsistent-offsets", "position-reused", []),
     ],
 )
-def test_an_overwritten_record_or_a_reused_position_explains_only_its_own_findings(finding, cause, overwritten, row):
+def test_an_overwritten_record_or_a_reused_position_explains_only_its_own_findings(
+    finding, cause, overwritten, row, record_queue
+):
     facts = gather(Story().tell("0>s(a) 0<s(a)@0 0>s(b) 0<s(b)@1 0>s(c) 0<s(c)@2").drain("[a,b,c]").history())
-    dump = SimpleNamespace(value=facts.history.sends.value[:3], offset=np.arange(3))
+    dump = SimpleNamespace(value=facts.history.sends.value[:3], offset=np.arange(3), queue=np.full(3, record_queue))
     facts = replace(facts, replicas=Replicas((dump,), {facts.group_of(0): (dump,)}, ()))
     value = facts.history.values[dump.value[row]]
     violation = Anomaly(finding, Severity.VIOLATION, "", scope=QUEUE, values=(value,), offsets=(row,))
@@ -38,7 +40,8 @@ def test_an_overwritten_record_or_a_reused_position_explains_only_its_own_findin
         violation = replace(violation, values=(), ops=(int(facts.history.sends.invoked[row]),))
     trace = LossTrace(outcome=NEVER_HANDLED, cause=cause, first_sent=0, last_ack=0, rows=[1])
     shifts = OffsetShifts(facts, [(trace, [Recognized("known", (), overwritten=overwritten)])])
-    assert shifts.explain(check, violation) is (row == 1)
+    is_in_own_queue = record_queue == 0 and finding in ("hole", "order")
+    assert shifts.explain(check, violation) is (row == 1 and not is_in_own_queue)
 
 
 @pytest.mark.parametrize(
@@ -88,3 +91,18 @@ def test_a_shortened_queue_explains_only_the_offsets_that_its_replica_assigned_a
     clash = Anomaly("inconsistent-offsets", Severity.VIOLATION, "", QUEUE, offsets=(1,), ops=(len(facts.history) - 1,))
     assert [defect.id for defect in matches[0][1]] == (["known"] if is_explained else [])
     assert OffsetShifts(facts, matches).explain(CheckCode.READ_AS_WRITTEN, clash) is is_explained
+
+
+@pytest.mark.parametrize(("queue", "is_explained"), [("t/broker-a/0", True), ("t/broker-a/1", False)])
+def test_reassigned_offsets_explain_nothing_in_another_queue(queue, is_explained):
+    story = Story().tell("0>s(a) 0<s(a)@0").at(6).tell("0>s(b) 0<s(b)@0 0>s(c) 0<s(c)@0")
+    for event in story.events[-2:]:
+        event.queue = "t/broker-a/1"
+    facts = gather(story.drain("[a]").history())
+    cut = TracedFault(frozenset(), (), 3 * 10**9, 4 * 10**9)
+    copies = {"short": [StoredCopy(0, False, 0)]}
+    gap = LossTrace(outcome=NOT_INDEXED, cause="", first_sent=0, last_ack=0, rows=[0], copies=copies, faults=(cut,))
+    later = replace(gap, first_sent=6 * 10**9, rows=[1], copies={"short": [StoredCopy(1, True, 6 * 10**9)]})
+    matches = with_reassigned_offsets(facts, [(later, ()), (gap, [Recognized("known", (), shifts_positions=True)])])
+    order = Anomaly("order", Severity.VIOLATION, "", queue, offsets=(1, 0), ops=(len(facts.history) - 1,))
+    assert OffsetShifts(facts, matches).explain(CheckCode.LOG_FOLLOWS_TIME, order) is is_explained

@@ -12,7 +12,7 @@ from typing import Final
 
 from checkers.facts.drain import split_queue
 from checkers.node_logs.reading import LogEntry
-from checkers.node_logs.traces import LossTrace, OffsetJump, StoredCopy
+from checkers.node_logs.traces import NOT_INDEXED, LossTrace, OffsetJump, StoredCopy
 from lab.systems.interface.index_gaps import IndexGap, IndexGaps
 from lab.systems.interface.known_losses import KnownLoss, Promise, Versions
 from lab.systems.interface.reproductions import Frequency
@@ -112,14 +112,16 @@ def _dropped_entries(trace: LossTrace, revival: _Revival) -> Iterator[IndexGap]:
 
 def _shifted_entries(trace: LossTrace, revival: _Revival) -> Iterator[IndexGap]:
     """Yield the messages behind the offsets that the node has left out as the master. Its slaves put their entries too
-    early, and its own readers meet the revived entries first."""
+    early, and its own readers meet the revived entries first. The index may be wrong for all of these messages, but
+    readers miss at most as many as were left out."""
     for node, jumps in trace.jumps.items():
         for jump in jumps:
             is_revived = revival.may_have_revived(_queue_of(jump.queue), range(jump.expected, jump.queue_offset))
             if is_revived and jump.log_offset > revival.truncated.start and _is_written_in(trace, revival, jump):
                 of_queue = (copy for copy in trace.copies.get(node, ()) if copy.queue == jump.queue)
                 behind = [copy for copy in of_queue if copy.log_offset >= jump.log_offset]
-                yield revival.gap(node, behind)
+                most = None if trace.outcome == NOT_INDEXED else jump.queue_offset - jump.expected
+                yield revival.gap(node, behind[:most])
 
 
 def _is_written_in(trace: LossTrace, revival: _Revival, jump: OffsetJump) -> bool:

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from checkers.node_logs.traces import NOT_INDEXED, LossTrace, OffsetJump, StoredCopy
+from checkers.node_logs.traces import LOST, NEVER_HANDLED, NOT_INDEXED, LossTrace, OffsetJump, StoredCopy
 from tests.unit.lab.finished_runs.loss_traces import S, logs, named
 
 DEFECT = ["controller-stale-queue-entries"]
@@ -94,3 +94,11 @@ BEHIND = [unindexed(8000, 12), unindexed(9000, 13)]
 def test_a_master_leaves_out_offsets(changes, is_named):
     given = {"lines": [CUT, STARTED, RECOVERED, LEADS], "copies": {"b": BEHIND}, "jump": JUMP}
     assert named(trace(**given | changes)) == DEFECT * is_named
+
+
+@pytest.mark.parametrize("outcome", [LOST, NEVER_HANDLED])
+@pytest.mark.parametrize(("count", "is_named"), [(2, True), (3, False)])
+def test_readers_miss_only_as_many_messages_as_offsets_were_left_out(outcome, count, is_named):
+    missed = [unindexed(8000 + 1000 * number, 12 + number) for number in range(count)]
+    shifted = trace([CUT, STARTED, RECOVERED, LEADS], {"b": missed}, JUMP)
+    assert named(replace(shifted, outcome=outcome, messages=count)) == DEFECT * is_named
