@@ -181,6 +181,7 @@ class ModelNetwork:
         self._broker = broker
         self._hits = {}
         self.holds = ModelHolds(network.holds, broker)
+        self.ports = ModelPorts(broker)
 
     def __getattr__(self, name):
         return getattr(self._network, name)
@@ -193,6 +194,33 @@ class ModelNetwork:
         if hit := self._hits.pop(fault_id, None):
             self._broker.restore(hit)
         return await self._network.restore(fault_id)
+
+
+class ModelPorts:
+    """Takes the place of the filter for ports. Only a block of the port for replication parts the nodes."""
+
+    def __init__(self, broker):
+        self._broker = broker
+        self._blocked = {}
+        self._hits = {}
+
+    async def block(self, fault_id, pairs, port):
+        self._blocked[fault_id] = {(*pair, port) for pair in pairs}
+        if port == self._broker.scenario.behaviour.replication_port:
+            self._hits[fault_id] = self._broker.cut(pairs)
+        return "blocked"
+
+    async def unblock(self, fault_id):
+        self._blocked.pop(fault_id, None)
+        if hit := self._hits.pop(fault_id, None):
+            self._broker.restore(hit)
+        return "unblocked"
+
+    def listens(self, host, port):
+        return host in self._broker.running
+
+    async def is_answered(self, source, destination, port):
+        return all((source, destination, port) not in blocked for blocked in self._blocked.values())
 
 
 class ModelHolds:

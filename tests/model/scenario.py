@@ -93,6 +93,7 @@ class Behaviour:
     hands_over: bool = False  # a leader steps down if it is asked to
     keeps_connections: bool = True  # False: a producer connects for each send
     loading_s: float = 0.0  # for so long a node that cannot read its store has an open port before it exits
+    replication_port: int | None = None  # the nodes copy and elect through it
     claims_committed_reads: bool = False  # with a majority of copies; it keeps that promise in any case
     rerouting_s: float = 0.0  # for so long after its election, a leader serves only if it reaches its predecessor
     challenge_s: float = (

@@ -27,7 +27,7 @@ DISTURBING = (
 FIXED_MEMBERS = "the model has a fixed set of brokers, each with a replica of every partition"
 UNSUPPORTED = {
     Need.RESOURCE_LIMITS: UNMET_NEEDS[Need.RESOURCE_LIMITS],
-    Need.PORT_FILTER: UNMET_NEEDS[Need.PORT_FILTER],
+    Need.PORT_FILTER: "the brokers of these runs name no port for replication",
     Need.SLOW_LINKS: "the model sends no packets that could be delayed",
     Need.PROMOTION: "the brokers of these runs elect their leaders",
     Need.HAND_OVER: "the model's leader chooses its successor itself",

@@ -55,6 +55,7 @@ class ModelSystem:
             to_sync=advice("sync", "true"),
             to_copy=advice("copies", "majority") if node_count > 1 else to_grow,
             reads_committed=behaviour.claims_committed_reads and scenario.copies > 1,
+            replication_port=behaviour.replication_port,
             stall_s=STALL_S + behaviour.rerouting_s,
             rerouting_s=ELECTION_S + behaviour.rerouting_s if behaviour.rerouting_s else 0.0,
             rerouting_setting="give_up_after",

@@ -12,15 +12,16 @@ from tests.model.trial import trial_with
 SOUND = replace(
     POWER_CUT.with_settings({"sync": "true", "copies": "majority"}),
     shape=replace(POWER_CUT.shape, replicas=3),
-    behaviour=replace(POWER_CUT.behaviour, claims_committed_reads=True),
+    behaviour=replace(POWER_CUT.behaviour, claims_committed_reads=True, replication_port=7001),
 )
+BLOCK = "block:brokers,port=7001"
 
 
 def with_fault(kind, *defects):
     return replace(SOUND, faults=(Fault(kind, 2.0, 4.0),), defects=tuple(Defect(one, 0.0, inf) for one in defects))
 
 
-@pytest.mark.parametrize("fault", ["kill:followers", "pause:followers"])
+@pytest.mark.parametrize("fault", ["kill:followers", "pause:followers", BLOCK])
 @pytest.mark.parametrize(
     ("defect", "findings"), [(LATE_COPY, {"impossible-ack", "unconfirmed-read"}), (EARLY_READ, {"unconfirmed-read"})]
 )
@@ -33,7 +34,10 @@ def test_an_answer_without_a_majority_is_a_violation(fault, defect, findings):
 
 @pytest.mark.parametrize(
     "fault",
-    ["kill:followers", "kill:leader", "power:all", "partition:isolate-leader,clients=split", "partition:bridge"],
+    [
+        *("kill:followers", "kill:leader", "power:all", "partition:isolate-leader,clients=split", "partition:bridge"),
+        *(BLOCK, "block:brokers,port=7002"),
+    ],
 )
 def test_a_broker_that_waits_for_its_majority_is_valid(fault):
     trial = trial_with(with_fault(fault))
