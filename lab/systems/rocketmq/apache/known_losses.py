@@ -23,6 +23,7 @@ from lab.systems.rocketmq.apache.dledger_defects import DLEDGER_DEFECTS
 from lab.systems.rocketmq.apache.progress_defect import PROGRESS_DEFECTS
 from lab.systems.rocketmq.apache.reported_defects import REPORTED_DEFECTS
 from lab.systems.rocketmq.apache.role_change_defects import ROLE_CHANGE_DEFECTS
+from lab.systems.rocketmq.apache.skipped_record import SKIPPED_RECORD
 from lab.systems.rocketmq.apache.stale_entries import STALE_QUEUE_ENTRIES
 from lab.systems.rocketmq.apache.unsynced_files import UNSYNCED_FILE_DEFECTS
 from lab.systems.rocketmq.apache.unsynced_folder import UNSYNCED_LOG_FOLDER
@@ -364,6 +365,7 @@ KNOWN_LOSSES: Final = (
     *DEFECTS_WITHOUT_LOSS,
     *ROLE_CHANGE_DEFECTS,
     STALE_QUEUE_ENTRIES,
+    SKIPPED_RECORD,
     *DLEDGER_DEFECTS,
     *REPORTED_DEFECTS,
     *CLIENT_DEFECTS,
