@@ -5,8 +5,11 @@ Sources: RocketMQ classes CommitLog, ConsumeQueue.
 
 from __future__ import annotations
 
+import contextlib
+import math
 import shutil
 import struct
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
@@ -81,20 +84,20 @@ class StoreFiles:
                     begin += 1
         return begin, end
 
-    def _true_end(self, topic: str, queue_id: int, begin: int, end: int) -> int:
+    def _true_end(self, topic: str, queue_id: int, begin: int, end: int, log_end: float = math.inf) -> int:
         """Return one more than the number of the last entry that points to its message. A broker that truncates a queue
         does not erase the entries, so old ones may follow."""
-        if end <= begin or self._is_valid(topic, queue_id, end - 1):
+        if end <= begin or self._is_valid(topic, queue_id, end - 1, log_end):
             return end
         low = begin
         high = end - 1
         while low < high:
             middle = (low + high) // 2
-            low, high = (middle + 1, high) if self._is_valid(topic, queue_id, middle) else (low, middle)
+            low, high = (middle + 1, high) if self._is_valid(topic, queue_id, middle, log_end) else (low, middle)
         return low
 
-    def _is_valid(self, topic: str, queue_id: int, number: int) -> bool:
-        """Return whether an entry points to its message, or to one that was deleted by age."""
+    def _is_valid(self, topic: str, queue_id: int, number: int, log_end: float) -> bool:
+        """Return whether an entry points to its message below `log_end`, or to one that was deleted by age."""
         queue = file_of(self._queue(topic, queue_id), number * ENTRY.size)
         if queue is None:
             return False
@@ -106,7 +109,7 @@ class StoreFiles:
         if size == _GAP or not files_of(log) or offset < self.begin():
             return True
         location = file_of(log, offset)
-        if location is None:
+        if location is None or offset >= log_end:
             return False
         start, path, _ = location
         with path.open("rb") as file:
@@ -135,19 +138,40 @@ class StoreFiles:
             file.seek(offset * ENTRY.size - start)
             return _whole_entries(file.read(wanted)), begin, end
 
-    def indexed_end(self) -> int:
-        """Return a log offset up to which the broker has written entries; 0 without any.
+    def indexed_end(self, log_end: int) -> int:
+        """Return the log offset up to which the broker has written entries, at most `log_end`; 0 without any.
 
-        If truncated entries follow a queue's last one, that may be an old one, too, which points to a later record of
-        the same size by chance. It then counts only up to the record's beginning.
+        That is the end of the last record that any queue points to. But an entry from before a truncation may point to
+        a new record of the same size by chance, so the queues with such entries must also have all earlier records.
         """
         latest = 0
-        for name, bounds in self.queues().items():
-            topic, _, queue_id = name.rpartition("@")
-            last, _, written_end = self.read_index(topic, int(queue_id), bounds["max"] - 1, 1)
-            for offset, size, _ in ENTRY.iter_unpack(last):
-                latest = max(latest, offset + size if written_end == bounds["max"] else offset)
-        return latest
+        truncated_ends: dict[tuple[str, int], int] = {}  # by topic and queue
+        unchecked_from = log_end
+        for name in self.queues():
+            topic, _, number = name.rpartition("@")
+            queue_id = int(number)
+            begin, written_end = self._written_bounds(topic, queue_id)
+            end = self._true_end(topic, queue_id, begin, written_end, log_end)
+            last_entry = self.read_index(topic, queue_id, end - 1, 1)[0] if end > begin else b""
+            record_end = sum(offset + size for offset, size, _ in ENTRY.iter_unpack(last_entry))
+            latest = max(latest, record_end)
+            if end < written_end:
+                truncated_ends[topic, queue_id] = end
+                unchecked_from = min(unchecked_from, max(record_end, self.begin()))
+        return latest if latest < log_end else self._first_unindexed(truncated_ends, unchecked_from, log_end)
+
+    def _first_unindexed(self, queue_ends: Mapping[tuple[str, int], int], offset: int, log_end: int) -> int:
+        """Return the first record from `offset` on that lies behind the given end of its queue; else `log_end`."""
+        while offset < log_end and (piece := self.read_log(offset, log_end)) and piece.next_offset > offset:
+            position = 0
+            while position < len(piece.data) and _HEAD.unpack_from(piece.data, position)[1] != MAGIC_FILLER:
+                with contextlib.suppress(RecordError):  # the dump reports a damaged record
+                    message = decode_record(piece.data, position)
+                    if message.queue_offset >= queue_ends.get((message.topic, message.queue_id), math.inf):
+                        return offset + position
+                position += _HEAD.unpack_from(piece.data, position)[0]
+            offset = piece.next_offset
+        return log_end
 
     def _queue(self, topic: str, queue_id: int) -> Path:
         return self.root / "consumequeue" / topic / str(queue_id)

@@ -401,7 +401,7 @@ class RocketMQSystem(RocketMQNodes):
                 last_progress = None
             else:
                 behind = int(runtime.get("dispatchBehindBytes", "0"))
-                end = await self._unless_gone(self._store(node).indexed_end) or 0
+                end = await self._unless_gone(self._store(node).indexed_end, status.end) or 0
                 reached_end = end >= goal
                 if reached_end and behind <= 0:
                     break

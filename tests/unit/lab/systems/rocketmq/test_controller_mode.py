@@ -220,7 +220,7 @@ def test_a_slave_has_indexed_all_when_its_queues_lead_to_the_end_of_its_log(
 
     monkeypatch.setattr(replica, "_runtime", runtime)
     monkeypatch.setattr(system, "DISPATCH_POLL_S", 0.0)
-    monkeypatch.setattr(StoreFiles, "indexed_end", lambda self: ends.pop(0))
+    monkeypatch.setattr(StoreFiles, "indexed_end", lambda self, log_end: ends.pop(0))
     slave = asyncio.run(replica.status(NODES[1]))
     assert slave is not None
     assert asyncio.run(replica.indexed(slave)) == []

@@ -194,7 +194,7 @@ def test_an_index_is_complete_or_stands_still_or_nobody_knows(
         look = remaining.pop(0)
         if look is None:
             return None
-        monkeypatch.setattr(StoreFiles, "indexed_end", lambda self: look[0])
+        monkeypatch.setattr(StoreFiles, "indexed_end", lambda self, log_end: look[0])
         return {"dispatchBehindBytes": str(look[1])}
 
     async def sleep(seconds: float) -> None:

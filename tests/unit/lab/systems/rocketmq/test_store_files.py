@@ -19,11 +19,11 @@ HOST = parse_host("10.0.0.1", 10911)
 FILE = 1000
 
 
-def record(offset_log: int, offset_queue: int) -> bytes:
+def record(offset_log: int, offset_queue: int, queue_id: int = 0) -> bytes:
     return bytes(
         encode_record(
             topic=b"lab",
-            queue_id=0,
+            queue_id=queue_id,
             queue_offset=offset_queue,
             offset_log=offset_log,
             body=b"0123abcd/1/%d ..." % offset_queue,
@@ -160,18 +160,31 @@ def test_a_record_longer_than_a_piece_comes_whole(tmp_path: Path, monkeypatch: p
 def test_how_far_the_log_is_indexed(tmp_path: Path) -> None:
     """By the last entry of any queue."""
     files = StoreFiles(tmp_path)
-    assert files.indexed_end() == 0
+    assert files.indexed_end(400) == 0
     queue(tmp_path, 0, 0, [(0, 100, 1), (300, 100, 1)], 5)
     queue(tmp_path, 1, 0, [(100, 200, 1)], 5)
-    assert files.indexed_end() == 400
+    assert files.indexed_end(400) == 400
 
 
-@pytest.mark.parametrize("truncated", [0, 2])
-def test_an_entry_before_truncated_ones_does_not_show_that_the_log_is_indexed(tmp_path: Path, truncated: int) -> None:
-    positions, end = two_files(tmp_path)
+@pytest.mark.parametrize("kept", [0, 3, 7])
+def test_truncated_entries_with_their_old_records_do_not_count_as_indexed(tmp_path: Path, kept: int) -> None:
+    """A slave's dump was then read before it had indexed its last records."""
+    positions, _ = two_files(tmp_path)
     entries = [(position, len(record(position, number)), 1) for number, position in enumerate(positions)]
-    queue(tmp_path, 0, 0, [*entries, *[(end, 90, 1)] * truncated], 20)
-    assert StoreFiles(tmp_path).indexed_end() == (positions[-1] if truncated else end)
+    queue(tmp_path, 0, 0, entries, 20)
+    assert StoreFiles(tmp_path).indexed_end(positions[kept]) == positions[kept]
+
+
+@pytest.mark.parametrize("written", [1, 2])
+def test_an_old_entry_that_matches_the_last_record_hides_no_missing_one(tmp_path: Path, written: int) -> None:
+    """The log has two records of queue 1 and then one of queue 0. Queue 1 ends with truncated entries."""
+    size = len(record(0, 0))
+    records = [record(0, 0, queue_id=1), record(size, 1, queue_id=1), record(2 * size, 0)]
+    (tmp_path / "commitlog").mkdir()
+    (tmp_path / "commitlog" / f"{0:020}").write_bytes(b"".join(records).ljust(FILE, b"\0"))
+    queue(tmp_path, 0, 0, [(2 * size, size, 1)], 20)
+    queue(tmp_path, 1, 0, [*[(number * size, size, 1) for number in range(written)], (5 * size, size, 1)], 20)
+    assert StoreFiles(tmp_path).indexed_end(3 * size) == (3 * size if written == 2 else size)
 
 
 def test_index_entries(tmp_path: Path) -> None:
