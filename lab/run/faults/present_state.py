@@ -88,7 +88,7 @@ class PresentState:
         if not self._cluster.system.has_leaders:
             return True
         leader = _undisputed_leader(statuses)
-        if leader is None:
+        if leader is None or leader.stray_followers:  # their logs are as long as its own while it accepts no sends
             return False
         goal = self._goal_by_group.setdefault(group.name, leader.end or 0)
         return all(status.end >= goal for status in statuses if status.end is not None)
