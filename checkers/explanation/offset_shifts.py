@@ -11,10 +11,10 @@ import numpy as np
 from checkers.declarations.check_names import CheckCode
 from checkers.explanation.affected_servers import groups_of_sends
 from checkers.explanation.consumer_explanations import POSITION_REUSED, SKIPPED
-from checkers.explanation.loss_consequences import places_of_sends
+from checkers.explanation.loss_consequences import places_of_sends, skips_only
 from checkers.facts.facts import Facts
 from checkers.history.columns import Int
-from checkers.node_logs.traces import LOST, NOT_INDEXED, LossTrace, Matches, Recognized
+from checkers.node_logs.traces import LOST, NOT_INDEXED, ROLLED_BACK, LossTrace, Matches, Recognized
 from checkers.results.verdict import Anomaly
 
 _UNACKNOWLEDGED_READS: Final = ("unacked-dirty-read", "unacked-vanished-read")
@@ -38,6 +38,7 @@ _READ_ELSEWHERE: Final = ("duplicated", "fresh", "cross-queue")
 _OF_FOREIGN_OFFSET: Final = ("hole", "order")
 """The findings that such a record causes only if it is read in another queue than its own."""
 _OF_REUSED_POSITION: Final = ("inconsistent-offsets", "unacked-dirty-read")
+_OF_OFFSET_ASSIGNED_TWICE: Final = ("inconsistent-offsets", *_BACKWARD_READS)
 
 
 class _Shift(NamedTuple):
@@ -58,6 +59,9 @@ class OffsetShifts:
         self._overwriting_values = set(_overwriting_values(facts, matches))
         reusing = (trace for trace, defects in matches if defects and trace.cause == POSITION_REUSED)
         self._reused_places = places_of_sends(facts, [row for trace in reusing for row in trace.rows])
+        recognized = [defect for _, defects in matches for defect in defects]
+        self._left_out = {place for defect in recognized for place in defect.left_out}
+        self._assigned_twice = {place for defect in recognized for place in defect.assigned_twice}
 
     def explain(self, check: str, violation: Anomaly) -> bool:
         """Tell whether a violation is about offsets that a known defect had changed by then."""
@@ -66,8 +70,12 @@ class OffsetShifts:
         places = {(violation.scope, offset) for offset in violation.offsets}
         if violation.type in _OF_REUSED_POSITION and places and places <= self._reused_places:
             return True
+        if violation.type in _OF_OFFSET_ASSIGNED_TWICE and places and places <= self._assigned_twice:
+            return True
+        if skips_only(violation, self._left_out):
+            return True
         if (check, violation.type) == (CheckCode.READ_AS_WRITTEN, "hole"):
-            return self._names_overwriting_message(violation)
+            return self._names_overwriting_message(violation) or self._surrounds_left_out_records(violation)
         if violation.type not in _FINDINGS_BY_CHECK.get(check, ()):
             return False
         if self._names_overwriting_message(violation):
@@ -79,6 +87,11 @@ class OffsetShifts:
         if check == CheckCode.NO_DIRTY_READS:  # it compares with the final log, so earlier reads differ too
             return True
         return any(self._facts.history.time_of(index) >= min(times) for index in violation.ops)
+
+    def _surrounds_left_out_records(self, hole: Anomaly) -> bool:
+        """Tell whether a defect has left out every record between the two offsets of a hole."""
+        between = range(min(hole.offsets, default=0) + 1, max(hole.offsets, default=0))
+        return len(between) > 0 and all((hole.scope, offset) in self._left_out for offset in between)
 
     def _names_overwriting_message(self, violation: Anomaly) -> bool:
         """Tell whether a finding is about a message that keeps its own offset when it is read in another queue. One
@@ -119,6 +132,26 @@ def with_reassigned_offsets(facts: Facts, matches: Matches) -> Matches:
                 yield from (replace(one, shifted_since=gap.first_sent, shifts_other_queues=False) for one in shifting)
 
     return [(trace, defects or tuple(defects_of(trace))) for trace, defects in matches]
+
+
+def with_left_out_records(facts: Facts, matches: Matches) -> Matches:
+    """Give the defects that have left records out of a queue also to the reads of these that seem to be taken back."""
+    hiding = [defect for _, defects in matches for defect in defects if defect.left_out]
+    left_out = {place for defect in hiding for place in defect.left_out}
+
+    def is_left_out(row: int) -> bool:
+        """Tell whether a send still has a record, and that is at one of these places."""
+        for dump in (dump for dumps in facts.replicas.final.values() for dump in dumps):
+            held = (dump.value == facts.history.sends.value[row]) & (dump.queue >= 0)
+            queues = map(facts.queue_name, dump.queue[held].tolist())
+            if not left_out.isdisjoint(zip(queues, dump.queue_offset[held].tolist(), strict=True)):
+                return True
+        return False
+
+    def follows(trace: LossTrace) -> bool:
+        return bool(hiding) and trace.outcome == ROLLED_BACK and all(map(is_left_out, trace.rows))
+
+    return [(trace, defects or (hiding[:1] if follows(trace) else ())) for trace, defects in matches]
 
 
 def _fills_gap(facts: Facts, trace: LossTrace, gap: LossTrace) -> bool:

@@ -30,7 +30,7 @@ from checkers.explanation.loss_traces import (
 )
 from checkers.explanation.message_causes import causes_of_lost, totals
 from checkers.explanation.named_harms import other_failures
-from checkers.explanation.offset_shifts import with_reassigned_offsets
+from checkers.explanation.offset_shifts import with_left_out_records, with_reassigned_offsets
 from checkers.explanation.regression_traces import regression_traces
 from checkers.explanation.rollback_traces import rollback_traces
 from checkers.explanation.server_logs import log_reader, shown_text
@@ -96,7 +96,7 @@ def with_server_evidence(
             # A wrong index that matches no defect may still follow from a loss.
             beside = index_traces_beside(facts, verdict, traces, read_logs)
             matches += [(trace, found) for trace in beside if (found := recognize(trace))]
-            matches = list(with_reassigned_offsets(facts, matches))
+            matches = list(with_left_out_records(facts, with_reassigned_offsets(facts, matches)))
         if recognize and any(matched for _, matched in matches):
             traced = {(trace.cause, trace.group, trace.regression) for trace in traces}
             regressions = regression_traces(facts, complete, read_logs)

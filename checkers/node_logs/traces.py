@@ -70,6 +70,9 @@ TORN_WRITE: Final = "torn-write"
 """The cause of damage to a message that was not acknowledged yet when the power was cut."""
 FLIPPED_BIT: Final = "corrupted"
 
+Place = tuple[str, int]
+"""A queue and an offset in it."""
+
 
 @dataclass(frozen=True, slots=True)
 class StoredCopy:
@@ -263,6 +266,8 @@ class Recognized:
     shifted_since: int | None = None  # the messages sent since then may have moved; by default since the first lost one
     shifts_other_queues: bool = True  # False if only the queues of the trace's own messages are affected
     overwritten: Sequence[range] = ()  # the log offsets whose records may also be read in other queues
+    left_out: Sequence[Place] = ()  # the records that readers pass, even if they were never acknowledged
+    assigned_twice: Sequence[Place] = ()  # the offsets that two records of one log have
     is_timer: bool = False  # only for a `DELAYED` trace: the `id` is a setting, and no defect
 
 

@@ -61,6 +61,8 @@ def _matches(losses: Iterable[KnownLoss], trace: LossTrace, meta: Meta) -> Itera
                     _recognized(loss, evidence.gaps[0].lines, meta),
                     shifted_since=min(shifts, default=None),
                     overwritten=[gap.overwritten for gap in evidence.gaps if gap.overwritten],
+                    left_out=[place for gap in evidence.gaps for place in gap.left_out],
+                    assigned_twice=[place for gap in evidence.gaps for place in gap.assigned_twice],
                 )
         elif evidence is not None:
             yield _recognized(loss, evidence, meta)

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from checkers.node_logs.reading import LogEntry
-from checkers.node_logs.traces import NOT_INDEXED, LossTrace, StoredCopy
+from checkers.node_logs.traces import NOT_INDEXED, LossTrace, Place, StoredCopy
 
 
 class IndexGap(NamedTuple):
@@ -18,6 +18,8 @@ class IndexGap(NamedTuple):
     shifted_since: int | None = None  # the beginning of a fault after which entries are wrong, even before the gap
     overwritten: range = range(0)  # the log offsets at which entries of any queue point at records that replaced theirs
     displaces_later: bool = True  # False if `copies` has all messages whose entries the incident has made wrong
+    left_out: Sequence[Place] = ()  # the records that readers pass, even if they were never acknowledged
+    assigned_twice: Sequence[Place] = ()  # the offsets that a leader with this gap has given to a second record
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,10 +7,24 @@ import numpy as np
 import pytest
 
 from checkers.declarations.check_names import CheckCode
-from checkers.explanation.offset_shifts import OffsetShifts, are_skipped_after_shift, with_reassigned_offsets
+from checkers.explanation.offset_shifts import (
+    OffsetShifts,
+    are_skipped_after_shift,
+    with_left_out_records,
+    with_reassigned_offsets,
+)
 from checkers.facts.facts import gather
 from checkers.facts.replica_dumps import Replicas
-from checkers.node_logs.traces import LOST, NEVER_HANDLED, NOT_INDEXED, LossTrace, Recognized, StoredCopy, TracedFault
+from checkers.node_logs.traces import (
+    LOST,
+    NEVER_HANDLED,
+    NOT_INDEXED,
+    ROLLED_BACK,
+    LossTrace,
+    Recognized,
+    StoredCopy,
+    TracedFault,
+)
 from checkers.results.verdict import Anomaly, Severity
 from tests.unit.checkers.story import QUEUE, Story
 
@@ -106,3 +120,37 @@ def test_reassigned_offsets_explain_nothing_in_another_queue(queue, is_explained
     matches = with_reassigned_offsets(facts, [(later, ()), (gap, [Recognized("known", (), shifts_positions=True)])])
     order = Anomaly("order", Severity.VIOLATION, "", queue, offsets=(1, 0), ops=(len(facts.history) - 1,))
     assert OffsetShifts(facts, matches).explain(CheckCode.LOG_FOLLOWS_TIME, order) is is_explained
+
+
+@pytest.mark.parametrize(
+    ("finding", "queue", "offsets", "is_explained"),
+    [
+        ("hole", QUEUE, (3, 5), True),
+        ("hole", QUEUE, (3, 6), False),
+        ("poll-skip", QUEUE, (3, 5), True),
+        ("poll-skip", QUEUE, (2, 5), False),
+        ("hole", "t/broker-a/1", (3, 5), False),
+        ("inconsistent-offsets", QUEUE, (8,), True),
+        ("inconsistent-offsets", QUEUE, (4,), False),
+        ("int-nonmonotonic-poll", QUEUE, (8, 8), True),
+        ("int-nonmonotonic-poll", QUEUE, (8, 7), False),
+        ("int-nonmonotonic-poll", "t/broker-a/1", (8, 8), False),
+    ],
+)
+def test_a_skipped_record_and_a_repeated_offset_explain_only_their_places(finding, queue, offsets, is_explained):
+    facts = gather(Story().tell("0>s(a) 0<s(a)@0").drain("[a]").history())
+    trace = LossTrace(outcome=NOT_INDEXED, cause="", first_sent=0, last_ack=0, rows=[0])
+    defect = Recognized("known", (), left_out=[(QUEUE, 4)], assigned_twice=[(QUEUE, 8)])
+    violation = Anomaly(finding, Severity.VIOLATION, "", queue, values=("a",), offsets=offsets)
+    assert OffsetShifts(facts, [(trace, [defect])]).explain(CheckCode.READ_AS_WRITTEN, violation) is is_explained
+
+
+@pytest.mark.parametrize(("rows", "is_explained"), [([1], True), ([0], False), ([2], False), ([1, 2], False)])
+def test_a_left_out_record_explains_only_that_its_own_read_is_taken_back(rows, is_explained):
+    facts = gather(Story().tell("0>s(a) 0<s(a)@0 0>s(b) 0<s(b)@1 0>s(c) 0<s(c)@1").drain("[a]").history())
+    dump = SimpleNamespace(value=facts.history.sends.value[:2], queue=np.zeros(2, int), queue_offset=np.arange(2))
+    facts = replace(facts, replicas=Replicas((dump,), {facts.group_of(0): (dump,)}, ()))
+    gap = LossTrace(outcome=NOT_INDEXED, cause="", first_sent=0, last_ack=0)
+    taken_back = replace(gap, outcome=ROLLED_BACK, rows=rows)
+    matches = with_left_out_records(facts, [(taken_back, ()), (gap, [Recognized("known", (), left_out=[(QUEUE, 1)])])])
+    assert bool(matches[0][1]) is is_explained

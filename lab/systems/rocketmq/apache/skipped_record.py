@@ -12,9 +12,10 @@ from typing import Final, NamedTuple
 
 from checkers.facts.drain import split_queue
 from checkers.node_logs.reading import LogEntry
-from checkers.node_logs.traces import NOT_INDEXED, LossTrace, OffsetJump, StoredCopy
+from checkers.node_logs.traces import NEVER_HANDLED, NOT_INDEXED, LossTrace, OffsetJump, Place, StoredCopy
 from lab.systems.interface.index_gaps import IndexGap, IndexGaps
 from lab.systems.interface.known_losses import UNREPORTED, KnownLoss, Promise, Versions
+from lab.systems.interface.reproductions import Control, ControlKind, Frequency
 from lab.systems.rocketmq.apache.store_files import ENTRY
 
 _STARTED: Final = re.compile(r"last shutdown (?P<how>(?:ab)?normally)")
@@ -58,22 +59,32 @@ class _Skip:
         is_behind = _queue_of(copy.queue) == self.first.queue and is_between
         return is_behind and self.first.offset <= copy.queue_offset <= self.last
 
-    def gap(self, node: str, copies: Sequence[StoredCopy]) -> IndexGap:
-        unindexed = [copy for copy in copies if not copy.is_indexed]
-        return IndexGap(node, unindexed, (self.first.line, self.start), displaces_later=False)
+    def gap(self, node: str, copies: Sequence[StoredCopy], assigned_twice: Sequence[Place] = ()) -> IndexGap:
+        """Return the gap with those of these records that a node has not indexed. All are of the shortened queue."""
+        return IndexGap(
+            node,
+            [copy for copy in copies if not copy.is_indexed],
+            (self.first.line, self.start),
+            displaces_later=False,
+            left_out=[(copy.queue, self.first.offset - 1) for copy in copies[:1]],
+            assigned_twice=assigned_twice,
+        )
 
 
 def skipped_record(trace: LossTrace) -> IndexGaps | None:
     """A start after an orderly stop indexed the unconfirmed records without the first. That explains this record, the
-    wrong entries of the later ones in its queue, and the offsets that the node has then assigned twice. Readers still
-    get the later ones, so it does not explain their loss."""
+    wrong entries of the later ones in its queue, and the offsets that the node has then assigned twice. The later
+    ones are not lost, but a consumer that turns to this node passes as many as its queue lacks."""
     gaps = []
     for node in trace.logs:
         copies, jumps = trace.copies.get(node, ()), trace.jumps.get(node, ())
         for skip in _skips(trace.logs[node]):
             gaps.append(skip.gap(node, [copy for copy in copies if skip.has_left_out(copy)]))
+            moved = [copy for copy in copies if skip.has_moved(copy, jumps)]
             if trace.outcome == NOT_INDEXED:
-                gaps.append(skip.gap(node, [copy for copy in copies if skip.has_moved(copy, jumps)]))
+                gaps.append(skip.gap(node, moved))
+            elif trace.outcome == NEVER_HANDLED:
+                gaps.append(skip.gap(node, moved[: skip.first.shift]))
             gaps += _reassigned_offsets(trace, node, skip)
     return IndexGaps.of(gaps)
 
@@ -131,8 +142,9 @@ def _reassigned_offsets(trace: LossTrace, master: str, skip: _Skip) -> Iterator[
             of_queue = (copy for copy in trace.copies.get(master, ()) if copy.queue == jump.queue and copy.is_indexed)
             behind = (copy for copy in of_queue if copy.log_offset >= jump.log_offset)
             again = {copy.log_offset for copy in behind if copy.queue_offset in offsets}
+            places = [(jump.queue, offset) for offset in offsets]
             for node, copies in trace.copies.items():
-                yield skip.gap(node, [copy for copy in copies if copy.log_offset in again])
+                yield skip.gap(node, [copy for copy in copies if copy.log_offset in again], places)
 
 
 def _misplaced(line: LogEntry) -> _Misplaced | None:
@@ -150,7 +162,9 @@ def _queue_of(name: str) -> str:
 
 SKIPPED_RECORD: Final = KnownLoss(
     "With controllers and `allAckInSyncStateSet=true`, a broker that is stopped in an orderly way while a slave lags "
-    "leaves one message out of its consume queue at its next start, and puts the later ones one position too early.",
+    "leaves one message out of its consume queue at its next start, and puts the later ones one position too early. As "
+    "the master it then assigns an offset twice, and the other replicas leave the second message out of their queues, "
+    "although it is acknowledged.",
     "rocketmq/controller-skipped-record",
     seen_in=("5.5.1",),
     affects=Versions(first="5.3.2"),
@@ -163,4 +177,6 @@ SKIPPED_RECORD: Final = KnownLoss(
     evidence=skipped_record,
     is_only_named=True,
     found_by_search=True,
+    control=Control(ControlKind.RELEASE, "--version 5.1.4"),
+    frequency=Frequency(1, 1),
 )

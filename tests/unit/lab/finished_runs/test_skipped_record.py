@@ -4,7 +4,9 @@ from dataclasses import replace
 
 import pytest
 
-from checkers.node_logs.traces import LOST, NOT_INDEXED, LossTrace, OffsetJump, StoredCopy
+from checkers.history.meta import Meta
+from checkers.node_logs.traces import LOST, NEVER_HANDLED, NOT_INDEXED, LossTrace, OffsetJump, StoredCopy
+from lab.finished_runs.known_defects import recognizer_for
 from tests.unit.lab.finished_runs.loss_traces import S, logs, named
 
 DEFECT = ["controller-skipped-record"]
@@ -89,6 +91,12 @@ def test_readers_lose_only_the_skipped_message(offset, is_named):
     assert named(trace(copies={"a": [record(offset)]}, outcome=LOST, messages=1)) == DEFECT * is_named
 
 
+@pytest.mark.parametrize(("offsets", "is_named"), [([12], True), ([11, 12], False)])
+def test_a_consumer_that_turns_to_the_node_passes_one_message(offsets, is_named):
+    passed = trace(copies={"a": list(map(record, offsets))}, outcome=NEVER_HANDLED, messages=len(offsets))
+    assert named(passed) == DEFECT * is_named
+
+
 @pytest.mark.parametrize(("shift", "is_named"), [(2, True), (3, False)])
 def test_each_start_may_skip_one_record(shift, is_named):
     again = [STARTED, CONFIRMED.replace("10000", "13000"), misplaced(14, shift), UNCONFIRMED]
@@ -115,3 +123,10 @@ def test_the_node_assigns_an_offset_twice_once_it_is_the_master(changes, is_name
     copies = {"a": [replace(AGAIN, is_indexed=True)], "b": [AGAIN]}
     given = {"copies": copies, "jumps": {"a": [JUMP]}, "acknowledgers": {"a"}}
     assert named(trace(**given | changes)) == DEFECT * is_named
+
+
+def test_the_defect_names_the_places_at_which_readers_notice_it():
+    copies = {"a": [replace(AGAIN, is_indexed=True)], "b": [AGAIN]}
+    recognize = recognizer_for(Meta(system="rocketmq 5.5.1", mode="controller"))
+    (defect,) = recognize(trace(copies=copies, jumps={"a": [JUMP]}))
+    assert (defect.left_out, defect.assigned_twice) == ([(QUEUE, 10)], [(QUEUE, 12)])
