@@ -98,7 +98,8 @@ class ExcuseKind(StrEnum):
     lower term began between that fault and the first of the two."""
     UNREGISTERED = "unregistered"
     """A route is wrong while a fault hits the name server, the leader or the link between them, or for the time of a
-    registration afterwards. Routes also differ for that long after queues were added, or a replaced master returned."""
+    registration afterwards. Routes also differ for that long after queues were added, or a replaced master returned.
+    A name server's power cut counts for at least 24 s, the default timeout of a registration that it had received."""
     DISTURBED_NODES = "disturbed-nodes"
     """A node is slow, or grows, only during faults that can change its work and the warm-up after them."""
     MACHINE_STALL = "machine-stall"
