@@ -138,7 +138,9 @@ def test_the_suite_adds_its_figures_to_the_table_of_its_folder(tmp_path):
     ours, apaches = read_columns(tmp_path / FILE)
     assert (list(ours.figures), list(apaches.figures)) == (["namesrv-down"], ["scaling"])
     table, footnotes = (tmp_path / "drills.md").read_text().split("\n\nOn the column built-in broker, simulated:\n\n")
+    table, our_origin, apaches_origin = table.split("\n\n")
     assert table == render_table([ours, apaches])
+    assert ("Machine:" in our_origin, "Machine:" in apaches_origin) == (True, False)
     assert "* Simulated in virtual time" in footnotes
     assert "a new client could send" in (tmp_path / "drills.html").read_text()
 
