@@ -178,5 +178,5 @@ SKIPPED_RECORD: Final = KnownLoss(
     is_only_named=True,
     found_by_search=True,
     control=Control(ControlKind.RELEASE, "--version 5.1.4"),
-    frequency=Frequency(1, 1),
+    frequency=Frequency(3, 3),
 )

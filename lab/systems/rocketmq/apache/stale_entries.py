@@ -162,5 +162,5 @@ STALE_QUEUE_ENTRIES: Final = KnownLoss(
     evidence=revived_entries,
     is_only_named=True,
     found_by_search=True,
-    frequency=Frequency(1, 1),
+    frequency=Frequency(3, 3),
 )
