@@ -7,6 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
+from checkers.checks.consumers.unhandled_messages import RECEIVED
 from checkers.declarations.check_names import name_of
 from checkers.explanation.loss_traces import asked_version
 from checkers.facts.earlier_faults import effects_by_name
@@ -55,7 +56,7 @@ def _matches(losses: Iterable[KnownLoss], trace: LossTrace, meta: Meta) -> Itera
     gaps = [gap for _, evidence in found if isinstance(evidence, IndexGaps) for gap in evidence.gaps]
     for loss, evidence in found:
         if isinstance(evidence, IndexGaps):
-            if explain_all_messages(gaps, trace):
+            if trace.cause != RECEIVED and explain_all_messages(gaps, trace):  # no index has hidden a received message
                 shifts = (gap.shifted_since for gap in evidence.gaps if gap.shifted_since is not None)
                 yield replace(
                     _recognized(loss, evidence.gaps[0].lines, meta),

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from checkers.checks.consumers.unhandled_messages import RECEIVED
 from checkers.history.meta import Meta
 from checkers.node_logs.traces import LOST, NEVER_HANDLED, NOT_INDEXED, LossTrace, OffsetJump, StoredCopy
 from lab.finished_runs.known_defects import recognizer_for
@@ -95,6 +96,7 @@ def test_readers_lose_only_the_skipped_message(offset, is_named):
 def test_a_consumer_that_turns_to_the_node_passes_one_message(offsets, is_named):
     passed = trace(copies={"a": list(map(record, offsets))}, outcome=NEVER_HANDLED, messages=len(offsets))
     assert named(passed) == DEFECT * is_named
+    assert not named(replace(passed, cause=RECEIVED))  # no index has hidden it
 
 
 @pytest.mark.parametrize(("shift", "is_named"), [(2, True), (3, False)])

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from checkers.checks.consumers.unhandled_messages import RECEIVED
 from checkers.node_logs.traces import LOST, NEVER_HANDLED, NOT_INDEXED, LossTrace, OffsetJump, StoredCopy
 from tests.unit.lab.finished_runs.loss_traces import S, logs, named
 
@@ -102,3 +103,8 @@ def test_readers_miss_only_as_many_messages_as_offsets_were_left_out(outcome, co
     missed = [unindexed(8000 + 1000 * number, 12 + number) for number in range(count)]
     shifted = trace([CUT, STARTED, RECOVERED, LEADS], {"b": missed}, JUMP)
     assert named(replace(shifted, outcome=outcome, messages=count)) == DEFECT * is_named
+
+
+def test_a_message_that_a_consumer_has_received_was_not_missed():
+    shifted = trace([CUT, STARTED, RECOVERED, LEADS], {"b": [unindexed(8000, 12)]}, JUMP)
+    assert not named(replace(shifted, outcome=NEVER_HANDLED, cause=RECEIVED, messages=1))
