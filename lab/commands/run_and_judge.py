@@ -291,10 +291,15 @@ def parse_show_arguments(run: str | None, check: str | None) -> tuple[Path, str 
 
 def show_run(path: Path, check: str | None, model: str | None = None, check_files: Sequence[str] = ()) -> str:
     """Carry out `lab show`: render one check in full, or all tables of a run. Only `check_files` are executed."""
-    from checkers.declarations.check_names import is_check_file
+    from checkers.declarations.check_names import CheckCode, code_of, is_check_file
     from lab.commands.result_screen import check_text, result_text
 
     only = () if check is None or is_check_file(check) else (check,)
+    if only and code_of(only[0]) == CheckCode.PROGRESS_WITH_QUORUM:
+        # Asked for alone, it would demand progress even of a system that promises none, unlike the run's verdict.
+        verdict, _ = judge_history(path, check_files, model)
+        if (record := verdict.record(only[0])) is not None:
+            return check_text(replace(verdict, records=(record,)), only[0])
     verdict, folder = judge_history(path, (*only, *check_files), model)
     return result_text(verdict, folder, verbose=True) if check is None else check_text(verdict, check)
 
