@@ -19,7 +19,7 @@ import numpy as np
 import numpy.typing as npt
 
 from checkers.facts.changed_settings import Safeguard, changed_settings
-from checkers.facts.drain import Drain, promises
+from checkers.facts.drain import Drain, promises, split_queue
 from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.recreations import Recreation, find_recreations
 from checkers.facts.truncations import (
@@ -349,6 +349,18 @@ class _ReportedOffsets:
                 lacks_evidence = is_truncatable & outside_recorded_changes(history, faults, lifetimes)
         return is_truncatable, lacks_evidence
 
+    def read_with_fewer_copies(self, faults: tuple[RecordedFault, ...]) -> Mask:
+        """Mark the rows that were first read after an operator had made a node of their group wait for fewer copies."""
+        history = self.history
+        is_marked = np.zeros(len(self.rows), dtype=bool)
+        step_begins = {step.id: step.inject_begin for step in faults}
+        for change in (one for one in changed_settings(history) if Safeguard.COPIES in one.dropped):
+            groups = {name for name, group in history.meta.groups.items() if change.node in group.nodes}
+            is_of_group = np.array([split_queue(name).group in groups for name in history.queues], dtype=bool)
+            read_at = self._first_times(self.rows.of_entry, events=history.reads.returned[history.entries.read])
+            is_marked |= is_of_group[self.rows.queue] & (read_at >= step_begins.get(change.fault, change.time))
+        return is_marked
+
     def _replacement_times(self) -> Int:
         """Return for each row by when another message, which the final read found there, had its offset; else NEVER.
 
@@ -408,12 +420,12 @@ def _offset_guarantees(
     is_truncatable_queue = truncatable_queues(history, faults, of_committed=of_committed)
     is_truncatable, lacks_evidence = reports.truncatable_rows(faults, is_truncatable_queue, of_committed=of_committed)
     is_truncatable_after_read = is_truncatable
-    waits_for_fewer = any(Safeguard.COPIES in change.dropped for change in changed_settings(history))
-    if history.meta.abilities.reads_committed and not of_committed and not waits_for_fewer:
+    if history.meta.abilities.reads_committed and not of_committed:
         may_lose_committed = truncatable_queues(history, faults, of_committed=True)
-        is_truncatable_after_read, lacks_evidence = reports.truncatable_rows(
-            faults, may_lose_committed, of_committed=True
-        )
+        if_committed, lacks_if_committed = reports.truncatable_rows(faults, may_lose_committed, of_committed=True)
+        is_unconfirmed = reports.read_with_fewer_copies(faults)
+        is_truncatable_after_read = np.where(is_unconfirmed, is_truncatable, if_committed)
+        lacks_evidence = np.where(is_unconfirmed, lacks_evidence, lacks_if_committed)
     guarantees = _OffsetGuarantees(
         is_acknowledged_by_row=reports.acknowledged_rows(),
         is_truncatable_by_row=is_truncatable,
