@@ -24,7 +24,7 @@ from checkers.programs.handling import (
     unhandled_keys,
 )
 from checkers.programs.keys import printing_times_by_key
-from checkers.programs.kills import HELD, are_convincing, holding_evidence, idle_kills_finding
+from checkers.programs.kills import HELD, are_convincing, holding_evidence, idle_kills_finding, uncommitted_findings
 from checkers.programs.observations import Flow, Groups, KillAtWork, TopicReading
 from checkers.programs.output import RecordedProgram
 from checkers.programs.recording import Recording
@@ -152,6 +152,9 @@ class FlowJudgement:
         findings = risk_findings([risk for fault, risk in risks if fault.id not in self._holdings], needed)
         if self._holdings and not are_convincing(self._holdings):
             findings.append(idle_kills_finding(self._holdings, is_alone=len(self._consumers) == 1))
+        else:
+            kills = self._recording.all(KillAtWork)
+            findings += uncommitted_findings(kills, self._faults, self._consumers, self._memberships)
         return findings
 
     def _loss_notes(self) -> list[ProgramFinding]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from enum import Enum, auto
@@ -97,6 +97,44 @@ def idle_kills_finding(found: Mapping[str, Holding | None], *, is_alone: bool) -
     else:
         text += "Let the producer send faster, or the consumer work longer on each message."
     return doubt(text, NOTHING_AT_RISK)
+
+
+def uncommitted_findings(
+    kills: Sequence[KillAtWork],
+    faults: Sequence[FaultTimes],
+    consumers: Sequence[RecordedProgram],
+    memberships: Sequence[Membership] = (),
+) -> list[ProgramFinding]:
+    """Return a doubt for each kill that has waited for a commit in vain: all keys that the consumer had handled during
+    the wait came to its group again. A commit of unfinished messages would then have gone unnoticed."""
+    faults_by_id = {fault.id: fault for fault in faults}
+    findings = []
+    for kill in kills:
+        if kill.commit_wait_ns is None or kill.fault not in faults_by_id:
+            continue
+        fault = faults_by_id[kill.fault]
+        _, members = group_of_victims(fault.programs, consumers, memberships)
+        if not _committed_keys(fault, members, kill.t_ns - kill.commit_wait_ns):
+            text = (
+                f"The consumer committed nothing in the {kill.commit_wait_ns / 1e9:.0f} s before its kill, so a commit "
+                "of unfinished messages could not show. Give it a shorter commit interval for this test."
+            )
+            findings.append(doubt(text, NOTHING_AT_RISK))
+    return findings
+
+
+def _committed_keys(kill: FaultTimes, members: Sequence[RecordedProgram], since_ns: int) -> set[str]:
+    """Return the keys that a killed process has handled from ``since_ns`` on, and that none of the ``members`` of its
+    group got again."""
+    recent: set[str] = set()
+    later: set[str] = set()
+    for member in members:
+        end = bisect_right(member.handled_ns, kill.asked_ns)
+        if member.name in kill.programs:
+            end = member.lines_of_process_at(kill.asked_ns).stop
+            recent |= _keys_in(member.handled.lines[bisect_left(member.handled_ns, since_ns) : end])
+        later |= _keys_in(member.handled.lines[end:])
+    return recent - later
 
 
 def _had_work(

@@ -241,11 +241,15 @@ class Pending(Observation, frozen=True, kw_only=True):
 
 class KillAtWork(Observation, frozen=True, kw_only=True):
     """The fault ``fault`` has killed a consumer while it worked off a backlog. The groups are as the brokers knew them
-    just before the kill and just before the restart; there are none if the brokers could not tell."""
+    just before the kill and just before the restart; there are none if the brokers could not tell.
+
+    ``commit_wait_ns`` is the time before ``t_ns`` in which the consumer must have committed for the kill to count. It
+    is None if the brokers have shown that commit, or tell what a consumer holds."""
 
     fault: str
     at_kill: tuple[GroupState, ...] = ()
     at_restart: tuple[GroupState, ...] = ()
+    commit_wait_ns: int | None = None
 
 
 class Habits(Observation, frozen=True, kw_only=True):

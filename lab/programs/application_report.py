@@ -45,7 +45,7 @@ from lab.programs.application_history import (
     with_other_client,
     with_proven_losses,
 )
-from lab.programs.fault_names import AT_KILL, AT_RESTART
+from lab.programs.fault_names import AT_KILL, AT_RESTART, COMMIT_WAIT
 from lab.programs.program import Program
 from lab.recording.event import Event, encode_line
 from lab.recording.rundir import RunDir
@@ -248,9 +248,12 @@ def _parse_group_states(values: object) -> tuple[GroupState, ...]:
 def _kill_observation(fault: FaultTimes) -> KillAtWork:
     """Return the observation of a consumer's kill, with what the brokers knew of its groups at the kill and at the
     restart."""
-    at_restart = _parse_group_states(fault.seen.get(AT_RESTART, ()))
     return KillAtWork(
-        t_ns=fault.at_ns, fault=fault.id, at_kill=_parse_group_states(fault.seen[AT_KILL]), at_restart=at_restart
+        t_ns=fault.at_ns,
+        fault=fault.id,
+        at_kill=_parse_group_states(fault.seen[AT_KILL]),
+        at_restart=_parse_group_states(fault.seen.get(AT_RESTART, ())),
+        commit_wait_ns=fault.seen.get(COMMIT_WAIT),
     )
 
 

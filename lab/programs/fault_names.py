@@ -27,3 +27,5 @@ OPTIONAL_FAULTS: Final = (*FURTHER_FAILOVER, *OF_OWN_NODE, *KILLS_AT_WORK[1:], *
 AT_KILL: Final = "groups_at_kill"
 AT_RESTART: Final = "groups_at_restart"
 """The keys of the consumer groups' state in the evidence of one of `KILLS_AT_WORK`."""
+COMMIT_WAIT: Final = "commit_wait_ns"
+"""The key of `KillAtWork.commit_wait_ns` in that evidence."""

@@ -126,7 +126,8 @@ class HostedPrograms:
 
     def kill_at_work(self, name: str, attempt: int) -> KillAtWorkFault:
         """Return the kill of a frozen consumer, which is not injected yet. ``attempt`` counts such kills from 0."""
-        return KillAtWorkFault(self._known_name(name), self._cluster, attempt, self._retired.__contains__)
+        is_retired = self._retired.__contains__
+        return KillAtWorkFault(self._known_name(name), self._cluster, attempt, is_retired, len(self._known))
 
     def connected_brokers(self, name: str) -> list[str]:
         """Return the brokers to which a program is connected now."""

@@ -6,14 +6,16 @@ So the fault itself lets the consumer go on, and times the kill by the lines tha
 
 import asyncio
 import contextlib
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
-from typing import Any, Final
+from typing import Final
 
 import msgspec
 
+from checkers.programs.observations import GroupState
 from lab.infrastructure import NodeSpec
-from lab.programs.fault_names import AT_KILL, AT_RESTART
+from lab.programs.commit_watch import Commit, CommitWatch
+from lab.programs.fault_names import AT_KILL, AT_RESTART, COMMIT_WAIT
 from lab.programs.pending_messages import pending_answer
 from lab.programs.program_faults import ProgramFault
 from lab.run.cluster.testcluster import TestCluster
@@ -28,6 +30,11 @@ LINE_S: Final = 10.0
 """So long the fault waits for a line."""
 COMMIT_TIMER_S: Final = 5.0
 """The clients of Kafka and RocketMQ commit their offsets so often by default."""
+COMMIT_PAUSES: Final = 13
+"""So many pauses of that length outlast a commit interval of a minute."""
+BLIND_PAUSES: Final = 2
+"""Where the brokers cannot show a commit, the consumer has the time between these to finish a batch."""
+PRODUCER_AND_CONSUMER: Final = 2
 
 
 def output_size(spec: NodeSpec) -> int:
@@ -35,15 +42,33 @@ def output_size(spec: NodeSpec) -> int:
     return (spec.folder / "stderr").stat().st_size
 
 
-class KillAtWorkFault(ProgramFault):
-    """The kill of a consumer that an earlier fault has frozen. Its records have the state of the consumer groups."""
+def work_steps(lines: int) -> Iterator[int]:
+    """Divide so many lines of output into steps of at least two. They are short at first, since a timer fires when a
+    pause ends, and the kill must follow its commit at once."""
+    printed = 0
+    while not printed or printed < lines:
+        step = max(2, min(printed, lines - printed))
+        yield step
+        printed += step
 
-    def __init__(self, name: str, cluster: TestCluster, attempt: int, is_retired: Callable[[str], bool]) -> None:
+
+class KillAtWorkFault(ProgramFault):
+    """The kill of a consumer that an earlier fault has frozen. Its records have the state of the consumer groups.
+
+    ``programs`` is the number of all producers and consumers.
+    """
+
+    def __init__(
+        self, name: str, cluster: TestCluster, attempt: int, is_retired: Callable[[str], bool], programs: int
+    ) -> None:
         super().__init__("kill", [name], cluster.supervisor, is_graceful=False, is_retired=is_retired)
         self._name = name
         self._cluster = cluster
         self._phase = PHASES[attempt % len(PHASES)]
         self._is_first = attempt == 0
+        self._programs = programs
+        self._frozen_ns = 0  # when the consumer was last frozen
+        self._groups: Sequence[GroupState] = ()  # their state since then
 
     async def inject(self, world: World, fault_id: str) -> Done:
         """Let the frozen consumer work for a moment, and kill it. The evidence has what the brokers say that it holds.
@@ -51,45 +76,77 @@ class KillAtWorkFault(ProgramFault):
         They are asked while the consumer is frozen again, since some take its messages back as soon as it is dead.
 
         Where they cannot tell, a redelivery ends the kills. A consumer that commits by a timer gets one even if it
-        commits too much. So before the first kill it stays frozen with its backlog until that timer is due.
+        commits too much. So the first kill waits for a commit.
         """
-        begun_ns = await self._freeze_at_work(world)
-        groups = await self._ask_group_states()
-        if self._is_first and all(group["held"] is None for group in groups):
-            await self._freeze_at_work(world)  # its first lines may have preceded the fetch of the backlog
-            await asyncio.sleep(COMMIT_TIMER_S)
-            begun_ns = await self._freeze_at_work(world)
-            groups = await self._ask_group_states()
+        begun_ns = world.now_ns()
+        await self._work(world)
+        needs_commit = self._is_first and all(group.held is None for group in self._groups)
+        since_ns = await self._await_commit(world, begun_ns) if needs_commit else None
         done = await super().inject(world, fault_id)
-        return replace(done, t_begun_ns=begun_ns, evidence={AT_KILL: groups})
+        evidence = {AT_KILL: msgspec.to_builtins(list(self._groups))}
+        if since_ns is not None:
+            evidence[COMMIT_WAIT] = done.t_done_ns - since_ns
+        return replace(done, t_begun_ns=self._frozen_ns, evidence=evidence)
 
     async def heal(self, world: World) -> Done:
         """Start the consumer again. The evidence has the state of the consumer groups just before that."""
-        groups = await self._ask_group_states()
+        groups = msgspec.to_builtins(list(await self._ask_group_states()))
         return replace(await super().heal(world), evidence={AT_RESTART: groups})
 
-    async def _freeze_at_work(self, world: World) -> int:
-        """Let the frozen consumer work for a moment, freeze it again, and return the time of that."""
+    async def _await_commit(self, world: World, begun_ns: int) -> int | None:
+        """Keep the consumer in its backlog until the brokers show a commit, and leave it frozen.
+
+        Pauses let its timer become due. After each it handles a part of the new messages, which ends a batch.
+
+        Returns None if the commit can only be this consumer's. Otherwise its keys must show one, and the result is the
+        time from which they count. A commit before the first pause may have preceded the backlog.
+        """
+        await self._work(world)  # its first lines may have preceded the fetch of the backlog
+        pauses = BLIND_PAUSES if self._cluster.system.abilities.pending is None else COMMIT_PAUSES
+        resumed_ns = []
+        for pause in range(1, pauses + 1):
+            sends = world.sends.watch(()) if world.sends and pause < pauses else None
+            await asyncio.sleep(COMMIT_TIMER_S)
+            watch = CommitWatch(self._groups, await self._ask_group_states())
+            resumed_ns.append(world.now_ns())
+            for lines in work_steps(sends().acknowledged // self._programs if sends else 0):
+                has_printed = await self._work(world, lines)
+                commit = watch.commit(self._groups)
+                if commit is Commit.CERTAIN and self._programs <= PRODUCER_AND_CONSUMER:
+                    return None
+                if commit is not Commit.NONE or not has_printed:
+                    return begun_ns if pause == 1 else resumed_ns[0]
+        return resumed_ns[0]
+
+    async def _work(self, world: World, lines: int = 2) -> bool:
+        """Let the frozen consumer print at least two ``lines``, freeze it at work, and ask for the groups' state.
+        Return whether it has printed them."""
+        has_printed = False
         with contextlib.suppress(LeverError):  # the program has ended, which the kill reports
-            await self._await_work(world)
-        frozen_ns = world.now_ns()
+            has_printed = await self._await_work(world, lines)
+        self._frozen_ns = world.now_ns()
         with contextlib.suppress(LeverError):
             await self._supervisor.pause(self._name)
-        return frozen_ns
+        self._groups = await self._ask_group_states()
+        return has_printed
 
-    async def _await_work(self, world: World) -> None:
-        """Resume the frozen consumer, and return at a moment when it is probably working on a message.
+    async def _await_work(self, world: World, lines: int) -> bool:
+        """Resume the frozen consumer, and return True at a moment when it is probably working on a message, or False if
+        it is silent.
 
-        The time between its next two lines of output shows how long one message takes. A share of that time (`PHASES`)
-        is then waited.
+        The time between the last two of its next ``lines`` shows how long one message takes. A share of that time
+        (`PHASES`) is then waited.
         """
         size = output_size(self._supervisor.spec(self._name))
         if self._supervisor.state(self._name) is NodeState.PAUSED:
             await self._supervisor.resume(self._name)
-        size = await self._await_line(world, size)
-        first_ns = world.now_ns()
-        await self._await_line(world, size)
-        await asyncio.sleep(self._phase * (world.now_ns() - first_ns) / 1e9)
+        for _ in range(lines):
+            previous_ns = world.now_ns()
+            if (grown := await self._await_line(world, size)) == size:
+                return False
+            size = grown
+        await asyncio.sleep(self._phase * (world.now_ns() - previous_ns) / 1e9)
+        return True
 
     async def _await_line(self, world: World, size: int) -> int:
         """Wait until the consumer's output has more than ``size`` bytes, for `LINE_S` at most, and return its size
@@ -101,7 +158,7 @@ class KillAtWorkFault(ProgramFault):
                 return grown
             await asyncio.sleep(POLL_S)
 
-    async def _ask_group_states(self) -> list[Any]:
+    async def _ask_group_states(self) -> Sequence[GroupState]:
         """Ask the brokers for the state of the topic's consumer groups; none if they cannot tell."""
         answer = await pending_answer(self._cluster, self._cluster.roles.topic)
-        return list(msgspec.to_builtins(answer.groups or ()))
+        return answer.groups or ()

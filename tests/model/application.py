@@ -18,8 +18,8 @@ EXITS = "the producer exits after a failed send"
 STARTS_LATE = "the consumer skips the first three messages"
 DROPS_AT_START = "the consumer skips the first message after a restart"
 ACKNOWLEDGES_FIRST = "the consumer acknowledges each message before its work"
-COMMITS_FETCHED = "every five seconds, the consumer acknowledges all messages that it has fetched"
-COMMITS_HANDLED = "every five seconds, the consumer acknowledges the messages that it has handled"
+COMMITS_FETCHED = "by a timer, the consumer acknowledges all messages that it has fetched"
+COMMITS_HANDLED = "by a timer, the consumer acknowledges the messages that it has handled"
 WORKS_AT_ONCE = "the consumer needs no time for a message, and acknowledges it at once"
 SECOND_WAITS = "a second consumer waits as a standby"
 SECOND_HANGS = "a second consumer hangs after its first messages"
@@ -37,6 +37,7 @@ class Shop:
     connections: int = 0  # to so many brokers the producer seems to be connected
     sole_nodes: tuple[int, ...] = ()  # or else: the one broker of the consumer, and that of the producer
     flaw: str = ""  # of the programs
+    commit_s: float = 5.0  # the interval of the consumer's timer, if it has one
 
     def key_of(self, value):
         number = int(value.removeprefix("order-"))
@@ -125,7 +126,7 @@ class Programs:
         committed_s = self.broker.now
         while not stop.is_set():
             fetched = [] if waiting else await consumer.receive(3 * RETRY_S)
-            if self.broker.now >= committed_s + 5:
+            if self.broker.now >= committed_s + self._shop.commit_s:
                 committed_s = self.broker.now
                 while to_commit:
                     consumer.acknowledge(to_commit.pop())

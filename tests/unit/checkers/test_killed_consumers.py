@@ -2,7 +2,7 @@
 
 import pytest
 
-from checkers.programs.kills import Holding, are_convincing, holding_evidence
+from checkers.programs.kills import Holding, are_convincing, holding_evidence, uncommitted_findings
 from checkers.programs.observations import FaultSeen, GroupState, Keys, KillAtWork, Membership, PendingSpan, Start
 from checkers.programs.recording import Recording, event_value, parse_observation
 
@@ -86,6 +86,31 @@ def test_the_brokers_state_ends_the_kills_only_at_the_third():
 def test_a_kill_that_finds_no_held_message_in_spite_of_a_backlog_cancels_one_that_does():
     states = [(state(), ()), *((state(position), ()) for position in range(4))]
     assert [are_convincing(found(*states[:count])) for count in (4, 5)] == [False, True]
+
+
+@pytest.mark.parametrize(
+    ("wait_ns", "again", "by_other", "is_doubted"),
+    [
+        (60, "123", "", True),
+        (60, "23", "", True),  # "1" was committed before the wait
+        (60, "3", "", False),
+        (60, "3", "2", True),  # another member has taken over its queue
+        (5, "", "", True),  # it has handled nothing in the wait
+        (None, "123", "", False),  # the brokers have shown a commit
+    ],
+)
+def test_a_kill_that_waited_for_a_commit_needs_a_recent_key_that_did_not_come_again(
+    wait_ns, again, by_other, is_doubted
+):
+    seen = [Start(t_ns=0, program=name, handles=True) for name in ("one", "two")]
+    seen += [Keys(t_ns=t_ns, program="one", handled=(key,)) for t_ns, key in [(5, "1"), (50, "2"), (90, "3")]]
+    seen += [FaultSeen(t_ns=100, id="kill", spec="kill:one", hit="CLIENTS", programs=("one",), healed_ns=10)]
+    seen += [KillAtWork(t_ns=100, fault="kill", commit_wait_ns=wait_ns), Start(t_ns=110, program="one", handles=True)]
+    for name, keys in (("one", again), ("two", by_other)):
+        seen += [Keys(t_ns=120, program=name, handled=(key,)) for key in keys]
+    recording = Recording(seen)
+    findings = uncommitted_findings(recording.all(KillAtWork), recording.faults, recording.programs(["one", "two"]))
+    assert bool(findings) is is_doubted
 
 
 def test_an_event_keeps_its_observation_and_a_damaged_one_becomes_an_obstacle():
