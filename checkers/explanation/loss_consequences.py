@@ -5,6 +5,7 @@ A loss makes several checks fail. The explanation gives its cause once and count
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from functools import cached_property
 from typing import Final
@@ -156,12 +157,13 @@ class LostMessages:
 
     def _is_about_kept_sends(self, anomaly: Anomaly) -> bool:
         """Tell whether the final read has a message of the finding's sends at each of its offsets. They have then only
-        taken the places of truncated ones, which changes nothing about their own order."""
+        taken the places of truncated ones, which changes nothing about their own order. An offset that the finding
+        names twice was used again, so only one of its messages can be kept."""
         logs, history = self._facts.logs, self._facts.history
         sent = history.sends.value[np.isin(history.sends.invoked, anomaly.ops)]
         is_in_queue = logs.queue == history.queue_numbers[anomaly.scope]
         is_kept = is_in_queue & logs.in_final_read_by_row & np.isin(logs.value, sent)
-        return set(anomaly.offsets) <= set(logs.offset[is_kept].tolist())
+        return Counter(anomaly.offsets) <= Counter(set(logs.offset[is_kept].tolist()))
 
     def _follows_kept_message(self, anomaly: Anomaly) -> bool:
         """Tell whether the message before a finding's offsets has survived, and was sent before the finding's last

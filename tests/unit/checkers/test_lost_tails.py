@@ -20,10 +20,12 @@ def test_a_delayed_message_that_moved_must_have_been_in_the_lost_tail(first_read
     assert LostMessages(facts).covers(finding) is is_covered
 
 
-@pytest.mark.parametrize(("named", "is_covered"), [((1, 3), True), ((2, 3), False)])
-def test_a_loss_does_not_explain_the_order_of_two_messages_that_took_its_offsets(named, is_covered):
+@pytest.mark.parametrize(
+    ("named", "offsets", "is_covered"), [((1, 3), (1, 0), True), ((1, 2), (1, 1), True), ((2, 3), (1, 0), False)]
+)
+def test_a_loss_does_not_explain_the_order_of_two_messages_that_took_its_offsets(named, offsets, is_covered):
     story = Story().tell("0>s(a) 0<s(a)@0 0>s(b) 0<s(b)@1 0>s(c) 0<s(c)@1 0>s(d) 0<s(d)@0")
     facts = gather(story.drain("[d,c]").history())
     sends = tuple(facts.history.sends.invoked[list(named)].tolist())
-    finding = Anomaly("order", Severity.VIOLATION, "", scope=QUEUE, offsets=(1, 0), ops=sends)
+    finding = Anomaly("order", Severity.VIOLATION, "", scope=QUEUE, offsets=offsets, ops=sends)
     assert LostMessages(facts).covers(finding) is is_covered
