@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from enum import StrEnum
 from typing import TYPE_CHECKING, Final
 
 import msgspec
 
 from checkers.facts.restarts import recorded_values
+from checkers.history.columns import NEVER
 from checkers.text.formatting import joined
 
 if TYPE_CHECKING:
+    from checkers.facts.fault_windows import RecordedFault
     from checkers.history.columns import History
 
 CHANGED_SETTINGS: Final = "changed-settings"
@@ -53,3 +55,15 @@ class ChangedSettings(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
 def changed_settings(history: History) -> list[ChangedSettings]:
     """Return the recorded changes of the nodes' durability settings, oldest first."""
     return recorded_values(history, CHANGED_SETTINGS, ChangedSettings)
+
+
+def periods_with_fewer_copies(history: History, faults: Iterable[RecordedFault]) -> list[tuple[str, int, int]]:
+    """Return each node that an operator's step has made wait for fewer copies, with the times from and to."""
+    changes = changed_settings(history)
+    step_begins = {step.id: step.inject_begin for step in faults}
+    periods = []
+    for number, change in enumerate(changes):
+        if Safeguard.COPIES in change.dropped:
+            until = next((later.time for later in changes[number + 1 :] if later.node == change.node), int(NEVER))
+            periods.append((change.node, step_begins.get(change.fault, change.time), until))
+    return periods

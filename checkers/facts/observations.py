@@ -452,6 +452,17 @@ def observe(history: History) -> Observed:
     )
 
 
+def possible_members(history: History, observed: Observed, group: str) -> set[str]:
+    """Return the configured nodes of a group, and all that may have joined it later."""
+    configured = history.meta.groups[group]
+    members = {*configured.nodes, *configured.voters, *configured.learners}
+    for change in observed.memberships:
+        if change.group == group:
+            members.update(change.voters)
+    members.update(status.node for status in observed.all_statuses if status.group == group)
+    return members
+
+
 def status_gap_texts(
     history: History,
     observed: Observed,

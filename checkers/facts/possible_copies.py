@@ -11,11 +11,12 @@ from typing import Final, NamedTuple
 
 import numpy as np
 
-from checkers.facts.changed_settings import Safeguard, changed_settings
+from checkers.facts.changed_settings import periods_with_fewer_copies
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import STOPS_WORK, Effect
 from checkers.facts.fault_sizes import blocks_replication
 from checkers.facts.fault_windows import RecordedFault
+from checkers.facts.observations import possible_members
 from checkers.facts.operator_actions import Action, operator_actions
 from checkers.facts.serving.leaders import spans_without_leader
 from checkers.facts.serving_conditions import Span, merge_spans, surely_disconnected, surely_down
@@ -57,12 +58,8 @@ def is_promise_dropped(facts: Facts, group: str, intervals: Intervals) -> Mask:
     """Mark the intervals in which an operator's step had made a node of a group wait for fewer copies. The result's
     promise says so."""
     is_dropped = np.zeros(len(intervals.begin), dtype=bool)
-    changes = changed_settings(facts.history)
-    step_begins = {step.id: step.inject_begin for step in facts.windows}
-    for number, change in enumerate(changes):
-        if Safeguard.COPIES in change.dropped and change.node in replicas(facts, group):
-            since = step_begins.get(change.fault, change.time)
-            until = next((later.time for later in changes[number + 1 :] if later.node == change.node), int(NEVER))
+    for node, since, until in periods_with_fewer_copies(facts.history, facts.windows):
+        if node in replicas(facts, group):
             is_dropped |= (intervals.end >= since) & (intervals.begin <= until)
     return is_dropped
 
@@ -131,14 +128,8 @@ def _is_block(facts: Facts, fault: RecordedFault) -> bool:
 
 
 def replicas(facts: Facts, group: str) -> list[str]:
-    """Return the nodes that may have held a copy: the configured ones, and all that may have joined later."""
-    configured = facts.history.meta.groups[group]
-    members = {*configured.nodes, *configured.voters, *configured.learners}
-    for change in facts.observed.memberships:
-        if change.group == group:
-            members.update(change.voters)
-    members.update(status.node for status in facts.observed.all_statuses if status.group == group)
-    return sorted(members)
+    """Return the nodes that may have held a copy."""
+    return sorted(possible_members(facts.history, facts.observed, group))
 
 
 def _first_chance_to_join(facts: Facts, group: str) -> int:

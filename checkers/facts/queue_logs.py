@@ -18,9 +18,10 @@ from functools import cached_property
 import numpy as np
 import numpy.typing as npt
 
-from checkers.facts.changed_settings import Safeguard, changed_settings
+from checkers.facts.changed_settings import periods_with_fewer_copies
 from checkers.facts.drain import Drain, promises, split_queue
 from checkers.facts.fault_windows import RecordedFault
+from checkers.facts.observations import observe, possible_members
 from checkers.facts.recreations import Recreation, find_recreations
 from checkers.facts.truncations import (
     Lifetimes,
@@ -341,25 +342,33 @@ class _ReportedOffsets:
         is_truncatable: Mask = is_truncatable_queue[self.rows.queue]
         lacks_evidence = np.zeros_like(is_truncatable)
         if is_truncatable.any() and len(history.sends):
-            send_row = np.where(self.rows.value >= 0, self.send_by_value[self.rows.value], -1)  # -1: no known send
-            sent_at = np.where(send_row >= 0, history.events.time[history.sends.invoked[send_row]], -1)
-            lifetimes = Lifetimes(self.rows.queue, sent_at, self._replacement_times())
+            lifetimes = Lifetimes(self.rows.queue, self._send_times(), self._replacement_times())
             is_truncatable &= ~outside_possible_truncations(history, faults, lifetimes, of_committed=of_committed)
             if not of_committed:
                 lacks_evidence = is_truncatable & outside_recorded_changes(history, faults, lifetimes)
         return is_truncatable, lacks_evidence
 
     def read_with_fewer_copies(self, faults: tuple[RecordedFault, ...]) -> Mask:
-        """Mark the rows that were first read after an operator had made a node of their group wait for fewer copies."""
+        """Mark the rows between whose send and first read an operator had made a node of their group wait for fewer
+        copies."""
         history = self.history
         is_marked = np.zeros(len(self.rows), dtype=bool)
-        step_begins = {step.id: step.inject_begin for step in faults}
-        for change in (one for one in changed_settings(history) if Safeguard.COPIES in one.dropped):
-            groups = {name for name, group in history.meta.groups.items() if change.node in group.nodes}
+        if not (periods := periods_with_fewer_copies(history, faults)) or not len(history.sends):
+            return is_marked
+        observed = observe(history)
+        sent_at = self._send_times()
+        read_at = self._first_times(self.rows.of_entry, events=history.reads.returned[history.entries.read])
+        for node, since, until in periods:
+            groups = {group for group in history.meta.groups if node in possible_members(history, observed, group)}
             is_of_group = np.array([split_queue(name).group in groups for name in history.queues], dtype=bool)
-            read_at = self._first_times(self.rows.of_entry, events=history.reads.returned[history.entries.read])
-            is_marked |= is_of_group[self.rows.queue] & (read_at >= step_begins.get(change.fault, change.time))
+            is_marked |= is_of_group[self.rows.queue] & (read_at >= since) & (sent_at <= until)
         return is_marked
+
+    def _send_times(self) -> Int:
+        """Return for each row when its message was sent; -1 if no send is known."""
+        history = self.history
+        send_row = np.where(self.rows.value >= 0, self.send_by_value[self.rows.value], -1)
+        return np.where(send_row >= 0, history.events.time[history.sends.invoked[send_row]], -1)
 
     def _replacement_times(self) -> Int:
         """Return for each row by when another message, which the final read found there, had its offset; else NEVER.
