@@ -105,8 +105,8 @@ def uncommitted_findings(
     consumers: Sequence[RecordedProgram],
     memberships: Sequence[Membership] = (),
 ) -> list[ProgramFinding]:
-    """Return a doubt for each kill that has waited for a commit in vain: all keys that the consumer had handled during
-    the wait came to its group again. A commit of unfinished messages would then have gone unnoticed."""
+    """Return a doubt for each kill that has waited for a commit in vain: the consumer had no backlog, or all keys that
+    it had handled during the wait came to its group again. A commit of unfinished messages could then not show."""
     faults_by_id = {fault.id: fault for fault in faults}
     findings = []
     for kill in kills:
@@ -114,7 +114,13 @@ def uncommitted_findings(
             continue
         fault = faults_by_id[kill.fault]
         _, members = group_of_victims(fault.programs, consumers, memberships)
-        if not _committed_keys(fault, members, kill.t_ns - kill.commit_wait_ns):
+        if not kill.commit_wait_ns:
+            text = (
+                "The consumer never had a backlog, so a commit of unfinished messages could not show. Let the producer "
+                "send at least one message a second for each consumer."
+            )
+            findings.append(doubt(text, NOTHING_AT_RISK))
+        elif not _committed_keys(fault, members, kill.t_ns - kill.commit_wait_ns):
             text = (
                 f"The consumer committed nothing in the {kill.commit_wait_ns / 1e9:.0f} s before its kill, so a commit "
                 "of unfinished messages could not show. Give it a shorter commit interval for this test."

@@ -244,7 +244,7 @@ class KillAtWork(Observation, frozen=True, kw_only=True):
     just before the kill and just before the restart; there are none if the brokers could not tell.
 
     ``commit_wait_ns`` is the time before ``t_ns`` in which the consumer must have committed for the kill to count. It
-    is None if the brokers have shown that commit, or tell what a consumer holds."""
+    is None if the brokers have shown that commit, or tell what a consumer holds, and 0 if it never had a backlog."""
 
     fault: str
     at_kill: tuple[GroupState, ...] = ()

@@ -26,6 +26,7 @@ PHASES: Final = (0.5, 0.9, 0.75, 0.95, 0.6, 0.85, 0.3, 0.98, 0.8, 0.0)
 """For each attempt, the share of the time between two lines after which the kill comes. Most are late, since a key is
 printed after the work."""
 POLL_S: Final = 0.001
+COUNT_POLL_S: Final = 0.05
 LINE_S: Final = 10.0
 """So long the fault waits for a line."""
 COMMIT_TIMER_S: Final = 5.0
@@ -34,6 +35,11 @@ COMMIT_PAUSES: Final = 13
 """So many pauses of that length outlast a commit interval of a minute."""
 BLIND_PAUSES: Final = 2
 """Where the brokers cannot show a commit, the consumer has the time between these to finish a batch."""
+BACKLOG_KEYS: Final = 7
+"""So many keys must wait for each consumer, so that some are still unfinished when the kill follows a commit."""
+BACKLOG_PAUSES: Final = 4
+BACKLOG_PAUSE_S: Final = 8.0
+"""A slow producer gets these pauses to send them. Each is shorter than the usual timeouts of a consumer's session."""
 PRODUCER_AND_CONSUMER: Final = 2
 
 
@@ -76,22 +82,40 @@ class KillAtWorkFault(ProgramFault):
         They are asked while the consumer is frozen again, since some take its messages back as soon as it is dead.
 
         Where they cannot tell, a redelivery ends the kills. A consumer that commits by a timer gets one even if it
-        commits too much. So the first kill waits for a commit.
+        commits too much. So the first kill waits for a backlog, and for a commit in it.
         """
         begun_ns = world.now_ns()
         await self._work(world)
         needs_commit = self._is_first and all(group.held is None for group in self._groups)
-        since_ns = await self._await_commit(world, begun_ns) if needs_commit else None
+        has_backlog = needs_commit and await self._await_backlog(world)
+        since_ns = await self._await_commit(world, begun_ns) if has_backlog else None
         done = await super().inject(world, fault_id)
         evidence = {AT_KILL: msgspec.to_builtins(list(self._groups))}
         if since_ns is not None:
             evidence[COMMIT_WAIT] = done.t_done_ns - since_ns
+        elif needs_commit and not has_backlog:
+            evidence[COMMIT_WAIT] = 0
         return replace(done, t_begun_ns=self._frozen_ns, evidence=evidence)
 
     async def heal(self, world: World) -> Done:
         """Start the consumer again. The evidence has the state of the consumer groups just before that."""
         groups = msgspec.to_builtins(list(await self._ask_group_states()))
         return replace(await super().heal(world), evidence={AT_RESTART: groups})
+
+    async def _await_backlog(self, world: World) -> bool:
+        """Keep the consumer frozen until `BACKLOG_KEYS` wait for it, and return whether they do. Between two pauses it
+        prints one line, so that its session does not expire."""
+        sends = world.sends.watch(()) if world.sends else None
+        consumers = max(1, self._programs - 1)
+        for pause in range(BACKLOG_PAUSES):
+            deadline_ns = world.now_ns() + round(BACKLOG_PAUSE_S * 1e9)
+            while world.now_ns() < deadline_ns:
+                if sends is None or sends().acknowledged >= consumers * (BACKLOG_KEYS + pause):
+                    return True
+                await asyncio.sleep(COUNT_POLL_S)
+            if not await self._work(world, lines=1):
+                break
+        return False
 
     async def _await_commit(self, world: World, begun_ns: int) -> int | None:
         """Keep the consumer in its backlog until the brokers show a commit, and leave it frozen.
@@ -119,7 +143,7 @@ class KillAtWorkFault(ProgramFault):
         return resumed_ns[0]
 
     async def _work(self, world: World, lines: int = 2) -> bool:
-        """Let the frozen consumer print at least two ``lines``, freeze it at work, and ask for the groups' state.
+        """Let the frozen consumer print so many ``lines``, freeze it at work, and ask for the groups' state.
         Return whether it has printed them."""
         has_printed = False
         with contextlib.suppress(LeverError):  # the program has ended, which the kill reports
@@ -134,7 +158,7 @@ class KillAtWorkFault(ProgramFault):
         """Resume the frozen consumer, and return True at a moment when it is probably working on a message, or False if
         it is silent.
 
-        The time between the last two of its next ``lines`` shows how long one message takes. A share of that time
+        The time that it needs for the last of its next ``lines`` shows how long one message takes. A share of that time
         (`PHASES`) is then waited.
         """
         size = output_size(self._supervisor.spec(self._name))

@@ -38,6 +38,7 @@ class Shop:
     sole_nodes: tuple[int, ...] = ()  # or else: the one broker of the consumer, and that of the producer
     flaw: str = ""  # of the programs
     commit_s: float = 5.0  # the interval of the consumer's timer, if it has one
+    rate: float | None = None  # of the producer, if it is not that of the scenario
 
     def key_of(self, value):
         number = int(value.removeprefix("order-"))
@@ -96,7 +97,7 @@ class Programs:
                 say(f"placed {','.join(shop.key_of(message.value) for message in batch)}")
 
     async def _send(self, client):
-        await asyncio.sleep(1 / self._scenario.rate)
+        await asyncio.sleep(1 / (self._shop.rate or self._scenario.rate))
         number = next(self._numbers)
         value = f"order-{number}"
         body = f"{value} {self._shop.key_of(value)} of a shop".encode()

@@ -75,19 +75,22 @@ def test_the_kill_of_a_consumer_is_repeated_until_it_has_met_a_message(tmp_path,
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("flaw", "commit_s", "result"),
+    ("flaw", "commit_s", "rate", "result"),
     [
-        *((COMMITS_FETCHED, commit_s, ProgramResult.LOSS) for commit_s in (5, 20, 60)),
-        *((COMMITS_HANDLED, commit_s, ProgramResult.NO_LOSS) for commit_s in (5, 20, 60)),
-        (COMMITS_FETCHED, 300, ProgramResult.UNDECIDED),
+        *((COMMITS_FETCHED, commit_s, None, ProgramResult.LOSS) for commit_s in (5, 20, 60)),
+        *((COMMITS_HANDLED, commit_s, None, ProgramResult.NO_LOSS) for commit_s in (5, 20, 60)),
+        (COMMITS_FETCHED, 300, None, ProgramResult.UNDECIDED),
+        (COMMITS_FETCHED, 5, 1, ProgramResult.LOSS),
+        (COMMITS_HANDLED, 5, 1, ProgramResult.NO_LOSS),
+        (COMMITS_HANDLED, 5, 0.25, ProgramResult.UNDECIDED),
     ],
 )
-def test_the_first_kill_follows_a_timers_commit_in_the_backlog(tmp_path, monkeypatch, flaw, commit_s, result):
+def test_the_first_kill_follows_a_timers_commit_in_the_backlog(tmp_path, monkeypatch, flaw, commit_s, rate, result):
     """On Kafka a redelivery comes right after the restart, and so ends the kills."""
     monkeypatch.setattr(FaultedPrograms, "_have_kills_shown_enough", lambda _: True)
     behaviour = replace(SOUND.behaviour, names_partition=False, batch=1000, redelivery_s=commit_s + 3.0)
     scenario = replace(SOUND, behaviour=behaviour)
-    options = {"commit_s": commit_s, "resume_within": 2 * commit_s + 20.0}
+    options = {"commit_s": commit_s, "producer_rate": rate, "resume_within": 2 * commit_s + 20.0}
     assessment, missed = assessed_with(tmp_path, ("kill-consumer",), flaw, scenario, **options)
     (row,) = assessment.rows
     assert (row.programs.result, row.programs.lost or 0) == (result, missed["kill-consumer"]), row.programs.reason

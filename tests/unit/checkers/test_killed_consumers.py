@@ -96,6 +96,7 @@ def test_a_kill_that_finds_no_held_message_in_spite_of_a_backlog_cancels_one_tha
         (60, "3", "", False),
         (60, "3", "2", True),  # another member has taken over its queue
         (5, "", "", True),  # it has handled nothing in the wait
+        (0, "", "", True),  # it had no backlog
         (None, "123", "", False),  # the brokers have shown a commit
     ],
 )
