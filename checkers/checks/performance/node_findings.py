@@ -75,7 +75,7 @@ class NodeFindings:
         severity = Severity.NOTE
         if self._is_promised and not is_rare:
             faults = self.lasting_faults(node) if causes is None else causes
-            excuse = self._excuse(f"{kind} of {node}", node, faults, lacked_cpu)
+            excuse = self._excuse(f"the finding {kind} about {node}", node, faults, lacked_cpu)
             if excuse is not None and not is_cause_proven:
                 excuse = replace(excuse, evidence=())
             if excuse is None:
