@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, replace
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Final
@@ -77,6 +77,7 @@ class LogEntry:
     time: int | None
     text: str
     event: str = ""  # the name that our own nodes give to each kind of line
+    rows: Sequence[str] = field(default=(), compare=False)  # of an entry of Erlang; `text` joins the first ones
 
     @property
     def kind(self) -> str:
@@ -175,6 +176,7 @@ def _server_entries(node: str, lines: Iterable[str], start: Start) -> list[LogEn
     entries: list[LogEntry] = []
     has_exception = False
     row_head = ""
+    rows: list[str] = []
     for whole_line in lines:
         line = readable_line(whole_line)[:TEXT_CHARS].rstrip()
         if entries and _EXCEPTION.match(line) and (entries[-1].time is not None or is_warning(entries[-1].text)):
@@ -186,12 +188,14 @@ def _server_entries(node: str, lines: Iterable[str], start: Start) -> list[LogEn
         head = None if stamp is None else _ERLANG_HEAD.match(line, stamp.end())
         if head and line[: head.end()] == row_head:
             text = " ".join([entries[-1].text, *line[head.end() :].split()])
-            entries[-1] = replace(entries[-1], text=text[:TEXT_CHARS])
+            rows.append(f"{head[0]} {line[head.end() :].lstrip()}")
+            entries[-1] = replace(entries[-1], text=text[:TEXT_CHARS], rows=rows)
             continue
         row_head = line[: head.end()] if head else ""
         time = _time_with_zone(stamp, start)
         entries.append(LogEntry(node, time, _JAVA_HEAD.sub(r"\1 ", line if stamp is None else line[stamp.end() :])))
         has_exception = False
+        rows = [entries[-1].text]
     return [entry for entry in entries if not _SETTING.match(entry.text)]
 
 
@@ -224,7 +228,8 @@ def _retimed(files: list[list[LogEntry]], run: Path, start: Start) -> Iterator[L
     shown = [[entry.time for entry in entries] for entries in files]
     usual_zone = None if start.length_ns is None else _zone_of_first_node(run, start)
     for entries, times in zip(files, true_times(shown, usual_zone, start.length_ns, clocks), strict=True):
-        yield from (LogEntry(node, time, entry.text) for entry, time in zip(entries, times, strict=True))
+        for entry, time in zip(entries, times, strict=True):
+            yield LogEntry(node, time, entry.text, rows=entry.rows)
 
 
 def _zone_of_first_node(run: Path, start: Start) -> int | None:

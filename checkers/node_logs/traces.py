@@ -249,8 +249,9 @@ class LossTrace:
     def logged(self, node: str, pattern: re.Pattern[str]) -> Iterator[tuple[int, re.Match[str], LogEntry]]:
         """Yield the time, the match and the entry of each line of a node that has a time and contains the pattern."""
         for entry in self.logs.get(node, ()):
-            if entry.time is not None and (match := pattern.search(entry.text)):
-                yield entry.time, match, entry
+            for text in entry.rows or (entry.text,):
+                if entry.time is not None and (match := pattern.search(text)):
+                    yield entry.time, match, LogEntry(node, entry.time, text) if entry.rows else entry
 
 
 @dataclass(frozen=True, slots=True)

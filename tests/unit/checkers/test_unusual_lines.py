@@ -1,6 +1,7 @@
 """A loss quotes the unusual lines of the nodes and clients, in the formats of all servers."""
 
 import json
+import re
 from dataclasses import replace
 
 import pytest
@@ -182,6 +183,16 @@ def test_the_rows_of_an_entry_of_erlang_are_one_line(tmp_path):
         "[warning] <0.2.0> ** Generic server terminating ** Reason: badarg",
         "[warning] <0.2.0> next entry",
     ]
+
+
+def test_evidence_is_found_in_each_row_of_a_long_entry_of_erlang(tmp_path):
+    rows = [*100 * ["   some_field => some_value,"], "   match_index => 428,", "   match_index => 332,"]
+    write_log(tmp_path, MASTER, [(32, True, row) for row in rows], "rabbitmq")
+    files = reading.log_sources(tmp_path)[MASTER]
+    entries = reading.node_entries(MASTER, files, tmp_path, reading.Start(None, 0))
+    trace = LossTrace(outcome="lost", cause="", first_sent=0, last_ack=0, logs={MASTER: entries})
+    found = trace.logged(MASTER, re.compile(r"<0\.2\.0> .*match_index => (\d+)"))
+    assert [match[1] for _, match, _ in found] == ["428", "332"]
 
 
 def test_without_a_telling_line_the_screen_has_the_command_for_the_time_of_the_loss(tmp_path):
