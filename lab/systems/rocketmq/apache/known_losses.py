@@ -226,8 +226,8 @@ KNOWN_LOSSES: Final = (
         needs_effect=Effect.LOSES_UNSYNCED,
         harm=Harm.LOSS,
         symptom=Symptom(CheckCode.ACKNOWLEDGED_SURVIVE),
-        tries=12,
-        frequency=Frequency(2, 6),
+        tries=6,
+        frequency=Frequency(2, 3),
         category=Category.PITFALL,
     ),
     KnownLoss(
