@@ -208,6 +208,7 @@ def audit_that_triggers(rule: str, folder: Path):
     return audit_source(folder, AuditOptions()).worst
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rule", sorted(rules_by_id().keys() - {rule.id for rule in BASELINE_RULES}))
 def test_every_rule_has_a_case_that_triggers_it(rule, tmp_path):
     """The tests of --baseline trigger its own rules."""

@@ -45,6 +45,7 @@ def unread(audit):
     return [finding.level for finding in audit.findings if finding.kind == "not-read"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("image", [IMAGE, "example.com/mq:1"])
 @pytest.mark.parametrize(
     "program",

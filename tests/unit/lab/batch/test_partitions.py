@@ -167,6 +167,7 @@ def test_screen_page_and_json_have_the_answer(matrix_of, tmp_path):
     assert stored_comparisons(tmp_path)[0].conclusion == " ".join(sentences)
 
 
+@pytest.mark.slow
 def test_all_35_cuts_and_their_answer_fit_one_screen(matrix_of, tmp_path):
     cuts = three_broker_cuts()
     results = [*OUTCOMES.values()] * 9

@@ -313,6 +313,7 @@ def test_a_dropped_fault_is_in_no_later_plan(chooser):
         assert any("pause" in map(kind_of, plan.nemesis.faults) for plan in plans) == is_drawn
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "tables",
     [

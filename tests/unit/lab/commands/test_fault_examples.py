@@ -65,6 +65,7 @@ def test_a_refusal_ends_with_a_command_only_if_that_is_accepted(typed, completed
     )
 
 
+@pytest.mark.slow
 def test_a_written_fault_gets_its_moment_from_the_offered_command(tmp_path, monkeypatch):
     plan = tmp_path / "plan.toml"
     plan.write_text('cluster = { mode = "dledger" }\nfault = [{ kind = "pause:elected", at = "3s", for = "2s" }]\n')

@@ -87,6 +87,7 @@ def test_the_other_fixes_are_those_that_the_corrected_files_need():
     assert not any(finding.is_error for finding in audit(Path("conf")).findings)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "line",
     [
@@ -111,6 +112,7 @@ def test_each_evident_mistake_is_corrected(line):
     assert patched()[1] == expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "line",
     [

@@ -106,6 +106,7 @@ def searched_in_simulation(tables):
     return (build_plan(variant(tables, build_plan(tables, ""), seed), "") for seed in range(12))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("path", "plans_of", "tables"),
     [

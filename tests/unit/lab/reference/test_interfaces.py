@@ -100,6 +100,7 @@ def test_all_chapters_are_listed_once_in_reading_order():
     assert listed.index("tutorial") == 0 < listed.index("results") < listed.index("audit") < listed.index("design")
 
 
+@pytest.mark.slow
 def test_each_link_between_pages_opens_its_own_page():
     links = {
         (page.parent, link)

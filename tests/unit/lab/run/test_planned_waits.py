@@ -37,12 +37,14 @@ def test_a_slow_load_goes_on_until_its_gates_are_met_and_says_so(slow_run):
     assert RemarkKind.PROLONGED in remark_kinds(slow_run)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("uneven", [{"burst_every": "10s"}, {"send_batch": 50}])
 def test_a_fault_gets_its_sends_although_half_of_them_come_in_bursts(uneven, tmp_path):
     tables = {**SLOW, "load": {**SLOW["load"], **uneven}, "nemesis": {"faults": ["pause:follower"]}}
     assert simulate(tables, tmp_path).verdict.valid is Validity.VALID
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("times", "wait"), [({"at": "7s", "for": "2800ms"}, Awaited.SENDS), ({"at": "9800ms"}, Awaited.ATTEMPTS)]
 )
@@ -57,12 +59,14 @@ def test_the_listed_faults_of_a_run_that_has_waited_have_their_real_times(slow_r
     assert awaited(again) <= {Awaited.SENDS}
 
 
+@pytest.mark.slow
 def test_the_replay_of_an_earlier_release_follows_only_the_clock(slow_run, tmp_path, monkeypatch):
     monkeypatch.setattr(recorded_faults, "may_have_waited", lambda _folder: False)
     replay = run_plan(check_plan(replace(slow_run.plan, simulated=True)), tmp_path, replayed=slow_run.folder)
     assert (replay.verdict.valid, awaited(replay)) == (Validity.UNKNOWN, set())
 
 
+@pytest.mark.slow
 def test_the_replay_of_an_earlier_release_gets_no_cause_for_a_moment(tmp_path, monkeypatch):
     run = simulate(
         {**SMALL, "nemesis": {"faults": ["pause:that-node,when=elected,within=3s", "pause:leader"]}}, tmp_path
@@ -79,6 +83,7 @@ def test_a_run_that_lacks_nothing_follows_its_schedule(tmp_path):
     assert RemarkKind.PROLONGED not in remark_kinds(run)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("lasting", "fails_over"), [({}, True), ({"lasting": "1800ms"}, False)])
 def test_a_fault_of_the_leader_lasts_until_the_failover_unless_the_plan_gives_its_length(lasting, fails_over, tmp_path):
     slow_elections = {"heartBeatTimeIntervalMs": 1500}
@@ -88,6 +93,7 @@ def test_a_fault_of_the_leader_lasts_until_the_failover_unless_the_plan_gives_it
     assert (RemarkKind.NO_FAILOVER in remark_kinds(run)) is not fails_over
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fault", "is_awaited"),
     [("hold:leader", True), ("disk:leader,how=hung", True), ("disk:follower,how=hung", False), ("line:leader", False)],
@@ -100,6 +106,7 @@ def test_a_failover_is_awaited_if_a_fault_disables_the_running_leader(fault, is_
     assert (RemarkKind.NO_FAILOVER in remark_kinds(run)) is not is_awaited
 
 
+@pytest.mark.slow
 def test_no_failover_is_awaited_where_only_an_operator_can_promote(tmp_path):
     run = simulate({**SMALL, "cluster": {"mode": "master-slave"}, "nemesis": {"faults": ["pause:master"]}}, tmp_path)
     assert Awaited.FAILOVER not in awaited(run)
