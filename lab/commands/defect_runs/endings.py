@@ -15,6 +15,8 @@ from lab.systems.interface.known_losses import KnownLoss
 from lab.systems.interface.reproductions import ControlKind, Symptom
 
 _PROOFS: Final = (CheckCode.HISTORY_SOUND, CheckCode.FAULTS_PROVEN)
+_BOUND_EXCEEDED: Final = "rto-exceeded"
+"""The finding of a plan that states its defect's long downtime as a bound."""
 
 
 def ending_of_try(defect: KnownLoss, outcome: Outcome) -> Ending:
@@ -55,8 +57,10 @@ def other_failures(defect: KnownLoss, outcome: Outcome, accepted: Collection[str
     """
     tolerated = {defect.id, defect.same_as, *accepted}
     symptom = defect.symptom
-    if defect.evidence is None and symptom is not None and symptom.fails_check and has_symptom(outcome, symptom):
-        if symptom.check != SURVIVAL:
+    if defect.evidence is None and symptom is not None and has_symptom(outcome, symptom):
+        if not symptom.fails_check:
+            tolerated.update([_BOUND_EXCEEDED] if symptom.figure else [])
+        elif symptom.check != SURVIVAL:
             finding = symptom.after_crash or symptom.figure
             tolerated.add(finding if finding in outcome.other_failures else name_of(symptom.check))
         elif {cause.name for cause in outcome.causes} == {symptom.cause}:

@@ -42,7 +42,7 @@ SILENT_NAMESRV_KEPT: Final = KnownLoss(
     reports=("#9290",),
     needs_effect=Effect.CUTS_NETWORK,
     harm=Harm.SEND_OUTAGE,
-    symptom=Symptom(CheckCode.RECOVERY_TIME, figure="RTO lost s", fault="lost", above=45),
+    symptom=Symptom(CheckCode.RECOVERY_TIME, figure="RTO lost s", fault="lost", above=45, fails_check=False),
     control=Control(ControlKind.RELEASE, "--client-version 4.9.7"),
     frequency=Frequency(1, 1),
 )

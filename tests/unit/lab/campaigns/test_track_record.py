@@ -55,6 +55,7 @@ UNKNOWN = outcome("unknown")
 NOT_RUN = Outcome(why=("no root",))
 REPEATING = Check("delivery", False, counts={"redelivered-exceeded": 1})
 STALL = Symptom(RECOVERY, figure="RTO f1 s", above=10, fails_check=False)
+ABOVE_BOUND = Check(RECOVERY, False, metrics={"RTO f1 s": (50, 51)})
 CRASHED = Check(CheckCode.PROCESSES_HEALTHY, False)
 NO_START = Symptom(CRASHED.checker, after_crash="failed-start")
 
@@ -295,6 +296,8 @@ def test_accepting_a_defect_covers_its_other_plans_and_no_other_defect(campaign,
         (BY_CAUSE, losing("taken-over", "unknown"), 3),
         (replace(DEFECT, symptom=Symptom("delivery")), outcome("invalid", REPEATING), 0),
         (replace(DEFECT, symptom=Symptom("delivery")), outcome("invalid", REPEATING, CRASHED), 3),
+        (replace(DEFECT, symptom=STALL), outcome("invalid", ABOVE_BOUND, other_failures={"rto-exceeded": ()}), 0),
+        (replace(DEFECT, symptom=STALL), outcome("invalid", ABOVE_BOUND, other_failures={"never-recovered": ()}), 3),
     ],
 )
 def test_an_accepted_defect_hides_no_other_violation(campaign, check_build, defect, played, code):
