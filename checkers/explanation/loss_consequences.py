@@ -5,7 +5,6 @@ A loss makes several checks fail. The explanation gives its cause once and count
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Sequence
 from functools import cached_property
 from typing import Final
@@ -163,7 +162,8 @@ class LostMessages:
         sent = history.sends.value[np.isin(history.sends.invoked, anomaly.ops)]
         is_in_queue = logs.queue == history.queue_numbers[anomaly.scope]
         is_kept = is_in_queue & logs.in_final_read_by_row & np.isin(logs.value, sent)
-        return Counter(anomaly.offsets) <= Counter(set(logs.offset[is_kept].tolist()))
+        offsets = set(anomaly.offsets)
+        return len(offsets) == len(anomaly.offsets) and offsets <= set(logs.offset[is_kept].tolist())
 
     def _follows_kept_message(self, anomaly: Anomaly) -> bool:
         """Tell whether the message before a finding's offsets has survived, and was sent before the finding's last

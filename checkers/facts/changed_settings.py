@@ -58,7 +58,7 @@ def changed_settings(history: History) -> list[ChangedSettings]:
 
 
 def periods_with_fewer_copies(history: History, faults: Iterable[RecordedFault]) -> list[tuple[str, int, int]]:
-    """Return each node that an operator's step has made wait for fewer copies, with the times from and to."""
+    """Return (node, begin, end) for each period in which an operator's step had made a node wait for fewer copies."""
     changes = changed_settings(history)
     step_begins = {step.id: step.inject_begin for step in faults}
     periods = []

@@ -77,7 +77,7 @@ class LogEntry:
     time: int | None
     text: str
     event: str = ""  # the name that our own nodes give to each kind of line
-    rows: Sequence[str] = field(default=(), compare=False)  # of an entry of Erlang; `text` joins the first ones
+    rows: Sequence[str] = field(default=(), compare=False)  # all lines of a multi-line entry of Erlang
 
     @property
     def kind(self) -> str:

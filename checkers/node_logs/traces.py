@@ -247,7 +247,8 @@ class LossTrace:
         return all(any(begin <= time <= end for begin, end in spans) for time in times)
 
     def logged(self, node: str, pattern: re.Pattern[str]) -> Iterator[tuple[int, re.Match[str], LogEntry]]:
-        """Yield the time, the match and the entry of each line of a node that has a time and contains the pattern."""
+        """Yield the time, the match and the entry of each line of a node that has a time and contains the pattern.
+        The rows of a multi-line entry are searched one by one, since its `text` is cut off."""
         for entry in self.logs.get(node, ()):
             for text in entry.rows or (entry.text,):
                 if entry.time is not None and (match := pattern.search(text)):

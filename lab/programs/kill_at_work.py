@@ -33,8 +33,8 @@ COMMIT_TIMER_S: Final = 5.0
 """The clients of Kafka and RocketMQ commit their offsets so often by default."""
 COMMIT_PAUSES: Final = 13
 """So many pauses of that length outlast a commit interval of a minute."""
-BLIND_PAUSES: Final = 2
-"""Where the brokers cannot show a commit, the consumer has the time between these to finish a batch."""
+PAUSES_WITHOUT_PENDING: Final = 2
+"""The pauses on a system that cannot show commits. Between them the consumer can finish a batch."""
 BACKLOG_KEYS: Final = 7
 """So many keys must wait for each consumer, so that some are still unfinished when the kill follows a commit."""
 BACKLOG_PAUSES: Final = 4
@@ -126,7 +126,7 @@ class KillAtWorkFault(ProgramFault):
         time from which they count. A commit before the first pause may have preceded the backlog.
         """
         await self._work(world)  # its first lines may have preceded the fetch of the backlog
-        pauses = BLIND_PAUSES if self._cluster.system.abilities.pending is None else COMMIT_PAUSES
+        pauses = PAUSES_WITHOUT_PENDING if self._cluster.system.abilities.pending is None else COMMIT_PAUSES
         resumed_ns = []
         for pause in range(1, pauses + 1):
             sends = world.sends.watch(()) if world.sends and pause < pauses else None

@@ -227,7 +227,7 @@ KNOWN_LOSSES: Final = (
         harm=Harm.LOSS,
         symptom=Symptom(CheckCode.ACKNOWLEDGED_SURVIVE),
         tries=6,
-        frequency=Frequency(2, 3),
+        frequency=Frequency(3, 4),
         category=Category.PITFALL,
     ),
     KnownLoss(
