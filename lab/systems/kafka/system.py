@@ -6,7 +6,6 @@ The tables [broker], [topic] and [client] take the settings of Kafka's servers, 
 load.client = "java" the producer and the consumer group use Kafka's Java client, and [client] has its settings.
 """
 
-import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
@@ -17,6 +16,7 @@ from lab.systems.kafka.clients import Client as Client
 from lab.systems.kafka.clients import Member, client_settings, fixed_options, java_client, load_features, options
 from lab.systems.kafka.features import FINALIZED, METADATA_VERSION, feature_levels, raise_all_features
 from lab.systems.kafka.java.clients import JavaMember, JavaTransactor
+from lab.systems.kafka.logged_versions import kafka_version, zookeeper_version
 from lab.systems.kafka.modes import MODES
 from lab.systems.kafka.pending import pending_messages
 from lab.systems.kafka.promise import promise_of
@@ -152,7 +152,7 @@ class System:
         }
 
     def version(self, node: Node) -> str:
-        return _last_logged(node, r"Kafka version: (\S+)")
+        return kafka_version(node)
 
     def features(self, node: Node) -> dict[str, int]:
         return feature_levels(node, FINALIZED)
@@ -211,16 +211,7 @@ class WithZooKeeper(System):
         return zookeeper.is_leader(node) if node.role == ZOOKEEPER else controlling_broker(node) == node_id(node)
 
     def version(self, node: Node) -> str:
-        """For ZooKeeper, return the release of Kafka whose jars it has logged as its class path."""
-        if node.role != ZOOKEEPER:
-            return super().version(node)
-        return _last_logged(node, r"/kafka_2\.\d+-(\d+(?:\.\d+)+)")
-
-
-def _last_logged(node: Node, pattern: str) -> str:
-    """Return the group of a pattern's last match in a node's log, which belongs to its latest start."""
-    log = (node.folder / "stderr").read_text(errors="replace")
-    return str(re.findall(pattern, log)[-1])
+        return zookeeper_version(node) if node.role == ZOOKEEPER else super().version(node)
 
 
 def _controller(broker: Node) -> Node:
