@@ -33,6 +33,9 @@ HELD: Final = (Holding.REDELIVERY, Holding.BROKER_STATE)
 CONVINCING_STATES: Final = 3
 """The brokers' state must show a held message at so many more kills than it shows none. A consumer that acknowledges
 before its work also holds each message for a moment, and some kills may hit that moment."""
+KILLS_AFTER_COMMITS: Final = 2
+"""So many kills wait for a commit. A slow timer needs them all: it may fire at the end of a batch, when even a careless
+consumer has finished what it commits."""
 
 
 def holding_evidence(
@@ -82,6 +85,11 @@ def are_convincing(found: Mapping[str, Holding | None]) -> bool:
     return counts[Holding.REDELIVERY] > 0 or counts[Holding.BROKER_STATE] - counts[Holding.NOTHING] >= CONVINCING_STATES
 
 
+def lacks_commits(kills: Sequence[KillAtWork]) -> bool:
+    """Return whether a consumer with a slow timer must be killed after another commit."""
+    return len(kills) < KILLS_AFTER_COMMITS and any(kill.has_slow_timer for kill in kills)
+
+
 def idle_kills_finding(found: Mapping[str, Holding | None], *, is_alone: bool) -> ProgramFinding:
     """Return the doubt about kills that are not convincing. ``found`` is the result of `holding_evidence`, and
     ``is_alone`` says whether the killed consumer was the only one."""
@@ -105,7 +113,7 @@ def uncommitted_findings(
     consumers: Sequence[RecordedProgram],
     memberships: Sequence[Membership] = (),
 ) -> list[ProgramFinding]:
-    """Return a doubt for each kill that has waited for a commit in vain: the consumer had no backlog, or all keys that
+    """Return a doubt if a kill has waited for a commit in vain: the consumer had no backlog, or all keys that
     it had handled during the wait came to its group again. A commit of unfinished messages could then not show."""
     faults_by_id = {fault.id: fault for fault in faults}
     findings = []
@@ -123,24 +131,29 @@ def uncommitted_findings(
         elif not _committed_keys(fault, members, kill.t_ns - kill.commit_wait_ns):
             text = (
                 f"The consumer committed nothing in the {kill.commit_wait_ns / 1e9:.0f} s before its kill, so a commit "
-                "of unfinished messages could not show. Give it a shorter commit interval for this test."
+                "of unfinished messages could not show. Give it a shorter commit interval or smaller batches for this "
+                "test."
             )
             findings.append(doubt(text, NOTHING_AT_RISK))
-    return findings
+    if not findings and lacks_commits(kills):
+        text = "The faults ended after one kill, but a consumer that commits so seldom needs two."
+        findings.append(doubt(text, NOTHING_AT_RISK))
+    return findings[:1]
 
 
 def _committed_keys(kill: FaultTimes, members: Sequence[RecordedProgram], since_ns: int) -> set[str]:
-    """Return the keys that a killed process has handled from ``since_ns`` on, and that none of the ``members`` of its
-    group got again."""
+    """Return the keys that a killed process has handled from ``since_ns`` on, and that the ``members`` of its group got
+    neither earlier nor again."""
     recent: set[str] = set()
-    later: set[str] = set()
+    others: set[str] = set()
     for member in members:
+        first = bisect_left(member.handled_ns, since_ns)
         end = bisect_right(member.handled_ns, kill.asked_ns)
         if member.name in kill.programs:
             end = member.lines_of_process_at(kill.asked_ns).stop
-            recent |= _keys_in(member.handled.lines[bisect_left(member.handled_ns, since_ns) : end])
-        later |= _keys_in(member.handled.lines[end:])
-    return recent - later
+            recent |= _keys_in(member.handled.lines[first:end])
+        others |= _keys_in(member.handled.lines[:first]) | _keys_in(member.handled.lines[end:])
+    return recent - others
 
 
 def _had_work(

@@ -12,10 +12,11 @@ from typing import Final
 
 import msgspec
 
+from checkers.programs.kills import KILLS_AFTER_COMMITS
 from checkers.programs.observations import GroupState
 from lab.infrastructure import NodeSpec
 from lab.programs.commit_watch import Commit, CommitWatch
-from lab.programs.fault_names import AT_KILL, AT_RESTART, COMMIT_WAIT
+from lab.programs.fault_names import AT_KILL, AT_RESTART, COMMIT_WAIT, SLOW_TIMER
 from lab.programs.pending_messages import pending_answer
 from lab.programs.program_faults import ProgramFault
 from lab.run.cluster.testcluster import TestCluster
@@ -33,13 +34,10 @@ COMMIT_TIMER_S: Final = 5.0
 """The clients of Kafka and RocketMQ commit their offsets so often by default."""
 COMMIT_PAUSES: Final = 13
 """So many pauses of that length outlast a commit interval of a minute."""
-PAUSES_WITHOUT_PENDING: Final = 2
-"""The pauses on a system that cannot show commits. Between them the consumer can finish a batch."""
-BACKLOG_KEYS: Final = 7
-"""So many keys must wait for each consumer, so that some are still unfinished when the kill follows a commit."""
-BACKLOG_PAUSES: Final = 4
-BACKLOG_PAUSE_S: Final = 8.0
-"""A slow producer gets these pauses to send them. Each is shorter than the usual timeouts of a consumer's session."""
+BACKLOG_KEYS: Final = 6
+"""So many keys must join each consumer's backlog, so that some are still unfinished when the kill follows a commit."""
+BACKLOG_S: Final = 8.0
+"""The producer has so long to send them. A longer pause would end the session of many consumers."""
 PRODUCER_AND_CONSUMER: Final = 2
 
 
@@ -71,8 +69,9 @@ class KillAtWorkFault(ProgramFault):
         self._name = name
         self._cluster = cluster
         self._phase = PHASES[attempt % len(PHASES)]
-        self._is_first = attempt == 0
+        self._follows_commit = attempt < KILLS_AFTER_COMMITS
         self._programs = programs
+        self._pauses = 0  # of the wait for a commit
         self._frozen_ns = 0  # when the consumer was last frozen
         self._groups: Sequence[GroupState] = ()  # their state since then
 
@@ -82,15 +81,15 @@ class KillAtWorkFault(ProgramFault):
         They are asked while the consumer is frozen again, since some take its messages back as soon as it is dead.
 
         Where they cannot tell, a redelivery ends the kills. A consumer that commits by a timer gets one even if it
-        commits too much. So the first kill waits for a backlog, and for a commit in it.
+        commits too much. So the first kills wait for a backlog, and for a commit in it.
         """
         begun_ns = world.now_ns()
-        await self._work(world)
-        needs_commit = self._is_first and all(group.held is None for group in self._groups)
+        needs_commit = self._follows_commit and all(group.held is None for group in await self._ask_group_states())
         has_backlog = needs_commit and await self._await_backlog(world)
+        await self._work(world)
         since_ns = await self._await_commit(world, begun_ns) if has_backlog else None
         done = await super().inject(world, fault_id)
-        evidence = {AT_KILL: msgspec.to_builtins(list(self._groups))}
+        evidence = {AT_KILL: msgspec.to_builtins(list(self._groups)), SLOW_TIMER: self._pauses > 1}
         if since_ns is not None:
             evidence[COMMIT_WAIT] = done.t_done_ns - since_ns
         elif needs_commit and not has_backlog:
@@ -103,19 +102,15 @@ class KillAtWorkFault(ProgramFault):
         return replace(await super().heal(world), evidence={AT_RESTART: groups})
 
     async def _await_backlog(self, world: World) -> bool:
-        """Keep the consumer frozen until `BACKLOG_KEYS` wait for it, and return whether they do. Between two pauses it
-        prints one line, so that its session does not expire."""
+        """Keep the consumer frozen until `BACKLOG_KEYS` more wait for it, and return whether they do. It then fetches
+        them as one batch."""
         sends = world.sends.watch(()) if world.sends else None
-        consumers = max(1, self._programs - 1)
-        for pause in range(BACKLOG_PAUSES):
-            deadline_ns = world.now_ns() + round(BACKLOG_PAUSE_S * 1e9)
-            while world.now_ns() < deadline_ns:
-                if sends is None or sends().acknowledged >= consumers * (BACKLOG_KEYS + pause):
-                    return True
-                await asyncio.sleep(COUNT_POLL_S)
-            if not await self._work(world, lines=1):
-                break
-        return False
+        deadline_ns = world.now_ns() + round(BACKLOG_S * 1e9)
+        while sends and sends().acknowledged < max(1, self._programs - 1) * BACKLOG_KEYS:
+            if world.now_ns() >= deadline_ns:
+                return False
+            await asyncio.sleep(COUNT_POLL_S)
+        return True
 
     async def _await_commit(self, world: World, begun_ns: int) -> int | None:
         """Keep the consumer in its backlog until the brokers show a commit, and leave it frozen.
@@ -123,24 +118,31 @@ class KillAtWorkFault(ProgramFault):
         Pauses let its timer become due. After each it handles a part of the new messages, which ends a batch.
 
         Returns None if the commit can only be this consumer's. Otherwise its keys must show one, and the result is the
-        time from which they count. A commit before the first pause may have preceded the backlog.
+        time from which they count. A commit before the first pause may have preceded the backlog. If the brokers show
+        no commit, only the last keys before the last pause count: the messages of an earlier commit may be finished.
         """
+        step_ns = world.now_ns()
         await self._work(world)  # its first lines may have preceded the fetch of the backlog
-        pauses = PAUSES_WITHOUT_PENDING if self._cluster.system.abilities.pending is None else COMMIT_PAUSES
+        pauses = 1 if self._cluster.system.abilities.pending is None else COMMIT_PAUSES
         resumed_ns = []
         for pause in range(1, pauses + 1):
+            self._pauses = pause
             sends = world.sends.watch(()) if world.sends and pause < pauses else None
             await asyncio.sleep(COMMIT_TIMER_S)
             watch = CommitWatch(self._groups, await self._ask_group_states())
             resumed_ns.append(world.now_ns())
+            last_keys_ns = step_ns
             for lines in work_steps(sends().acknowledged // self._programs if sends else 0):
+                step_ns = world.now_ns()
                 has_printed = await self._work(world, lines)
                 commit = watch.commit(self._groups)
                 if commit is Commit.CERTAIN and self._programs <= PRODUCER_AND_CONSUMER:
                     return None
-                if commit is not Commit.NONE or not has_printed:
+                if commit is not Commit.NONE:
                     return begun_ns if pause == 1 else resumed_ns[0]
-        return resumed_ns[0]
+                if not has_printed:
+                    return last_keys_ns
+        return last_keys_ns
 
     async def _work(self, world: World, lines: int = 2) -> bool:
         """Let the frozen consumer print so many ``lines``, freeze it at work, and ask for the groups' state.

@@ -13,7 +13,7 @@ from checkers.programs.faults import FaultTimes, fault_end_ns, last_end_ns
 from checkers.programs.groups import shares_of, states_of
 from checkers.programs.handling import consumers_silent_since, skipped_at_start, unhandled_keys
 from checkers.programs.keys import printing_times_by_key
-from checkers.programs.kills import are_convincing, holding_evidence
+from checkers.programs.kills import are_convincing, holding_evidence, lacks_commits
 from checkers.programs.observations import Awaited, FaultsEnd, FurtherFaults, KillAtWork, Membership, Obstacle, WaitEnd
 from checkers.programs.pending import pending_keys
 from checkers.programs.standstill import LATE_ANSWER_NS, producer_standstill
@@ -166,8 +166,9 @@ class FaultedPrograms:
         producer = so_far.program(self.producer.name)
         has_several = len(consumers) > 1
         memberships = self.cluster.recording.ask_groups(self.topic, self.consumers).memberships if has_several else ()
-        found = holding_evidence(so_far.all(KillAtWork), so_far.faults, producer, consumers, {}, memberships)
-        return bool(found) and (are_convincing(found) or self._has_lost_key(memberships))
+        kills = so_far.all(KillAtWork)
+        found = holding_evidence(kills, so_far.faults, producer, consumers, {}, memberships)
+        return bool(found) and ((are_convincing(found) and not lacks_commits(kills)) or self._has_lost_key(memberships))
 
     def _has_lost_key(self, memberships: Sequence[Membership]) -> bool:
         """Return whether the last kill has lost a message: the killed consumer's group has passed an older key, and the

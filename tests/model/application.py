@@ -122,6 +122,10 @@ class Programs:
         say(f"billed {self._shop.key_of(message.value)}")
 
     async def _consume_with_timer(self, say, stop):
+        """Like a consumer of Kafka, it begins with the first message that its predecessor has not committed."""
+        for log in self.broker.partitions:
+            for entry in log.readable(log.leader):
+                entry.lent_until_s = 0.0
         consumer = await ModelSystem().consumer((), TOPIC, "billing", "billing")
         waiting, to_commit = [], []
         committed_s = self.broker.now

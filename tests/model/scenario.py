@@ -90,6 +90,7 @@ class Behaviour:
     status_s: float = 0.0  # how long a node takes to tell its status
     read_s: float = 0.0  # how long a read under load takes
     answers_when_visible: bool = True  # a send whose message shows late
+    has_pending_method: bool = True
     hands_over: bool = False  # a leader steps down if it is asked to
     keeps_connections: bool = True  # False: a producer connects for each send
     loading_s: float = 0.0  # for so long a node that cannot read its store has an open port before it exits

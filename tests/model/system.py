@@ -27,6 +27,7 @@ def system_file_text(scenario):
         f"    election_s = {ELECTION_S if elects else None}\n"
         + ("    promote = ModelSystem._promote\n" if scenario.shape.needs_operator else "")
         + ("    step_down = ModelSystem._step_down\n" if scenario.behaviour.hands_over else "")
+        + ("" if scenario.behaviour.has_pending_method else "    pending = None\n")
     )
 
 

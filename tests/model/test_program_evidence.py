@@ -14,7 +14,6 @@ from lab.cluster_server.trial import Application, checked_trial
 from lab.commands.cli import main
 from lab.plan_checks.checked_plan import NOWHERE
 from lab.programs.fault_names import KILLS_AT_WORK
-from lab.programs.trial_faults import FaultedPrograms
 from tests.model.application import (
     ACKNOWLEDGES_FIRST,
     COMMITS_FETCHED,
@@ -75,21 +74,24 @@ def test_the_kill_of_a_consumer_is_repeated_until_it_has_met_a_message(tmp_path,
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("flaw", "commit_s", "rate", "result"),
+    ("flaw", "commit_s", "rate", "shows_commits", "result"),
     [
-        *((COMMITS_FETCHED, commit_s, None, ProgramResult.LOSS) for commit_s in (5, 20, 60)),
-        *((COMMITS_HANDLED, commit_s, None, ProgramResult.NO_LOSS) for commit_s in (5, 20, 60)),
-        (COMMITS_FETCHED, 300, None, ProgramResult.UNDECIDED),
-        (COMMITS_FETCHED, 5, 1, ProgramResult.LOSS),
-        (COMMITS_HANDLED, 5, 1, ProgramResult.NO_LOSS),
-        (COMMITS_HANDLED, 5, 0.25, ProgramResult.UNDECIDED),
+        *((COMMITS_FETCHED, commit_s, None, True, ProgramResult.LOSS) for commit_s in (5, 20, 60)),
+        *((COMMITS_HANDLED, commit_s, None, True, ProgramResult.NO_LOSS) for commit_s in (5, 20, 60)),
+        (COMMITS_FETCHED, 300, None, True, ProgramResult.UNDECIDED),
+        (COMMITS_FETCHED, 5, 1, True, ProgramResult.LOSS),
+        (COMMITS_HANDLED, 5, 1, True, ProgramResult.NO_LOSS),
+        (COMMITS_HANDLED, 5, 0.25, True, ProgramResult.UNDECIDED),
+        (COMMITS_FETCHED, 8, 2, True, ProgramResult.LOSS),  # the first commit comes at the end of a batch
+        (COMMITS_HANDLED, 8, 2, True, ProgramResult.NO_LOSS),
+        (COMMITS_FETCHED, 5, 2, False, ProgramResult.LOSS),
+        (COMMITS_HANDLED, 5, 2, False, ProgramResult.NO_LOSS),
+        (COMMITS_FETCHED, 8, 2, False, ProgramResult.UNDECIDED),
     ],
 )
-def test_the_first_kill_follows_a_timers_commit_in_the_backlog(tmp_path, monkeypatch, flaw, commit_s, rate, result):
-    """On Kafka a redelivery comes right after the restart, and so ends the kills."""
-    monkeypatch.setattr(FaultedPrograms, "_have_kills_shown_enough", lambda _: True)
-    behaviour = replace(SOUND.behaviour, names_partition=False, batch=1000, redelivery_s=commit_s + 3.0)
-    scenario = replace(SOUND, behaviour=behaviour)
+def test_the_first_kill_follows_a_timers_commit_in_the_backlog(tmp_path, flaw, commit_s, rate, shows_commits, result):
+    behaviour = replace(SOUND.behaviour, names_partition=False, batch=1000, redelivery_s=1000.0)
+    scenario = replace(SOUND, behaviour=replace(behaviour, has_pending_method=shows_commits))
     options = {"commit_s": commit_s, "producer_rate": rate, "resume_within": 2 * commit_s + 20.0}
     assessment, missed = assessed_with(tmp_path, ("kill-consumer",), flaw, scenario, **options)
     (row,) = assessment.rows
