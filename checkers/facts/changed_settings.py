@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from enum import StrEnum
+from itertools import takewhile
 from typing import TYPE_CHECKING, Final
 
 import msgspec
@@ -14,6 +15,7 @@ from checkers.text.formatting import joined
 
 if TYPE_CHECKING:
     from checkers.facts.fault_windows import RecordedFault
+    from checkers.facts.observations import Observed
     from checkers.history.columns import History
 
 CHANGED_SETTINGS: Final = "changed-settings"
@@ -57,13 +59,29 @@ def changed_settings(history: History) -> list[ChangedSettings]:
     return recorded_values(history, CHANGED_SETTINGS, ChangedSettings)
 
 
-def periods_with_fewer_copies(history: History, faults: Iterable[RecordedFault]) -> list[tuple[str, int, int]]:
-    """Return (node, begin, end) for each period in which an operator's step had made a node wait for fewer copies."""
+def periods_with_fewer_copies(
+    history: History, observed: Observed, faults: Iterable[RecordedFault]
+) -> list[tuple[str, int, int]]:
+    """Return (node, begin, end) for each period in which an operator's step had made a node wait for fewer copies.
+
+    Only a leader waits for copies, so a period begins no earlier than the node can have become one.
+    """
     changes = changed_settings(history)
     step_begins = {step.id: step.inject_begin for step in faults}
     periods = []
     for number, change in enumerate(changes):
         if Safeguard.COPIES in change.dropped:
             until = next((later.time for later in changes[number + 1 :] if later.node == change.node), int(NEVER))
-            periods.append((change.node, step_begins.get(change.fault, change.time), until))
+            since = _follows_until(observed, change.node, step_begins.get(change.fault, change.time))
+            if since <= until:
+                periods.append((change.node, since, until))
     return periods
+
+
+def _follows_until(observed: Observed, node: str, since: int) -> int:
+    """Return until when a node's answers show that it has not led since this time."""
+    answers = [status for status in observed.all_statuses if status.node == node and status.answered]
+    earlier = [status for status in answers if status.time < since]
+    later = answers[len(earlier) :]
+    following = takewhile(lambda status: status.role != "leader", [*earlier[-1:], *later])
+    return max([since, *(status.asked for status in following)])

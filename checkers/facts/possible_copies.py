@@ -58,7 +58,7 @@ def is_promise_dropped(facts: Facts, group: str, intervals: Intervals) -> Mask:
     """Mark the intervals in which an operator's step had made a node of a group wait for fewer copies. The result's
     promise says so."""
     is_dropped = np.zeros(len(intervals.begin), dtype=bool)
-    for node, since, until in periods_with_fewer_copies(facts.history, facts.windows):
+    for node, since, until in periods_with_fewer_copies(facts.history, facts.observed, facts.windows):
         if node in replicas(facts, group):
             is_dropped |= (intervals.end >= since) & (intervals.begin <= until)
     return is_dropped

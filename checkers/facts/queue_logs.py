@@ -18,7 +18,7 @@ from functools import cached_property
 import numpy as np
 import numpy.typing as npt
 
-from checkers.facts.changed_settings import periods_with_fewer_copies
+from checkers.facts.changed_settings import changed_settings, periods_with_fewer_copies
 from checkers.facts.drain import Drain, promises, split_queue
 from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.observations import observe, possible_members
@@ -353,12 +353,12 @@ class _ReportedOffsets:
         copies."""
         history = self.history
         is_marked = np.zeros(len(self.rows), dtype=bool)
-        if not (periods := periods_with_fewer_copies(history, faults)) or not len(history.sends):
+        if not changed_settings(history) or not len(history.sends):
             return is_marked
         observed = observe(history)
         sent_at = self._send_times()
         read_at = self._first_times(self.rows.of_entry, events=history.reads.returned[history.entries.read])
-        for node, since, until in periods:
+        for node, since, until in periods_with_fewer_copies(history, observed, faults):
             groups = {group for group in history.meta.groups if node in possible_members(history, observed, group)}
             is_of_group = np.array([split_queue(name).group in groups for name in history.queues], dtype=bool)
             is_marked |= is_of_group[self.rows.queue] & (read_at >= since) & (sent_at <= until)
