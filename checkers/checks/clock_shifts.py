@@ -7,7 +7,7 @@ from checkers.facts.clock_errors import UNBOUNDED_NS, largest_clock_error_ns
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_groups import groups_hit
-from checkers.facts.fault_windows import RecordedFault
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.results.excuses import Excuse, ExcuseKind
 from checkers.text.formatting import joined
 

@@ -13,8 +13,8 @@ from checkers.cluster_state.state import ClusterState, Condition, Cuts, Links, N
 from checkers.facts.client_absences import hit_only_user_program
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.observations import SIDE_CHANNEL, Status, as_integer
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.history.columns import NEVER
 from checkers.history.meta import Meta
 

@@ -14,7 +14,7 @@ from checkers.explanation.responsible_settings import Weakness, responsible_sett
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import CHANGES_ROLES, STOPS_WORK, Effect
 from checkers.facts.fault_risks import effective_faults
-from checkers.facts.fault_windows import RecordedFault
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.history.calls import CALL, KEEP
 from checkers.results.call_results import MAX_FAULTS_NAMED, CallResult
 from checkers.results.excuses import ExcuseKind

@@ -20,9 +20,9 @@ from checkers.explanation.loss_story import LossExplanation
 from checkers.explanation.loss_times import surviving_sends
 from checkers.facts.commands import MAX_EFFECT_DELAY_NS, recorded_command, removing_commands
 from checkers.facts.facts import Facts
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.leaderships import Leadership, leaderships
 from checkers.facts.message_order import IN_FLIGHT_NS
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.text.formatting import at, joined, many
 
 AFTER_COMMAND: Final = "after-command"

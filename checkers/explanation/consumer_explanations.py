@@ -33,11 +33,11 @@ from checkers.facts.deployments import disputed_labels
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import LOSES_DATA, Effect
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.group_deliveries import reads_of
 from checkers.facts.message_order import passed_by_consumers, receipts
 from checkers.facts.queue_logs import rerouted
 from checkers.facts.queue_positions import positions_across
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.history.columns import NEVER, Int
 from checkers.history.meta import Meta
 from checkers.results.verdict import Record

@@ -13,7 +13,7 @@ import numpy as np
 from checkers.explanation.loss_traces import members_and_faults, traced_fault
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import TAKES_COPIES, Effect
-from checkers.facts.fault_windows import RecordedFault
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.replica_dumps import Dump
 from checkers.history import event
 from checkers.history.columns import FAIL, OK, Int, Mask

@@ -16,8 +16,8 @@ from checkers.explanation.loss_story import LossExplanation
 from checkers.explanation.responsible_settings import responsible_settings
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import TAKES_COPIES, Effect
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.leaderships import leaderships
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.history.meta import GroupMeta
 from checkers.text.formatting import at, joined
 

@@ -11,9 +11,9 @@ from checkers.explanation.loss_sentences import promised_to_programs, pronoun, s
 from checkers.explanation.loss_story import LossExplanation
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.leaderships import leaderships
 from checkers.facts.loss_causes import GRACE_NS
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.serving_conditions import last_effect, surely_disconnected
 from checkers.facts.splits import SPLITTING, leader_overlaps
 from checkers.history.columns import NEVER

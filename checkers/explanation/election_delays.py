@@ -15,8 +15,8 @@ from checkers.explanation.loss_traces import members_and_faults, traced_fault
 from checkers.explanation.server_logs import log_reader, shown_text
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.leaderships import Leadership
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.send_answers import sends_to
 from checkers.history.columns import OK, Int
 from checkers.node_logs.traces import DELAYED, LossTrace, Recognizer

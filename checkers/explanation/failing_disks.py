@@ -11,7 +11,7 @@ from checkers.explanation.loss_sentences import pronoun, sent_text, struck_text
 from checkers.explanation.loss_story import LossExplanation
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
-from checkers.facts.fault_windows import RecordedFault
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.history.meta import GroupMeta
 from checkers.text.formatting import at
 

@@ -15,8 +15,8 @@ from checkers.explanation.election_delays import LEAST_DELAY_NS, ElectionDelays
 from checkers.facts.downtime import Affected, downtime_of
 from checkers.facts.early_ends import without_last_failures
 from checkers.facts.facts import Facts
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.leaderships import Leadership, leaderships
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.send_answers import PROMISED, send_answers
 from checkers.facts.serving.connected_majority import majority_could_serve
 from checkers.facts.serving_conditions import Span

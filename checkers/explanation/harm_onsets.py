@@ -21,8 +21,8 @@ from checkers.explanation.loss_explanations import UNKNOWN
 from checkers.explanation.regression_traces import REGRESSION_FINDINGS
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import SILENCES
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.leaderships import Leadership, leaderships
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.node_logs import traces
 from checkers.node_logs.traces import LossTrace
 from checkers.results.reasons import SentenceKind

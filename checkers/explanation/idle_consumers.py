@@ -9,8 +9,8 @@ from checkers.explanation.loss_sentences import sent_text
 from checkers.explanation.loss_story import LossExplanation
 from checkers.facts.deliveries_under_way import hits_consumer
 from checkers.facts.facts import Facts
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.message_order import passed_by_consumers, receipts
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.history.columns import NEVER
 from checkers.history.meta import GroupMeta
 from checkers.text.formatting import at

@@ -8,7 +8,7 @@ from checkers.checks.soundness.history_sound import last_change, recovers_while_
 from checkers.facts.backlogs import backlogs_at
 from checkers.facts.facts import Facts
 from checkers.facts.fault_risks import fault_risks
-from checkers.facts.fault_windows import RecordedFault
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.results.verdict import Validity
 from checkers.text.formatting import at, joined
 

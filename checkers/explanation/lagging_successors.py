@@ -18,9 +18,9 @@ from checkers.explanation.loss_story import LossExplanation
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import HARMLESS_EFFECTS, Effect
 from checkers.facts.fault_sizes import FaultSize
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.message_order import IN_FLIGHT_NS
 from checkers.facts.observations import Status
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.takeovers import Takeover, never_falls, reported_ends, takeovers
 from checkers.text.formatting import at, capitalized, joined
 

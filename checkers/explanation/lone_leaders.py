@@ -19,7 +19,7 @@ from checkers.explanation.loss_story import LossExplanation
 from checkers.explanation.responsible_settings import responsible_settings
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import TAKES_COPIES
-from checkers.facts.fault_windows import RecordedFault
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.serving_conditions import surely_disconnected, surely_down
 from checkers.history.meta import GroupMeta
 from checkers.text.formatting import at, capitalized

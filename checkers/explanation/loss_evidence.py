@@ -14,9 +14,10 @@ import numpy as np
 from checkers.explanation.loss_times import kept_only_elsewhere, surviving_sends
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import STOPS_WORK, TAKES_COPIES, Effect
-from checkers.facts.fault_windows import Proof, RecordedFault
+from checkers.facts.fault_windows import Proof
 from checkers.facts.leaderships import Leadership, leaderships
 from checkers.facts.message_order import IN_FLIGHT_NS, receipts
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.serving_conditions import merge_spans, surely_disconnected, surely_down
 from checkers.history.columns import NEVER, OK, POLL, Int, Mask, mask_of
 

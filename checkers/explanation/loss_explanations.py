@@ -62,7 +62,7 @@ from checkers.explanation.weakened_settings import setting_changed
 from checkers.explanation.window_losses import acknowledged_early
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import LOSES_DATA, TAKES_COPIES, Effect
-from checkers.facts.fault_windows import RecordedFault
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.serving_conditions import surely_down
 from checkers.facts.transactions import transactions_of
 from checkers.history.meta import GroupMeta

@@ -19,7 +19,7 @@ from checkers.explanation.loss_evidence import (
 from checkers.explanation.unacknowledged_keys import unacknowledged_count, unacknowledged_text
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
-from checkers.facts.fault_windows import RecordedFault
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.history.columns import DRAIN, OK
 from checkers.text.formatting import at, between, capitalized, joined
 

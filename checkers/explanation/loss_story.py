@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 from checkers.declarations.remedy import Remedy
 from checkers.explanation.loss_evidence import Loss
-from checkers.facts.fault_windows import RecordedFault
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.takeovers import Takeover
 from checkers.results.reasons import Sentence, SentenceKind
 

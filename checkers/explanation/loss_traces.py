@@ -22,8 +22,8 @@ from checkers.facts.crashes import recorded_crashes, recorded_repairs
 from checkers.facts.drain import split_queue
 from checkers.facts.ended_service import LASTING_NS, groups_without_service
 from checkers.facts.facts import Facts
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.lost_names import lost_names, unsynced_files
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.replica_dumps import Dump
 from checkers.facts.restarts import FAILED_START, failed_starts
 from checkers.facts.subscriptions import are_between_filters

@@ -12,9 +12,9 @@ from checkers.explanation.loss_story import LossExplanation
 from checkers.facts.deliveries_under_way import UNDER_WAY_NS
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import TAKES_COPIES, Effect
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.leaderships import leaderships
 from checkers.facts.message_order import passed_by_consumers, receipts
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.history.columns import OK, POLL
 from checkers.text.formatting import at
 

@@ -21,8 +21,8 @@ from checkers.explanation.responsible_settings import promising_settings, weakne
 from checkers.facts.election_proofs import proof_against
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import SILENCES, TAKES_COPIES, Effect
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.observations import Status
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.history.meta import GroupMeta
 from checkers.text.formatting import at, capitalized
 

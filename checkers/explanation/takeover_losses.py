@@ -34,7 +34,7 @@ from checkers.explanation.loss_story import LossExplanation
 from checkers.explanation.responsible_settings import responsible_settings, weakness_of_copies
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
-from checkers.facts.fault_windows import RecordedFault
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.history.meta import GroupMeta
 
 TAKEN_OVER: Final = "taken-over"

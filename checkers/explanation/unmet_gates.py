@@ -16,10 +16,10 @@ from checkers.explanation.run_changes import MARGIN, MOST_CLIENTS, Advised, RunC
 from checkers.facts.client_waits import SECOND, ClientWaits
 from checkers.facts.ended_service import groups_without_service
 from checkers.facts.facts import Facts
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.load_prolongation import waits_of
 from checkers.facts.lost_leaders import LOST_LEADER, LostLeader
 from checkers.facts.machine import BoundDoubts, shortfall_text, stalled_spans
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.restarts import recorded_values
 from checkers.facts.serving_conditions import Span
 from checkers.facts.subscriptions import queues_of_topic

@@ -12,8 +12,8 @@ from checkers.explanation.loss_story import LossExplanation
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import STOPS_WORK
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.leaderships import leaderships
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.history.columns import Int
 from checkers.history.meta import GroupMeta
 from checkers.text.formatting import at, joined

@@ -13,7 +13,7 @@ from checkers.explanation.explain_verdict import command_with
 from checkers.explanation.run_changes import on_real_cluster
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
-from checkers.facts.fault_windows import RecordedFault
+from checkers.facts.recorded_fault import RecordedFault
 
 NEED_ROOT: Final = (Effect.LOSES_UNSYNCED, Effect.FAILS_DISK, Effect.SLOWS_DISK)
 

@@ -11,7 +11,8 @@ from checkers.explanation.stale_leaders import next_leader
 from checkers.facts.changed_settings import ChangedSettings, Safeguard, changed_settings
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
-from checkers.facts.fault_windows import RecordedFault, windows
+from checkers.facts.fault_windows import windows
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.history.meta import GroupMeta
 from checkers.text.formatting import at
 

@@ -8,7 +8,8 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from checkers.facts.fault_effects import CHANGES_ROLES
-from checkers.facts.fault_windows import Phases, RecordedFault
+from checkers.facts.fault_windows import Phases
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.history.columns import History
 
 MAX_ALERT_DELAY_NS: Final = 15_000_000_000

@@ -14,8 +14,8 @@ from checkers.history.columns import NEVER
 from checkers.text.formatting import joined
 
 if TYPE_CHECKING:
-    from checkers.facts.fault_windows import RecordedFault
     from checkers.facts.observations import Observed
+    from checkers.facts.recorded_fault import RecordedFault
     from checkers.history.columns import History
 
 CHANGED_SETTINGS: Final = "changed-settings"

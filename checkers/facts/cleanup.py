@@ -11,8 +11,8 @@ from typing import Final
 from checkers.declarations.claims import Cleanup
 from checkers.facts.clock_errors import largest_clock_error_ns
 from checkers.facts.fault_effects import Effect
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.observations import Status
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.history.columns import History
 
 DISK_USAGE_MARGIN: Final = 0.05

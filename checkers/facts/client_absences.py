@@ -14,7 +14,7 @@ from typing import Final
 import numpy as np
 
 from checkers.facts.fault_effects import SILENCES, Effect
-from checkers.facts.fault_windows import RecordedFault
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.history.columns import History, Int, Mask
 
 EVENT: Final = "client-threads"

@@ -10,7 +10,7 @@ from checkers.facts.commands import MAX_EFFECT_DELAY_NS
 from checkers.facts.extents import extents_by_queue, without_overlaps
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
-from checkers.facts.fault_windows import RecordedFault
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.rivals import faults_in_reach
 
 

@@ -8,7 +8,7 @@ from typing import Final
 
 import msgspec
 
-from checkers.facts.fault_windows import RecordedFault
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.text.escaping import clipped, visible_line
 
 CONSUMED: Final = "consumed"

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 import numpy as np
 
 from checkers.facts.deliveries_under_way import caught_by_fault_of_consumer
-from checkers.facts.fault_windows import RecordedFault
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.retention import Retention
 from checkers.history.columns import FAIL, HANDLE, OK, History, Int, Mask
 

@@ -29,9 +29,9 @@ from checkers.facts.crashes import (
     recorded_vanishings,
 )
 from checkers.facts.fault_effects import TAKES_STORE, Effect
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.group_deliveries import reads_of
 from checkers.facts.observations import as_strings
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.restarts import FAILED_START, FailedStart, failed_starts
 from checkers.facts.rivals import faults_during
 from checkers.facts.run_facts import Facts

@@ -12,8 +12,8 @@ from checkers.facts.client_absences import EVENT as CLIENT_THREADS_EVENT
 from checkers.facts.client_absences import hit_only_user_program, runs_on
 from checkers.facts.deployments import member_changes
 from checkers.facts.fault_effects import Effect
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.message_order import first_of_later, passed_by_consumers, receipts
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.history.columns import History, Int, Mask
 
 UNDER_WAY_NS: Final = 1_000_000_000

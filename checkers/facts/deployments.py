@@ -9,7 +9,7 @@ import numpy as np
 
 from checkers.declarations.member_changes import MEMBER_CHANGE, MemberChange
 from checkers.facts.fault_effects import Effect
-from checkers.facts.fault_windows import RecordedFault
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.restarts import recorded_values
 from checkers.history.columns import INVOKE, NEVER, History
 

@@ -17,7 +17,7 @@ import numpy as np
 
 from checkers.declarations.drain_rules import DrainRule
 from checkers.facts.fault_effects import TAKES_STORE
-from checkers.facts.fault_windows import RecordedFault
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.history.columns import DRAIN, OK, History, Int, Mask, Reads, distinct
 
 RULES: Final = (

@@ -16,10 +16,11 @@ from checkers.facts.cleanup import possible_cleanup
 from checkers.facts.client_absences import cluster_faults
 from checkers.facts.drain import Doubt, Drain, judge_drain, promises, queue_scopes
 from checkers.facts.fates import fates_of
-from checkers.facts.fault_windows import Phases, RecordedFault, phases, windows
+from checkers.facts.fault_windows import Phases, phases, windows
 from checkers.facts.hangs import facts_with_restart, history_before
 from checkers.facts.observations import Observed, observe
 from checkers.facts.queue_logs import QueueLogs, queue_logs
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.replica_dumps import load_replicas
 from checkers.facts.restarts import recorded_hangs
 from checkers.facts.retention import Retention, judge_retention

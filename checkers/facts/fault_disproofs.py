@@ -7,8 +7,8 @@ from typing import NamedTuple
 
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import SILENCES, Effect
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.observations import SIDE_CHANNEL, Route, Status, parse_integer
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.history.columns import NEVER
 
 

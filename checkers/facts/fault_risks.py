@@ -15,10 +15,10 @@ from checkers.facts.deliveries_under_way import hits_consumer
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import HARMLESS_EFFECTS, TAKES_STORE, Effect
 from checkers.facts.fault_sends import fault_sends, untested_windows
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.group_deliveries import occurrences
 from checkers.facts.outages import MIN_OUTAGE_NS
 from checkers.facts.queue_positions import positions_across
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.subscriptions import unsubscribed_values
 from checkers.history.columns import HANDLE, NEVER, History, Int
 from checkers.history.meta import Meta

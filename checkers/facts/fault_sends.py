@@ -9,8 +9,8 @@ import msgspec
 import numpy as np
 
 from checkers.facts.facts import Facts
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.outages import MIN_OUTAGE_NS
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.risk_windows import RiskWindow, Stopped
 from checkers.history.columns import INFO, NEVER, History, Int, Mask
 

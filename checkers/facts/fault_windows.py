@@ -9,199 +9,21 @@ heal_end]`. In between nothing is certain.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any, Final
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
 
-from checkers.facts.earlier_faults import PERMANENT_KINDS, RELEASED_SETS, effects_by_name, family
-from checkers.facts.fault_effects import HARMLESS_EFFECTS, NEEDS_HEALING, Effect
-from checkers.facts.fault_sizes import FaultSize, fault_size
-from checkers.facts.risk_windows import RiskWindow, risk_window_in
+from checkers.facts.earlier_faults import PERMANENT_KINDS, RELEASED_SETS, family
+from checkers.facts.fault_cuts import CONNECTIVITY_MATRICES as CONNECTIVITY_MATRICES
+from checkers.facts.fault_cuts import apply_probe_results, cut_links, drop_ambiguous_cut
+from checkers.facts.fault_effects import NEEDS_HEALING, Effect
+from checkers.facts.fault_sizes import fault_size
+from checkers.facts.recorded_fault import RecordedFault as RecordedFault
 from checkers.facts.run_phases import Phases as Phases
 from checkers.facts.run_phases import phases as phases
 from checkers.history.columns import History
 from checkers.history.event import Event
 from checkers.results.fault_row import Proof as Proof
-
-CONNECTIVITY_MATRICES: Final = ("new_flows", "established_flows")
-"""The connectivity matrices in a proof, for new and for established connections. Rows are sending hosts and columns
-receiving ones; `1` means that packets pass, `0` that they are lost."""
-_PACKETS_PASS: Final = "1"
-_PACKETS_LOST: Final = "0"
-
-
-@dataclass(frozen=True, slots=True)
-class RecordedFault:
-    """One fault from its injection to its healing, with times in nanoseconds since the run began.
-
-    `cut` holds the ordered pairs of hosts whose packets are lost; it is None for a network fault that does not record
-    them.
-    """
-
-    id: str
-    kind: str
-    asked: str
-    targets: tuple[str, ...]
-    done: str
-    inject_begin: int
-    inject_end: int
-    heal_begin: int
-    heal_end: int
-    injected: Proof
-    healed: Proof
-    heal_seen: bool
-    permanent: bool
-    ops: tuple[int, ...]
-    evidence: Mapping[str, Any]
-    cut: frozenset[tuple[str, str]] | None = frozenset()
-    recorded_effects: frozenset[Effect] | None = None  # None in recordings of earlier releases
-    size: FaultSize = FaultSize.HEAVY
-    recorded_phrase: str = ""  # empty in recordings of earlier releases
-
-    # The names of release 0.1.0, for checks that other programs bring along.
-    a1 = property(lambda self: self.inject_begin)
-    a2 = property(lambda self: self.inject_end)
-    h1 = property(lambda self: self.heal_begin)
-    h2 = property(lambda self: self.heal_end)
-
-    @property
-    def family(self) -> str:
-        """Return the first word of the fault's kind, such as `partition` for `partition:halves`."""
-        return family(self.kind, self.asked)
-
-    @property
-    def effects(self) -> frozenset[Effect]:
-        """Return what the fault does to its targets; nothing if that is not known."""
-        return effects_by_name(self.kind, self.asked) if self.recorded_effects is None else self.recorded_effects
-
-    def has(self, *effects: Effect) -> bool:
-        """Tell whether the fault has at least one of these effects."""
-        return not self.effects.isdisjoint(effects)
-
-    def has_only(self, *effects: Effect) -> bool:
-        """Tell whether the effects of the fault are known, and all are among these."""
-        return bool(self.effects) and self.effects.issubset(effects)
-
-    @property
-    def only_kills(self) -> bool:
-        """Tell whether the fault ends processes and leaves their machines and stores as they are."""
-        return self.has_only(Effect.ENDS_PROCESS)
-
-    @property
-    def is_orderly_stop(self) -> bool:
-        """Tell whether the fault asked its targets to shut down, as opposed to killing them."""
-        proof_by_node = self.evidence.get("inject")
-        if not self.has_only(Effect.ENDS_PROCESS) or not isinstance(proof_by_node, Mapping):
-            return False
-        proofs = [proof_by_node.get(node) for node in self.targets]
-        return any(isinstance(proof, Mapping) and "ended_by" in proof for proof in proofs)  # only a shutdown records it
-
-    @property
-    def is_command(self) -> bool:
-        """Tell whether the fault is an operator's command. It is over when the command has ended."""
-        return self.has(Effect.RUNS_COMMAND)
-
-    @property
-    def has_hit(self) -> bool:
-        """Tell whether the fault found something to act on. A command needs no target."""
-        return bool(self.targets) or self.is_command
-
-    @property
-    def no_effect(self) -> str:
-        """Return the reason why the fault has tested nothing, if one was recorded; otherwise ""."""
-        proofs = (proof for proof in self.evidence.values() if isinstance(proof, Mapping))
-        return next((str(proof["no_effect"]) for proof in proofs if "no_effect" in proof), "")
-
-    @property
-    def has_unknown_outcome(self) -> bool:
-        """Tell whether it is unknown if this step took effect: another failure came before it could be confirmed."""
-        evidence = self.evidence.get("inject")
-        return isinstance(evidence, Mapping) and "unknown_outcome" in evidence
-
-    @property
-    def roll(self) -> str:
-        """Return the id of the rolling restart of which this fault is one step; empty if it is not part of one. The
-        target of a step is down from the injection until the healing."""
-        evidence = self.evidence.get("inject")
-        return str(evidence.get("roll", "")) if isinstance(evidence, Mapping) else ""
-
-    @property
-    def risk_window(self) -> RiskWindow | None:
-        """Return the time just before `inject_begin` in which the targets could not replicate or fsync, if any."""
-        return risk_window_in(self.evidence.get("inject"))
-
-    @property
-    def disturbs_from(self) -> int:
-        """Return the earliest time at which the fault may have delayed an operation: its injection, or when the lab
-        first blocked replication or fsync in preparation for it (`risk_window`).
-
-        `earlier` has the (begin, end) of previous attempts at blocking.
-        """
-        if (blocking := self.risk_window) is None:
-            return self.inject_begin
-        return min(self.inject_begin, blocking.begin, *(begin for begin, _ in blocking.earlier))
-
-    @property
-    def title(self) -> str:
-        """Return the fault as text: its kind, and the targets that were asked for. A command goes by its id."""
-        if self.is_command:
-            return f"{self.kind} {self.id}"
-        names_target = self.asked in self.kind and not self.has(Effect.USER_DEFINED)  # "all" is in "stall.py"
-        return self.kind if not self.asked or names_target else f"{self.kind} {self.asked}"
-
-    @property
-    def phrase(self) -> str:
-        """Return the fault for a sentence, such as "the kill of the leader n1". A command keeps its `title`, and so
-        does a fault whose history has no phrase."""
-        return f"the {self.recorded_phrase}" if self.recorded_phrase and not self.is_command else self.title
-
-    @property
-    def mention(self) -> str:
-        """Return the fault for a finding: its `phrase`, or without a recorded one its title and its id."""
-        return self.phrase if self.phrase != self.title else f"{self.title} ({self.id})"
-
-    def touches(self, names: Iterable[str]) -> bool:
-        """Tell whether the fault may have acted on one of these nodes.
-
-        That is always so for an operator's command, and for a fault without targets, which acts on all nodes.
-        """
-        return not self.targets or self.is_command or bool(set(names) & set(self.targets))
-
-    def gone_with(self, nodes: frozenset[str]) -> bool:
-        """Tell whether destroying these nodes also ends the fault, so that it needs no healing.
-
-        All its targets must be among them, and so must at least one end of each network link that it cuts.
-        """
-        cut_links = self.cut  # empty if the fault cuts nothing, None if its links are unknown
-        targets_only_these = bool(self.targets) and nodes.issuperset(self.targets)
-        if cut_links is None or not targets_only_these:
-            return False
-        return all(source in nodes or destination in nodes for source, destination in cut_links)
-
-    @property
-    def loses_packets(self) -> bool:
-        """Tell whether the fault separates hosts from each other, even if it is not known which."""
-        return self.has(Effect.CUTS_NETWORK) or self.cut != frozenset()  # `cut` is None if the links are unknown
-
-    def covers(self, time: int) -> bool:
-        """Tell whether an instant lies between the request for the fault and the end of its healing."""
-        return self.inject_begin <= time <= self.heal_end
-
-    @property
-    def is_injection_proven(self) -> bool:
-        """Whether probes confirmed the injection, or it needs no proof."""
-        return self.injected.holds
-
-    @property
-    def is_healing_proven(self) -> bool:
-        """Whether probes confirmed the healing, or it needs no proof."""
-        return self.healed.holds
-
-    def may_disturb_service(self, ignoring: Sequence[Effect] = ()) -> bool:
-        """Tell whether the effects of the fault are unknown, or one of them is neither harmless nor in `ignoring`.
-        A mild fault disturbs nothing."""
-        return self.size is not FaultSize.MILD and not self.has_only(*ignoring, *HARMLESS_EFFECTS)
-
 
 Window = RecordedFault
 """The name that releases up to 0.9.0 gave it."""
@@ -231,85 +53,6 @@ def _recorded_effects(value: Mapping[str, Any]) -> frozenset[Effect] | None:
     """Return the effects listed in the `value` of a fault's event, ignoring unknown names; None without a list."""
     words = value.get("effects")
     return frozenset(effect for effect in Effect if effect.value in words) if isinstance(words, list) else None
-
-
-def _cut_links(effects: frozenset[Effect], value: Mapping[str, Any]) -> frozenset[tuple[str, str]] | None:
-    """Return the (source, destination) hosts between which a fault drops packets, from the `value` of its event.
-
-    The set is empty for a fault that cuts nothing. The result is None for a cut whose pairs are not known.
-    """
-    recorded_pairs = value.get("cut")
-    if recorded_pairs is None and Effect.CUTS_NETWORK not in effects:
-        return frozenset()  # not a network cut
-    if isinstance(recorded_pairs, Sequence) and not isinstance(recorded_pairs, str):
-        if not all(_is_pair_of_names(pair) for pair in recorded_pairs):
-            return None  # a malformed list
-        pairs = [(source, destination) for source, destination in recorded_pairs]
-    else:  # the event lists no pairs, so take those between which probes could open no new connection
-        pairs = _host_pairs_with_mark(value.get("evidence"), "new_flows", _PACKETS_LOST)
-    return frozenset(pairs) or None  # a cut without any pair is unknown, not harmless
-
-
-def _is_pair_of_names(value: Any) -> bool:
-    """Tell whether a JSON value is a pair of host names, such as ["a", "b"]."""
-    if not isinstance(value, Sequence) or len(value) != 2:
-        return False
-    return all(isinstance(name, str) for name in value)
-
-
-def _host_pairs_with_mark(evidence: Any, name: str, mark: str) -> list[tuple[str, str]]:
-    """Return each (source, destination) whose cell in the connectivity matrix `name` is `mark`.
-
-    With the hosts ["a", "b"] and the matrix ["10", "11"], the mark "0" gives [("a", "b")]. A missing or malformed
-    matrix has no pairs, and a malformed row is skipped.
-    """
-    if not isinstance(evidence, Mapping):
-        return []
-    hosts = evidence.get("hosts")
-    matrix = evidence.get(name)
-    if not isinstance(hosts, Sequence) or not isinstance(matrix, Sequence) or len(hosts) != len(matrix):
-        return []
-    pairs = []
-    for source, row in zip(hosts, matrix, strict=True):
-        if not isinstance(row, str) or len(row) != len(hosts):
-            continue
-        for destination, cell in zip(hosts, row, strict=True):
-            if cell == mark:
-                pairs.append((str(source), str(destination)))
-    return pairs
-
-
-def _apply_probe_results(
-    fault: RecordedFault, all_faults: Iterable[RecordedFault], probes_ended_at: int
-) -> RecordedFault:
-    """Return a fault with its injection or healing marked as disproven if network probes contradict it.
-
-    The injection is disproven if packets still passed over a cut link. The healing is disproven if packets were still
-    lost, unless another cut was active during the probes.
-    """
-    if fault.injected is Proof.TRUE and _is_any_cut_link_in_state(fault, "inject", _PACKETS_PASS):
-        fault = replace(fault, injected=Proof.FALSE)
-    has_other_cut = _is_other_cut_active(fault, all_faults, fault.heal_begin, probes_ended_at)
-    if fault.healed is Proof.TRUE and not has_other_cut and _is_any_cut_link_in_state(fault, "heal", _PACKETS_LOST):
-        fault = replace(fault, healed=Proof.FALSE)
-    return fault
-
-
-def _is_any_cut_link_in_state(fault: RecordedFault, action: str, link_state: str) -> bool:
-    """Tell whether the network probes after an `action` ("inject" or "heal") found one of a fault's cut links in
-    `link_state`, which is `_PACKETS_PASS` or `_PACKETS_LOST`."""
-    cut_links = fault.cut or frozenset()
-    evidence = fault.evidence.get(action)
-    return any(
-        cut_links.intersection(_host_pairs_with_mark(evidence, probe_kind, link_state))
-        for probe_kind in CONNECTIVITY_MATRICES
-    )
-
-
-def _is_other_cut_active(fault: RecordedFault, faults: Iterable[RecordedFault], begin: int, end: int) -> bool:
-    """Tell whether another fault than this one may have dropped packets at some time from `begin` to `end`."""
-    other_cuts = (other for other in faults if other.id != fault.id and other.loses_packets)
-    return any(cut.inject_begin <= end and cut.heal_end >= begin for cut in other_cuts)
 
 
 def _event_fields(event: Event) -> dict[str, Any]:
@@ -389,7 +132,7 @@ def _recorded_steps(history: History, span: Phases) -> tuple[RecordedFault, ...]
         pairing.add(event)
     paired = pairing.windows()
     corrected = [
-        _apply_probe_results(window, paired, probes_ended_at=_last_event_time(history, window)) for window in paired
+        apply_probe_results(window, paired, probes_ended_at=_last_event_time(history, window)) for window in paired
     ]
     return tuple(sorted(corrected, key=lambda window: (window.inject_begin, window.ops)))
 
@@ -440,7 +183,7 @@ class _EventPairing:
         for window_id in self._ordered_ids:
             window = self._window_by_id[window_id]
             if window_id in self._ambiguous_cuts:
-                window = _drop_ambiguous_cut(window, self._window_by_id.values())
+                window = drop_ambiguous_cut(window, self._window_by_id.values())
             paired.append(window)
         return paired
 
@@ -506,7 +249,7 @@ def _injected_window(window_id: str, first_event: Event, event: Event, span: Pha
     Add the links that it cuts. A permanent fault needs no healing, and an instantaneous one ends at once.
     """
     fault = _unhealed_window(window_id, first_event, event, span)
-    fault = replace(fault, cut=_cut_links(fault.effects, _event_fields(event)))
+    fault = replace(fault, cut=cut_links(fault.effects, _event_fields(event)))
     if _is_permanent(_event_fields(event), fault.kind, fault.effects):
         fault = replace(fault, permanent=True, healed=Proof.NOT_NEEDED)
     return _ended_if_instantaneous(fault)
@@ -569,15 +312,6 @@ def _with_healing(window: RecordedFault, first_event: Event, event: Event, span:
         ops=tuple(sorted(event_indices)),
         evidence={**window.evidence, "heal": _event_fields(event).get("evidence")},
     )
-
-
-def _drop_ambiguous_cut(window: RecordedFault, windows: Iterable[RecordedFault]) -> RecordedFault:
-    """Return a network fault (`window`) with its cut links set to unknown (None) if another network fault overlaps it.
-
-    The links were found by probes, which cannot tell which of two faults cut a link.
-    """
-    overlapped = _is_other_cut_active(window, windows, window.inject_begin, window.heal_end)
-    return replace(window, cut=None) if overlapped else window
 
 
 if not TYPE_CHECKING:  # so that the type checker refuses these names in brokerlab's own code

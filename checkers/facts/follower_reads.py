@@ -6,8 +6,8 @@ import numpy as np
 
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.leaderships import Leadership, leaderships
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.history.columns import NEVER, OK, POLL
 
 

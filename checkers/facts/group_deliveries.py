@@ -8,7 +8,7 @@ from typing import Final
 import numpy as np
 
 from checkers.facts.facts import Facts
-from checkers.facts.fault_windows import RecordedFault
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.history.columns import HANDLE, NEVER, OK, POLL, History, Int, Mask
 from checkers.history.rare_operations import operations_of
 

@@ -11,8 +11,8 @@ from typing import Any, Final
 import msgspec
 import numpy as np
 
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.outages import FaultPeriod, ScopeOperations
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.serving_conditions import Span
 
 MIN_SILENCE_NS: Final = 3_000_000_000

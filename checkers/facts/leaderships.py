@@ -7,8 +7,8 @@ from dataclasses import dataclass, replace
 
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import STOPS_WORK, Effect
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.observations import Status
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.history.columns import NEVER
 
 

@@ -14,7 +14,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_groups import groups_hit
 from checkers.facts.fault_sizes import FaultSize
-from checkers.facts.fault_windows import RecordedFault
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.term_leaders import LOG, Term, acknowledgements, claims, timeline
 from checkers.history.columns import Int
 

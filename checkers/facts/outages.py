@@ -48,8 +48,8 @@ import numpy as np
 
 from checkers.facts.commands import AFTERMATH_NS
 from checkers.facts.fault_effects import Effect
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.idle_time import IdleTime
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.send_answers import PROMISED, WEAKER
 from checkers.facts.serving_conditions import Span
 from checkers.history.columns import NEVER, Int, Mask

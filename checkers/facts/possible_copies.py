@@ -15,9 +15,9 @@ from checkers.facts.changed_settings import periods_with_fewer_copies
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import STOPS_WORK, Effect
 from checkers.facts.fault_sizes import blocks_replication
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.observations import possible_members
 from checkers.facts.operator_actions import Action, operator_actions
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.serving.leaders import spans_without_leader
 from checkers.facts.serving_conditions import Span, merge_spans, surely_disconnected, surely_down
 from checkers.facts.weaker_promises import find_drop_in_majority_size

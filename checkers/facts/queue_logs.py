@@ -20,8 +20,8 @@ import numpy.typing as npt
 
 from checkers.facts.changed_settings import changed_settings, periods_with_fewer_copies
 from checkers.facts.drain import Drain, promises, split_queue
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.observations import observe, possible_members
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.recreations import Recreation, find_recreations
 from checkers.facts.truncations import (
     Lifetimes,

@@ -13,7 +13,7 @@ import numpy as np
 
 from checkers.facts.commands import removing_commands
 from checkers.facts.extents import RecordedExtent, extents_by_queue
-from checkers.facts.fault_windows import RecordedFault
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.rivals import faults_during
 from checkers.history.columns import OK, History, Int, Mask
 

@@ -11,7 +11,7 @@ import numpy as np
 from checkers.facts.client_absences import hits_only_clients
 from checkers.facts.commands import ALL, MAX_EFFECT_DELAY_NS, recorded_command, removing_commands
 from checkers.facts.deliveries_under_way import hits_consumer
-from checkers.facts.fault_windows import RecordedFault
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.rivals import end_of
 from checkers.facts.sightings import Sightings
 from checkers.facts.stored_messages import StoredMessages

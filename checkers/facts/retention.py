@@ -26,8 +26,8 @@ from checkers.facts.deliveries_under_way import hits_consumer, under_way
 from checkers.facts.drain import Drain
 from checkers.facts.expiry import MAX_LIMIT, Expiry, earliest_expiry, expiry_under
 from checkers.facts.extents import extents_by_queue
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.queue_logs import QueueLogs
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.removals import QueueRemovals, Removals, losses_hidden_by_limits
 from checkers.facts.sightings import Sightings, sightings_of
 from checkers.facts.stored_messages import StoredMessages

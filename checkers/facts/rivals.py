@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from checkers.facts.commands import MAX_EFFECT_DELAY_NS
-from checkers.facts.fault_windows import RecordedFault
+from checkers.facts.recorded_fault import RecordedFault
 
 
 def end_of(step: RecordedFault) -> int:

@@ -10,7 +10,7 @@ from typing import Final
 
 import numpy as np
 
-from checkers.facts.fault_windows import RecordedFault
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.run_facts import Facts
 from checkers.history.calls import CALL, is_rejection
 from checkers.history.columns import NEVER, History, Int, Mask

@@ -13,7 +13,7 @@ from checkers.facts.fault_disproofs import answers_across_cut as answers_across_
 from checkers.facts.fault_disproofs import answers_to_clients as answers_to_clients
 from checkers.facts.fault_disproofs import answers_while_down as answers_while_down
 from checkers.facts.fault_effects import STOPS_WORK, Effect
-from checkers.facts.fault_windows import RecordedFault
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.history.columns import NEVER
 
 Span = tuple[int, int]

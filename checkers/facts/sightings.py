@@ -13,7 +13,7 @@ from typing import Final
 import numpy as np
 
 from checkers.facts.extents import RecordedExtent
-from checkers.facts.fault_windows import RecordedFault
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.rivals import faults_during
 from checkers.facts.stored_messages import StoredMessages
 from checkers.history.columns import NEVER, Int, Mask

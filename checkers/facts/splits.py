@@ -8,9 +8,9 @@ from typing import Final, NamedTuple
 
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.leaderships import leaderships
 from checkers.facts.loss_causes import GRACE_NS
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.serving_conditions import last_effect
 
 LATE_ANSWERS_NS: Final = 2_000_000_000

@@ -12,8 +12,8 @@ from checkers.facts.array_search import least_above, suffix_minima
 from checkers.facts.commands import MAX_EFFECT_DELAY_NS
 from checkers.facts.drain import Drain, split_queue
 from checkers.facts.fault_groups import groups_hit
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.queue_logs import QueueLogs
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.rivals import end_of
 from checkers.facts.subscriptions import named_queues, unsubscribed_values
 from checkers.history.columns import FAIL, HANDLE, NEVER, OK, POLL, History, Int, Mask

@@ -12,7 +12,7 @@ import numpy as np
 from checkers.facts.commands import MAX_EFFECT_DELAY_NS
 from checkers.facts.drain import promises, split_queue
 from checkers.facts.fault_effects import CHANGES_ROLES, TAKES_COPIES, Effect
-from checkers.facts.fault_windows import RecordedFault
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.rivals import end_of
 from checkers.history.columns import NEVER, OK, History, Int, Mask
 from checkers.history.meta import GroupMeta

@@ -6,9 +6,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 
 from checkers.facts.fault_effects import Effect
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.node_answers import NodeAnswers
 from checkers.facts.observations import Observed
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.history.columns import History
 from checkers.text.escaping import clipped, visible_line
 

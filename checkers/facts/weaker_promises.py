@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
-from checkers.facts.fault_windows import RecordedFault
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.send_answers import sends_to
 from checkers.history.columns import Int, Mask
 from checkers.results.summary import WeakerPromise

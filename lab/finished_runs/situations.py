@@ -7,8 +7,9 @@ import numpy as np
 from checkers.declarations.claims import Claims
 from checkers.facts.drain import promises, split_queue
 from checkers.facts.extents import extents_by_queue
-from checkers.facts.fault_windows import RecordedFault, phases, windows
+from checkers.facts.fault_windows import phases, windows
 from checkers.facts.observations import Observed, Status, observe
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.risk_windows import Stopped
 from checkers.history.builder import load_history
 from checkers.history.columns import FAIL, HANDLE, NEVER, OK, History, Mask

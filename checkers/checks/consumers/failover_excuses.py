@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from checkers.checks.bystander_faults import hits_only_bystanders
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import SILENCES, Effect
-from checkers.facts.fault_windows import RecordedFault
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.rivals import faults_during
 from checkers.results.excuses import Excuse, ExcuseKind
 

@@ -15,8 +15,8 @@ from checkers.facts.commands import MAX_EFFECT_DELAY_NS
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import DEGRADES, TAKES_STORE, Effect
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.leaderships import leaderships
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.rivals import end_of
 from checkers.results.excuses import Excuse, ExcuseKind
 from checkers.results.verdict import Severity

@@ -20,8 +20,8 @@ from checkers.checks.messages.missing_sends import doubt_undrained_queues, prove
 from checkers.declarations.check_names import CheckCode
 from checkers.explanation.loss_faults import Blame, blames
 from checkers.facts.facts import Facts
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.loss_causes import UNATTRIBUTED, Cause, loss_causes
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.history.columns import Int
 from checkers.results.reasons import ReasonKind
 from checkers.results.verdict import Anomaly, Findings, Record, Severity

@@ -12,8 +12,8 @@ from checkers.checks.messages.level_promises import LOCAL, REPLICATED, WEAK, Lev
 from checkers.explanation.loss_faults import explained_losses
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import SILENCES, TAKES_STORE, Effect
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.message_order import IN_FLIGHT_NS
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.splits import possible_splits
 from checkers.facts.term_leaders import acknowledgements
 from checkers.history.columns import NEVER, Int

@@ -13,7 +13,7 @@ from typing import Any, Final
 from checkers import api
 from checkers.checks.order.search_budgets import grown_budget
 from checkers.facts.fault_effects import SILENCES, Effect
-from checkers.facts.fault_windows import RecordedFault
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.history.columns import NEVER
 from checkers.linearizability.formats import transactions
 from checkers.linearizability.formats.keys import KEYED_MODELS

@@ -23,9 +23,9 @@ from checkers.checks.service.outage_scopes import ALL_SENDS
 from checkers.declarations.check_names import CheckCode
 from checkers.facts.client_absences import disturbed
 from checkers.facts.facts import Facts
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.machine import BoundDoubts, excused_spans
 from checkers.facts.outages import STABLE_SERVICE_NS, Outage
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.send_answers import PROMISED, REFUSED, UNANSWERED, WEAKER, send_answers
 from checkers.history.columns import DRAIN, NEVER, OK, Int, Mask
 from checkers.results.latency_names import ABOVE, LAB_WAIT, SEND, UNDISTURBED_SEND

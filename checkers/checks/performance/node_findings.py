@@ -13,8 +13,8 @@ from checkers.checks.performance.response_times import UnansweredRequest
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_sizes import FaultSize
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.node_samples import NodeSamples
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.rivals import end_of, faults_in_reach
 from checkers.facts.text import seconds_text
 from checkers.results.excuses import LISTED, Excuse, ExcuseKind

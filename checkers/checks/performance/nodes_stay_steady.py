@@ -49,10 +49,10 @@ from checkers.declarations.check_names import CheckCode
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_sizes import FaultSize
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.machine import CpuTimes, cpu_shortage, excused_spans
 from checkers.facts.node_samples import EVENT as SAMPLES
 from checkers.facts.node_samples import Float, NodeSamples, all_samples
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.rivals import end_of
 from checkers.facts.text import names_text
 from checkers.history.columns import OK, Int, Mask

@@ -15,8 +15,8 @@ import msgspec
 from checkers.checks.fault_excuses import excuse_by_faults
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.observations import Status
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.rivals import end_of
 from checkers.facts.term_leaders import STATUS, Claim
 from checkers.results.excuses import Excuse, ExcuseKind

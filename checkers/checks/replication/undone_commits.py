@@ -15,8 +15,8 @@ from checkers.checks.fault_excuses import excuse_by_faults, report_unless_excuse
 from checkers.checks.replication.single_log import record_text
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import LOSES_DATA
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.observations import Status
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.replica_dumps import Dump, Epoch
 from checkers.facts.time_index import RunningMaximum
 from checkers.history.columns import Int, Mask

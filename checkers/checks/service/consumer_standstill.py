@@ -20,7 +20,6 @@ from checkers.facts.deliveries_under_way import hits_consumer, under_way
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.group_deliveries import RECEIVERS, deliveries_to, occurrences
 from checkers.facts.group_members import Members, members_of
 from checkers.facts.held_messages import ready_times
@@ -35,6 +34,7 @@ from checkers.facts.outages import (
     outages_of,
 )
 from checkers.facts.passed_over_queues import allowed_recovery_ns
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.send_answers import PROMISED
 from checkers.facts.subscriptions import is_nearly_idle, member_threads, subscribed_sends
 from checkers.history.columns import FAIL, HANDLE, MODE_SUBSCRIBE, NEVER, Int, Mask

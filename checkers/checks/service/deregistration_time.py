@@ -16,8 +16,8 @@ from typing import Any
 
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.observations import SIDE_CHANNEL, Route
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.serving_conditions import is_process_fault
 
 

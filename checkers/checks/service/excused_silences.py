@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from checkers.facts.facts import Facts
-from checkers.facts.fault_windows import RecordedFault
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.serving.obligations import Obligation
 from checkers.facts.serving_conditions import Span
 from checkers.facts.spans import clip_spans

@@ -12,7 +12,6 @@ import numpy as np
 from checkers.checks.service.consumer_standstill import DELIVERY, Standstills
 from checkers.checks.service.outage_scopes import ALL_SENDS
 from checkers.checks.service.recovery import Recovery
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.idle_time import IdleTime
 from checkers.facts.outages import (
     MIN_OUTAGE_NS,
@@ -24,6 +23,7 @@ from checkers.facts.outages import (
     fault_periods,
     outages_of,
 )
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.send_answers import (
     REFUSED,
     UNANSWERED,

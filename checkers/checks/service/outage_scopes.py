@@ -11,13 +11,13 @@ import numpy as np
 from checkers.facts.client_absences import absences
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.idle_time import IdleTime
 from checkers.facts.new_clients import sends_of_new_clients
 from checkers.facts.outages import (
     MIN_OUTAGE_NS,
     ScopeOperations,
 )
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.send_answers import (
     PROMISED,
     UNANSWERED,

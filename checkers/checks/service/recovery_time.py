@@ -39,7 +39,6 @@ from checkers.facts.early_ends import without_last_failures
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_groups import has_independent_groups
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.group_outages import GroupOutage, group_outages
 from checkers.facts.idle_time import IdleTime
 from checkers.facts.machine import BoundDoubts, excused_ns, longest_processor_wait, skipped_operations
@@ -50,6 +49,7 @@ from checkers.facts.outages import (
     ScopeOperations,
     fault_periods,
 )
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.send_answers import (
     groups_without_promises,
     has_slave,

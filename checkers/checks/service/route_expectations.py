@@ -11,8 +11,8 @@ from typing import Final, NamedTuple
 
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.observations import Listing, Route, Status
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.serving_conditions import has_unknown_cut, is_process_fault, last_effect
 from checkers.facts.term_leaders import Term
 from checkers.facts.time_index import FirstAnswers, RunningMaximum

@@ -29,10 +29,10 @@ from checkers.checks.service.route_staleness import Staleness, answers_about, re
 from checkers.declarations.check_names import CheckCode
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.group_changes import added_at
 from checkers.facts.machine import excused_spans, stalls_that_held_up_load
 from checkers.facts.observations import SIDE_CHANNEL, Listing, Route
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.rivals import end_of
 from checkers.facts.serving_conditions import Span, has_unknown_cut, merge_spans
 from checkers.facts.term_leaders import Term, acknowledgements, claims, timeline

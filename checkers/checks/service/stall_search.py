@@ -15,10 +15,10 @@ from checkers.checks.service.stalls import (
 from checkers.checks.service.waiting_consumers import Readers, readers_of
 from checkers.facts.client_absences import disturbed
 from checkers.facts.facts import Facts
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.group_changes import added_at
 from checkers.facts.group_members import handlings_during
 from checkers.facts.idle_time import IdleTime
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.send_answers import groups_without_promises, has_slave
 from checkers.facts.served_writes import served_writes
 from checkers.facts.serving.obligations import Obligation, send_obligations

@@ -11,7 +11,7 @@ from checkers.checks.service.stall_search import acknowledgement_and_send_times,
 from checkers.checks.service.unexplained_outages import outages_of_group
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import DEGRADES
-from checkers.facts.fault_windows import RecordedFault
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.rivals import faults_during
 from checkers.facts.serving.ability import Obstacle
 from checkers.facts.serving.expected_service import ExpectedService

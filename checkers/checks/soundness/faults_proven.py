@@ -24,9 +24,10 @@ from checkers.facts.deployments import work_of_absent_member
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import HARMS_STORE, LOSES_DATA, Effect
 from checkers.facts.fault_risks import fault_risks
-from checkers.facts.fault_windows import Proof, RecordedFault, skipped_faults, wanted_faults
+from checkers.facts.fault_windows import Proof, skipped_faults, wanted_faults
 from checkers.facts.idle_time import sends_during_idle_step
 from checkers.facts.observations import as_strings
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.restarts import Roll, rolls
 from checkers.facts.serving_conditions import answers_across_cut, answers_to_clients, answers_while_down, surely_down
 from checkers.facts.text import names_text, seconds_text

@@ -17,7 +17,7 @@ from checkers.checks.soundness.unanswered_operations import UNANSWERED_LEAST, en
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import DEGRADES
 from checkers.facts.fault_sizes import FaultSize
-from checkers.facts.fault_windows import RecordedFault
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.rivals import end_of, faults_during
 from checkers.history.columns import INFO, OK, Int, Mask
 from checkers.results.excuses import Excuse, ExcuseKind, span_s

@@ -17,7 +17,7 @@ from checkers.declarations.claims import ELECTED
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import DEGRADES, Effect
 from checkers.facts.fault_sizes import FaultSize, recorded_peers
-from checkers.facts.fault_windows import RecordedFault
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.serving.fault_states import FaultState, fault_states
 from checkers.facts.serving.grace import brief_faults, grace_s
 from checkers.facts.serving.leaders import Leaders

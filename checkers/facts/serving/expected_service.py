@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import CHANGES_ROLES, DEGRADES, Effect
-from checkers.facts.fault_windows import RecordedFault
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.serving.ability import Obstacle, Period, ability
 from checkers.facts.serving.grace import brief_faults, client_recoveries, elections, end_of_grace
 from checkers.facts.serving.participants import end_of_requests, participants, producer_hosts, promotions, replacements

@@ -11,8 +11,8 @@ from itertools import pairwise
 
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import DEGRADES, Effect
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.group_changes import added_at
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.serving.node_starts import absences_after_exits
 from checkers.facts.serving_conditions import has_unknown_cut, is_process_fault, last_effect
 

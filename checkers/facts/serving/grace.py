@@ -9,8 +9,8 @@ from typing import Final
 from checkers.facts.client_absences import absent_hosts
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
-from checkers.facts.fault_windows import RecordedFault
 from checkers.facts.leaderships import Leadership, leaderships
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.serving_conditions import Span, merge_spans
 from checkers.history.meta import Meta
 

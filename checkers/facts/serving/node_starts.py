@@ -9,8 +9,9 @@ from typing import Final
 
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
-from checkers.facts.fault_windows import Proof, RecordedFault
+from checkers.facts.fault_windows import Proof
 from checkers.facts.observations import Status
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.serving_conditions import Span, is_process_fault, last_effect, merge_spans
 from checkers.history.columns import NEVER
 

@@ -9,7 +9,7 @@ from itertools import pairwise
 from checkers.facts.client_absences import runs_on
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
-from checkers.facts.fault_windows import RecordedFault
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.serving_conditions import Span
 from checkers.history.columns import NEVER
 from checkers.history.meta import Meta

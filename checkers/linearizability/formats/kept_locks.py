@@ -14,7 +14,8 @@ from typing import Final
 
 from checkers.facts.client_absences import cluster_faults
 from checkers.facts.fault_effects import Effect
-from checkers.facts.fault_windows import RecordedFault, phases, windows
+from checkers.facts.fault_windows import phases, windows
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.history.calls import CALL, KEEP, is_rejection, kept_key_in
 from checkers.history.columns import NEVER, History
 from checkers.history.rare_operations import Operation, operations_of

@@ -9,7 +9,7 @@ from lab.generator.admin_operations import PROMOTE, with_promotion_keys
 from lab.generator.search_plans import MESSAGE_BYTES, largest_bytes, rate_for, search_plan, send_timeout
 from lab.generator.situations.catalogue import SITUATIONS
 from lab.generator.situations.declaration import LoadNeed, Situation
-from lab.generator.situations.steps import sends_until_compaction
+from lab.generator.situations.recovery_steps import sends_until_compaction
 from lab.generator.tolerated_faults import Envelope
 from lab.plans.duration import Duration
 from lab.plans.plan import MIN_TIME_LIMIT, Nemesis, Plan

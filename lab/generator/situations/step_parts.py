@@ -1,4 +1,9 @@
-"""The steps, faults and times from which the episodes of situations are put together."""
+"""The steps, faults and times from which the episodes of situations are put together.
+
+A fault lasts until clients depend on what the remaining nodes have decided. If it ended sooner, the node with the only
+good copy would be back in time to repair the harm. An episode's first step waits for no other one, and the step
+`LAST_STEP_ID` ends after all others.
+"""
 
 from typing import Any, Final
 
@@ -11,6 +16,11 @@ from lab.plans.duration import Duration
 from lab.plans.fault_tables import OVERTAKEN, SENDS, FaultStep
 
 LAST_STEP_ID: Final = "last"
+DOWNTIME_S: Final = 1.0
+REPLICATION_STALL_S: Final = 2.0  # long enough for every producer to send
+MAX_LOG_FILL_TIME_S: Final = 60
+BACKLOG_BUILD_UP_S: Final = 4.0  # until enough messages wait in the broker or in its consumers
+PROGRESS_STORED_S: Final = 7.0  # until a broker's timer has written the progress of its groups
 HEAD_START_SHARE: Final = 0.4
 """Stale replicas run alone for this share of a failover's time, so that they are the first candidates."""
 

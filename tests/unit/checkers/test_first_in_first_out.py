@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from checkers.checks.order import first_in_first_out
+from checkers.checks.order import consumer_streams, first_in_first_out
 from checkers.checks.order.first_in_first_out import check_first_in_first_out
 from checkers.facts.facts import gather
 from checkers.history.event import EventType
@@ -252,6 +252,7 @@ def test_a_crash_before_the_first_question_is_unknown_and_not_a_crash(monkeypatc
     def broken(*_: Any) -> Any:
         raise ZeroDivisionError("our own mistake")
 
+    monkeypatch.setattr(consumer_streams, "streams", broken)
     monkeypatch.setattr(first_in_first_out, "streams", broken)
     record = judge(Story().tell(SENT).events).record("C4")
     assert record is not None

@@ -17,8 +17,9 @@ import numpy as np
 import pytest
 
 from checkers.checks.service.fault_recoveries import recoveries, service_recovery
-from checkers.facts.fault_windows import Proof, RecordedFault
+from checkers.facts.fault_windows import Proof
 from checkers.facts.outages import ScopeOperations, outages
+from checkers.facts.recorded_fault import RecordedFault
 from checkers.facts.send_answers import PROMISED, REFUSED, UNANSWERED, WEAKER
 from checkers.judging.judgement import judge
 from checkers.report.first_screen import first_screen

@@ -5,8 +5,9 @@ from dataclasses import replace
 import numpy as np
 
 from checkers.facts.facts import gather
-from checkers.facts.fault_windows import Proof, RecordedFault
+from checkers.facts.fault_windows import Proof
 from checkers.facts.observations import Observed, Status
+from checkers.facts.recorded_fault import RecordedFault
 from tests.unit.checkers.phrases import Teller
 from tests.unit.checkers.programs.recordings import ns
 from tests.unit.checkers.raft import RaftStory
