@@ -11,6 +11,7 @@ from lab.findings.finding import Finding, Severity
 from lab.findings.forecast import Failure, Forecast, Loss, Service, duration_text
 from lab.systems.interface.known_losses import KnownLoss
 
+EMPTY_LEADER: Final = "all messages, if the leader returns empty"
 FREQUENT_FSYNC_S: Final = 2.0
 """With such an interval a slow fsync is nearly always under way, and writes to its file wait for it."""
 
@@ -21,11 +22,15 @@ def forecast_of(event: Event, claims: Claims) -> Forecast:
         return event.forecast(event, claims)
     promised = event.promised(claims)
     failures = frozenset(event.failures)
+    outlook = claims.outlook
     loss, extent, bound_s = (Loss.NONE, "", None) if promised.holds else _possible_loss(event, claims)
     service = _service(event, claims)
     if Failure.FROZEN in failures and claims.may_split:  # two leaders may remain if only one node notices the split
         service = max(service, Service.NEEDS_OPERATOR)
     forecast = Forecast(event.name, loss, service, extent, bound_s, promised.why)
+    if promised.holds and {Failure.LEADER_ALONE, Failure.DISK_LOST} <= failures and outlook.last_in_sync_leads_empty:
+        why = "The leader can become the only replica in sync. No other may then lead, even if it has every message."
+        forecast = replace(forecast, loss=Loss.UNBOUNDED, service=Service.STOPS, extent=EMPTY_LEADER, why=why)
     forecast = replace(forecast, loses_only_deliveries=event.loses_only_deliveries(claims))
     return replace(forecast, failures=failures, gates_only_loss=event.gates_only_loss)
 
@@ -87,7 +92,7 @@ def _possible_loss(event: Event, claims: Claims) -> tuple[Loss, str, float | Non
         if claims.min_in_sync > 1:
             return Loss.BOUNDED, "the sends that wait", None
         if Failure.DISK_LOST in failures and claims.successor == "in-sync" and not outlook.alone:
-            return Loss.UNBOUNDED, "all messages, if the leader returns empty", None
+            return Loss.UNBOUNDED, EMPTY_LEADER, None
         return _within(outlook.alone) if outlook.alone else (Loss.UNBOUNDED, "all that the leader takes alone", None)
     if (Failure.ALL_DOWN in failures or not is_replaced) and not claims.synced:
         if outlook.unsynced is None:

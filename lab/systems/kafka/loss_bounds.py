@@ -23,6 +23,7 @@ from lab.systems.kafka.settings import (
     REPLICAS,
     ZOOKEEPER,
     ZOOKEEPER_SERVERS,
+    has_eligible_replicas,
     is_java,
     number,
 )
@@ -55,6 +56,7 @@ def stated(values: Resolved) -> tuple[Promise, Outlook]:
         unsynced=None if promise.synced else Bound(WRITEBACK_S, FLUSH),
         quorums=quorums,
         hazards=tuple(_hazards(values, promise)),
+        last_in_sync_leads_empty=not has_eligible_replicas(values),  # KIP-966
         isolated_leader_keeps_consumers=True,  # until their next refresh of the metadata
         port_needs_peers=any(one.purpose is Purpose.FAILOVER and one.role == BROKER for one in quorums),
         rests_on=("acks", REPLICAS, MIN_IN_SYNC),

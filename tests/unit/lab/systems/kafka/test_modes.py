@@ -170,6 +170,20 @@ def test_the_disk_of_the_only_in_sync_replica_may_cost_replicated_messages_too(t
     assert extents["lag-then-lose-leader"].startswith("all messages")
 
 
+@pytest.mark.parametrize(
+    ("version", "settings", "loss"),
+    [
+        ("3.9.1", [], Loss.UNBOUNDED),
+        ("4.1.0", ["eligible.leader.replicas.version=0"], Loss.UNBOUNDED),
+        ("4.1.0", [], Loss.NONE),
+    ],
+)
+def test_two_replicas_in_sync_survive_a_lag_and_a_lost_disk_only_with_eligible_leaders(version, settings, loss):
+    settings = [*settings, "default.replication.factor=3", "min.insync.replicas=2"]
+    audit = audit_cluster(read_configuration(None, system="kafka", version=version, settings=settings))
+    assert {one.event: one.loss for one in audit.groups[0].judged.forecasts}["lag-then-lose-leader"] is loss
+
+
 @pytest.mark.parametrize(("force_sync", "losing"), [("yes", set()), ("no", {"power-all"})])
 def test_synced_brokers_survive_a_power_cut_only_with_a_synced_zookeeper(force_sync, losing, tmp_path):
     (tmp_path / "server.properties").write_text(f"{BROKER}zookeeper.connect=z0:2181\nlog.flush.interval.messages=1\n")
