@@ -34,8 +34,8 @@ CONVINCING_STATES: Final = 3
 """The brokers' state must show a held message at so many more kills than it shows none. A consumer that acknowledges
 before its work also holds each message for a moment, and some kills may hit that moment."""
 KILLS_AFTER_COMMITS: Final = 2
-"""So many kills wait for a commit. A slow timer needs them all: it may fire at the end of a batch, when even a careless
-consumer has finished what it commits."""
+"""So many kills wait for a commit. One commit may come at the end of a batch, when even a careless consumer has
+finished what it commits."""
 
 
 def holding_evidence(
@@ -85,9 +85,14 @@ def are_convincing(found: Mapping[str, Holding | None]) -> bool:
     return counts[Holding.REDELIVERY] > 0 or counts[Holding.BROKER_STATE] - counts[Holding.NOTHING] >= CONVINCING_STATES
 
 
+def hides_held(groups: Sequence[GroupState]) -> bool:
+    """Return whether the brokers cannot tell which messages a consumer holds, so that its kill must follow a commit."""
+    return all(group.held is None for group in groups)
+
+
 def lacks_commits(kills: Sequence[KillAtWork]) -> bool:
-    """Return whether a consumer with a slow timer must be killed after another commit."""
-    return len(kills) < KILLS_AFTER_COMMITS and any(kill.has_slow_timer for kill in kills)
+    """Return whether the consumer must be killed after another commit."""
+    return len(kills) < KILLS_AFTER_COMMITS and any(hides_held(kill.at_kill) for kill in kills)
 
 
 def idle_kills_finding(found: Mapping[str, Holding | None], *, is_alone: bool) -> ProgramFinding:
@@ -131,13 +136,10 @@ def uncommitted_findings(
         elif not _committed_keys(fault, members, kill.t_ns - kill.commit_wait_ns):
             text = (
                 f"The consumer committed nothing in the {kill.commit_wait_ns / 1e9:.0f} s before its kill, so a commit "
-                "of unfinished messages could not show. Give it a shorter commit interval or smaller batches for this "
-                "test."
+                "of unfinished messages could not show. Give it a shorter commit interval for this test. If it "
+                "commits after each batch, the system file needs the method `pending`."
             )
             findings.append(doubt(text, NOTHING_AT_RISK))
-    if not findings and lacks_commits(kills):
-        text = "The faults ended after one kill, but a consumer that commits so seldom needs two."
-        findings.append(doubt(text, NOTHING_AT_RISK))
     return findings[:1]
 
 

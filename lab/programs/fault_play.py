@@ -8,6 +8,7 @@ from typing import Any, Final
 import msgspec
 
 from checkers.programs.faults import FaultTimes
+from checkers.programs.keys import split_batch
 from checkers.results.risk import Hit
 from lab.control.request import Ask, Done, Request
 from lab.generator.faults import FaultPlan
@@ -84,6 +85,7 @@ class ReportToPlay(Request[PlayState], tag="playing"):
     handled: int  # how many lines with keys the consumers have printed in all
     released: str  # the id of a fault that may begin
     stops: bool  # begin no further fault
+    keys: int = 0  # how many keys the lines of `acknowledged_ns` have
 
 
 def aimed_faults(schedule: Sequence[FaultPlan], producer: Program, consumers: Sequence[Program]) -> list[AimedFault]:
@@ -155,16 +157,19 @@ class FaultPlay:
         self._consumers = consumers
         self._programs_of = {fault.plan.id: fault.programs for fault in faults}
         self._by_id: dict[str, FaultTimes] = {}
-        self._reported_keys = 0
+        self._reported_lines = 0
         ask(PlayFaults(list(faults), producer.name, [consumer.name for consumer in consumers]))
 
     def exchange(self, released: str = "", *, stops: bool = False) -> PlayState:
         """Report the programs' keys, and return what the faults have done. The fault with the id ``released`` may
         begin. With ``stops`` no further one does, and those that are open stay so."""
-        new_ns = self._producer.acknowledged_ns[self._reported_keys :]
-        self._reported_keys += len(new_ns)
+        first = self._reported_lines
+        new_ns = self._producer.acknowledged_ns[first:]
+        self._reported_lines += len(new_ns)
+        new_lines = self._producer.acknowledged_lines[first : self._reported_lines]
+        keys = sum(len(split_batch(text)) for line in new_lines for text in line)
         handled = sum(len(consumer.handled_ns) for consumer in self._consumers)
-        state = self._ask(ReportToPlay(new_ns, handled, released, stops))
+        state = self._ask(ReportToPlay(new_ns, handled, released, stops, keys))
         for half in state.halves:
             self._note(half)
         return state

@@ -12,11 +12,11 @@ from typing import Final
 
 import msgspec
 
-from checkers.programs.kills import KILLS_AFTER_COMMITS
+from checkers.programs.kills import KILLS_AFTER_COMMITS, hides_held
 from checkers.programs.observations import GroupState
 from lab.infrastructure import NodeSpec
 from lab.programs.commit_watch import Commit, CommitWatch
-from lab.programs.fault_names import AT_KILL, AT_RESTART, COMMIT_WAIT, SLOW_TIMER
+from lab.programs.fault_names import AT_KILL, AT_RESTART, COMMIT_WAIT
 from lab.programs.pending_messages import pending_answer
 from lab.programs.program_faults import ProgramFault
 from lab.run.cluster.testcluster import TestCluster
@@ -69,9 +69,8 @@ class KillAtWorkFault(ProgramFault):
         self._name = name
         self._cluster = cluster
         self._phase = PHASES[attempt % len(PHASES)]
-        self._follows_commit = attempt < KILLS_AFTER_COMMITS
+        self._attempt = attempt
         self._programs = programs
-        self._pauses = 0  # of the wait for a commit
         self._frozen_ns = 0  # when the consumer was last frozen
         self._groups: Sequence[GroupState] = ()  # their state since then
 
@@ -84,12 +83,12 @@ class KillAtWorkFault(ProgramFault):
         commits too much. So the first kills wait for a backlog, and for a commit in it.
         """
         begun_ns = world.now_ns()
-        needs_commit = self._follows_commit and all(group.held is None for group in await self._ask_group_states())
+        needs_commit = self._attempt < KILLS_AFTER_COMMITS and hides_held(await self._ask_group_states())
         has_backlog = needs_commit and await self._await_backlog(world)
         await self._work(world)
         since_ns = await self._await_commit(world, begun_ns) if has_backlog else None
         done = await super().inject(world, fault_id)
-        evidence = {AT_KILL: msgspec.to_builtins(list(self._groups)), SLOW_TIMER: self._pauses > 1}
+        evidence = {AT_KILL: msgspec.to_builtins(list(self._groups))}
         if since_ns is not None:
             evidence[COMMIT_WAIT] = done.t_done_ns - since_ns
         elif needs_commit and not has_backlog:
@@ -106,7 +105,7 @@ class KillAtWorkFault(ProgramFault):
         them as one batch."""
         sends = world.sends.watch(()) if world.sends else None
         deadline_ns = world.now_ns() + round(BACKLOG_S * 1e9)
-        while sends and sends().acknowledged < max(1, self._programs - 1) * BACKLOG_KEYS:
+        while sends and sends().messages < max(1, self._programs - 1) * BACKLOG_KEYS:
             if world.now_ns() >= deadline_ns:
                 return False
             await asyncio.sleep(COUNT_POLL_S)
@@ -115,24 +114,25 @@ class KillAtWorkFault(ProgramFault):
     async def _await_commit(self, world: World, begun_ns: int) -> int | None:
         """Keep the consumer in its backlog until the brokers show a commit, and leave it frozen.
 
-        Pauses let its timer become due. After each it handles a part of the new messages, which ends a batch.
+        Pauses let its timer become due. After each it handles a part of the new messages, which ends a batch. A later
+        attempt lets it handle a few more, so that its commit falls on another place in the batch.
 
         Returns None if the commit can only be this consumer's. Otherwise its keys must show one, and the result is the
         time from which they count. A commit before the first pause may have preceded the backlog. If the brokers show
         no commit, only the last keys before the last pause count: the messages of an earlier commit may be finished.
         """
         step_ns = world.now_ns()
-        await self._work(world)  # its first lines may have preceded the fetch of the backlog
+        await self._work(world, 2 + self._attempt)  # its first lines may have preceded the fetch of the backlog
         pauses = 1 if self._cluster.system.abilities.pending is None else COMMIT_PAUSES
         resumed_ns = []
         for pause in range(1, pauses + 1):
-            self._pauses = pause
             sends = world.sends.watch(()) if world.sends and pause < pauses else None
             await asyncio.sleep(COMMIT_TIMER_S)
             watch = CommitWatch(self._groups, await self._ask_group_states())
             resumed_ns.append(world.now_ns())
             last_keys_ns = step_ns
-            for lines in work_steps(sends().acknowledged // self._programs if sends else 0):
+            shift = 2 * self._attempt if pause == 1 else 0
+            for lines in work_steps(sends().acknowledged // self._programs + shift if sends else 0):
                 step_ns = world.now_ns()
                 has_printed = await self._work(world, lines)
                 commit = watch.commit(self._groups)

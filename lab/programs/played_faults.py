@@ -76,6 +76,7 @@ class PlayedFaults(FaultRecorder):
     def exchange(self, request: ReportToPlay) -> PlayState:
         """Take a report of the user's process, and return what has happened since the last one."""
         self._counts.acknowledged_ns += request.acknowledged_ns
+        self._counts.keys += request.keys
         self._counts.handled = request.handled
         self._waiting = [fault_id for fault_id in self._waiting if fault_id != request.released]
         if request.stops:

@@ -55,6 +55,8 @@ class Program:
         """When each line with keys was read. This includes keys that come again, as they may after a restart."""
         self.handled_ns = self._handled.lines_ns
         """The same for the keys of `handled`."""
+        self.acknowledged_lines = self._acknowledged.lines
+        """The keys in each line of `acknowledged_ns`."""
         self.handled_times = self._handled.first_ns
         """Like `times`, for the keys of `handled`."""
         self.last_key_seen_ns: int | None = None

@@ -29,14 +29,12 @@ PROGRAMS = {
 }
 
 
-def assessed_with(
-    folder, events, flaw="", scenario=SOUND, sole_nodes=(), trials=None, commit_s=5.0, producer_rate=None, **options
-):
+def assessed_with(folder, events, flaw="", scenario=SOUND, sole_nodes=(), trials=None, shop_fields=None, **options):
     """Return the assessment, and for the last run of each event how many messages the programs have really lost."""
     missed = {}
 
     def try_program(checked, application, out, show, written):
-        shop = Shop(scenario, flaw=flaw, sole_nodes=sole_nodes, commit_s=commit_s, rate=producer_rate)
+        shop = Shop(scenario, flaw=flaw, sole_nodes=sole_nodes, **shop_fields or {})
         trial, background, _ = model_trial(shop, checked, application, out, written)
         if trials is not None:
             trials.append(trial)

@@ -90,10 +90,26 @@ def test_the_kill_of_a_consumer_is_repeated_until_it_has_met_a_message(tmp_path,
     ],
 )
 def test_the_first_kill_follows_a_timers_commit_in_the_backlog(tmp_path, flaw, commit_s, rate, shows_commits, result):
-    behaviour = replace(SOUND.behaviour, names_partition=False, batch=1000, redelivery_s=1000.0)
-    scenario = replace(SOUND, behaviour=replace(behaviour, has_pending_method=shows_commits))
-    options = {"commit_s": commit_s, "producer_rate": rate, "resume_within": 2 * commit_s + 20.0}
-    assessment, missed = assessed_with(tmp_path, ("kill-consumer",), flaw, scenario, **options)
+    assert_kills_give(result, tmp_path, flaw, {"commit_s": commit_s, "rate": rate}, has_pending_method=shows_commits)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("commit_s", "batch"), [(5, 5), (20, 20)])
+def test_the_second_kill_follows_a_commit_at_another_place_in_the_batch(tmp_path, commit_s, batch):
+    assert_kills_give(ProgramResult.LOSS, tmp_path, COMMITS_FETCHED, {"commit_s": commit_s}, batch=batch)
+
+
+@pytest.mark.slow
+def test_a_backlog_counts_every_key_of_the_producers_batches(tmp_path):
+    assert_kills_give(ProgramResult.NO_LOSS, tmp_path, COMMITS_HANDLED, {"commit_s": 5, "rate": 5, "batch": 10})
+
+
+def assert_kills_give(result, folder, flaw, shop_fields, **behaviour):
+    """The broker cannot tell what a consumer holds, and delivers nothing again while that consumer lives."""
+    behaviour = {"names_partition": False, "batch": 1000, "redelivery_s": 1000.0} | behaviour
+    scenario = replace(SOUND, behaviour=replace(SOUND.behaviour, **behaviour))
+    options = {"shop_fields": shop_fields, "resume_within": 2 * shop_fields["commit_s"] + 20.0}
+    assessment, missed = assessed_with(folder, ("kill-consumer",), flaw, scenario, **options)
     (row,) = assessment.rows
     assert (row.programs.result, row.programs.lost or 0) == (result, missed["kill-consumer"]), row.programs.reason
 

@@ -114,15 +114,12 @@ def test_a_kill_that_waited_for_a_commit_needs_a_recent_key_that_did_not_come_ag
     assert bool(findings) is is_doubted
 
 
-@pytest.mark.parametrize(
-    ("keys", "slow_timers", "is_doubted"),
-    [("12", [False], False), ("11", [False], True), ("12", [True], True), ("12", [True, True], False)],
-)
-def test_a_commit_needs_a_new_key_and_a_slow_timer_a_second_kill(keys, slow_timers, is_doubted):
+@pytest.mark.parametrize(("keys", "is_doubted"), [("12", False), ("11", True)])
+def test_a_key_that_had_come_before_the_wait_shows_no_commit(keys, is_doubted):
     seen = [Start(t_ns=0, program="one", handles=True)]
     seen += [Keys(t_ns=t_ns, program="one", handled=(key,)) for t_ns, key in zip((5, 90), keys, strict=True)]
     seen += [FaultSeen(t_ns=100, id="kill", spec="kill:one", hit="CLIENTS", programs=("one",), healed_ns=10)]
-    kills = [KillAtWork(t_ns=100, fault="kill", commit_wait_ns=60, has_slow_timer=is_slow) for is_slow in slow_timers]
+    kills = [KillAtWork(t_ns=100, fault="kill", commit_wait_ns=60)]
     recording = Recording(seen)
     assert bool(uncommitted_findings(kills, recording.faults, recording.programs(["one"]))) is is_doubted
 

@@ -64,6 +64,10 @@ class Program:
         return [round(at * S) for at, _ in self.so_far()]
 
     @property
+    def acknowledged_lines(self):
+        return [(key,) for _, key in self.so_far()]
+
+    @property
     def times(self):
         return {key: round(at * S) for at, key in reversed(self.so_far())}
 
