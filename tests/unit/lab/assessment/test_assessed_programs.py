@@ -101,3 +101,13 @@ def test_the_programs_downtime_and_duplicates_are_in_their_row(allowed_s, gate):
 def test_programs_that_cannot_work_are_refused_before_any_run(options, words):
     result = CliRunner().invoke(main, ["assess", "--system", "python", "--dry-run", "--topic", "orders", *options])
     assert (result.exit_code, words in result.output) == (2, True), result.output
+
+
+@pytest.mark.parametrize(("stream", "exit_code"), [("", 0), ("orders", 0), ("refunds", 2)])
+def test_the_programs_topic_is_refused_only_if_the_files_describe_others(tmp_path, stream, exit_code):
+    (tmp_path / "nats.conf").write_text("jetstream { store_dir: /data }\n")
+    if stream:
+        (tmp_path / "stream.json").write_text(f'{{"name": "{stream}", "num_replicas": 1}}')
+    options = ["--dry-run", "--topic", "orders", "--producer", "true", "--acknowledged", "x"]
+    result = CliRunner().invoke(main, ["assess", str(tmp_path), *options])
+    assert result.exit_code == exit_code, result.output
