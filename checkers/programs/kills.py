@@ -33,9 +33,9 @@ HELD: Final = (Holding.REDELIVERY, Holding.BROKER_STATE)
 CONVINCING_STATES: Final = 3
 """The brokers' state must show a held message at so many more kills than it shows none. A consumer that acknowledges
 before its work also holds each message for a moment, and some kills may hit that moment."""
-KILLS_AFTER_COMMITS: Final = 2
+KILLS_AFTER_COMMITS: Final = 3
 """So many kills wait for a commit. One commit may come at the end of a batch, when even a careless consumer has
-finished what it commits."""
+finished what it commits. The last kill waits for a commit in the middle of a message."""
 
 
 def holding_evidence(

@@ -39,6 +39,10 @@ BACKLOG_KEYS: Final = 6
 BACKLOG_S: Final = 8.0
 """The producer has so long to send them. A longer pause would end the session of many consumers."""
 PRODUCER_AND_CONSUMER: Final = 2
+EARLY_PHASE: Final = 0.4
+"""After this share of its usual time a message has begun, and after twice the share it is not yet finished."""
+TIMER_MARGIN_S: Final = 0.2
+"""So long, at most, a consumer runs before and after the moment at which its timer may fire."""
 
 
 def output_size(spec: NodeSpec) -> int:
@@ -73,6 +77,7 @@ class KillAtWorkFault(ProgramFault):
         self._programs = programs
         self._frozen_ns = 0  # when the consumer was last frozen
         self._groups: Sequence[GroupState] = ()  # their state since then
+        self._message_s = 0.0  # how long a message has taken it
 
     async def inject(self, world: World, fault_id: str) -> Done:
         """Let the frozen consumer work for a moment, and kill it. The evidence has what the brokers say that it holds.
@@ -132,10 +137,12 @@ class KillAtWorkFault(ProgramFault):
             resumed_ns.append(world.now_ns())
             last_keys_ns = step_ns
             shift = 2 * self._attempt if pause == 1 else 0
-            for lines in work_steps(sends().acknowledged // self._programs + shift if sends else 0):
+            for lines in (1, *work_steps(sends().acknowledged // self._programs + shift)) if sends else (2,):
                 step_ns = world.now_ns()
                 has_printed = await self._work(world, lines)
                 commit = watch.commit(self._groups)
+                if commit is not Commit.NONE and self._attempt == KILLS_AFTER_COMMITS - 1:
+                    await self._await_commit_within_message(world, resumed_ns[-1], (pause + 1) * COMMIT_TIMER_S)
                 if commit is Commit.CERTAIN and self._programs <= PRODUCER_AND_CONSUMER:
                     return None
                 if commit is not Commit.NONE:
@@ -144,24 +151,47 @@ class KillAtWorkFault(ProgramFault):
                     return last_keys_ns
         return last_keys_ns
 
+    async def _await_commit_within_message(self, world: World, commit_ns: int, longest_s: float) -> None:
+        """Let the consumer work on one message at each whole second after a commit, until the brokers show the next
+        commit or ``longest_s`` have passed, and leave it frozen in that message.
+
+        librdkafka's timer commits the message that is in work. A pause cannot show that: when it ends, the timer
+        fires, but what the work has waited for has happened, too. The timer then fires again after its interval.
+        """
+        margin_s = min(EARLY_PHASE * self._message_s, TIMER_MARGIN_S)
+        for second in range(1, round(longest_s) + 1):
+            if (wait_s := second - margin_s - (world.now_ns() - commit_ns) / 1e9) < 0:
+                continue
+            watch = CommitWatch(self._groups, self._groups)
+            await asyncio.sleep(wait_s)
+            with contextlib.suppress(LeverError):
+                await self._supervisor.resume(self._name)
+            await asyncio.sleep(max(0.0, second + margin_s - (world.now_ns() - commit_ns) / 1e9))
+            await self._freeze(world)
+            if watch.commit(self._groups) is not Commit.NONE:
+                return
+
     async def _work(self, world: World, lines: int = 2) -> bool:
         """Let the frozen consumer print so many ``lines``, freeze it at work, and ask for the groups' state.
         Return whether it has printed them."""
         has_printed = False
         with contextlib.suppress(LeverError):  # the program has ended, which the kill reports
             has_printed = await self._await_work(world, lines)
+        await self._freeze(world)
+        return has_printed
+
+    async def _freeze(self, world: World) -> None:
         self._frozen_ns = world.now_ns()
         with contextlib.suppress(LeverError):
             await self._supervisor.pause(self._name)
         self._groups = await self._ask_group_states()
-        return has_printed
 
     async def _await_work(self, world: World, lines: int) -> bool:
         """Resume the frozen consumer, and return True at a moment when it is probably working on a message, or False if
         it is silent.
 
         The time that it needs for the last of its next ``lines`` shows how long one message takes. A share of that time
-        (`PHASES`) is then waited.
+        (`PHASES`) is then waited. The first line after a pause comes early, and does not show it.
         """
         size = output_size(self._supervisor.spec(self._name))
         if self._supervisor.state(self._name) is NodeState.PAUSED:
@@ -171,7 +201,9 @@ class KillAtWorkFault(ProgramFault):
             if (grown := await self._await_line(world, size)) == size:
                 return False
             size = grown
-        await asyncio.sleep(self._phase * (world.now_ns() - previous_ns) / 1e9)
+        if lines > 1:
+            self._message_s = (world.now_ns() - previous_ns) / 1e9
+        await asyncio.sleep((self._phase if lines > 1 else EARLY_PHASE) * self._message_s)
         return True
 
     async def _await_line(self, world: World, size: int) -> int:

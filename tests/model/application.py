@@ -20,6 +20,8 @@ DROPS_AT_START = "the consumer skips the first message after a restart"
 ACKNOWLEDGES_FIRST = "the consumer acknowledges each message before its work"
 COMMITS_FETCHED = "by a timer, the consumer acknowledges all messages that it has fetched"
 COMMITS_HANDLED = "by a timer, the consumer acknowledges the messages that it has handled"
+THREAD_COMMITS_RECEIVED = "a thread with a timer acknowledges each message that the consumer has begun"
+THREAD_COMMITS_HANDLED = "a thread with a timer acknowledges each message that the consumer has finished"
 WORKS_AT_ONCE = "the consumer needs no time for a message, and acknowledges it at once"
 SECOND_WAITS = "a second consumer waits as a standby"
 SECOND_HANGS = "a second consumer hangs after its first messages"
@@ -121,12 +123,39 @@ class Programs:
         self.billed[message] += 1
         say(f"billed {self._shop.key_of(message.value)}")
 
-    async def _consume_with_timer(self, say, stop):
+    async def _succeeding_consumer(self):
         """Like a consumer of Kafka, it begins with the first message that its predecessor has not committed."""
         for log in self.broker.partitions:
             for entry in log.readable(log.leader):
                 entry.lent_until_s = 0.0
-        consumer = await ModelSystem().consumer((), TOPIC, "billing", "billing")
+        return await ModelSystem().consumer((), TOPIC, "billing", "billing")
+
+    async def _consume_beside_thread(self, say, stop):
+        """As in librdkafka, a timer that is overdue after a pause fires before the next message begins."""
+        consumer = await self._succeeding_consumer()
+        to_commit = []
+
+        async def commit():
+            while not stop.is_set():
+                await asyncio.sleep(self._shop.commit_s)
+                while to_commit:
+                    consumer.acknowledge(to_commit.pop())
+
+        async def work():
+            while not stop.is_set():
+                for delivery in await consumer.receive(3 * RETRY_S):
+                    await asyncio.sleep(0.001)
+                    if self._shop.flaw == THREAD_COMMITS_RECEIVED:
+                        to_commit.append(delivery)
+                    await asyncio.sleep(self._scenario.handling_s)
+                    self._bill(delivery.receipt[1].message, say)
+                    if self._shop.flaw == THREAD_COMMITS_HANDLED:
+                        to_commit.append(delivery)
+
+        await asyncio.gather(commit(), work())
+
+    async def _consume_with_timer(self, say, stop):
+        consumer = await self._succeeding_consumer()
         waiting, to_commit = [], []
         committed_s = self.broker.now
         while not stop.is_set():
@@ -147,6 +176,8 @@ class Programs:
         """Acknowledge the deliveries only after the next ones have come, so that a kill brings some again."""
         if self._shop.flaw in (COMMITS_FETCHED, COMMITS_HANDLED):
             await self._consume_with_timer(say, stop)
+        if self._shop.flaw in (THREAD_COMMITS_RECEIVED, THREAD_COMMITS_HANDLED):
+            await self._consume_beside_thread(say, stop)
         consumer = None
         handled = []
         to_skip = {STARTS_LATE: 3 * (not self.billed), DROPS_AT_START: bool(self.billed)}.get(self._shop.flaw, 0)

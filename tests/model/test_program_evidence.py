@@ -21,6 +21,8 @@ from tests.model.application import (
     DROPS_AT_START,
     SECOND_HANGS,
     SECOND_WAITS,
+    THREAD_COMMITS_HANDLED,
+    THREAD_COMMITS_RECEIVED,
     TOPIC,
     WORKS_AT_ONCE,
     Shop,
@@ -94,9 +96,18 @@ def test_the_first_kill_follows_a_timers_commit_in_the_backlog(tmp_path, flaw, c
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("commit_s", "batch"), [(5, 5), (20, 20)])
-def test_the_second_kill_follows_a_commit_at_another_place_in_the_batch(tmp_path, commit_s, batch):
+@pytest.mark.parametrize(("commit_s", "batch"), [(5, 3), (5, 5), (20, 10), (20, 20)])
+def test_a_later_kill_follows_a_commit_at_another_place_in_the_batch(tmp_path, commit_s, batch):
     assert_kills_give(ProgramResult.LOSS, tmp_path, COMMITS_FETCHED, {"commit_s": commit_s}, batch=batch)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("commit_s", [1, 5, 10])
+@pytest.mark.parametrize(
+    ("flaw", "result"), [(THREAD_COMMITS_RECEIVED, ProgramResult.LOSS), (THREAD_COMMITS_HANDLED, ProgramResult.NO_LOSS)]
+)
+def test_the_last_kill_follows_a_commit_within_a_message(tmp_path, flaw, result, commit_s):
+    assert_kills_give(result, tmp_path, flaw, {"commit_s": commit_s})
 
 
 @pytest.mark.slow
