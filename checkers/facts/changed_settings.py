@@ -73,15 +73,19 @@ def periods_with_fewer_copies(
         if Safeguard.COPIES in change.dropped:
             until = next((later.time for later in changes[number + 1 :] if later.node == change.node), int(NEVER))
             since = _follows_until(observed, change.node, step_begins.get(change.fault, change.time))
-            if since <= until:
+            if since < until:
                 periods.append((change.node, since, until))
     return periods
 
 
 def _follows_until(observed: Observed, node: str, since: int) -> int:
-    """Return until when a node's answers show that it has not led since this time."""
+    """Return until when a node's answers show that it has not led since this time. A follower that falls silent has
+    never led."""
     answers = [status for status in observed.all_statuses if status.node == node and status.answered]
     earlier = [status for status in answers if status.time < since]
     later = answers[len(earlier) :]
-    following = takewhile(lambda status: status.role != "leader", [*earlier[-1:], *later])
+    recent = [*earlier[-1:], *later]
+    following = list(takewhile(lambda status: status.role != "leader", recent))
+    if following and len(following) == len(recent):
+        return int(NEVER)
     return max([since, *(status.asked for status in following)])
