@@ -1,7 +1,6 @@
 """The clusters that a user names for an assessment: reads them, and downloads their servers."""
 
-import contextlib
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -43,15 +42,14 @@ def read_candidates(
     modes = _split_per_candidate(mode, len(paths), "--mode")
     versions = _split_per_candidate(version, len(paths), "--version")
     clusters = _split_per_candidate(cluster, len(paths), "--cluster")
-    read = partial(read_configuration, system=system, replicas=replicas, zones=zones, for_run=for_run)
+    read = partial(read_configuration, system=system, topic=topic, replicas=replicas, zones=zones, for_run=for_run)
 
     configurations = []
     mistakes = []
     for path, its_version, its_cluster, its_mode in zip(paths, versions, clusters, modes, strict=True):
         assignments = _select_assignments(path, sources, settings)
-        read_one = partial(read, path, version=its_version, settings=assignments, cluster=its_cluster, mode=its_mode)
         try:
-            configuration = _with_topic(read_one, topic)
+            configuration = read(path, version=its_version, settings=assignments, cluster=its_cluster, mode=its_mode)
         except PlanError as error:
             mistakes.append(str(error))
             continue
@@ -65,18 +63,6 @@ def read_candidates(
     if mistakes:
         raise PlanError("\n".join(mistakes))
     return configurations
-
-
-def _with_topic(read: Callable[..., Configuration], topic: str | None) -> Configuration:
-    """Return the configuration that `read` gives for this topic. Files that describe no topic at all need not know it,
-    since the user's programs must name theirs anyway. Raises PlanError."""
-    try:
-        return read(topic=topic)
-    except PlanError:
-        with contextlib.suppress(PlanError):
-            if topic and not (configuration := read(topic=None)).inventory.topics:
-                return configuration
-        raise
 
 
 def _select_assignments(source: Path | None, sources: Sequence[Path], settings: Sequence[str]) -> list[str]:

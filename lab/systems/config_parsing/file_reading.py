@@ -476,9 +476,12 @@ class Reading:
         return other
 
     def chosen(self, names: Sequence[str], noun: str) -> str | None:
-        """Return the topic that --topic names, or else the first, and say so. None if there is no such topic."""
+        """Return the topic that --topic names, or else the first, and say so. None if there is no such topic.
+
+        Files that describe no topic need not know that of a run, since a user's programs must name theirs anyway.
+        """
         names = [*dict.fromkeys(names)]
-        if self.topic and self.topic not in names:
+        if self.topic and self.topic not in names and (names or not self.builds):
             known = f"they have {places_text(names, 12)}" if names else f"they describe no {noun}"
             self.refuse("--topic", f"the files have no {noun} {self.topic}; {known}")
             return None

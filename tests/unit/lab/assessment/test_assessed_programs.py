@@ -12,9 +12,11 @@ from checkers.results.verdict import Severity
 from lab.assessment.program_result import ProgramResult
 from lab.assessment.trials.program_rows import lacks_only_risk, program_row
 from lab.commands.cli import main
+from lab.discovery.reading import read_configuration
 from lab.events import EVENTS
 from lab.programs.fault_names import KILLS_AT_WORK, OF_SPARED_NODES
 from lab.programs.trial_result import TrialResult
+from lab.version import ROOT
 
 KILL_LEADER, KILL_CONSUMER = (event for event in EVENTS if event.name in ("kill-leader", "kill-consumer"))
 SERVED = {"failover": True, "producers": True}
@@ -111,3 +113,13 @@ def test_the_programs_topic_is_refused_only_if_the_files_describe_others(tmp_pat
     options = ["--dry-run", "--topic", "orders", "--producer", "true", "--acknowledged", "x"]
     result = CliRunner().invoke(main, ["assess", str(tmp_path), *options])
     assert result.exit_code == exit_code, result.output
+
+
+def test_the_programs_topic_does_not_make_the_containers_of_a_compose_file_run():
+    configuration = read_configuration(ROOT / "examples/compose/kafka-zookeeper", topic="orders")
+    assert configuration.tables["cluster"]["system"] == "kafka"
+
+
+def test_an_audit_refuses_a_topic_of_which_the_files_say_nothing(tmp_path):
+    (tmp_path / "nats.conf").write_text("jetstream { store_dir: /data }\n")
+    assert CliRunner().invoke(main, ["audit", str(tmp_path), "--topic", "orders"]).exit_code == 2
