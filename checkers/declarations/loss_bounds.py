@@ -145,8 +145,9 @@ class Outlook(msgspec.Struct, frozen=True, kw_only=True):
     repeats_sends: bool = True  # its client libraries send a message again that a failover has interrupted
     leads_with_full_disk: bool = False
     """A leader whose disk is full may stop serving without giving up its role."""
-    last_in_sync_leads_empty: bool = False
-    """A leader that was the last replica in sync leads again after the loss of its disk, and the others follow it."""
+    against_empty_leader: str = ""
+    """Given if a leader that was the last replica in sync leads again after the loss of its disk, and the others follow
+    it: the advice that prevents that."""
     isolated_leader_keeps_consumers: bool = False
     """A leader that is cut off from the other nodes goes on answering its consumers, who so miss the next leader."""
     acknowledges_at_delivery: bool = False

@@ -28,7 +28,7 @@ def forecast_of(event: Event, claims: Claims) -> Forecast:
     if Failure.FROZEN in failures and claims.may_split:  # two leaders may remain if only one node notices the split
         service = max(service, Service.NEEDS_OPERATOR)
     forecast = Forecast(event.name, loss, service, extent, bound_s, promised.why)
-    if promised.holds and {Failure.LEADER_ALONE, Failure.DISK_LOST} <= failures and outlook.last_in_sync_leads_empty:
+    if promised.holds and {Failure.LEADER_ALONE, Failure.DISK_LOST} <= failures and outlook.against_empty_leader:
         why = "The leader can become the only replica in sync. No other may then lead, even if it has every message."
         forecast = replace(forecast, loss=Loss.UNBOUNDED, service=Service.STOPS, extent=EMPTY_LEADER, why=why)
     forecast = replace(forecast, loses_only_deliveries=event.loses_only_deliveries(claims))

@@ -72,7 +72,7 @@ def failover_loses(rule_input: RuleInput) -> Iterator[Match]:
 
 @Rule[RuleInput](
     id="lone-leader",
-    finds="a leader without followers acknowledges: `min.insync.replicas=1`",
+    finds="a leader without followers acknowledges (`min.insync.replicas=1`), or leads again with an empty disk",
     severity=Severity.RISK,
     cost="if the followers fall behind and the leader is then lost, so are these messages",
     change="alert when a follower falls behind",
@@ -85,11 +85,16 @@ def lone_leader(rule_input: RuleInput) -> Iterator[Match]:
     lost."""
     subject = rule_input.subject
     disk_losses = _lost_disk_forecasts(rule_input)
-    if subject.claims.replicas > 1 and disk_losses and not disk_losses[0].is_single_failure:
-        match = _match_at_remedy(
-            subject, "a leader without followers acknowledges alone", _remedy_for_copies(rule_input)
-        )
-        yield match if subject.claims.copies > 1 else replace(match, event=_event_showing_missing_copies(rule_input))
+    claims = subject.claims
+    if not (claims.replicas > 1 and disk_losses and not disk_losses[0].is_single_failure):
+        return
+    if claims.copies > 1 and (advice := claims.outlook.against_empty_leader):
+        problem = "the last replica in sync leads again, even with an empty disk"
+        cost = "if the followers fall behind and the leader then loses its disk, all messages are lost"
+        yield Match(problem, "the server's version and features", cost=cost, change=advice, event=disk_losses[0].event)
+        return
+    match = _match_at_remedy(subject, "a leader without followers acknowledges alone", _remedy_for_copies(rule_input))
+    yield match if claims.copies > 1 else replace(match, event=_event_showing_missing_copies(rule_input))
 
 
 @Rule[RuleInput](

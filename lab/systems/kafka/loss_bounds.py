@@ -17,6 +17,7 @@ from lab.systems.kafka.settings import (
     BROKER,
     COMBINED,
     CONTROLLER,
+    ELIGIBLE_REPLICAS,
     FLUSH,
     MIN_IN_SYNC,
     OFFSETS_MIN_IN_SYNC,
@@ -33,6 +34,7 @@ from lab.systems.system_files.loss_bounds import SCALED_S, WRITEBACK_S, hazards_
 
 EARLY_STORE: Final = "enable.auto.offset.store"  # a file that has it is librdkafka's, whichever client the lab runs
 OFFSETS_RETENTION: Final = "offsets.retention.minutes"
+AGAINST_EMPTY_LEADER: Final = f"use Kafka 4.1 or newer, with the feature {ELIGIBLE_REPLICAS}=1"  # KIP-966
 SOURCES: Final = {
     "replication": "Kafka, TopicConfig.java: min.insync.replicas, unclean.leader.election.enable",
     "quorum": "Kafka, Operations: KRaft; TopicConfig.java: min.insync.replicas",
@@ -56,7 +58,7 @@ def stated(values: Resolved) -> tuple[Promise, Outlook]:
         unsynced=None if promise.synced else Bound(WRITEBACK_S, FLUSH),
         quorums=quorums,
         hazards=tuple(_hazards(values, promise)),
-        last_in_sync_leads_empty=not has_eligible_replicas(values),  # KIP-966
+        against_empty_leader="" if has_eligible_replicas(values) else AGAINST_EMPTY_LEADER,
         isolated_leader_keeps_consumers=True,  # until their next refresh of the metadata
         port_needs_peers=any(one.purpose is Purpose.FAILOVER and one.role == BROKER for one in quorums),
         rests_on=("acks", REPLICAS, MIN_IN_SYNC),

@@ -11,6 +11,7 @@ from lab.findings.forecast import Loss
 from lab.plan_checks.checked_plan import NOWHERE, plan_of_tables
 from lab.plan_checks.options import RunOptions, apply_options
 from lab.systems.kafka.configuration.ensemble import OLD_PRODUCERS
+from lab.systems.kafka.loss_bounds import AGAINST_EMPTY_LEADER
 from lab.systems.kafka.voters import Voters, fencing_ms, voters_of
 from lab.systems.registry import product_of
 from tests.unit.lab.audit.clusters import audited
@@ -182,6 +183,8 @@ def test_two_replicas_in_sync_survive_a_lag_and_a_lost_disk_only_with_eligible_l
     settings = [*settings, "default.replication.factor=3", "min.insync.replicas=2"]
     audit = audit_cluster(read_configuration(None, system="kafka", version=version, settings=settings))
     assert {one.event: one.loss for one in audit.groups[0].judged.forecasts}["lag-then-lose-leader"] is loss
+    advice = [finding.change for finding in audit.groups[0].judged.findings if finding.id == "lone-leader"]
+    assert advice == ([] if loss is Loss.NONE else [AGAINST_EMPTY_LEADER])
 
 
 @pytest.mark.parametrize(("force_sync", "losing"), [("yes", set()), ("no", {"power-all"})])
