@@ -244,8 +244,8 @@ class FlowJudgement:
             removes=bool(self._consumers) and self._reading.removes,
         )
         gaps = {fault: None if holding in HELD else RiskGap.IDLE_CONSUMER for fault, holding in self._holdings.items()}
-        if gaps and any(one.never_handled for one in self._by_share):  # the kills end with the first that loses a key
-            gaps[next(reversed(gaps))] = None
+        if any(one.never_handled for one in self._by_share):  # any of the kills may have lost the key
+            gaps = dict.fromkeys(gaps)
         return [
             replace(risk, gap=gaps.get(fault.id, risk.gap)) for fault, risk in zip(self._faults, risks, strict=True)
         ]

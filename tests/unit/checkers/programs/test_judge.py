@@ -248,6 +248,15 @@ def test_one_kill_at_which_the_brokers_saw_a_held_message_is_too_few(held):
     assert result.flows[0].gaps == {"k4": RiskGap.IDLE_CONSUMER, "k5": None if held else RiskGap.IDLE_CONSUMER}
 
 
+def test_no_kill_is_called_harmless_if_a_key_was_never_handled():
+    kills = [fault_observation(fault(at, at, f"k{at}", "kill:consumer", programs=("consumer",))) for at in (4, 5)]
+    states = [KillAtWork(t_ns=END, fault="k4"), KillAtWork(t_ns=END, fault="k5")]
+    flow = Flow(t_ns=0, topic="t", producers=("producer",), consumers=("consumer",), handle_s=5)
+    end = [LastKey(t_ns=END, topic="t", lines=6), reading(KEYS)]
+    result = judge_programs(recording(flow, *produced(KEYS), *consumed("abdef"), *kills, *states, *end))
+    assert result.flows[0].gaps == {"k4": None, "k5": None}
+
+
 def test_a_fault_of_an_empty_work_queue_proves_nothing():
     assert kinds(judged(reading("", removes=True))) == ["nothing-at-risk undecided"]
 
