@@ -183,7 +183,7 @@ def test_two_replicas_in_sync_survive_a_lag_and_a_lost_disk_only_with_eligible_l
     settings = [*settings, "default.replication.factor=3", "min.insync.replicas=2"]
     audit = audit_cluster(read_configuration(None, system="kafka", version=version, settings=settings))
     assert {one.event: one.loss for one in audit.groups[0].judged.forecasts}["lag-then-lose-leader"] is loss
-    advice = [finding.change for finding in audit.groups[0].judged.findings if finding.id == "lone-leader"]
+    advice = [finding.change for finding in audit.groups[0].judged.findings if finding.kind == "lone-leader"]
     assert advice == ([] if loss is Loss.NONE else [AGAINST_EMPTY_LEADER])
 
 
