@@ -34,6 +34,8 @@ COMMIT_TIMER_S: Final = 5.0
 """The clients of Kafka and RocketMQ commit their offsets so often by default."""
 COMMIT_PAUSES: Final = 13
 """So many pauses of that length outlast a commit interval of a minute."""
+LAST_COMMIT_PAUSES: Final = 5
+"""The last kill aims at a short timer. It waits less, since each pause lengthens the batches of other consumers."""
 BACKLOG_KEYS: Final = 6
 """So many keys must join each consumer's backlog, so that some are still unfinished when the kill follows a commit."""
 BACKLOG_S: Final = 8.0
@@ -74,6 +76,7 @@ class KillAtWorkFault(ProgramFault):
         self._cluster = cluster
         self._phase = PHASES[attempt % len(PHASES)]
         self._attempt = attempt
+        self._aims_at_timer = attempt == KILLS_AFTER_COMMITS - 1
         self._programs = programs
         self._frozen_ns = 0  # when the consumer was last frozen
         self._groups: Sequence[GroupState] = ()  # their state since then
@@ -94,7 +97,7 @@ class KillAtWorkFault(ProgramFault):
         since_ns = await self._await_commit(world, begun_ns) if has_backlog else None
         done = await super().inject(world, fault_id)
         evidence = {AT_KILL: msgspec.to_builtins(list(self._groups))}
-        if since_ns is not None:
+        if since_ns is not None and not self._aims_at_timer:  # without a commit, it has no short timer
             evidence[COMMIT_WAIT] = done.t_done_ns - since_ns
         elif needs_commit and not has_backlog:
             evidence[COMMIT_WAIT] = 0
@@ -128,7 +131,8 @@ class KillAtWorkFault(ProgramFault):
         """
         step_ns = world.now_ns()
         await self._work(world, 2 + self._attempt)  # its first lines may have preceded the fetch of the backlog
-        pauses = 1 if self._cluster.system.abilities.pending is None else COMMIT_PAUSES
+        most_pauses = LAST_COMMIT_PAUSES if self._aims_at_timer else COMMIT_PAUSES
+        pauses = 1 if self._cluster.system.abilities.pending is None else most_pauses
         resumed_ns = []
         for pause in range(1, pauses + 1):
             sends = world.sends.watch(()) if world.sends and pause < pauses else None
@@ -141,7 +145,7 @@ class KillAtWorkFault(ProgramFault):
                 step_ns = world.now_ns()
                 has_printed = await self._work(world, lines)
                 commit = watch.commit(self._groups)
-                if commit is not Commit.NONE and self._attempt == KILLS_AFTER_COMMITS - 1:
+                if commit is not Commit.NONE and self._aims_at_timer:
                     await self._await_commit_within_message(world, resumed_ns[-1], (pause + 1) * COMMIT_TIMER_S)
                 if commit is Commit.CERTAIN and self._programs <= PRODUCER_AND_CONSUMER:
                     return None

@@ -20,6 +20,7 @@ DROPS_AT_START = "the consumer skips the first message after a restart"
 ACKNOWLEDGES_FIRST = "the consumer acknowledges each message before its work"
 COMMITS_FETCHED = "by a timer, the consumer acknowledges all messages that it has fetched"
 COMMITS_HANDLED = "by a timer, the consumer acknowledges the messages that it has handled"
+COMMITS_BATCHES = "the consumer acknowledges each batch when it has handled all of it"
 THREAD_COMMITS_RECEIVED = "a thread with a timer acknowledges each message that the consumer has begun"
 THREAD_COMMITS_HANDLED = "a thread with a timer acknowledges each message that the consumer has finished"
 WORKS_AT_ONCE = "the consumer needs no time for a message, and acknowledges it at once"
@@ -154,6 +155,16 @@ class Programs:
 
         await asyncio.gather(commit(), work())
 
+    async def _consume_batches(self, say, stop):
+        consumer = await self._succeeding_consumer()
+        while not stop.is_set():
+            batch = await consumer.receive(3 * RETRY_S)
+            for delivery in batch:
+                await asyncio.sleep(self._scenario.handling_s)
+                self._bill(delivery.receipt[1].message, say)
+            for delivery in batch:
+                consumer.acknowledge(delivery)
+
     async def _consume_with_timer(self, say, stop):
         consumer = await self._succeeding_consumer()
         waiting, to_commit = [], []
@@ -176,6 +187,8 @@ class Programs:
         """Acknowledge the deliveries only after the next ones have come, so that a kill brings some again."""
         if self._shop.flaw in (COMMITS_FETCHED, COMMITS_HANDLED):
             await self._consume_with_timer(say, stop)
+        if self._shop.flaw == COMMITS_BATCHES:
+            await self._consume_batches(say, stop)
         if self._shop.flaw in (THREAD_COMMITS_RECEIVED, THREAD_COMMITS_HANDLED):
             await self._consume_beside_thread(say, stop)
         consumer = None

@@ -16,6 +16,7 @@ from lab.plan_checks.checked_plan import NOWHERE
 from lab.programs.fault_names import KILLS_AT_WORK
 from tests.model.application import (
     ACKNOWLEDGES_FIRST,
+    COMMITS_BATCHES,
     COMMITS_FETCHED,
     COMMITS_HANDLED,
     DROPS_AT_START,
@@ -108,6 +109,13 @@ def test_a_later_kill_follows_a_commit_at_another_place_in_the_batch(tmp_path, c
 )
 def test_the_last_kill_follows_a_commit_within_a_message(tmp_path, flaw, result, commit_s):
     assert_kills_give(result, tmp_path, flaw, {"commit_s": commit_s})
+
+
+@pytest.mark.slow
+def test_a_busy_consumer_passes_although_each_wait_lengthens_its_batches(tmp_path):
+    busy_share = 0.3 * SOUND.rate / SOUND.shape.consumers  # 0.3 s for each of three messages a second
+    shop_fields = {"commit_s": 15, "rate": 3}
+    assert_kills_give(ProgramResult.NO_LOSS, tmp_path, COMMITS_BATCHES, shop_fields, busy_share=busy_share)
 
 
 @pytest.mark.slow
