@@ -164,7 +164,8 @@ def test_one_host_is_described_once_with_an_option_that_excuses_all_its_errors(t
     )
     zookeeper = "  zk: {image: 'zookeeper:3.8', volumes: ['z:/data', 'l:/datalog']}\n"
     folder = written(tmp_path, {"compose.yml": f"services:\n{services}{zookeeper}"})
-    (entry,) = entries_in(folder).values()
+    entry, warning = entries_in(folder).values()
+    assert warning.ids == "lone-leader"  # this release has no eligible leader replicas, on any number of hosts
     assert (entry.describes_deployment, entry.ids) == (True, "shared-host,fragile-failover")
     assert all(words in flat(screen(folder)) for words in ("a single host", f"--accept {entry.ids}"))
     assert [audited(folder, *options)[0] for options in ([], ["--accept", entry.ids])] == [1, 0]
