@@ -35,7 +35,7 @@ COMMIT_TIMER_S: Final = 5.0
 COMMIT_PAUSES: Final = 13
 """So many pauses of that length outlast a commit interval of a minute."""
 LAST_COMMIT_PAUSES: Final = 5
-"""The last kill aims at a short timer. It waits less, since each pause lengthens the batches of other consumers."""
+"""The third kill only meets short commit intervals, so it waits less: each pause lengthens the next batch."""
 BACKLOG_KEYS: Final = 6
 """So many keys must join each consumer's backlog, so that some are still unfinished when the kill follows a commit."""
 BACKLOG_S: Final = 8.0
