@@ -24,7 +24,14 @@ from checkers.programs.handling import (
     unhandled_keys,
 )
 from checkers.programs.keys import printing_times_by_key
-from checkers.programs.kills import HELD, are_convincing, holding_evidence, idle_kills_finding, uncommitted_findings
+from checkers.programs.kills import (
+    HELD,
+    are_convincing,
+    holding_evidence,
+    idle_kills_finding,
+    missed_timer_notes,
+    uncommitted_findings,
+)
 from checkers.programs.observations import Flow, Groups, KillAtWork, TopicReading
 from checkers.programs.output import RecordedProgram
 from checkers.programs.recording import Recording
@@ -154,7 +161,8 @@ class FlowJudgement:
             findings.append(idle_kills_finding(self._holdings, is_alone=len(self._consumers) == 1))
         else:
             kills = self._recording.all(KillAtWork)
-            findings += uncommitted_findings(kills, self._faults, self._consumers, self._memberships)
+            doubts = uncommitted_findings(kills, self._faults, self._consumers, self._memberships)
+            findings += doubts or missed_timer_notes(kills)
         return findings
 
     def _loss_notes(self) -> list[ProgramFinding]:

@@ -15,9 +15,10 @@ from checkers.programs.groups import group_of_victims, states_of
 from checkers.programs.keys import split_batch
 from checkers.programs.observations import GroupState, KillAtWork, Membership
 from checkers.programs.output import RecordedProgram
-from checkers.programs.result import ProgramFinding, doubt
+from checkers.programs.result import MISSED_TIMER, ProgramFinding, doubt
 from checkers.programs.risks import has_waiting, waits_of
 from checkers.results.risk import NOTHING_AT_RISK
+from checkers.results.verdict import Severity
 from checkers.text.formatting import many
 
 
@@ -141,6 +142,25 @@ def uncommitted_findings(
             )
             findings.append(doubt(text, NOTHING_AT_RISK))
     return findings[:1]
+
+
+def missed_timer_notes(kills: Sequence[KillAtWork]) -> list[ProgramFinding]:
+    """Return a note if the lab has looked in vain for a commit in the middle of a message.
+
+    It is no doubt, since a consumer that commits only between its messages has none either.
+    """
+    missed = next((kill for kill in kills if kill.has_missed_timer), None)
+    if missed is None:
+        return []
+    text = "Not tried: a kill just after a timer has committed the message in work, as librdkafka's does by default. "
+    if missed.at_kill:
+        text += (
+            "The lab found no such timer. If the consumer has one, test it with an interval of whole seconds up to "
+            "60, and with at least 10 ms of work on each message."
+        )
+    else:
+        text += "The lab could not see the commits; a system file shows them with the method `pending`."
+    return [ProgramFinding(MISSED_TIMER, Severity.NOTE, text)]
 
 
 def _committed_keys(kill: FaultTimes, members: Sequence[RecordedProgram], since_ns: int) -> set[str]:

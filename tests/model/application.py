@@ -41,6 +41,7 @@ class Shop:
     sole_nodes: tuple[int, ...] = ()  # or else: the one broker of the consumer, and that of the producer
     flaw: str = ""  # of the programs
     commit_s: float = 5.0  # the interval of the consumer's timer, if it has one
+    has_fixed_rate: bool = False  # a pause does not shift the later commits of a thread's timer
     rate: float | None = None  # of the producer, if it is not that of the scenario
 
     def key_of(self, value):
@@ -137,8 +138,10 @@ class Programs:
         to_commit = []
 
         async def commit():
+            began_s = self.broker.now
             while not stop.is_set():
-                await asyncio.sleep(self._shop.commit_s)
+                late_s = (self.broker.now - began_s + 1e-6) % self._shop.commit_s if self._shop.has_fixed_rate else 0
+                await asyncio.sleep(self._shop.commit_s - late_s + 1e-5)
                 while to_commit:
                     consumer.acknowledge(to_commit.pop())
 

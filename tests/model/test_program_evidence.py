@@ -8,6 +8,7 @@ from click.testing import CliRunner
 
 from checkers.history.builder import load_history
 from checkers.history.meta import PROGRAM_FINDING, PROGRAM_HANDLING
+from checkers.programs.result import MISSED_TIMER
 from checkers.results.verdict import Severity
 from lab.assessment.program_result import ProgramResult
 from lab.cluster_server.trial import Application, checked_trial
@@ -103,12 +104,40 @@ def test_a_later_kill_follows_a_commit_at_another_place_in_the_batch(tmp_path, c
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("commit_s", [1, 5, 10])
+@pytest.mark.parametrize(
+    ("commit_s", "has_fixed_rate", "rate"),
+    [(1, False, None), (2.5, False, 4), (3.37, False, 4), (5, False, None), (60, False, 1), (1, True, 4), (5, True, 4)],
+)
 @pytest.mark.parametrize(
     ("flaw", "result"), [(THREAD_COMMITS_RECEIVED, ProgramResult.LOSS), (THREAD_COMMITS_HANDLED, ProgramResult.NO_LOSS)]
 )
-def test_the_last_kill_follows_a_commit_within_a_message(tmp_path, flaw, result, commit_s):
-    assert_kills_give(result, tmp_path, flaw, {"commit_s": commit_s})
+def test_the_last_kill_follows_a_commit_within_a_message(tmp_path, flaw, result, commit_s, has_fixed_rate, rate):
+    shop_fields = {"commit_s": commit_s, "has_fixed_rate": has_fixed_rate, "rate": rate}
+    assert not missed_timer_notes(assert_kills_give(result, tmp_path, flaw, shop_fields)[1])
+
+
+@pytest.mark.slow
+def test_the_last_kill_meets_a_timer_that_fires_more_often_than_messages_come(tmp_path):
+    assert_kills_give(ProgramResult.LOSS, tmp_path, THREAD_COMMITS_RECEIVED, {"commit_s": 0.25, "rate": 1})
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("shop_fields", "behaviour"),
+    [
+        ({"commit_s": 5, "rate": 4}, {"busy_share": 0.02}),  # 2 ms of work
+        ({"commit_s": 5, "rate": 4}, {"has_pending_method": False}),
+        ({"commit_s": 0.25, "rate": 10, "has_fixed_rate": True}, {}),
+    ],
+)
+def test_a_pass_says_that_no_kill_has_met_the_timer(tmp_path, shop_fields, behaviour):
+    row, trial = assert_kills_give(ProgramResult.NO_LOSS, tmp_path, THREAD_COMMITS_HANDLED, shop_fields, **behaviour)
+    (note,) = missed_timer_notes(trial)
+    assert note in row.notes
+
+
+def missed_timer_notes(trial):
+    return [finding.text for finding in trial.findings if finding.kind == MISSED_TIMER]
 
 
 @pytest.mark.slow
@@ -124,13 +153,16 @@ def test_a_backlog_counts_every_key_of_the_producers_batches(tmp_path):
 
 
 def assert_kills_give(result, folder, flaw, shop_fields, **behaviour):
-    """The broker cannot tell what a consumer holds, and delivers nothing again while that consumer lives."""
+    """The broker cannot tell what a consumer holds, and delivers nothing again while that consumer lives. Returns the
+    programs' row, and their trial."""
     behaviour = {"names_partition": False, "batch": 1000, "redelivery_s": 1000.0} | behaviour
     scenario = replace(SOUND, behaviour=replace(SOUND.behaviour, **behaviour))
-    options = {"shop_fields": shop_fields, "resume_within": 2 * shop_fields["commit_s"] + 20.0}
+    trials = []
+    options = {"trials": trials, "shop_fields": shop_fields, "resume_within": 2 * shop_fields["commit_s"] + 20.0}
     assessment, missed = assessed_with(folder, ("kill-consumer",), flaw, scenario, **options)
     (row,) = assessment.rows
     assert (row.programs.result, row.programs.lost or 0) == (result, missed["kill-consumer"]), row.programs.reason
+    return row.programs, trials[0]
 
 
 @pytest.mark.slow

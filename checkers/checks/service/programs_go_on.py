@@ -234,6 +234,7 @@ CHECKER: Final = Checker(
         "weak-acknowledgement": "Note: a program was seen to risk a loss of messages, as with `acks=1`.",
         "restarted": "Note: a program exited, and `--restart` started it again.",
         "not-tried": "Note: the run could not expose a usual mistake, or provoke a loss that the settings allow.",
+        "missed-timer": "Note: `kill-consumer` met no commit of a timer in the middle of a message.",
         "unproven": "Undecided: a program failed, or a fault or a read is not proven.",
     },
     phrases={
@@ -252,6 +253,7 @@ CHECKER: Final = Checker(
         "weak-acknowledgement": "client setting that risks a loss",
         "restarted": "restart of a program",
         "not-tried": "mistake that the run could not expose",
+        "missed-timer": "commit by a timer that no kill met",
         "unproven": "failed program or unproven step",
     },
 )

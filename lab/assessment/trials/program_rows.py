@@ -7,7 +7,14 @@ from typing import Final
 import msgspec
 
 from checkers.programs.keys import keys_text
-from checkers.programs.result import RESTARTED, STANDBY_CONSUMER, UNPROVEN, WEAK_ACKNOWLEDGEMENT, ProgramFinding
+from checkers.programs.result import (
+    MISSED_TIMER,
+    RESTARTED,
+    STANDBY_CONSUMER,
+    UNPROVEN,
+    WEAK_ACKNOWLEDGEMENT,
+    ProgramFinding,
+)
 from checkers.results.risk import NOTHING_AT_RISK
 from checkers.results.verdict import Severity
 from checkers.text.formatting import listed, many
@@ -137,9 +144,8 @@ def _leaves_doubt(finding: ProgramFinding) -> bool:
 def _setup_notes(event: Event, trial: TrialResult, reasons: Sequence[str]) -> Iterator[str]:
     """Yield sentences about what the lab did to the user's programs beyond the event, and what it did not put at risk.
     Those that are among the `reasons` of the result are not repeated."""
-    remarks = (
-        finding.text for finding in trial.findings if finding.kind in (RESTARTED, NOTHING_AT_RISK, STANDBY_CONSUMER)
-    )
+    kinds = (RESTARTED, NOTHING_AT_RISK, STANDBY_CONSUMER, MISSED_TIMER)
+    remarks = (finding.text for finding in trial.findings if finding.kind in kinds)
     yield from (text for text in remarks if text not in reasons)
     if spared := [fault.spec for fault in trial.faults if fault.id in OF_SPARED_NODES]:
         yield f"A program used only a node that did not lead, so the lab went on with {listed(spared)}."

@@ -29,12 +29,22 @@ def backlog(count):
         (backlog(10), backlog(60), backlog(55), Commit.LIKELY),  # a delay may have ended instead
         (backlog(10), backlog(60), offsets(3, 4), Commit.LIKELY),
         (offsets(3, 4), offsets(3, 4), [], Commit.NONE),
+        (offsets(3), offsets(3), offsets(), Commit.LIKELY),  # these brokers list only queues with pending messages
+        (offsets(), offsets(), offsets(7), Commit.NONE),
     ],
 )
 def test_only_an_advanced_position_that_stood_in_the_pause_is_a_certain_commit(
     at_pause, at_resumption, later, expected
 ):
-    assert CommitWatch(at_pause, at_resumption).commit(later) is expected
+    watch = CommitWatch(at_pause)
+    watch.end_pause(at_resumption)
+    assert watch.commit(later) is expected
+
+
+def test_each_commit_counts_once_also_across_a_missing_answer():
+    watch = CommitWatch(offsets(3))
+    seen = [watch.commit(groups) for groups in (offsets(5), offsets(5), [], offsets(5), [], offsets(6))]
+    assert seen == [Commit.CERTAIN, Commit.NONE, Commit.NONE, Commit.NONE, Commit.NONE, Commit.CERTAIN]
 
 
 @pytest.mark.parametrize(("lines", "steps"), [(0, [2]), (5, [2, 2, 2]), (40, [2, 2, 4, 8, 16, 8])])

@@ -1,0 +1,121 @@
+"""Lets a frozen consumer work in short steps, and asks the brokers for the state of its group after each.
+
+The lines that the consumer prints show where it is in its work.
+"""
+
+import asyncio
+import contextlib
+from collections.abc import Sequence
+from typing import Final
+
+from checkers.programs.observations import GroupState
+from lab.infrastructure import NodeSpec
+from lab.programs.pending_messages import pending_answer
+from lab.run.cluster.testcluster import TestCluster
+from nemesis.world import LeverError, NodeState, World
+
+POLL_S: Final = 0.001
+COUNT_POLL_S: Final = 0.05
+LINE_S: Final = 10.0
+"""So long a step waits for a line."""
+PAUSE_S: Final = 5.0
+"""The length of a pause between two steps. The clients of Kafka and RocketMQ commit so often by default."""
+BACKLOG_KEYS: Final = 6
+"""So many keys must join each consumer's backlog, so that some are still unfinished when the kill follows a commit."""
+BACKLOG_S: Final = 8.0
+"""The producer has so long to send them. A longer pause would end the session of many consumers."""
+PRODUCER_AND_CONSUMER: Final = 2
+EARLY_PHASE: Final = 0.4
+"""After this share of its usual time a message has begun, and is not yet finished."""
+
+
+def output_size(spec: NodeSpec) -> int:
+    """Return how many bytes a program has printed."""
+    return (spec.folder / "stderr").stat().st_size
+
+
+class FrozenConsumer:
+    """A consumer that an earlier fault has frozen. ``programs`` is the number of all producers and consumers.
+
+    If the program ends, its steps do nothing, and the kill reports that.
+    """
+
+    def __init__(self, name: str, cluster: TestCluster, world: World, programs: int) -> None:
+        self._name = name
+        self._cluster = cluster
+        self._supervisor = cluster.supervisor
+        self._world = world
+        self._programs = programs
+        self.is_alone = programs <= PRODUCER_AND_CONSUMER
+        self.frozen_ns = 0  # when it was last frozen
+        self.groups: Sequence[GroupState] = ()  # their state since then
+        self.message_s = 0.0  # how long a message has taken it
+
+    def now_s(self) -> float:
+        """Return the time of the lab's clock."""
+        return self._world.now_ns() / 1e9
+
+    def printed_size(self) -> int:
+        """Return a number that grows with each line of the consumer."""
+        return output_size(self._supervisor.spec(self._name))
+
+    async def ask_groups(self) -> Sequence[GroupState]:
+        """Ask the brokers for the state of the topic's consumer groups; none if they cannot tell."""
+        answer = await pending_answer(self._cluster, self._cluster.roles.topic)
+        return answer.groups or ()
+
+    async def await_backlog(self) -> bool:
+        """Keep the consumer frozen until `BACKLOG_KEYS` more wait for it, and return whether they do. It then fetches
+        them as one batch."""
+        sends = self._world.sends.watch(()) if self._world.sends else None
+        deadline_s = self.now_s() + BACKLOG_S
+        while sends and sends().messages < max(1, self._programs - 1) * BACKLOG_KEYS:
+            if self.now_s() >= deadline_s:
+                return False
+            await asyncio.sleep(COUNT_POLL_S)
+        return True
+
+    async def resume(self) -> None:
+        """Let the consumer run until `freeze`."""
+        if self._supervisor.state(self._name) is NodeState.PAUSED:
+            with contextlib.suppress(LeverError):
+                await self._supervisor.resume(self._name)
+
+    async def freeze(self) -> None:
+        """Freeze the consumer, and ask for the groups' state. Some brokers take its messages back once it is dead."""
+        self.frozen_ns = self._world.now_ns()
+        with contextlib.suppress(LeverError):
+            await self._supervisor.pause(self._name)
+        self.groups = await self.ask_groups()
+
+    async def work(self, lines: int, phase: float = EARLY_PHASE) -> bool:
+        """Let the consumer print so many ``lines``, and freeze it when the share ``phase`` of its next message is
+        probably done. Return False if it is silent.
+
+        The time that it needs for the last line shows how long one message takes. The first line after a pause comes
+        early, and does not show it.
+        """
+        size = self.printed_size()
+        await self.resume()
+        has_printed = True
+        for _ in range(lines):
+            previous_s = self.now_s()
+            if (grown := await self._await_line(size)) == size:
+                has_printed = False
+                break
+            size = grown
+        if has_printed:
+            if lines > 1:
+                self.message_s = self.now_s() - previous_s
+            await asyncio.sleep(phase * self.message_s)
+        await self.freeze()
+        return has_printed
+
+    async def _await_line(self, size: int) -> int:
+        """Wait until the consumer's output has more than ``size`` bytes, for `LINE_S` at most, and return its size
+        then."""
+        deadline_s = self.now_s() + LINE_S
+        while True:
+            if (grown := self.printed_size()) != size or self.now_s() >= deadline_s:
+                return grown
+            await asyncio.sleep(POLL_S)
