@@ -153,13 +153,13 @@ def missed_timer_notes(kills: Sequence[KillAtWork]) -> list[ProgramFinding]:
     if missed is None:
         return []
     text = "Not tried: a kill just after a timer has committed the message in work, as librdkafka's does by default. "
-    if missed.at_kill:
+    if any(group.ranges is not None for group in missed.at_kill):
         text += (
             "The lab found no such timer. If the consumer has one, test it with an interval of whole seconds up to "
             "60, and with at least 10 ms of work on each message."
         )
     else:
-        text += "The lab could not see the commits; a system file shows them with the method `pending`."
+        text += "The lab could not see the committed positions, which a system file gives with `pending`."
     return [ProgramFinding(MISSED_TIMER, Severity.NOTE, text)]
 
 

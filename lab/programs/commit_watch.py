@@ -34,6 +34,13 @@ class CommitWatch:
         own = {commit for queue, commit in self._advanced_queues(groups).items() if queue not in self._of_others}
         return next((commit for commit in (Commit.CERTAIN, Commit.LIKELY) if commit in own), Commit.NONE)
 
+    def positions_since(self, groups: Sequence[GroupState]) -> int:
+        """Return by how many positions the consumer's commits have advanced from an earlier state to the last one."""
+        earlier = _progress(groups)
+        later = _progress(self._groups)
+        own = (earlier.keys() & later.keys()) - self._of_others
+        return sum(later[queue] - earlier[queue] for queue in own if queue[1] is not None)
+
     def _advanced_queues(self, groups: Sequence[GroupState]) -> dict[Queue, Commit]:
         """Return the queues that show a commit in the next state. An empty one means that the brokers have not
         answered, so the last state stays."""

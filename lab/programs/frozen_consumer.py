@@ -5,7 +5,9 @@ The lines that the consumer prints show where it is in its work.
 
 import asyncio
 import contextlib
+from collections import deque
 from collections.abc import Sequence
+from statistics import median_low
 from typing import Final
 
 from checkers.programs.observations import GroupState
@@ -24,6 +26,7 @@ BACKLOG_KEYS: Final = 6
 """So many keys must join each consumer's backlog, so that some are still unfinished when the kill follows a commit."""
 BACKLOG_S: Final = 8.0
 """The producer has so long to send them. A longer pause would end the session of many consumers."""
+TIMED_MESSAGES: Final = 9
 PRODUCER_AND_CONSUMER: Final = 2
 EARLY_PHASE: Final = 0.4
 """After this share of its usual time a message has begun, and is not yet finished."""
@@ -49,7 +52,13 @@ class FrozenConsumer:
         self.is_alone = programs <= PRODUCER_AND_CONSUMER
         self.frozen_ns = 0  # when it was last frozen
         self.groups: Sequence[GroupState] = ()  # their state since then
-        self.message_s = 0.0  # how long a message has taken it
+        self.lines = 0  # that it has printed in its steps
+        self._message_times_s: deque[float] = deque(maxlen=TIMED_MESSAGES)
+
+    @property
+    def message_s(self) -> float:
+        """How long one of its recent messages has usually taken; 0 before any was timed."""
+        return median_low(self._message_times_s or [0.0])
 
     def now_s(self) -> float:
         """Return the time of the lab's clock."""
@@ -92,24 +101,22 @@ class FrozenConsumer:
         """Let the consumer print so many ``lines``, and freeze it when the share ``phase`` of its next message is
         probably done. Return False if it is silent.
 
-        The time that it needs for the last line shows how long one message takes. The first line after a pause comes
-        early, and does not show it.
+        The time between two lines shows how long a message takes. The first line after a pause comes early.
         """
         size = self.printed_size()
         await self.resume()
-        has_printed = True
-        for _ in range(lines):
+        for line in range(lines):
             previous_s = self.now_s()
             if (grown := await self._await_line(size)) == size:
-                has_printed = False
-                break
+                await self.freeze()
+                return False
             size = grown
-        if has_printed:
-            if lines > 1:
-                self.message_s = self.now_s() - previous_s
-            await asyncio.sleep(phase * self.message_s)
+            self.lines += 1
+            if line:
+                self._message_times_s.append(self.now_s() - previous_s)
+        await asyncio.sleep(phase * self.message_s)
         await self.freeze()
-        return has_printed
+        return True
 
     async def _await_line(self, size: int) -> int:
         """Wait until the consumer's output has more than ``size`` bytes, for `LINE_S` at most, and return its size

@@ -26,8 +26,6 @@ PHASES: Final = (0.5, 0.9, 0.75, 0.95, 0.6, 0.85, 0.3, 0.98, 0.8, 0.0)
 printed after the work."""
 COMMIT_PAUSES: Final = 13
 """So many pauses outlast a commit interval of a minute."""
-SURE_INTERVAL_S: Final = 1.0
-"""A timer with a shorter interval fires so often that it can fit a wrong prediction by chance."""
 
 
 def work_steps(lines: int) -> Iterator[int]:
@@ -74,9 +72,7 @@ class KillAtWorkFault(ProgramFault):
             evidence[COMMIT_WAIT] = 0
         elif self._attempt < KILLS_AFTER_COMMITS - 1:
             since_ns = await self._await_commit(consumer, world, begun_ns)
-        elif timer := await TimerSearch(consumer).meet_commit():
-            evidence[MISSED_TIMER] = timer.interval_s < SURE_INTERVAL_S
-        else:
+        elif not await TimerSearch(consumer).meets_commit():
             await self._await_commit(consumer, world, begun_ns)
             evidence[MISSED_TIMER] = True
         done = await super().inject(world, fault_id)

@@ -8,11 +8,11 @@ that in later intervals, until two freezes that are less than a message apart ha
 
 import asyncio
 from enum import Enum, auto
-from typing import Final
+from typing import Final, NamedTuple
 
-from lab.programs.commit_timer import CommitTimer, Span, next_offset, possible_timers
+from lab.programs.commit_timer import CommitTimer, Span, possible_timers
 from lab.programs.commit_watch import Commit, CommitWatch
-from lab.programs.frozen_consumer import PAUSE_S, FrozenConsumer
+from lab.programs.frozen_consumer import BACKLOG_KEYS, PAUSE_S, FrozenConsumer
 
 LONGEST_INTERVAL_S: Final = 65.0
 SHORTEST_WORK_S: Final = 0.005
@@ -23,10 +23,22 @@ LONGEST_RUN_S: Final = 0.1
 """Before a freeze, the consumer runs for that share of a message, and at most so long."""
 STEP_SHARE: Final = 0.6
 """The commit must fall into this last part of the run. The first part lets the message begin."""
+ANSWER_S: Final = 0.1
+"""The answer to a commit takes up to so long, and some timers wait for it before they go on."""
 LONGEST_PAUSE_S: Final = 3.0
 """A consumer that loses its session would begin anew, with another timer."""
-FREEZES: Final = 10
+FREEZES: Final = 12
 """So many are tried for each possible timer."""
+CLOSE_FREEZES: Final = 2
+"""So many must follow the commit closely, unless the positions show that it came in the run and not at its start."""
+
+
+class Freeze(NamedTuple):
+    """What the lab has seen of the run before a freeze."""
+
+    follows_commit: bool
+    is_in_message: bool  # no message has ended in the last part of the run
+    has_all_lines: bool  # the commit has as many positions as there were lines, which one at the run's start has not
 
 
 class Outcome(Enum):
@@ -45,25 +57,24 @@ class TimerSearch:
         self._watch = CommitWatch(())
         self._committed_s = 0.0  # when the last commit was seen
 
-    async def meet_commit(self) -> CommitTimer | None:
-        """Leave the consumer frozen in a message during which it has committed, and return its timer; None if the
-        search has met no such commit."""
+    async def meets_commit(self) -> bool:
+        """Return whether the consumer is now frozen in a message during which it has committed."""
         consumer = self._consumer
-        await consumer.work(3)  # its first lines may have preceded the fetch of the backlog
-        if not consumer.groups or consumer.message_s < SHORTEST_WORK_S:
-            return None
+        await consumer.work(4)  # its first lines may have preceded the fetch of the backlog
+        if consumer.message_s < SHORTEST_WORK_S or all(group.ranges is None for group in consumer.groups):
+            return False
         self._watch = CommitWatch(consumer.groups)
         if not consumer.is_alone:
             await asyncio.sleep(PAUSE_S)  # in which the others commit
-            await self._work_after_pause()
+            await self._work_after_pause(0.0)
         if len(commits := await self._observe_two_commits()) < 2:
-            return None
+            return False
         for timer in possible_timers(*commits):
             if not await consumer.await_backlog():
                 break
             if (outcome := await self._search(timer)) is not Outcome.OTHER_TIMER:
-                return timer if outcome is Outcome.MET else None
-        return None
+                return outcome is Outcome.MET
+        return False
 
     async def _observe_two_commits(self) -> list[Span]:
         """Let the consumer run, and return when its next two commits have come; fewer if one takes too long."""
@@ -79,47 +90,76 @@ class TimerSearch:
                 commits.append(Span(earlier_question_s, self._committed_s))
             earlier_question_s = question_s
         await consumer.freeze()
-        self._note_commit()
+        await self._work_after_commit()
         return commits
 
     async def _search(self, timer: CommitTimer) -> Outcome:
         """Freeze the consumer once in each interval of a timer, ever closer to its commit."""
-        run_s = min(RUN_SHARE * self._consumer.message_s, LONGEST_RUN_S)
-        step_s = STEP_SHARE * run_s
         before_s = after_s = None
-        has_committed = True
+        run_share = RUN_SHARE
+        close_freezes = 0
+        freeze = None
         for _ in range(FREEZES):
-            if (offset_s := next_offset(before_s, after_s, step_s, timer.error_s)) is None:
+            run_s = min(run_share * self._consumer.message_s, LONGEST_RUN_S)
+            step_s = STEP_SHARE * run_s
+            if (offset_s := timer.next_offset(before_s, after_s, step_s)) is None:
                 return Outcome.OTHER_TIMER
-            fired_s, has_fired = await self._let_timer_fire(timer)
-            if not (has_committed or has_fired):  # no timer commits beside its work
+            await self._pause_until(timer.overdue_after(self._committed_s, self._consumer.now_s()))
+            earlier_lines = self._consumer.lines
+            has_fired = await self._work_after_pause(min(ANSWER_S, timer.interval_s / 5))
+            if freeze and not freeze.follows_commit and not has_fired:  # no timer commits beside its work
                 break
-            freeze_s = timer.due_after(fired_s) + offset_s
-            is_early = await self._pause_until(freeze_s - run_s)
-            is_one_message = await self._run_until(freeze_s, step_s)
-            has_committed = self._note_commit() or is_early
-            if not has_committed:
+            freeze = await self._freeze_at(timer.due_after(self._committed_s) + offset_s, run_s, earlier_lines)
+            if not freeze.follows_commit:
                 before_s = offset_s
-            elif is_one_message and not is_early and before_s is not None and offset_s <= before_s + step_s:
-                return Outcome.MET
-            else:
-                after_s = offset_s
+                continue
+            after_s = offset_s
+            if not freeze.is_in_message:
+                run_share *= RUN_SHARE
+            elif has_fired and before_s is not None and offset_s <= before_s + step_s:
+                close_freezes += 1
+                if freeze.has_all_lines or close_freezes == CLOSE_FREEZES:
+                    return Outcome.MET
+            await self._work_after_commit()
         return Outcome.GIVEN_UP
 
-    async def _let_timer_fire(self, timer: CommitTimer) -> tuple[float, bool]:
-        """Pause until the timer is overdue, and let the consumer finish a message. Return when the pause has ended,
-        and whether the consumer has committed."""
-        await self._pause_until(timer.overdue_after(self._committed_s, self._consumer.now_s()))
-        return await self._work_after_pause()
+    async def _freeze_at(self, freeze_s: float, run_s: float, earlier_lines: int) -> Freeze:
+        """Let the consumer run for ``run_s`` before a time. Its timer has last fired after ``earlier_lines``."""
+        consumer = self._consumer
+        earlier_groups = consumer.groups
+        if await self._pause_until(freeze_s - run_s):
+            return Freeze(follows_commit=True, is_in_message=False, has_all_lines=False)
+        first_size = consumer.printed_size()
+        await consumer.resume()
+        await self._sleep_until(freeze_s - STEP_SHARE * run_s)
+        size = consumer.printed_size()
+        await self._sleep_until(freeze_s)
+        await consumer.freeze()
+        follows_commit = self._note_commit()
+        lines = consumer.lines - earlier_lines + (size != first_size)
+        has_all_lines = self._watch.positions_since(earlier_groups) >= lines
+        return Freeze(follows_commit, consumer.printed_size() == size, has_all_lines)
 
-    async def _work_after_pause(self) -> tuple[float, bool]:
-        """Let the consumer finish a message. Return when it was resumed, and whether it has committed."""
-        self._watch.end_pause(await self._consumer.ask_groups())
-        resumed_s = self._consumer.now_s()
-        await self._consumer.work(1)
+    async def _work_after_pause(self, work_s: float) -> bool:
+        """Let the consumer finish a message, and more for about ``work_s`` if its backlog has enough. Return whether it
+        has committed. An overdue timer fires at once, even with nothing to commit."""
+        consumer = self._consumer
+        groups = await consumer.ask_groups()
+        if consumer.is_alone:
+            self._watch.commit(groups)  # the brokers may show its own commit late
+        else:
+            self._watch.end_pause(groups)
+        spare = min((group.unacknowledged for group in groups), default=0) - BACKLOG_KEYS
+        resumed_s = consumer.now_s()
+        await consumer.work(1 + max(0, min(spare, int(work_s / max(consumer.message_s, SHORTEST_WORK_S)))))
         has_committed = self._note_commit()
-        self._committed_s = resumed_s  # a timer with nothing to commit has fired, too
-        return resumed_s, has_committed
+        self._committed_s = resumed_s
+        return has_committed
+
+    async def _work_after_commit(self) -> None:
+        """Let the consumer get the answer to its commit, and finish a message for the next one."""
+        await self._consumer.work(1)
+        self._note_commit()
 
     async def _pause_until(self, end_s: float) -> bool:
         """Keep the consumer frozen, but for single messages that keep its session alive. Return whether it has
@@ -131,16 +171,6 @@ class TimerSearch:
             has_committed |= self._note_commit()
         await self._sleep_until(end_s)
         return has_committed
-
-    async def _run_until(self, freeze_s: float, step_s: float) -> bool:
-        """Let the consumer run until a time, and return whether it has printed nothing in the last ``step_s``."""
-        consumer = self._consumer
-        await consumer.resume()
-        await self._sleep_until(freeze_s - step_s)
-        size = consumer.printed_size()
-        await self._sleep_until(freeze_s)
-        await consumer.freeze()
-        return consumer.printed_size() == size
 
     def _note_commit(self) -> bool:
         """Return whether the state at the last freeze shows a new commit, and remember its time."""

@@ -81,8 +81,9 @@ def test_the_kill_of_a_consumer_is_repeated_until_it_has_met_a_message(tmp_path,
     ("flaw", "commit_s", "rate", "shows_commits", "result"),
     [
         *((COMMITS_FETCHED, commit_s, None, True, ProgramResult.LOSS) for commit_s in (5, 20, 60)),
-        *((COMMITS_HANDLED, commit_s, None, True, ProgramResult.NO_LOSS) for commit_s in (5, 20, 60)),
-        (COMMITS_FETCHED, 300, None, True, ProgramResult.UNDECIDED),
+        (COMMITS_HANDLED, 5, None, True, ProgramResult.NO_LOSS),
+        *((COMMITS_HANDLED, commit_s, 3, True, ProgramResult.NO_LOSS) for commit_s in (20, 60)),
+        (COMMITS_FETCHED, 300, 3, True, ProgramResult.UNDECIDED),
         (COMMITS_FETCHED, 5, 1, True, ProgramResult.LOSS),
         (COMMITS_HANDLED, 5, 1, True, ProgramResult.NO_LOSS),
         (COMMITS_HANDLED, 5, 0.25, True, ProgramResult.UNDECIDED),
@@ -127,7 +128,7 @@ def test_the_last_kill_meets_a_timer_that_fires_more_often_than_messages_come(tm
     [
         ({"commit_s": 5, "rate": 4}, {"busy_share": 0.02}),  # 2 ms of work
         ({"commit_s": 5, "rate": 4}, {"has_pending_method": False}),
-        ({"commit_s": 0.25, "rate": 10, "has_fixed_rate": True}, {}),
+        ({"commit_s": 3.37, "rate": 4, "has_fixed_rate": True}, {}),
     ],
 )
 def test_a_pass_says_that_no_kill_has_met_the_timer(tmp_path, shop_fields, behaviour):

@@ -2,16 +2,16 @@
 
 import pytest
 
-from lab.programs.commit_timer import CommitTimer, Span, next_offset, possible_timers
+from lab.programs.commit_timer import CommitTimer, Span, possible_timers
 
 
 @pytest.mark.parametrize(
     ("second_s", "interval_s"), [(15.04, 5), (12.46, 2.5), (10.27, 0.25), (13.37, 3.4), (70.03, 60)]
 )
 def test_the_interval_is_the_roundest_that_fits_both_commits(second_s, interval_s):
-    restarting, fixed, *shorter = possible_timers(Span(9.97, 10.03), Span(second_s - 0.03, second_s + 0.03))
+    restarting, fixed, *shorter, unrounded = possible_timers(Span(9.97, 10.03), Span(second_s - 0.03, second_s + 0.03))
     assert (restarting.interval_s, fixed.interval_s) == pytest.approx((interval_s, interval_s))
-    assert restarting.error_s >= abs(second_s - 10 - interval_s) + 0.059
+    assert (unrounded.interval_s, unrounded.early_s, unrounded.late_s) == pytest.approx((second_s - 10, 0.06, 0.06))
     assert (restarting.has_fixed_rate, fixed.has_fixed_rate) == (False, True)
     assert all(timer.interval_s < interval_s for timer in shorter)
 
@@ -29,11 +29,11 @@ def test_a_pause_ends_after_the_timer_is_due_and_away_from_a_fixed_rate(fired_s,
     assert CommitTimer(5, 10).overdue_after(fired_s, now_s) == pytest.approx(end_s)
 
 
-def offsets_until_met(commit_s, step_s=0.01, error_s=0.1):
+def offsets_until_met(timer, commit_s, step_s=0.01):
     """Return the offsets that the search tries, and whether the last is at most a step after the commit."""
     before_s = after_s = None
     tried = []
-    while (offset_s := next_offset(before_s, after_s, step_s, error_s)) is not None and len(tried) < 20:
+    while (offset_s := timer.next_offset(before_s, after_s, step_s)) is not None and len(tried) < 20:
         tried.append(offset_s)
         if offset_s < commit_s:
             before_s = offset_s
@@ -46,12 +46,17 @@ def offsets_until_met(commit_s, step_s=0.01, error_s=0.1):
 
 @pytest.mark.parametrize("commit_ms", range(-95, 100, 10))
 def test_the_search_meets_every_commit_within_the_error(commit_ms):
-    tried, is_met = offsets_until_met(commit_ms / 1000)
+    tried, is_met = offsets_until_met(CommitTimer(5, 10, 0.1, 0.1), commit_ms / 1000)
     assert is_met
-    assert len(tried) <= 8
+    assert len(tried) <= 9
 
 
-@pytest.mark.parametrize(("commit_s", "freezes", "is_met"), [(0, 2, True), (-0.5, 2, False), (0.5, 3, False)])
+@pytest.mark.parametrize(("commit_s", "freezes", "is_met"), [(0, 2, True), (0.01, 3, True), (-0.5, 1, False)])
 def test_an_exact_or_a_wrong_prediction_takes_few_freezes(commit_s, freezes, is_met):
-    tried, has_met = offsets_until_met(commit_s)
+    tried, has_met = offsets_until_met(CommitTimer(5, 10, late_s=0.1), commit_s)
     assert (len(tried), has_met) == (freezes, is_met)
+
+
+def test_the_search_ends_after_the_latest_time_of_its_timer():
+    tried, is_met = offsets_until_met(CommitTimer(5, 10, late_s=0.1), 0.5)
+    assert (is_met, tried[-2] < 0.1 <= tried[-1]) == (False, True)

@@ -47,6 +47,14 @@ def test_each_commit_counts_once_also_across_a_missing_answer():
     assert seen == [Commit.CERTAIN, Commit.NONE, Commit.NONE, Commit.NONE, Commit.NONE, Commit.CERTAIN]
 
 
+def test_only_the_consumers_own_queues_count_for_its_positions():
+    watch = CommitWatch(offsets(3, 4, 5))
+    watch.end_pause(offsets(3, 4, 9))
+    watch.commit(offsets(5, 5, 20))
+    assert watch.positions_since(offsets(3, 4, 9)) == 3
+    assert watch.positions_since(backlog(10)) == 0
+
+
 @pytest.mark.parametrize(("lines", "steps"), [(0, [2]), (5, [2, 2, 2]), (40, [2, 2, 4, 8, 16, 8])])
 def test_the_work_after_a_pause_begins_with_short_steps(lines, steps):
     assert list(work_steps(lines)) == steps
