@@ -22,17 +22,22 @@ def forecast_of(event: Event, claims: Claims) -> Forecast:
         return event.forecast(event, claims)
     promised = event.promised(claims)
     failures = frozenset(event.failures)
-    outlook = claims.outlook
     loss, extent, bound_s = (Loss.NONE, "", None) if promised.holds else _possible_loss(event, claims)
     service = _service(event, claims)
     if Failure.FROZEN in failures and claims.may_split:  # two leaders may remain if only one node notices the split
         service = max(service, Service.NEEDS_OPERATOR)
     forecast = Forecast(event.name, loss, service, extent, bound_s, promised.why)
-    if promised.holds and {Failure.LEADER_ALONE, Failure.DISK_LOST} <= failures and outlook.against_empty_leader:
+    if promised.holds and empty_leader_advice(event, claims):
         why = "The leader can become the only replica in sync. No other may then lead, even if it has every message."
         forecast = replace(forecast, loss=Loss.UNBOUNDED, service=Service.STOPS, extent=EMPTY_LEADER, why=why)
     forecast = replace(forecast, loses_only_deliveries=event.loses_only_deliveries(claims))
     return replace(forecast, failures=failures, gates_only_loss=event.gates_only_loss)
+
+
+def empty_leader_advice(event: Event, claims: Claims) -> str:
+    """Return what keeps a leader from leading again with an empty disk after an event; empty if it cannot do so."""
+    is_exposed = {Failure.LEADER_ALONE, Failure.DISK_LOST}.issubset(event.failures)
+    return claims.outlook.against_empty_leader if is_exposed else ""
 
 
 def with_findings(forecast: Forecast, findings: Sequence[Finding]) -> Forecast:

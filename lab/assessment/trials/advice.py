@@ -20,6 +20,7 @@ from lab.errors import PlanError
 from lab.events import Event
 from lab.events.claimed_advice import advice_for, all_remedies, fewest_promising, stops_sends, with_service
 from lab.events.exposures import unavoidable_loss
+from lab.events.forecasts import empty_leader_advice
 from lab.findings.forecast import Failure, Scope
 from lab.finished_runs.outcome import Outcome
 
@@ -244,6 +245,9 @@ class AdviceSearch:
             return Advice(text=f"Raise or remove {limits}. {_SIZE_OF_LIMIT} {self._failed_attempts_text()}".strip())
         if self.event.remedy is not None and not self._attempts:
             return Advice(text=f"Raise or remove the limit. {_SIZE_OF_LIMIT}")
+        if change := empty_leader_advice(self.event, self._baseline.claims):
+            text = f"A leader can lead again with an empty disk, so {change}. The lab has not tried that."
+            return Advice(text=f"{text} {self._failed_attempts_text()}".strip())
         return None
 
     def _advice_without_remedy(self) -> Advice:

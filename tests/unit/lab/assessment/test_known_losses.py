@@ -6,9 +6,12 @@ import pytest
 
 from checkers.results.summary import Cause
 from lab.assessment.cluster_variant import COMMON_LOAD, Variant
+from lab.assessment.trials.advice import AdviceSearch
 from lab.assessment.trials.candidate_result import candidate_result
 from lab.assessment.trials.candidate_runs import CandidateRuns, Gate
+from lab.events.catalogue import EVENTS
 from lab.events.exposures import exposures_of, unavoidable_loss
+from lab.finished_runs.outcome import Outcome
 from lab.plans.system_names import ENTRIES
 from lab.reference.chapter_tables import updated_chapters
 from lab.systems.config_parsing.configuration import Configuration
@@ -162,3 +165,12 @@ def test_a_defect_breaks_a_promise_only_if_the_settings_make_it(version, mode, s
 
 def test_the_tables_of_the_manual_are_up_to_date():
     assert [path.name for path, text in updated_chapters().items() if path.read_text() != text] == [], "make reference"
+
+
+@pytest.mark.parametrize(("version", "is_unavoidable"), [("3.9.1", False), ("4.1.0", True)])
+def test_a_loss_by_an_empty_leader_has_a_remedy_where_kafka_lacks_eligible_replicas(tmp_path, version, is_unavoidable):
+    tables = {"cluster": {"system": "kafka", "version": version}, "broker": {"min.insync.replicas": 2}}
+    runs = CandidateRuns(Configuration("conf", tables), "conf", COMMON_LOAD, tmp_path, Gate(), is_local=False)
+    event = next(event for event in EVENTS if event.name == "lag-then-lose-leader")
+    advice = AdviceSearch(event, runs.baseline, Outcome()).advice(describe=None)
+    assert (advice.is_unavoidable, "eligible.leader.replicas" in advice.text) == (is_unavoidable, not is_unavoidable)
