@@ -7,12 +7,14 @@ from tests.released.programs import typed
 from tests.simulated import SMALL, simulate
 from tests.unit.checkers.check_scripts import Script
 from tests.unit.checkers.programs.grouped_consumers import KEYS, TWO_GROUPS, failures, judged, member
+from tests.unit.checkers.test_unreached_slaves import DROPPED, IN_SYNC
 
 PAIR = {
     "cluster": {"mode": "master-slave"},
     "broker": {"flushDiskType": "SYNC_FLUSH"},
     "master": {"brokerRole": "SYNC_MASTER", "inSyncReplicas": 2},
 }
+TWO_PAIRS = PAIR | {"cluster": {"mode": "master-slave", "groups": 2}}
 BOUNDS = {"rto_s": 30, "consumer_rto_s": 40, "rpo_count": 0, "rpo_s": 0, "never_handled": 0, "repairs": 0}
 
 
@@ -45,8 +47,13 @@ TABLES_AND_FAULTS = {
     "a leader without its followers": ({}, [fault("pause:followers", 3, 4)]),
     "a pair whose master returns": (PAIR, [fault("kill:master", 3, 4)]),
     "producers that retry at another group": (
-        PAIR | {"cluster": {"mode": "master-slave", "groups": 2}} | load(routing="as-java"),
+        TWO_PAIRS | load(routing="as-java"),
         [fault("kill:broker-a-0", 3, 4)],
+    ),
+    "a group that serves while another is down": (TWO_PAIRS, [fault("kill:broker-a-0", 3, 10)]),
+    "weaker answers of one group within the bound": (
+        TWO_PAIRS | {"judge": {"bounds": {"rto_s": 10}}},
+        [fault("kill:broker-a-1", 3, 3)],
     ),
     "repeated pauses of a name server": (
         {"cluster": {"mode": "dledger", "namesrvs": 2}},
@@ -98,6 +105,17 @@ HISTORIES = {
     "a controller's master that refuses sends without its slaves": (
         f"{CONTROLLERS}; c0 sends a: SEND_OK at 0 ack=replicated; inject kill broker-a-1 broker-a-2; "
         "c0 sends x: failed; heal kill; c0 sends b: SEND_OK at 1 ack=replicated"
+    ),
+    "a block of a port that the log does not use": (
+        'run groups.broker-a.copies=2 claims={"periodic_copy":{"period_s":65,"log_port":10912}}; '
+        'inject block broker-a-0 broker-a-1 asked=brokers,port=10909 effects=["degrades-network"]; '
+        "c0 sends a: SEND_OK at 0 ack=replicated; heal block"
+    ),
+    "a master that goes on without a slave that it has dropped": (
+        CONTROLLERS.replace('"successor"', '"all_in_sync":true,"min_in_sync":2,"successor"')
+        + f"; status all epoch=1; {IN_SYNC}; inject partition broker-a-1 cut=broker-a-1|rest; {DROPPED}; "
+        "c0 sends a: SEND_OK at 0 ack=replicated; "
+        f"c1 reads from 0: a@0; wait 3 s; {DROPPED}; heal partition"
     ),
     "a failover that takes back only what nobody has read": (
         f"{CONTROLLERS}; c0 sends a: SEND_OK at 0; c1 sends x: unknown; c2 reads from 0: a@0; {FAILOVER}; "
