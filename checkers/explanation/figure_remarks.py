@@ -21,7 +21,7 @@ from checkers.results.latency_names import LAB_WAIT, LONG_WAIT_MS, quantile_ms
 from checkers.results.remarks import Figure, Remark, RemarkKind
 from checkers.results.summary import RecoveryState, outage_text, time_away
 from checkers.results.verdict import Verdict
-from checkers.text.formatting import joined
+from checkers.text.formatting import joined, many
 
 NO_FAILOVER: Final = Remark(
     RemarkKind.NO_FAILOVER, "No failover took place, so this does not show what one would lose."
@@ -167,8 +167,9 @@ def latency_conditions(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
     due_in_stalls = (meta.rate or 0) * sum(stall.settled_at - stall.begin for stall in stalls) / 1e9
     skipped = max(0, skipped_operations(facts.history) - round(due_in_stalls))
     if 0 < skipped <= (meta.rate or 0) * _total_downtime_s(facts, verdict.downtimes) and not shortfall_of(facts):
-        template = "An outage blocked the clients, so {}" + f"planned {meta.send_word}s were never made."
-        yield Remark(RemarkKind.HELD_CLIENTS, template.format(f"{skipped:,} "), (Figure.RATE,), template.format(""))
+        template = "An outage blocked the clients, so they never made {}."
+        text = template.format(many(skipped, f"planned {meta.send_word}"))
+        yield Remark(RemarkKind.HELD_CLIENTS, text, (Figure.RATE,), template.format(f"some planned {meta.send_word}s"))
     elif skipped or wait_ms >= LONG_WAIT_MS:
         template = "The lab {} " + f"{meta.send_word}s because its clients were busy; load.clients sets their number."
         text = template.format(f"skipped {skipped:,}" if skipped else "delayed")
