@@ -30,6 +30,8 @@ TIMED_MESSAGES: Final = 9
 PRODUCER_AND_CONSUMER: Final = 2
 EARLY_PHASE: Final = 0.4
 """After this share of its usual time a message has begun, and is not yet finished."""
+AFTER_LINE_S: Final = 0.01
+"""So soon after a line, a consumer has begun its next message, unless it waits between them."""
 
 
 def output_size(spec: NodeSpec) -> int:
@@ -53,6 +55,7 @@ class FrozenConsumer:
         self.frozen_ns = 0  # when it was last frozen
         self.groups: Sequence[GroupState] = ()  # their state since then
         self.lines = 0  # that it has printed in its steps
+        self.first_line_s = 0.0  # how long after the start of its last step the first of them came
         self._message_times_s: deque[float] = deque(maxlen=TIMED_MESSAGES)
 
     @property
@@ -97,9 +100,9 @@ class FrozenConsumer:
             await self._supervisor.pause(self._name)
         self.groups = await self.ask_groups()
 
-    async def work(self, lines: int, phase: float = EARLY_PHASE) -> bool:
+    async def work(self, lines: int, phase: float | None = None) -> bool:
         """Let the consumer print so many ``lines``, and freeze it when the share ``phase`` of its next message is
-        probably done. Return False if it is silent.
+        probably done. Without one, it is frozen soon after the last line. Return False if it is silent.
 
         The time between two lines shows how long a message takes. The first line after a pause comes early.
         """
@@ -114,7 +117,10 @@ class FrozenConsumer:
             self.lines += 1
             if line:
                 self._message_times_s.append(self.now_s() - previous_s)
-        await asyncio.sleep(phase * self.message_s)
+            else:
+                self.first_line_s = self.now_s() - previous_s
+        soon_s = min(EARLY_PHASE * self.message_s, AFTER_LINE_S)
+        await asyncio.sleep(soon_s if phase is None else phase * self.message_s)
         await self.freeze()
         return True
 

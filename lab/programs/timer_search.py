@@ -8,15 +8,17 @@ that in later intervals, until two freezes that are less than a message apart ha
 
 import asyncio
 from enum import Enum, auto
+from statistics import median_low
 from typing import Final, NamedTuple
 
 from lab.programs.commit_timer import CommitTimer, Span, possible_timers
 from lab.programs.commit_watch import Commit, CommitWatch
-from lab.programs.frozen_consumer import BACKLOG_KEYS, PAUSE_S, FrozenConsumer
+from lab.programs.frozen_consumer import AFTER_LINE_S, BACKLOG_KEYS, PAUSE_S, FrozenConsumer
 
 LONGEST_INTERVAL_S: Final = 65.0
 SHORTEST_WORK_S: Final = 0.005
 """The lab cannot time a freeze within a shorter message."""
+TIMED_PAUSES: Final = 3
 POLL_S: Final = 0.03
 RUN_SHARE: Final = 0.8
 LONGEST_RUN_S: Final = 0.1
@@ -37,7 +39,7 @@ class Freeze(NamedTuple):
     """What the lab has seen of the run before a freeze."""
 
     follows_commit: bool
-    is_in_message: bool  # no message has ended in the last part of the run
+    is_in_message: bool  # the consumer was at work on one message throughout the last part of the run
     has_all_lines: bool  # the commit has as many positions as there were lines, which one at the run's start has not
 
 
@@ -56,13 +58,15 @@ class TimerSearch:
         self._consumer = consumer
         self._watch = CommitWatch(())
         self._committed_s = 0.0  # when the last commit was seen
+        self._work_after_wait_s = 0.0  # how long a message takes, if the consumer waits between them
 
     async def meets_commit(self) -> bool:
         """Return whether the consumer is now frozen in a message during which it has committed."""
         consumer = self._consumer
-        await consumer.work(4)  # its first lines may have preceded the fetch of the backlog
+        await consumer.work(3)  # its first lines may have preceded the fetch of the backlog
         if consumer.message_s < SHORTEST_WORK_S or all(group.ranges is None for group in consumer.groups):
             return False
+        self._work_after_wait_s = await self._time_after_pauses()
         self._watch = CommitWatch(consumer.groups)
         if not consumer.is_alone:
             await asyncio.sleep(PAUSE_S)  # in which the others commit
@@ -75,6 +79,19 @@ class TimerSearch:
             if (outcome := await self._search(timer)) is not Outcome.OTHER_TIMER:
                 return outcome is Outcome.MET
         return False
+
+    async def _time_after_pauses(self) -> float:
+        """Return how long the consumer works after a pause until it prints a line; 0 if it does so at once.
+
+        A pause outlasts whatever the consumer waits for. If that is its work, the line comes at once, and the next
+        message begins. If it waits between messages, or computes, the work comes before the line.
+        """
+        times_s = []
+        for _ in range(TIMED_PAUSES):
+            await asyncio.sleep(min(self._consumer.message_s, LONGEST_PAUSE_S))
+            await self._consumer.work(1)
+            times_s.append(self._consumer.first_line_s)
+        return median_low(times_s) if min(times_s) >= SHORTEST_WORK_S else 0.0
 
     async def _observe_two_commits(self) -> list[Span]:
         """Let the consumer run, and return when its next two commits have come; fewer if one takes too long."""
@@ -100,7 +117,7 @@ class TimerSearch:
         close_freezes = 0
         freeze = None
         for _ in range(FREEZES):
-            run_s = min(run_share * self._consumer.message_s, LONGEST_RUN_S)
+            run_s = min(run_share * (self._work_after_wait_s or self._consumer.message_s), LONGEST_RUN_S)
             step_s = STEP_SHARE * run_s
             if (offset_s := timer.next_offset(before_s, after_s, step_s)) is None:
                 return Outcome.OTHER_TIMER
@@ -129,16 +146,19 @@ class TimerSearch:
         earlier_groups = consumer.groups
         if await self._pause_until(freeze_s - run_s):
             return Freeze(follows_commit=True, is_in_message=False, has_all_lines=False)
-        first_size = consumer.printed_size()
+        paused_s = consumer.now_s() - consumer.frozen_ns / 1e9
+        may_wait = 0 < self._work_after_wait_s < consumer.message_s - paused_s
+        size = first_size = consumer.printed_size()
         await consumer.resume()
-        await self._sleep_until(freeze_s - STEP_SHARE * run_s)
-        size = consumer.printed_size()
+        if not self._work_after_wait_s:  # the line of the previous message comes first
+            await asyncio.sleep(min((1 - STEP_SHARE) * run_s, AFTER_LINE_S))
+            size = consumer.printed_size()
         await self._sleep_until(freeze_s)
         await consumer.freeze()
         follows_commit = self._note_commit()
         lines = consumer.lines - earlier_lines + (size != first_size)
         has_all_lines = self._watch.positions_since(earlier_groups) >= lines
-        return Freeze(follows_commit, consumer.printed_size() == size, has_all_lines)
+        return Freeze(follows_commit, consumer.printed_size() == size and not may_wait, has_all_lines)
 
     async def _work_after_pause(self, work_s: float) -> bool:
         """Let the consumer finish a message, and more for about ``work_s`` if its backlog has enough. Return whether it
@@ -166,7 +186,7 @@ class TimerSearch:
         committed in those."""
         has_committed = False
         while (remaining_s := end_s - self._consumer.now_s()) > LONGEST_PAUSE_S:
-            await asyncio.sleep(min(LONGEST_PAUSE_S, remaining_s / 2))
+            await self._sleep_until(min(self._consumer.frozen_ns / 1e9 + LONGEST_PAUSE_S, end_s - remaining_s / 2))
             await self._consumer.work(1)
             has_committed |= self._note_commit()
         await self._sleep_until(end_s)

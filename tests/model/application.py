@@ -42,6 +42,7 @@ class Shop:
     flaw: str = ""  # of the programs
     commit_s: float = 5.0  # the interval of the consumer's timer, if it has one
     has_fixed_rate: bool = False  # a pause does not shift the later commits of a thread's timer
+    throttle_s: float = 0.0  # so long a consumer with such a thread waits after each message
     rate: float | None = None  # of the producer, if it is not that of the scenario
 
     def key_of(self, value):
@@ -155,6 +156,8 @@ class Programs:
                     self._bill(delivery.receipt[1].message, say)
                     if self._shop.flaw == THREAD_COMMITS_HANDLED:
                         to_commit.append(delivery)
+                    if self._shop.throttle_s:
+                        await asyncio.sleep(self._shop.throttle_s)
 
         await asyncio.gather(commit(), work())
 

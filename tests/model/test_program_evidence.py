@@ -118,6 +118,17 @@ def test_the_last_kill_follows_a_commit_within_a_message(tmp_path, flaw, result,
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(("work_s", "throttle_s"), [(0.01, 0.05), (0.03, 0.2), (0.3, 0.15)])
+@pytest.mark.parametrize(
+    ("flaw", "result"), [(THREAD_COMMITS_RECEIVED, ProgramResult.LOSS), (THREAD_COMMITS_HANDLED, ProgramResult.NO_LOSS)]
+)
+def test_the_last_kill_comes_in_the_work_and_not_in_a_wait_after_it(tmp_path, flaw, result, work_s, throttle_s):
+    shop_fields = {"commit_s": 5, "rate": 2, "throttle_s": throttle_s}
+    busy_share = work_s * SOUND.rate / SOUND.shape.consumers
+    assert not missed_timer_notes(assert_kills_give(result, tmp_path, flaw, shop_fields, busy_share=busy_share)[1])
+
+
+@pytest.mark.slow
 def test_the_last_kill_meets_a_timer_that_fires_more_often_than_messages_come(tmp_path):
     assert_kills_give(ProgramResult.LOSS, tmp_path, THREAD_COMMITS_RECEIVED, {"commit_s": 0.25, "rate": 1})
 
@@ -127,6 +138,7 @@ def test_the_last_kill_meets_a_timer_that_fires_more_often_than_messages_come(tm
     ("shop_fields", "behaviour"),
     [
         ({"commit_s": 5, "rate": 4}, {"busy_share": 0.02}),  # 2 ms of work
+        ({"commit_s": 1, "rate": 0.9, "throttle_s": 1.05}, {}),  # the wait lasts beyond the next commit
         ({"commit_s": 5, "rate": 4}, {"has_pending_method": False}),
         ({"commit_s": 3.37, "rate": 4, "has_fixed_rate": True}, {}),
     ],
