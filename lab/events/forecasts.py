@@ -27,7 +27,7 @@ def forecast_of(event: Event, claims: Claims) -> Forecast:
     if Failure.FROZEN in failures and claims.may_split:  # two leaders may remain if only one node notices the split
         service = max(service, Service.NEEDS_OPERATOR)
     forecast = Forecast(event.name, loss, service, extent, bound_s, promised.why)
-    if promised.holds and empty_leader_advice(event, claims):
+    if empty_leader_advice(event, claims):
         why = "The leader can become the only replica in sync. No other may then lead, even if it has every message."
         forecast = replace(forecast, loss=Loss.UNBOUNDED, service=Service.STOPS, extent=EMPTY_LEADER, why=why)
     forecast = replace(forecast, loses_only_deliveries=event.loses_only_deliveries(claims))
@@ -35,9 +35,10 @@ def forecast_of(event: Event, claims: Claims) -> Forecast:
 
 
 def empty_leader_advice(event: Event, claims: Claims) -> str:
-    """Return what keeps a leader from leading again with an empty disk after an event; empty if it cannot do so."""
+    """Return what keeps a leader from leading again with an empty disk after an event; empty if it cannot do so, or if
+    the claims allow a loss anyway."""
     is_exposed = {Failure.LEADER_ALONE, Failure.DISK_LOST}.issubset(event.failures)
-    return claims.outlook.against_empty_leader if is_exposed else ""
+    return claims.outlook.against_empty_leader if is_exposed and event.promised(claims).holds else ""
 
 
 def with_findings(forecast: Forecast, findings: Sequence[Finding]) -> Forecast:

@@ -245,9 +245,11 @@ class AdviceSearch:
             return Advice(text=f"Raise or remove {limits}. {_SIZE_OF_LIMIT} {self._failed_attempts_text()}".strip())
         if self.event.remedy is not None and not self._attempts:
             return Advice(text=f"Raise or remove the limit. {_SIZE_OF_LIMIT}")
-        if change := empty_leader_advice(self.event, self._baseline.claims):
+        tried = self._baseline.changed(self._attempts[-1].changes) if self._attempts else self._baseline
+        if change := empty_leader_advice(self.event, tried.claims):
             text = f"A leader can lead again with an empty disk, so {change}. The lab has not tried that."
-            return Advice(text=f"{text} {self._failed_attempts_text()}".strip())
+            failures = self._failed_attempts_text()
+            return Advice(text=f"{failures} {text}".strip(), failures=failures)
         return None
 
     def _advice_without_remedy(self) -> Advice:
