@@ -29,7 +29,7 @@ from checkers.programs.kills import (
     are_convincing,
     holding_evidence,
     idle_kills_finding,
-    missed_timer_notes,
+    timer_notes,
     uncommitted_findings,
 )
 from checkers.programs.observations import Flow, Groups, KillAtWork, TopicReading
@@ -162,7 +162,7 @@ class FlowJudgement:
         else:
             kills = self._recording.all(KillAtWork)
             doubts = uncommitted_findings(kills, self._faults, self._consumers, self._memberships)
-            findings += doubts or missed_timer_notes(kills)
+            findings += doubts or timer_notes(kills)
         return findings
 
     def _loss_notes(self) -> list[ProgramFinding]:

@@ -15,7 +15,7 @@ from checkers.programs.groups import group_of_victims, states_of
 from checkers.programs.keys import split_batch
 from checkers.programs.observations import GroupState, KillAtWork, Membership
 from checkers.programs.output import RecordedProgram
-from checkers.programs.result import MISSED_TIMER, ProgramFinding, doubt
+from checkers.programs.result import MET_TIMER, MISSED_TIMER, ProgramFinding, doubt
 from checkers.programs.risks import has_waiting, waits_of
 from checkers.results.risk import NOTHING_AT_RISK
 from checkers.results.verdict import Severity
@@ -144,19 +144,26 @@ def uncommitted_findings(
     return findings[:1]
 
 
-def missed_timer_notes(kills: Sequence[KillAtWork]) -> list[ProgramFinding]:
-    """Return a note if the lab has looked in vain for a commit in the middle of a message.
+def timer_notes(kills: Sequence[KillAtWork]) -> list[ProgramFinding]:
+    """Return a note on how far the kills show that no timer commits the message in work, if the lab has looked for one.
 
-    It is no doubt, since a consumer that commits only between its messages has none either.
+    It is never a doubt, since a consumer that commits only between its messages has no such commit to meet.
     """
-    missed = next((kill for kill in kills if kill.has_missed_timer), None)
-    if missed is None:
+    kill = next((kill for kill in kills if kill.has_met_timer is not None), None)
+    if kill is None:
         return []
+    if kill.has_met_timer:
+        text = (
+            "Not tried if the consumer waits between messages or logs other lines: a kill just after a timer has "
+            "committed the message in work. One kill followed a commit, but the lab takes the time before any line "
+            "for work."
+        )
+        return [ProgramFinding(MET_TIMER, Severity.NOTE, text)]
     text = "Not tried: a kill just after a timer has committed the message in work, as librdkafka's does by default. "
-    if any(group.ranges is not None for group in missed.at_kill):
+    if any(group.ranges is not None for group in kill.at_kill):
         text += (
-            "The lab found no such timer. If the consumer has one, test it with an interval of whole seconds up to "
-            "60, and with at least 10 ms of work on each message."
+            "The lab met no such commit. If the consumer has such a timer, test it with an interval of whole seconds "
+            "up to 60, at least 10 ms of work on each message, and no waits or other lines."
         )
     else:
         text += "The lab could not see the committed positions, which a system file gives with `pending`."

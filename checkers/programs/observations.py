@@ -245,13 +245,13 @@ class KillAtWork(Observation, frozen=True, kw_only=True):
 
     ``commit_wait_ns`` is the time before ``t_ns`` in which the consumer must have committed for the kill to count. It
     is None if the brokers have shown that commit, or tell what a consumer holds, and 0 if it never had a backlog.
-    With ``has_missed_timer``, the kill was to follow a commit in the middle of a message, and found none."""
+    ``has_met_timer`` says whether the kill has followed a commit between two lines; None if the lab looked for none."""
 
     fault: str
     at_kill: tuple[GroupState, ...] = ()
     at_restart: tuple[GroupState, ...] = ()
     commit_wait_ns: int | None = None
-    has_missed_timer: bool = False
+    has_met_timer: bool | None = None
 
 
 class Habits(Observation, frozen=True, kw_only=True):

@@ -45,7 +45,7 @@ from lab.programs.application_history import (
     with_other_client,
     with_proven_losses,
 )
-from lab.programs.fault_names import AT_KILL, AT_RESTART, COMMIT_WAIT, MISSED_TIMER
+from lab.programs.fault_names import AT_KILL, AT_RESTART, COMMIT_WAIT, MET_TIMER
 from lab.programs.program import Program
 from lab.recording.event import Event, encode_line
 from lab.recording.rundir import RunDir
@@ -254,7 +254,7 @@ def _kill_observation(fault: FaultTimes) -> KillAtWork:
         at_kill=_parse_group_states(fault.seen[AT_KILL]),
         at_restart=_parse_group_states(fault.seen.get(AT_RESTART, ())),
         commit_wait_ns=fault.seen.get(COMMIT_WAIT),
-        has_missed_timer=fault.seen.get(MISSED_TIMER, False),
+        has_met_timer=fault.seen.get(MET_TIMER),
     )
 
 

@@ -13,7 +13,7 @@ import msgspec
 
 from checkers.programs.kills import KILLS_AFTER_COMMITS, hides_held
 from lab.programs.commit_watch import Commit, CommitWatch
-from lab.programs.fault_names import AT_KILL, AT_RESTART, COMMIT_WAIT, MISSED_TIMER
+from lab.programs.fault_names import AT_KILL, AT_RESTART, COMMIT_WAIT, MET_TIMER
 from lab.programs.frozen_consumer import EARLY_PHASE, PAUSE_S, FrozenConsumer
 from lab.programs.program_faults import ProgramFault
 from lab.programs.timer_search import TimerSearch
@@ -72,9 +72,10 @@ class KillAtWorkFault(ProgramFault):
             evidence[COMMIT_WAIT] = 0
         elif self._attempt < KILLS_AFTER_COMMITS - 1:
             since_ns = await self._await_commit(consumer, world, begun_ns)
-        elif not await TimerSearch(consumer).meets_commit():
-            await self._await_commit(consumer, world, begun_ns)
-            evidence[MISSED_TIMER] = True
+        else:
+            evidence[MET_TIMER] = await TimerSearch(consumer).meets_commit()
+            if not evidence[MET_TIMER]:
+                await self._await_commit(consumer, world, begun_ns)
         done = await super().inject(world, fault_id)
         evidence[AT_KILL] = msgspec.to_builtins(list(consumer.groups))
         if since_ns is not None:

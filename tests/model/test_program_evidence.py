@@ -8,7 +8,7 @@ from click.testing import CliRunner
 
 from checkers.history.builder import load_history
 from checkers.history.meta import PROGRAM_FINDING, PROGRAM_HANDLING
-from checkers.programs.result import MISSED_TIMER
+from checkers.programs.result import MET_TIMER, MISSED_TIMER
 from checkers.results.verdict import Severity
 from lab.assessment.program_result import ProgramResult
 from lab.cluster_server.trial import Application, checked_trial
@@ -114,7 +114,8 @@ def test_a_later_kill_follows_a_commit_at_another_place_in_the_batch(tmp_path, c
 )
 def test_the_last_kill_follows_a_commit_within_a_message(tmp_path, flaw, result, commit_s, has_fixed_rate, rate):
     shop_fields = {"commit_s": commit_s, "has_fixed_rate": has_fixed_rate, "rate": rate}
-    assert not missed_timer_notes(assert_kills_give(result, tmp_path, flaw, shop_fields)[1])
+    notes = timer_notes(*assert_kills_give(result, tmp_path, flaw, shop_fields))
+    assert notes == [MET_TIMER] * (result is ProgramResult.NO_LOSS)
 
 
 @pytest.mark.slow
@@ -125,7 +126,8 @@ def test_the_last_kill_follows_a_commit_within_a_message(tmp_path, flaw, result,
 def test_the_last_kill_comes_in_the_work_and_not_in_a_wait_after_it(tmp_path, flaw, result, work_s, throttle_s):
     shop_fields = {"commit_s": 5, "rate": 2, "throttle_s": throttle_s}
     busy_share = work_s * SOUND.rate / SOUND.shape.consumers
-    assert not missed_timer_notes(assert_kills_give(result, tmp_path, flaw, shop_fields, busy_share=busy_share)[1])
+    notes = timer_notes(*assert_kills_give(result, tmp_path, flaw, shop_fields, busy_share=busy_share))
+    assert notes == [MET_TIMER] * (result is ProgramResult.NO_LOSS)
 
 
 @pytest.mark.slow
@@ -145,12 +147,12 @@ def test_the_last_kill_meets_a_timer_that_fires_more_often_than_messages_come(tm
 )
 def test_a_pass_says_that_no_kill_has_met_the_timer(tmp_path, shop_fields, behaviour):
     row, trial = assert_kills_give(ProgramResult.NO_LOSS, tmp_path, THREAD_COMMITS_HANDLED, shop_fields, **behaviour)
-    (note,) = missed_timer_notes(trial)
-    assert note in row.notes
+    assert timer_notes(row, trial) == [MISSED_TIMER]
 
 
-def missed_timer_notes(trial):
-    return [finding.text for finding in trial.findings if finding.kind == MISSED_TIMER]
+def timer_notes(row, trial):
+    """Return the kinds of the notes about a timer that the assessment shows."""
+    return [one.kind for one in trial.findings if one.kind in (MET_TIMER, MISSED_TIMER) and one.text in row.notes]
 
 
 @pytest.mark.slow
