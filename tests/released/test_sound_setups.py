@@ -7,7 +7,6 @@ from tests.released.programs import typed
 from tests.simulated import SMALL, simulate
 from tests.unit.checkers.check_scripts import Script
 from tests.unit.checkers.programs.grouped_consumers import KEYS, TWO_GROUPS, failures, judged, member
-from tests.unit.checkers.test_unreached_slaves import DROPPED, IN_SYNC
 
 PAIR = {
     "cluster": {"mode": "master-slave"},
@@ -100,6 +99,8 @@ CONTROLLERS = (
 )
 FAILOVER = "inject kill broker-a-0; c9 sends y: failed; heal kill"
 ONE_OUT_OF_SYNC = 'status all end=100 broker-a-2.end=5 broker-a-0.out_of_sync=["broker-a-2"]'
+IN_SYNC = 'status broker-a-0: SYNC_MASTER epoch=1 slaves=[{"peer":"10.0.0.2","connected":true}]'
+DROPPED = IN_SYNC.replace("true", 'false,"dropped":true')
 # The histories of set-ups that no simulation has, up to their final read.
 HISTORIES = {
     "a controller's master that refuses sends without its slaves": (
