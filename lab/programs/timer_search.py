@@ -28,9 +28,9 @@ STEP_SHARE: Final = 0.6
 ANSWER_S: Final = 0.1
 """The answer to a commit takes up to so long, and some timers wait for it before they go on."""
 LONGEST_PAUSE_S: Final = 3.0
-"""A consumer that loses its session would begin anew, with another timer."""
+"""A longer pause could end the consumer's session, after which its timer would begin anew."""
 FREEZES: Final = 12
-"""So many are tried for each possible timer."""
+"""The search freezes the consumer at most so often for each possible timer."""
 CLOSE_FREEZES: Final = 2
 """So many must follow the commit closely, unless the positions show that it came in the run and not at its start."""
 
@@ -141,7 +141,10 @@ class TimerSearch:
         return Outcome.GIVEN_UP
 
     async def _freeze_at(self, freeze_s: float, run_s: float, earlier_lines: int) -> Freeze:
-        """Let the consumer run for ``run_s`` before a time. Its timer has last fired after ``earlier_lines``."""
+        """Let the consumer run for ``run_s``, freeze it at ``freeze_s``, and return what that has shown.
+
+        ``earlier_lines`` is how many lines it had printed when its timer last fired.
+        """
         consumer = self._consumer
         earlier_groups = consumer.groups
         if await self._pause_until(freeze_s - run_s):
