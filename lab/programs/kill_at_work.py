@@ -13,8 +13,8 @@ import msgspec
 
 from checkers.programs.kills import KILLS_AFTER_COMMITS, hides_held
 from lab.programs.commit_watch import Commit, CommitWatch
+from lab.programs.consumer_steps import EARLY_PHASE, PAUSE_S, FrozenConsumer
 from lab.programs.fault_names import AT_KILL, AT_RESTART, COMMIT_WAIT, MET_TIMER
-from lab.programs.frozen_consumer import EARLY_PHASE, PAUSE_S, FrozenConsumer
 from lab.programs.program_faults import ProgramFault
 from lab.programs.timer_search import TimerSearch
 from lab.run.cluster.testcluster import TestCluster

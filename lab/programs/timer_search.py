@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 
 from lab.programs.commit_timer import CommitTimer, Span, possible_timers
 from lab.programs.commit_watch import Commit, CommitWatch
-from lab.programs.frozen_consumer import AFTER_LINE_S, BACKLOG_KEYS, PAUSE_S, FrozenConsumer
+from lab.programs.consumer_steps import AFTER_LINE_S, BACKLOG_KEYS, PAUSE_S, FrozenConsumer
 
 LONGEST_INTERVAL_S: Final = 65.0
 SHORTEST_WORK_S: Final = 0.005

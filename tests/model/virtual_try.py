@@ -97,7 +97,7 @@ class _Background:
             "lab.programs.consumer_start.connections_of": lambda pid: None,  # its pid is none of this machine
             "lab.programs.hosted_programs.peer_addresses": self._peer_addresses,
             "lab.cluster_server.background_process.wait_for_end": lambda pid: None,
-            "lab.programs.frozen_consumer.output_size": lambda spec: len(self._outputs[spec.name]._lines),
+            "lab.programs.consumer_steps.output_size": lambda spec: len(self._outputs[spec.name]._lines),
             "checkers.report.html.write_report": lambda *_, **__: None,
         }
 
