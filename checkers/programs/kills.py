@@ -154,16 +154,15 @@ def timer_notes(kills: Sequence[KillAtWork]) -> list[ProgramFinding]:
         return []
     if kill.has_met_timer:
         text = (
-            "Not tried if the consumer waits between messages or logs other lines: a kill just after a timer has "
-            "committed the message in work. One kill followed a commit, but the lab takes the time before any line "
-            "for work."
+            "Not tried if the consumer waits between messages: a kill just after a timer has committed the message in "
+            "work. One kill followed a commit, but the lab counts all time before a handled key as work."
         )
         return [ProgramFinding(MET_TIMER, Severity.NOTE, text)]
     text = "Not tried: a kill just after a timer has committed the message in work, as librdkafka's does by default. "
     if any(group.ranges is not None for group in kill.at_kill):
         text += (
             "The lab met no such commit. If the consumer has such a timer, test it with an interval of whole seconds "
-            "up to 60, at least 10 ms of work on each message, and no waits or other lines."
+            "up to 60, at least 10 ms of work on each message, and no waits between messages."
         )
     else:
         text += "The lab could not see the committed positions, which a system file gives with `pending`."

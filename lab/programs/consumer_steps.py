@@ -1,6 +1,6 @@
 """Lets a frozen consumer work in short steps, and asks the brokers for the state of its group after each.
 
-The lines that the consumer prints show where it is in its work.
+A line means one with handled keys. Those show where the consumer is in its work.
 """
 
 import asyncio
@@ -11,7 +11,7 @@ from statistics import median_low
 from typing import Final
 
 from checkers.programs.observations import GroupState
-from lab.infrastructure import NodeSpec
+from lab.programs.handled_lines import HandledLines
 from lab.programs.pending_messages import pending_answer
 from lab.run.cluster.testcluster import TestCluster
 from nemesis.world import LeverError, NodeState, World
@@ -34,19 +34,15 @@ AFTER_LINE_S: Final = 0.01
 """So soon after a line, a consumer has begun its next message, unless it waits between them."""
 
 
-def output_size(spec: NodeSpec) -> int:
-    """Return how many bytes a program has printed."""
-    return (spec.folder / "stderr").stat().st_size
-
-
 class FrozenConsumer:
     """A consumer that an earlier fault has frozen. ``programs`` is the number of all producers and consumers.
 
     If the program ends, its steps do nothing, and the kill reports that.
     """
 
-    def __init__(self, name: str, cluster: TestCluster, world: World, programs: int) -> None:
+    def __init__(self, name: str, output: HandledLines, cluster: TestCluster, world: World, programs: int) -> None:
         self._name = name
+        self.output = output
         self._cluster = cluster
         self._supervisor = cluster.supervisor
         self._world = world
@@ -66,10 +62,6 @@ class FrozenConsumer:
     def now_s(self) -> float:
         """Return the time of the lab's clock."""
         return self._world.now_ns() / 1e9
-
-    def printed_size(self) -> int:
-        """Return a number that grows with each line of the consumer."""
-        return output_size(self._supervisor.spec(self._name))
 
     async def ask_groups(self) -> Sequence[GroupState]:
         """Ask the brokers for the state of the topic's consumer groups; none if they cannot tell."""
@@ -106,14 +98,14 @@ class FrozenConsumer:
 
         The time between two lines shows how long a message takes. The first line after a pause comes early.
         """
-        size = self.printed_size()
+        printed = self.output.count()
         await self.resume()
         for line in range(lines):
             previous_s = self.now_s()
-            if (grown := await self._await_line(size)) == size:
+            if not await self._prints_more_than(printed):
                 await self.freeze()
                 return False
-            size = grown
+            printed = self.output.count()
             self.lines += 1
             if line:
                 self._message_times_s.append(self.now_s() - previous_s)
@@ -124,11 +116,11 @@ class FrozenConsumer:
         await self.freeze()
         return True
 
-    async def _await_line(self, size: int) -> int:
-        """Wait until the consumer's output has more than ``size`` bytes, for `LINE_S` at most, and return its size
-        then."""
+    async def _prints_more_than(self, lines: int) -> bool:
+        """Wait until the consumer has printed more than so many lines, and return False if that takes over `LINE_S`."""
         deadline_s = self.now_s() + LINE_S
-        while True:
-            if (grown := self.printed_size()) != size or self.now_s() >= deadline_s:
-                return grown
+        while self.output.count() == lines:
+            if self.now_s() >= deadline_s:
+                return False
             await asyncio.sleep(POLL_S)
+        return True

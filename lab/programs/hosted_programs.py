@@ -3,6 +3,7 @@ like nodes, so that none outlives the cluster."""
 
 import asyncio
 import contextlib
+import re
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Final
@@ -29,6 +30,7 @@ from nemesis.world import LeverError, NodeState
 RESTART_S: Final = 1.0
 """So long after its exit a supervised program is started again."""
 POLL_S: Final = 0.1
+ANY_LINE: Final = ".+"
 ALIVE: Final = (NodeState.RUNNING, NodeState.PAUSED)
 
 
@@ -37,7 +39,7 @@ class HostedPrograms:
 
     def __init__(self, cluster: TestCluster) -> None:
         self._cluster = cluster
-        self._known: dict[str, Supervision] = {}
+        self._known: dict[str, StartProgram] = {}
         self._supervising: list[asyncio.Task[None]] = []
         self._retired: set[str] = set()  # ended by the test, so that no healing starts them again
         self.connections = ProgramConnections(self._program_with_port)
@@ -66,8 +68,8 @@ class HostedPrograms:
         if self._cluster.system.abilities.habits is not None:
             self.connections.watch(host, self._cluster.hosts.fd(host))
         pid = await self._cluster.supervisor.spawn(spec)
-        self._known[name] = request.supervision
-        if self._known[name] is Supervision.EXITS:
+        self._known[name] = request
+        if request.supervision is Supervision.EXITS:
             self._supervising.append(asyncio.create_task(self._restart_after_exits(name)))
         return StartedProgram(pid, str(folder / "stderr"))
 
@@ -89,13 +91,14 @@ class HostedPrograms:
         running = supervisor.state(self._known_name(name)) in ALIVE
         exits = [ended for ended in supervisor.exits if ended.node == name]
         last = exits[-1] if exits and not running else None
-        is_held = self._known[name] is Supervision.FAULTS and last is not None and last.fault is not None
+        supervision = self._known[name].supervision
+        is_held = supervision is Supervision.FAULTS and last is not None and last.fault is not None
         return ProgramState(
             running=running,
             pid=supervisor.pid(name),
             code=None if last is None else last.code,
             signal=None if last is None else last.signal,
-            returns=name not in self._retired and (is_held or self._known[name] is Supervision.EXITS),
+            returns=name not in self._retired and (is_held or supervision is Supervision.EXITS),
             ends=[ProcessEnd(ended.t_ns, ended.code, ended.signal, is_own=not ended.expected) for ended in exits],
         )
 
@@ -126,8 +129,8 @@ class HostedPrograms:
 
     def kill_at_work(self, name: str, attempt: int) -> KillAtWorkFault:
         """Return the kill of a frozen consumer, which is not injected yet. ``attempt`` counts such kills from 0."""
-        is_retired = self._retired.__contains__
-        return KillAtWorkFault(self._known_name(name), self._cluster, attempt, is_retired, len(self._known))
+        handled = re.compile(self._known[self._known_name(name)].handled or ANY_LINE)
+        return KillAtWorkFault(name, handled, self._cluster, attempt, self._retired.__contains__, len(self._known))
 
     def connected_brokers(self, name: str) -> list[str]:
         """Return the brokers to which a program is connected now."""

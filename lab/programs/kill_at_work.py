@@ -1,10 +1,11 @@
 """Kills a consumer while it works off a backlog, and asks the brokers what it held then.
 
 A fast consumer is done with a backlog in milliseconds, and a frozen one holds whatever a broker has sent to its socket.
-So the fault itself lets the consumer go on, and times the kill by the lines that it prints.
+So the fault itself lets the consumer go on, and times the kill by its lines with handled keys.
 """
 
 import asyncio
+import re
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from typing import Final
@@ -15,6 +16,7 @@ from checkers.programs.kills import KILLS_AFTER_COMMITS, hides_held
 from lab.programs.commit_watch import Commit, CommitWatch
 from lab.programs.consumer_steps import EARLY_PHASE, PAUSE_S, FrozenConsumer
 from lab.programs.fault_names import AT_KILL, AT_RESTART, COMMIT_WAIT, MET_TIMER
+from lab.programs.handled_lines import HandledLines
 from lab.programs.program_faults import ProgramFault
 from lab.programs.timer_search import TimerSearch
 from lab.run.cluster.testcluster import TestCluster
@@ -41,14 +43,21 @@ def work_steps(lines: int) -> Iterator[int]:
 class KillAtWorkFault(ProgramFault):
     """The kill of a consumer that an earlier fault has frozen. Its records have the state of the consumer groups.
 
-    ``programs`` is the number of all producers and consumers.
+    ``handled`` finds the keys in its output, and ``programs`` is the number of all producers and consumers.
     """
 
     def __init__(
-        self, name: str, cluster: TestCluster, attempt: int, is_retired: Callable[[str], bool], programs: int
+        self,
+        name: str,
+        handled: re.Pattern[str],
+        cluster: TestCluster,
+        attempt: int,
+        is_retired: Callable[[str], bool],
+        programs: int,
     ) -> None:
         super().__init__("kill", [name], cluster.supervisor, is_graceful=False, is_retired=is_retired)
         self._name = name
+        self._handled = handled
         self._cluster = cluster
         self._phase = PHASES[attempt % len(PHASES)]
         self._attempt = attempt
@@ -62,7 +71,7 @@ class KillAtWorkFault(ProgramFault):
         commit to count, since it is there for one in the middle of a message.
         """
         begun_ns = world.now_ns()
-        consumer = FrozenConsumer(self._name, self._cluster, world, self._programs)
+        consumer = self._consumer(world)
         evidence: dict[str, object] = {}
         since_ns = None
         if self._attempt >= KILLS_AFTER_COMMITS or not hides_held(await consumer.ask_groups()):
@@ -84,8 +93,12 @@ class KillAtWorkFault(ProgramFault):
 
     async def heal(self, world: World) -> Done:
         """Start the consumer again. The evidence has the state of the consumer groups just before that."""
-        groups = await FrozenConsumer(self._name, self._cluster, world, self._programs).ask_groups()
+        groups = await self._consumer(world).ask_groups()
         return replace(await super().heal(world), evidence={AT_RESTART: msgspec.to_builtins(list(groups))})
+
+    def _consumer(self, world: World) -> FrozenConsumer:
+        output = HandledLines(self._cluster.supervisor.spec(self._name).folder / "stderr", self._handled)
+        return FrozenConsumer(self._name, output, self._cluster, world, self._programs)
 
     async def _await_commit(self, consumer: FrozenConsumer, world: World, begun_ns: int) -> int | None:
         """Keep the consumer in its backlog until the brokers show a commit, and leave it frozen.

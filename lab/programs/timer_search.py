@@ -151,17 +151,17 @@ class TimerSearch:
             return Freeze(follows_commit=True, is_in_message=False, has_all_lines=False)
         paused_s = consumer.now_s() - consumer.frozen_ns / 1e9
         may_wait = 0 < self._work_after_wait_s < consumer.message_s - paused_s
-        size = first_size = consumer.printed_size()
+        printed = first_printed = consumer.output.count()
         await consumer.resume()
         if not self._work_after_wait_s:  # the line of the previous message comes first
             await asyncio.sleep(min((1 - STEP_SHARE) * run_s, AFTER_LINE_S))
-            size = consumer.printed_size()
+            printed = consumer.output.count()
         await self._sleep_until(freeze_s)
         await consumer.freeze()
         follows_commit = self._note_commit()
-        lines = consumer.lines - earlier_lines + (size != first_size)
+        lines = consumer.lines - earlier_lines + (printed != first_printed)
         has_all_lines = self._watch.positions_since(earlier_groups) >= lines
-        return Freeze(follows_commit, consumer.printed_size() == size and not may_wait, has_all_lines)
+        return Freeze(follows_commit, consumer.output.count() == printed and not may_wait, has_all_lines)
 
     async def _work_after_pause(self, work_s: float) -> bool:
         """Let the consumer finish a message, and more for about ``work_s`` if its backlog has enough. Return whether it

@@ -43,6 +43,7 @@ class Shop:
     commit_s: float = 5.0  # the interval of the consumer's timer, if it has one
     has_fixed_rate: bool = False  # a pause does not shift the later commits of a thread's timer
     throttle_s: float = 0.0  # so long a consumer with such a thread waits after each message
+    logs: bool = False  # such a consumer also prints a line before its work on each message
     rate: float | None = None  # of the producer, if it is not that of the scenario
 
     def key_of(self, value):
@@ -152,6 +153,8 @@ class Programs:
                     await asyncio.sleep(0.001)
                     if self._shop.flaw == THREAD_COMMITS_RECEIVED:
                         to_commit.append(delivery)
+                    if self._shop.logs:
+                        say("a message has come")
                     await asyncio.sleep(self._scenario.handling_s)
                     self._bill(delivery.receipt[1].message, say)
                     if self._shop.flaw == THREAD_COMMITS_HANDLED:

@@ -131,6 +131,18 @@ def test_the_last_kill_comes_in_the_work_and_not_in_a_wait_after_it(tmp_path, fl
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("throttle_s", [0.0, 0.2])
+@pytest.mark.parametrize(
+    ("flaw", "result"), [(THREAD_COMMITS_RECEIVED, ProgramResult.LOSS), (THREAD_COMMITS_HANDLED, ProgramResult.NO_LOSS)]
+)
+def test_lines_without_handled_keys_do_not_move_the_last_kill(tmp_path, flaw, result, throttle_s):
+    shop_fields = {"commit_s": 5, "rate": 2, "throttle_s": throttle_s, "logs": True}
+    busy_share = 0.03 * SOUND.rate / SOUND.shape.consumers
+    notes = timer_notes(*assert_kills_give(result, tmp_path, flaw, shop_fields, busy_share=busy_share))
+    assert notes == [MET_TIMER] * (result is ProgramResult.NO_LOSS)
+
+
+@pytest.mark.slow
 def test_the_last_kill_meets_a_timer_that_fires_more_often_than_messages_come(tmp_path):
     assert_kills_give(ProgramResult.LOSS, tmp_path, THREAD_COMMITS_RECEIVED, {"commit_s": 0.25, "rate": 1})
 

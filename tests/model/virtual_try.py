@@ -97,7 +97,8 @@ class _Background:
             "lab.programs.consumer_start.connections_of": lambda pid: None,  # its pid is none of this machine
             "lab.programs.hosted_programs.peer_addresses": self._peer_addresses,
             "lab.cluster_server.background_process.wait_for_end": lambda pid: None,
-            "lab.programs.consumer_steps.output_size": lambda spec: len(self._outputs[spec.name]._lines),
+            "lab.programs.handled_lines.end_of": lambda output: self._lines_after(output, 0)[1],
+            "lab.programs.handled_lines.lines_after": self._lines_after,
             "checkers.report.html.write_report": lambda *_, **__: None,
         }
 
@@ -114,6 +115,10 @@ class _Background:
         for name, number in zip(self._outputs, self._shop.sole_nodes, strict=False):
             connected += [nodes[number]] * (self._infrastructure.processes.running_pids().get(name) == pid)
         return {self._infrastructure.hosts.address(node) for node in connected}
+
+    def _lines_after(self, output, position):
+        lines = self._outputs[output.parent.name]._lines
+        return lines[position:], len(lines)
 
     def _sleep(self, seconds):
         self._infrastructure.run(asyncio.sleep(max(seconds, SHORTEST_SLEEP_S)))
