@@ -35,6 +35,8 @@ from tests.model.virtual_run import write_system_file
 from tests.model.virtual_try import model_trial
 
 BUSY = replace(SOUND, behaviour=replace(SOUND.behaviour, busy_share=0.8, names_partition=True))
+LIKE_KAFKA = {"names_partition": False, "batch": 1000, "redelivery_s": 1000.0}
+"""The broker cannot tell what a consumer holds, and delivers nothing again while that consumer lives."""
 
 
 def kills_of(trial):
@@ -143,6 +145,22 @@ def test_lines_without_handled_keys_do_not_move_the_last_kill(tmp_path, flaw, re
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(
+    ("flaw", "result", "skipped"),
+    [(THREAD_COMMITS_RECEIVED, ProgramResult.STUCK, 1), (THREAD_COMMITS_HANDLED, ProgramResult.NO_LOSS, 0)],
+)
+def test_the_last_kill_meets_the_timer_of_a_consumer_that_has_a_standby(tmp_path, flaw, result, skipped):
+    """The skipped key is no proven loss, since the pattern may have missed the lines of the standby."""
+    scenario = replace(SOUND, behaviour=replace(SOUND.behaviour, **LIKE_KAFKA))
+    trials = []
+    options = {"consumer": ("true consume", "true assist"), "shop_fields": {"rate": 4}, "resume_within": 30.0}
+    assessment, missed = assessed_with(tmp_path, ("kill-consumer",), flaw, scenario, trials=trials, **options)
+    (row,) = assessment.rows
+    assert (row.programs.result, missed["kill-consumer"]) == (result, skipped), row.programs.reason
+    assert skipped or timer_notes(row.programs, trials[0]) == [MET_TIMER]
+
+
+@pytest.mark.slow
 def test_the_last_kill_meets_a_timer_that_fires_more_often_than_messages_come(tmp_path):
     assert_kills_give(ProgramResult.LOSS, tmp_path, THREAD_COMMITS_RECEIVED, {"commit_s": 0.25, "rate": 1})
 
@@ -180,10 +198,8 @@ def test_a_backlog_counts_every_key_of_the_producers_batches(tmp_path):
 
 
 def assert_kills_give(result, folder, flaw, shop_fields, **behaviour):
-    """The broker cannot tell what a consumer holds, and delivers nothing again while that consumer lives. Returns the
-    programs' row, and their trial."""
-    behaviour = {"names_partition": False, "batch": 1000, "redelivery_s": 1000.0} | behaviour
-    scenario = replace(SOUND, behaviour=replace(SOUND.behaviour, **behaviour))
+    """Return the programs' row, and their trial."""
+    scenario = replace(SOUND, behaviour=replace(SOUND.behaviour, **LIKE_KAFKA | behaviour))
     trials = []
     options = {"trials": trials, "shop_fields": shop_fields, "resume_within": 2 * shop_fields["commit_s"] + 20.0}
     assessment, missed = assessed_with(folder, ("kill-consumer",), flaw, scenario, **options)
