@@ -52,7 +52,6 @@ class Spawner:
         `acknowledged` and `handled` are patterns that find the keys of sent and consumed messages in its output.
         """
         request = self._start_request(launch, self._environment(launch))
-        request.handled = handled
         self._experiment.note_unplanned(f"it ran the program {request.name}")
         if topic is not None:
             self._recording.named_topics[request.name] = topic

@@ -57,7 +57,7 @@ class StartProgram(Request[StartedProgram], tag="start"):
     cwd: str
     supervision: Supervision = Supervision.NONE
     step: CommandStep | None = None  # set for an operator's command, which may also run on the host of a node
-    handled: str | None = None  # set for a consumer: the pattern of the keys in its output
+    handled: tuple[str, int] | None = None  # set for a consumer: the pattern of the keys in its output, and its flags
 
 
 class ProcessEnd(Struct):

@@ -30,7 +30,7 @@ from nemesis.world import LeverError, NodeState
 RESTART_S: Final = 1.0
 """So long after its exit a supervised program is started again."""
 POLL_S: Final = 0.1
-ANY_LINE: Final = ".+"
+ANY_LINE: Final = (".+", re.NOFLAG)
 ALIVE: Final = (NodeState.RUNNING, NodeState.PAUSED)
 
 
@@ -129,7 +129,7 @@ class HostedPrograms:
 
     def kill_at_work(self, name: str, attempt: int) -> KillAtWorkFault:
         """Return the kill of a frozen consumer, which is not injected yet. ``attempt`` counts such kills from 0."""
-        handled = re.compile(self._known[self._known_name(name)].handled or ANY_LINE)
+        handled = re.compile(*self._known[self._known_name(name)].handled or ANY_LINE)
         return KillAtWorkFault(name, handled, self._cluster, attempt, self._retired.__contains__, len(self._known))
 
     def connected_brokers(self, name: str) -> list[str]:

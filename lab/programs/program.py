@@ -45,6 +45,8 @@ class Program:
         """Whether it was started with a pattern for the keys that it has handled."""
         self.is_producer = acknowledged is not None
         request = command if isinstance(command, StartProgram) else StartProgram(name, **command)
+        if self.is_consumer and (pattern := self._handled.pattern):
+            request.handled = (pattern.pattern, pattern.flags)
         answer = ask(folder, request)
         self.name = name
         self.host = request.host

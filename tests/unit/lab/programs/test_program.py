@@ -48,6 +48,13 @@ def start(monkeypatch, tmp_path):
         process.stdin.close()
 
 
+@pytest.mark.parametrize("handled", [r"(?i)billed (\d)", re.compile(r"billed (\d)", re.IGNORECASE)])
+def test_the_cluster_gets_the_pattern_of_handled_keys_with_its_flags(start, tmp_path, handled):
+    request = StartProgram("service", ["print('BILLED 1')"], "client-1", {}, "/")
+    assert Program(RunDir(tmp_path), "service", request, None, handled).wait() == 0
+    assert re.compile(*request.handled).findall("BILLED 1") == ["1"]
+
+
 def test_lines_are_found_one_after_the_other(start):
     """Lines that were printed before the call count, too. If the program ends without the line, the error has its last
     output."""
