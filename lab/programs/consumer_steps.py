@@ -20,6 +20,10 @@ POLL_S: Final = 0.001
 COUNT_POLL_S: Final = 0.05
 LINE_S: Final = 10.0
 """So long a step waits for a line."""
+RARE_LINES_S: Final = 2.0
+"""Lines so far apart in a backlog come from long work, or from a consumer that collects its messages in a buffer."""
+LONGEST_INTERVAL_S: Final = 65.0
+"""So long the lab waits for a commit, or for the next of such lines."""
 PAUSE_S: Final = 5.0
 """The length of a pause between two steps. The clients of Kafka and RocketMQ commit so often by default."""
 BACKLOG_KEYS: Final = 6
@@ -52,12 +56,18 @@ class FrozenConsumer:
         self.groups: Sequence[GroupState] = ()  # their state since then
         self.lines = 0  # that it has printed in its steps
         self.first_line_s = 0.0  # how long after the start of its last step the first of them came
+        self._was_silent = False
         self._message_times_s: deque[float] = deque(maxlen=TIMED_MESSAGES)
 
     @property
     def message_s(self) -> float:
         """How long one of its recent messages has usually taken; 0 before any was timed."""
         return median_low(self._message_times_s or [0.0])
+
+    @property
+    def prints_rarely(self) -> bool:
+        """Whether its steps so far have shown long times without a line."""
+        return self._was_silent or self.message_s >= RARE_LINES_S
 
     def now_s(self) -> float:
         """Return the time of the lab's clock."""
@@ -92,9 +102,10 @@ class FrozenConsumer:
             await self._supervisor.pause(self._name)
         self.groups = await self.ask_groups()
 
-    async def work(self, lines: int, phase: float | None = None) -> bool:
+    async def work(self, lines: int, phase: float | None = None, line_s: float = LINE_S) -> bool:
         """Let the consumer print so many ``lines``, and freeze it when the share ``phase`` of its next message is
-        probably done. Without one, it is frozen soon after the last line. Return False if it is silent.
+        probably done. Without one, it is frozen soon after the last line. Return False if it is silent
+        for ``line_s``.
 
         The time between two lines shows how long a message takes. The first line after a pause comes early.
         """
@@ -102,7 +113,8 @@ class FrozenConsumer:
         await self.resume()
         for line in range(lines):
             previous_s = self.now_s()
-            if not await self._prints_more_than(printed):
+            if not await self._prints_more_than(printed, line_s):
+                self._was_silent = True
                 await self.freeze()
                 return False
             printed = self.output.count()
@@ -116,9 +128,9 @@ class FrozenConsumer:
         await self.freeze()
         return True
 
-    async def _prints_more_than(self, lines: int) -> bool:
-        """Wait until the consumer has printed more than so many lines, and return False if that takes over `LINE_S`."""
-        deadline_s = self.now_s() + LINE_S
+    async def _prints_more_than(self, lines: int, timeout_s: float) -> bool:
+        """Wait until the consumer has printed more than so many lines, and return whether it has done so in time."""
+        deadline_s = self.now_s() + timeout_s
         while self.output.count() == lines:
             if self.now_s() >= deadline_s:
                 return False

@@ -14,7 +14,7 @@ import msgspec
 
 from checkers.programs.kills import KILLS_AFTER_COMMITS, hides_held
 from lab.programs.commit_watch import Commit, CommitWatch
-from lab.programs.consumer_steps import EARLY_PHASE, PAUSE_S, FrozenConsumer
+from lab.programs.consumer_steps import EARLY_PHASE, LONGEST_INTERVAL_S, PAUSE_S, FrozenConsumer
 from lab.programs.fault_names import AT_KILL, AT_RESTART, COMMIT_WAIT, MET_TIMER
 from lab.programs.handled_lines import HandledLines
 from lab.programs.program_faults import ProgramFault
@@ -76,6 +76,8 @@ class KillAtWorkFault(ProgramFault):
         since_ns = None
         if self._attempt >= KILLS_AFTER_COMMITS or not hides_held(await consumer.ask_groups()):
             await consumer.work(2, self._phase)
+            if self._attempt > KILLS_AFTER_COMMITS and consumer.prints_rarely and hides_held(consumer.groups):
+                await consumer.work(1, 0.0, LONGEST_INTERVAL_S)  # any later, and its timer has committed these keys
         elif not await consumer.await_backlog():
             await consumer.work(2, self._phase)
             evidence[COMMIT_WAIT] = 0

@@ -4,6 +4,7 @@ librdkafka's timer commits the message that is in work. A pause cannot show that
 what the work has waited for has happened, too. And the brokers answer too slowly to report a commit within a message.
 So the search measures the interval, and lets the consumer begin a message just before the timer is due. It repeats
 that in later intervals, until two freezes that are less than a message apart have come before and after the commit.
+If the consumer's lines are seconds apart, the brokers answer soon enough, and the search only watches them.
 """
 
 import asyncio
@@ -13,9 +14,15 @@ from typing import Final, NamedTuple
 
 from lab.programs.commit_timer import CommitTimer, Span, possible_timers
 from lab.programs.commit_watch import Commit, CommitWatch
-from lab.programs.consumer_steps import AFTER_LINE_S, BACKLOG_KEYS, PAUSE_S, FrozenConsumer
+from lab.programs.consumer_steps import (
+    AFTER_LINE_S,
+    BACKLOG_KEYS,
+    LONGEST_INTERVAL_S,
+    PAUSE_S,
+    RARE_LINES_S,
+    FrozenConsumer,
+)
 
-LONGEST_INTERVAL_S: Final = 65.0
 SHORTEST_WORK_S: Final = 0.005
 """The lab cannot time a freeze within a shorter message."""
 TIMED_PAUSES: Final = 3
@@ -64,12 +71,15 @@ class TimerSearch:
         """Return whether the consumer is now frozen in a message during which it has committed."""
         consumer = self._consumer
         await consumer.work(3)  # its first lines may have preceded the fetch of the backlog
-        if consumer.message_s < SHORTEST_WORK_S or all(group.ranges is None for group in consumer.groups):
+        if all(group.ranges is None for group in consumer.groups):
+            return False
+        if consumer.prints_rarely:
+            return await self._sees_commit_between_lines()
+        if consumer.message_s < SHORTEST_WORK_S:
             return False
         self._work_after_wait_s = await self._time_after_pauses()
-        self._watch = CommitWatch(consumer.groups)
+        await self._begin_watch()
         if not consumer.is_alone:
-            await asyncio.sleep(PAUSE_S)  # in which the others commit
             await self._work_after_pause(0.0)
         if len(commits := await self._observe_two_commits()) < 2:
             return False
@@ -78,6 +88,36 @@ class TimerSearch:
                 break
             if (outcome := await self._search(timer)) is not Outcome.OTHER_TIMER:
                 return outcome is Outcome.MET
+        return False
+
+    async def _begin_watch(self) -> None:
+        """Watch for commits from now on, and find out which queues are those of other consumers."""
+        self._watch = CommitWatch(self._consumer.groups)
+        if not self._consumer.is_alone:
+            await asyncio.sleep(PAUSE_S)  # in which the others commit
+            self._watch.end_pause(await self._consumer.ask_groups())
+
+    async def _sees_commit_between_lines(self) -> bool:
+        """Let the consumer run, and freeze it when it has committed long after a line and before the next one. Return
+        whether it has done so in time. A pause would make the flush of a buffer overdue, along with the timer."""
+        consumer = self._consumer
+        await self._begin_watch()
+        printed = consumer.output.count()
+        began_s = line_s = earlier_question_s = consumer.now_s()
+        await consumer.resume()
+        while (question_s := consumer.now_s()) < began_s + LONGEST_INTERVAL_S:
+            has_committed = self._watch.commit(await consumer.ask_groups()) is not Commit.NONE
+            if has_committed and earlier_question_s >= line_s + RARE_LINES_S / 2:
+                await consumer.freeze()
+                if consumer.output.count() == printed:
+                    return True
+                await consumer.resume()
+            if consumer.output.count() != printed:
+                printed = consumer.output.count()
+                line_s = consumer.now_s()
+            earlier_question_s = question_s
+            await asyncio.sleep(POLL_S)
+        await consumer.freeze()
         return False
 
     async def _time_after_pauses(self) -> float:

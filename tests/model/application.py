@@ -44,6 +44,7 @@ class Shop:
     has_fixed_rate: bool = False  # a pause does not shift the later commits of a thread's timer
     throttle_s: float = 0.0  # so long a consumer with such a thread waits after each message
     logs: bool = False  # such a consumer also prints a line before its work on each message
+    flush_s: float = 0.0  # if set, it collects the messages in a buffer instead, and handles them so often
     rate: float | None = None  # of the producer, if it is not that of the scenario
 
     def key_of(self, value):
@@ -162,7 +163,20 @@ class Programs:
                     if self._shop.throttle_s:
                         await asyncio.sleep(self._shop.throttle_s)
 
-        await asyncio.gather(commit(), work())
+        async def buffer_and_flush():
+            while not stop.is_set():
+                buffered = []
+                flush_at_s = self.broker.now + self._shop.flush_s
+                while self.broker.now < flush_at_s:
+                    received = await consumer.receive(3 * RETRY_S)
+                    buffered += received
+                    to_commit.extend(received if self._shop.flaw == THREAD_COMMITS_RECEIVED else ())
+                await asyncio.sleep(self._scenario.handling_s)
+                for delivery in buffered:
+                    self._bill(delivery.receipt[1].message, say)
+                to_commit.extend(buffered if self._shop.flaw == THREAD_COMMITS_HANDLED else ())
+
+        await asyncio.gather(commit(), buffer_and_flush() if self._shop.flush_s else work())
 
     async def _consume_batches(self, say, stop):
         consumer = await self._succeeding_consumer()

@@ -161,6 +161,16 @@ def test_the_last_kill_meets_the_timer_of_a_consumer_that_has_a_standby(tmp_path
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("flush_s", [5, 15])
+@pytest.mark.parametrize(
+    ("flaw", "result"), [(THREAD_COMMITS_RECEIVED, ProgramResult.LOSS), (THREAD_COMMITS_HANDLED, ProgramResult.NO_LOSS)]
+)
+def test_the_last_kill_follows_a_commit_between_two_flushes_of_a_buffer(tmp_path, flaw, result, flush_s):
+    notes = timer_notes(*assert_kills_give(result, tmp_path, flaw, {"commit_s": 5, "rate": 4, "flush_s": flush_s}))
+    assert notes == [MET_TIMER] * (result is ProgramResult.NO_LOSS)
+
+
+@pytest.mark.slow
 def test_the_last_kill_meets_a_timer_that_fires_more_often_than_messages_come(tmp_path):
     assert_kills_give(ProgramResult.LOSS, tmp_path, THREAD_COMMITS_RECEIVED, {"commit_s": 0.25, "rate": 1})
 
