@@ -154,8 +154,9 @@ def timer_notes(kills: Sequence[KillAtWork]) -> list[ProgramFinding]:
         return []
     if kill.has_met_timer:
         text = (
-            "Not tried if the consumer waits between messages: a kill just after a timer has committed the message in "
-            "work. One kill followed a commit, but the lab counts all time before a handled key as work."
+            "Not tried if the consumer waits between messages or for a batch to fill: a kill just after a timer has "
+            "committed the message in work. One kill followed a commit, but the lab counts all time before a handled "
+            "key as work."
         )
         return [ProgramFinding(MET_TIMER, Severity.NOTE, text)]
     text = "Not tried: a kill just after a timer has committed the message in work, as librdkafka's does by default. "

@@ -4,7 +4,6 @@ librdkafka's timer commits the message that is in work. A pause cannot show that
 what the work has waited for has happened, too. And the brokers answer too slowly to report a commit within a message.
 So the search measures the interval, and lets the consumer begin a message just before the timer is due. It repeats
 that in later intervals, until two freezes that are less than a message apart have come before and after the commit.
-If the consumer's lines are seconds apart, the brokers answer soon enough, and the search only watches them.
 """
 
 import asyncio
@@ -14,14 +13,8 @@ from typing import Final, NamedTuple
 
 from lab.programs.commit_timer import CommitTimer, Span, possible_timers
 from lab.programs.commit_watch import Commit, CommitWatch
-from lab.programs.consumer_steps import (
-    AFTER_LINE_S,
-    BACKLOG_KEYS,
-    LONGEST_INTERVAL_S,
-    PAUSE_S,
-    RARE_LINES_S,
-    FrozenConsumer,
-)
+from lab.programs.consumer_steps import AFTER_LINE_S, BACKLOG_KEYS, LONGEST_INTERVAL_S, PAUSE_S, FrozenConsumer
+from lab.programs.rare_lines import meets_commit_between_lines
 
 SHORTEST_WORK_S: Final = 0.005
 """The lab cannot time a freeze within a shorter message."""
@@ -74,7 +67,9 @@ class TimerSearch:
         if all(group.ranges is None for group in consumer.groups):
             return False
         if consumer.prints_rarely:
-            return await self._sees_commit_between_lines()
+            await self._begin_watch()
+            if await meets_commit_between_lines(consumer, self._watch):
+                return True
         if consumer.message_s < SHORTEST_WORK_S:
             return False
         self._work_after_wait_s = await self._time_after_pauses()
@@ -96,29 +91,6 @@ class TimerSearch:
         if not self._consumer.is_alone:
             await asyncio.sleep(PAUSE_S)  # in which the others commit
             self._watch.end_pause(await self._consumer.ask_groups())
-
-    async def _sees_commit_between_lines(self) -> bool:
-        """Let the consumer run, and freeze it when it has committed long after a line and before the next one. Return
-        whether it has done so in time. A pause would make the flush of a buffer overdue, along with the timer."""
-        consumer = self._consumer
-        await self._begin_watch()
-        printed = consumer.output.count()
-        began_s = line_s = earlier_question_s = consumer.now_s()
-        await consumer.resume()
-        while (question_s := consumer.now_s()) < began_s + LONGEST_INTERVAL_S:
-            has_committed = self._watch.commit(await consumer.ask_groups()) is not Commit.NONE
-            if has_committed and earlier_question_s >= line_s + RARE_LINES_S / 2:
-                await consumer.freeze()
-                if consumer.output.count() == printed:
-                    return True
-                await consumer.resume()
-            if consumer.output.count() != printed:
-                printed = consumer.output.count()
-                line_s = consumer.now_s()
-            earlier_question_s = question_s
-            await asyncio.sleep(POLL_S)
-        await consumer.freeze()
-        return False
 
     async def _time_after_pauses(self) -> float:
         """Return how long the consumer works after a pause until it prints a line; 0 if it does so at once.

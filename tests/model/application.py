@@ -23,6 +23,7 @@ COMMITS_HANDLED = "by a timer, the consumer acknowledges the messages that it ha
 COMMITS_BATCHES = "the consumer acknowledges each batch when it has handled all of it"
 THREAD_COMMITS_RECEIVED = "a thread with a timer acknowledges each message that the consumer has begun"
 THREAD_COMMITS_HANDLED = "a thread with a timer acknowledges each message that the consumer has finished"
+THREAD_COMMITS_FLUSHING = "a thread with a timer acknowledges each buffer whose flush has begun"
 WORKS_AT_ONCE = "the consumer needs no time for a message, and acknowledges it at once"
 SECOND_WAITS = "a second consumer waits as a standby"
 SECOND_HANGS = "a second consumer hangs after its first messages"
@@ -171,6 +172,7 @@ class Programs:
                     received = await consumer.receive(3 * RETRY_S)
                     buffered += received
                     to_commit.extend(received if self._shop.flaw == THREAD_COMMITS_RECEIVED else ())
+                to_commit.extend(buffered if self._shop.flaw == THREAD_COMMITS_FLUSHING else ())
                 await asyncio.sleep(self._scenario.handling_s)
                 for delivery in buffered:
                     self._bill(delivery.receipt[1].message, say)
@@ -212,7 +214,7 @@ class Programs:
             await self._consume_with_timer(say, stop)
         if self._shop.flaw == COMMITS_BATCHES:
             await self._consume_batches(say, stop)
-        if self._shop.flaw in (THREAD_COMMITS_RECEIVED, THREAD_COMMITS_HANDLED):
+        if self._shop.flaw in (THREAD_COMMITS_RECEIVED, THREAD_COMMITS_FLUSHING, THREAD_COMMITS_HANDLED):
             await self._consume_beside_thread(say, stop)
         consumer = None
         handled = []

@@ -23,6 +23,7 @@ from tests.model.application import (
     DROPS_AT_START,
     SECOND_HANGS,
     SECOND_WAITS,
+    THREAD_COMMITS_FLUSHING,
     THREAD_COMMITS_HANDLED,
     THREAD_COMMITS_RECEIVED,
     TOPIC,
@@ -168,6 +169,19 @@ def test_the_last_kill_meets_the_timer_of_a_consumer_that_has_a_standby(tmp_path
 def test_the_last_kill_follows_a_commit_between_two_flushes_of_a_buffer(tmp_path, flaw, result, flush_s):
     notes = timer_notes(*assert_kills_give(result, tmp_path, flaw, {"commit_s": 5, "rate": 4, "flush_s": flush_s}))
     assert notes == [MET_TIMER] * (result is ProgramResult.NO_LOSS)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("flaw", "shop_fields", "work_s"),
+    [
+        (THREAD_COMMITS_FLUSHING, {"commit_s": 5, "rate": 4, "flush_s": 10}, 1.0),
+        (THREAD_COMMITS_RECEIVED, {"commit_s": 60, "rate": 2}, 2.2),
+    ],
+)
+def test_the_last_kill_waits_for_a_commit_within_long_work(tmp_path, flaw, shop_fields, work_s):
+    busy_share = work_s * SOUND.rate / SOUND.shape.consumers
+    assert_kills_give(ProgramResult.LOSS, tmp_path, flaw, shop_fields, busy_share=busy_share)
 
 
 @pytest.mark.slow
