@@ -162,8 +162,8 @@ def timer_notes(kills: Sequence[KillAtWork]) -> list[ProgramFinding]:
     text = "Not tried: a kill just after a timer has committed the message in work, as librdkafka's does by default. "
     if any(group.ranges is not None for group in kill.at_kill):
         text += (
-            "The lab met no such commit. If the consumer has such a timer, test it with an interval of whole seconds "
-            "up to 60, at least 10 ms of work on each message, and no waits between messages."
+            "The lab found no such commit of this consumer. If it has such a timer, test it alone, with an interval of "
+            "whole seconds up to 60, at least 10 ms of work on each message, and no waits between messages."
         )
     else:
         text += "The lab could not see the committed positions, which a system file gives with `pending`."

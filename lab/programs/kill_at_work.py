@@ -84,8 +84,11 @@ class KillAtWorkFault(ProgramFault):
         elif self._attempt < KILLS_AFTER_COMMITS - 1:
             since_ns = await self._await_commit(consumer, world, begun_ns)
         else:
-            evidence[MET_TIMER] = await TimerSearch(consumer).meets_commit()
-            if not evidence[MET_TIMER]:
+            follows_commit = await TimerSearch(consumer).meets_commit()
+            # With rare lines the search pauses only once, which may not show the queues of all other consumers.
+            may_be_of_another = consumer.prints_rarely and not consumer.is_alone
+            evidence[MET_TIMER] = follows_commit and not may_be_of_another
+            if not follows_commit:
                 await self._await_commit(consumer, world, begun_ns)
         done = await super().inject(world, fault_id)
         evidence[AT_KILL] = msgspec.to_builtins(list(consumer.groups))

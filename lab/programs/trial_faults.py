@@ -160,7 +160,7 @@ class FaultedPrograms:
 
     def _have_kills_shown_enough(self) -> bool:
         """Return whether the repeated kills of a consumer can stop: it has provably held a message at a kill, or has
-        lost one."""
+        lost one. The kills after commits always come, since a key that seems lost may be in a consumer's buffer."""
         so_far = self.cluster.recording.so_far()
         consumers = so_far.programs(consumer.name for consumer in self.consumers)
         producer = so_far.program(self.producer.name)
@@ -168,7 +168,7 @@ class FaultedPrograms:
         memberships = self.cluster.recording.ask_groups(self.topic, self.consumers).memberships if has_several else ()
         kills = so_far.all(KillAtWork)
         found = holding_evidence(kills, so_far.faults, producer, consumers, {}, memberships)
-        return bool(found) and ((are_convincing(found) and not lacks_commits(kills)) or self._has_lost_key(memberships))
+        return bool(found) and not lacks_commits(kills) and (are_convincing(found) or self._has_lost_key(memberships))
 
     def _has_lost_key(self, memberships: Sequence[Membership]) -> bool:
         """Return whether the last kill has lost a message: the killed consumer's group has passed an older key, and the

@@ -8,6 +8,7 @@ from click.testing import CliRunner
 
 from checkers.history.builder import load_history
 from checkers.history.meta import PROGRAM_FINDING, PROGRAM_HANDLING
+from checkers.programs.kills import KILLS_AFTER_COMMITS
 from checkers.programs.result import MET_TIMER, MISSED_TIMER
 from checkers.results.verdict import Severity
 from lab.assessment.program_result import ProgramResult
@@ -147,18 +148,23 @@ def test_lines_without_handled_keys_do_not_move_the_last_kill(tmp_path, flaw, re
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("flaw", "result", "skipped"),
-    [(THREAD_COMMITS_RECEIVED, ProgramResult.STUCK, 1), (THREAD_COMMITS_HANDLED, ProgramResult.NO_LOSS, 0)],
+    ("flaw", "flush_s", "result", "skipped", "note"),
+    [
+        (THREAD_COMMITS_RECEIVED, 0, ProgramResult.STUCK, 1, None),
+        (THREAD_COMMITS_HANDLED, 0, ProgramResult.NO_LOSS, 0, MET_TIMER),
+        (THREAD_COMMITS_HANDLED, 5, ProgramResult.NO_LOSS, 0, MISSED_TIMER),  # the commit may have been the other one's
+    ],
 )
-def test_the_last_kill_meets_the_timer_of_a_consumer_that_has_a_standby(tmp_path, flaw, result, skipped):
+def test_the_last_kill_of_a_consumer_that_has_a_standby(tmp_path, flaw, flush_s, result, skipped, note):
     """The skipped key is no proven loss, since the pattern may have missed the lines of the standby."""
     scenario = replace(SOUND, behaviour=replace(SOUND.behaviour, **LIKE_KAFKA))
     trials = []
-    options = {"consumer": ("true consume", "true assist"), "shop_fields": {"rate": 4}, "resume_within": 30.0}
+    shop_fields = {"rate": 4, "flush_s": flush_s}
+    options = {"consumer": ("true consume", "true assist"), "shop_fields": shop_fields, "resume_within": 30.0}
     assessment, missed = assessed_with(tmp_path, ("kill-consumer",), flaw, scenario, trials=trials, **options)
     (row,) = assessment.rows
     assert (row.programs.result, missed["kill-consumer"]) == (result, skipped), row.programs.reason
-    assert skipped or timer_notes(row.programs, trials[0]) == [MET_TIMER]
+    assert skipped or timer_notes(row.programs, trials[0]) == [note]
 
 
 @pytest.mark.slow
@@ -229,6 +235,7 @@ def assert_kills_give(result, folder, flaw, shop_fields, **behaviour):
     assessment, missed = assessed_with(folder, ("kill-consumer",), flaw, scenario, **options)
     (row,) = assessment.rows
     assert (row.programs.result, row.programs.lost or 0) == (result, missed["kill-consumer"]), row.programs.reason
+    assert result is ProgramResult.UNDECIDED or kills_of(trials[0]) >= KILLS_AFTER_COMMITS
     return row.programs, trials[0]
 
 
