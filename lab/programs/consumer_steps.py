@@ -1,6 +1,6 @@
 """Lets a frozen consumer work in short steps, and asks the brokers for the state of its group after each.
 
-A line means one with handled keys. Those show where the consumer is in its work.
+Only the lines of output that have handled keys count. They show where the consumer is in its work.
 """
 
 import asyncio
@@ -23,7 +23,7 @@ LINE_S: Final = 10.0
 RARE_LINES_S: Final = 2.0
 """Lines so far apart in a backlog come from long work, or from a consumer that collects its messages in a buffer."""
 LONGEST_INTERVAL_S: Final = 65.0
-"""So long the lab waits for a commit, or for the next of such lines."""
+"""So long the lab waits for a commit, or for the next flush of such a buffer."""
 PAUSE_S: Final = 5.0
 """The length of a pause between two steps. The clients of Kafka and RocketMQ commit so often by default."""
 BACKLOG_KEYS: Final = 6

@@ -16,7 +16,7 @@ class HandledLines:
         self._count = 0
 
     def count(self) -> int:
-        """Return how many there are."""
+        """Read the new output, and return how many lines with handled keys have come so far."""
         lines, self._position = lines_after(self._output, self._position)
         self._count += sum(any(keys_in(self._handled, line)) for line in lines)
         return self._count

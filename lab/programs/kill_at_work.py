@@ -77,7 +77,7 @@ class KillAtWorkFault(ProgramFault):
         if self._attempt >= KILLS_AFTER_COMMITS or not hides_held(await consumer.ask_groups()):
             await consumer.work(2, self._phase)
             if self._attempt > KILLS_AFTER_COMMITS and consumer.prints_rarely and hides_held(consumer.groups):
-                await consumer.work(1, 0.0, LONGEST_INTERVAL_S)  # any later, and its timer has committed these keys
+                await consumer.work(1, 0.0, LONGEST_INTERVAL_S)  # the kill precedes the commit of these keys
         elif not await consumer.await_backlog():
             await consumer.work(2, self._phase)
             evidence[COMMIT_WAIT] = 0

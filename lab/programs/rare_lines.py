@@ -1,4 +1,4 @@
-"""Freezes a consumer whose lines are seconds apart just after a commit, and before its next line.
+"""Freezes a consumer between a commit and its next line with handled keys, if those lines are seconds apart.
 
 The brokers report a commit soon enough for that, so the consumer runs freely. A pause would make the flush of a buffer
 overdue along with the commit timer, and the buffer would be empty at the kill.
@@ -13,7 +13,7 @@ from lab.programs.consumer_steps import LONGEST_INTERVAL_S, RARE_LINES_S, Frozen
 POLL_S: Final = 0.03
 LONGEST_WATCH_S: Final = 2 * LONGEST_INTERVAL_S
 WATCHED_FLUSHES: Final = 12
-"""For so many of its usual times between two lines, the lab waits for a timer that fires in the middle of a flush."""
+"""The lab watches about so many flushes for a commit in the middle of one."""
 NEXT_MESSAGE_S: Final = RARE_LINES_S / 2
 """So long after a line, the consumer has got another message."""
 
