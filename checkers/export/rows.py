@@ -20,42 +20,75 @@ _FATE_WORDS: Final = tuple(fate.word for fate in Fate)
 
 
 class MessageRow(NamedTuple):
-    """One message that a client tried to send."""
+    """One message that a client tried to send, or one key that a user's program reported as acknowledged."""
 
     id: str
+    """The message's name in the history and the report."""
     sent_s: float
+    """When the send began, in seconds since the run's start; rows are in this order. For a key of your program, when
+    the program first reported it."""
     answered_s: float | None
+    """When the send ended. For a key of your program, the same as `sent_s`."""
     client: int
+    """The process that sent it; a client gets a new number after each send of unknown outcome. Your programs are
+    counted from 0 in the order of their start."""
     queue: str | None
+    """The queue to which it was sent. For a key of your program, the topic."""
     key: str | None
+    """The key with which it was sent; empty for your programs."""
     node: str | None
+    """The node that answered, if the lab's client library tells it."""
     position: int | None  # "offset" is a reserved word in SQL
+    """The offset that the node gave, if the lab's client library tells it."""
     outcome: str
+    """`ok`, `failed`, or `unknown`, as after a timeout."""
     answer: str | None
+    """The status or the error, such as `SEND_OK`. For a key of your program, `printed as acknowledged`."""
     acknowledged: bool
+    """True if the answer promised to keep the message. `FLUSH_SLAVE_TIMEOUT` is `ok`, but no such promise."""
     fate: str
+    """What became of it: `read back`, `in dump`, `consumed`, `removed by limit`, `removed by command`,
+    `removed in delivery`, `lost`, `vanished`, `never seen` or `undecided`. `lab docs verdict-rules` explains them."""
     lost: bool
+    """True if it was acknowledged and is proven to be gone."""
     fault: str | None
+    """The id of the fault that is proven to have caused the loss; the last one, if it took several."""
     deliveries: int | None
+    """How often all consumer groups together got it, or your consumers reported it as handled. Empty if the run has no
+    consumer group."""
     first_delivery_s: float | None
+    """When that first happened."""
     end_marker: bool
+    """True for the messages that the lab sends after the load, to find the end of each queue."""
 
 
 class OperationRow(NamedTuple):
     """One operation of a workload without messages."""
 
     id: str
+    """The operation's name in the history and the report."""
     sent_s: float
+    """When the call began, in seconds since the run's start."""
     answered_s: float | None
+    """When it ended."""
     client: int
+    """The process that made the call."""
     node: str | None
+    """The node that the client used, if that is known."""
     operation: str
+    """What was called, such as `read`."""
     key: Any
+    """The key on which it was called."""
     argument: Any
+    """The argument of the call."""
     result: Any
+    """What the call returned."""
     outcome: str
+    """`ok`, `rejected`, `failed` or `unknown`."""
     answer: str | None
+    """The code of the error, if there was one."""
     added_by_lab: bool
+    """True for the operations on kept keys, and for final reads."""
 
 
 class FaultInterval(NamedTuple):

@@ -15,13 +15,21 @@ class CourseKind(StrEnum):
     """How the service went on under a fault."""
 
     KEPT_SERVING = "kept-serving"
-    FAILED_OVER = "failed-over"  # another node took over, and served while the fault lasted
-    PAUSED = "paused"  # sends stopped, and resumed under the same leader while the fault lasted
-    KEPT_ELECTING = "kept-electing"  # elections followed each other until the fault ended
+    """Sends were acknowledged during the fault, without an outage of a second or more."""
+    FAILED_OVER = "failed-over"
+    """Another node took over, and served while the fault lasted."""
+    PAUSED = "paused"
+    """Sends stopped, and resumed under the same leader while the fault lasted."""
+    KEPT_ELECTING = "kept-electing"
+    """At least three elections followed each other until the fault ended."""
     DOWN_UNTIL_HEALING = "down-until-healing"
-    DOWN_TO_THE_END = "down-to-the-end"  # both the fault and the outage lasted as long as the load
-    NOT_BACK = "not-back"  # the fault was healed, and sends had not resumed when the load ended
+    """The outage lasted until the fault was healed, so the downtime includes the fault's length."""
+    DOWN_TO_THE_END = "down-to-the-end"
+    """Both the fault and the outage lasted as long as the load."""
+    NOT_BACK = "not-back"
+    """The fault was healed, and sends had not resumed when the load ended."""
     NOT_MEASURED = "not-measured"
+    """No send shows what happened."""
 
 
 class DelayKind(StrEnum):
@@ -55,29 +63,34 @@ class AfterElection(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class FaultCourse(msgspec.Struct, frozen=True, kw_only=True):
-    """What happened to the sends under one fault.
-
-    `downtime_s` has the bounds of the longest outage that began before the healing, and `healing_downtime_s` those of
-    one that began later. `after_healing_s` is for how long the former certainly outlasted the fault. With `is_partial`,
-    other sends succeeded meanwhile. `majority_could_serve` says that during the outage a majority of the group was
-    connected, and reached a client and all else that a send needs. `lost` counts acknowledged messages.
-
-    `takeover_s` is the time from the fault until another node first said that it led. `single_copies` has, for each
-    group without a takeover, how many messages its leader acknowledged while a cut separated it from all followers. In
-    a workload without messages it counts the writes.
-    """
+    """What happened to the sends under one fault."""
 
     kind: CourseKind = CourseKind.NOT_MEASURED
+    """How the service went on, in one word."""
     downtime_s: Interval | None = None
+    """The bounds of the longest outage that began before the healing."""
     healing_downtime_s: Interval | None = None
+    """The bounds of the longest outage that began later."""
     after_healing_s: float | None = None
+    """For how long an outage that began before the healing certainly outlasted the fault."""
     is_partial: bool = False
+    """Whether other sends succeeded during the outage."""
     elections: int = 0
+    """The number of elections that the lab's polls have seen."""
     majority_could_serve: bool = False
+    """Whether, throughout the outage, a majority of the group was connected, and reached a client and all else that a
+    send needs."""
     after_election: AfterElection | None = None
+    """For an outage that went on under a new `leader`: its parts `until_election_s` and `after_election_s`, the
+    `answer` that most failed sends got, and the `delays` that the evidence shows. The `name` of a delay is
+    `route poll`, a setting such as `registerNameServerPeriod` or `net_ticktime`, or a known defect."""
     lost: int = 0
+    """The number of acknowledged messages that were lost."""
     takeover_s: float | None = None
+    """The time from the fault until another node first said that it led."""
     single_copies: dict[str, int] = {}
+    """For each group without a takeover, how many messages its leader acknowledged while a cut separated it from all
+    followers. In a workload without messages it counts the writes."""
 
     @property
     def stops_service(self) -> bool:

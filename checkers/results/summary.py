@@ -18,7 +18,7 @@ Interval = tuple[float, float | None]
 
 
 class ExitCode(IntEnum):
-    """The exit codes of the commands that judge a history (docs/reference/exit-codes.md)."""
+    """The exit codes of the commands that judge a history (docs/results.md)."""
 
     VALID = 0
     INVALID = 1

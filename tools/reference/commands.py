@@ -16,7 +16,7 @@ from tools.reference.table import Section, code, codes, table_markdown
 
 _INTRODUCTION: Final = """\
 `lab COMMAND --help` prints the same text as this page, and `lab --version` prints the version and the commit.
-The commands of `lab` share their [exit codes](exit-codes.md). `--flaw` and the other
+The commands of `lab` share their [exit codes](../results.md#exit-codes). `--flaw` and the other
 [options that test the lab itself](../../lab/extending.md#a-planted-flaw) are not listed. The package also installs
 [programs with RocketMQ's names](../../nodes/reference/node-programs.md), including `mqadmin`."""
 _COMMON_FROM: Final = 10

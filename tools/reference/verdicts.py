@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from checkers.declarations.drain_rules import DrainRule
 from checkers.facts.drain import RULES
 from checkers.results.excuses import ExcuseKind
+from checkers.results.fault_course import CourseKind, FaultCourse
 from checkers.results.risk import RiskGap
 from checkers.results.summary import Summary
 from tools.reference.source_code import attribute_docstrings, value_meanings
@@ -12,7 +13,7 @@ from tools.reference.table import Table, code
 
 
 def tables() -> Iterator[Table]:
-    """Yield the tables in the order in which the chapter on results refers to them."""
+    """Yield the tables of the rules, and then those of the keys."""
     drain_rules = [
         (rule, meaning, "yes" if rule in RULES else "") for rule, meaning in value_meanings(DrainRule).items()
     ]
@@ -24,6 +25,12 @@ def tables() -> Iterator[Table]:
     yield Table("Excuses", ("`kind` in `excuses` of `verdict.json`", allows), kinds)
     keys = [(code(key), meaning) for key, meaning in attribute_docstrings(Summary).items()]
     yield Table("Keys of the JSON", ("key; null or absent where it does not apply", "content"), keys)
+    keys = [(code(key), meaning) for key, meaning in attribute_docstrings(FaultCourse).items()]
+    yield Table(
+        "The course of a fault", ("key in the `course` of each of the `faults` in `verdict.json`", "content"), keys
+    )
+    kinds = [(code(kind), meaning) for kind, meaning in value_meanings(CourseKind).items()]
+    yield Table("Kinds of a course", ("`kind`", "meaning"), kinds)
 
 
 def _first_sentence(text: str) -> str:

@@ -1,4 +1,4 @@
-"""Renders a comparison for programs and spreadsheets, as JSON and as CSV (docs/reference/results-details.md)."""
+"""Renders a comparison for programs and spreadsheets, as JSON and as CSV (docs/results.md)."""
 
 import csv
 import io

@@ -102,7 +102,7 @@ def test_no_two_pages_share_a_name() -> None:
 
 
 def test_the_table_of_exit_codes_is_complete() -> None:
-    listed = re.findall(r"(?m)^\| (\d+) \|", (ROOT / "docs/reference/exit-codes.md").read_text())
+    listed = re.findall(r"(?m)^\| (\d+) \|", (ROOT / "docs/results.md").read_text())
     assert list(map(int, listed)) == list(ExitCode)
 
 
