@@ -7,7 +7,6 @@ import click
 from benches import (
     against_commit,
     assess,
-    audit,
     backlog,
     checks,
     engine,
@@ -19,7 +18,6 @@ from benches import (
     nodes,
     proxy,
     rocketmq,
-    search,
 )
 from benches.bench import Bench
 
@@ -36,8 +34,6 @@ BENCHES: Final[tuple[Bench, ...]] = (
     history_page.BENCH,
     backlog.BENCH,
     assess.BENCH,
-    audit.BENCH,
-    search.BENCH,
     against_commit.BENCH,
 )
 

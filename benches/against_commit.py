@@ -1,76 +1,109 @@
-"""Compares the time and memory of the lab's commands with those of another commit: `python -m benches against COMMIT`.
+"""Times each feature of the lab beside another commit: `python -m benches against COMMIT`.
 
-Both versions take turns on the same machine, so the ratios hold where the figures themselves do not.
+Both versions take turns on the same machine and the same inputs, so the ratios hold where the figures themselves do
+not. The rows are in `benches.feature_rows`.
 """
 
-import json
 import os
-import statistics
+import shutil
 import subprocess
 import sys
-from collections.abc import Callable, Iterator, Sequence
+import time
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
-from resource import struct_rusage
-from typing import Final
+from statistics import median
+from string import Formatter
+from typing import Final, NamedTuple
 
 import click
+import psutil
 
 from benches.bench import Bench, Session
+from benches.feature_rows import CLUSTER_ROWS, FILES, ROWS, RUNS, Row
 from benches.support.figures import Figure
 from lab.errors import VERDICT_EXIT, SetupError
-from lab.recording.phases import Phase, read_phases
-from lab.recording.rundir import LATEST, RunDir
+from lab.recording.rundir import LATEST
 from lab.version import ROOT
 
-GOALS_COMMIT: Final = "0beeb23c"
-"""Release 0.7.0. The goals are ratios against it."""
-README_RUN: Final = ("run", "cut-destroy-promote", "--set", "brokerRole=ASYNC_MASTER")
-DLEDGER_PLAN: Final = """
-time_limit = "10s"
-cluster = { system = "rocketmq", version = "5.5.1", mode = "dledger", namesrvs = 3 }
-load = { rate = 25 }
-"""
-LONG_PLAN: Final = """
-time_limit = "10s"
-aging = { messages = 285_000, within = "1h" }
-load = { rate = 3000, clients = 128, hosts = 1, message_bytes = 48, poll_batch = 32, operation_timeout = "10s" }
-drain = { budget = "1h", consume_within = "10min" }
-"""
-"""With `aging`, the load ends at about 300,000 messages, whatever the speed of the machine."""
-SHORT_COMMAND_TURNS: Final = 5
+MOST_TURNS: Final = 5
+ENOUGH_S: Final = 5.0
+"""A row gets no further turn once both versions together have taken this long."""
+SAMPLE_S: Final = 0.1
+PACKAGES: Final = ("brokerlab", "checkers", "lab", "nemesis", "nodes")
+
+
+class Use(NamedTuple):
+    """What some commands have used, with all processes that they waited for."""
+
+    wall_s: float
+    cpu_s: float
+    peak_mb: float  # of the largest process
+    python_cpu_s: float  # of the Python processes alone; zero unless it was asked for
+    exit_codes: tuple[int, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class Checkout:
-    """The sources of one version, and the folder in which its commands run."""
+    """The sources of one version."""
 
     sources: Path
-    folder: Path
 
-    @property
-    def latest_run(self) -> RunDir:
-        """The folder of this version's last run."""
-        return RunDir(self.folder / "runs" / LATEST)
+    def run(self, script: str, folder: Path, *, samples: bool = False) -> Use:
+        """Run the lines of a shell script in a folder, with this version as `lab` and in `python`. Neither version
+        uses compiled nodes. Raises SetupError if a line ends without a verdict."""
+        variables = {
+            "PYTHONPATH": str(self.sources),
+            "PYTHONSAFEPATH": "1",
+            "PYTHONDONTWRITEBYTECODE": "",
+            "BROKERLAB_NODES": "sources",
+            "PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}",
+        }
+        folder.mkdir(exist_ok=True)
+        output = folder / "output.txt"
+        python_cpu_s: dict[int, float] = {}
+        codes, usages = [], []
+        began = time.monotonic()
+        for line in script.splitlines():
+            with output.open("ab") as file:
+                process = subprocess.Popen(
+                    line, shell=True, cwd=folder, env=os.environ | variables, stdin=subprocess.DEVNULL, stdout=file,
+                    stderr=file,
+                )  # fmt: skip
+            while not (ended := os.wait4(process.pid, os.WNOHANG if samples else 0))[0]:
+                python_cpu_s |= _python_cpu_s()
+                time.sleep(SAMPLE_S)
+            process.returncode = os.waitstatus_to_exitcode(ended[1])
+            codes.append(process.returncode)
+            usages.append(ended[2])
+        printed = output.read_text(errors="replace")
+        if not {*codes} <= {*VERDICT_EXIT.values()} or "Traceback (most recent call last)" in printed:
+            raise SetupError(f"`{script}` of {self.sources} ended with {codes}:\n{printed[-2000:]}")
+        return Use(
+            wall_s=time.monotonic() - began,
+            cpu_s=sum(usage.ru_utime + usage.ru_stime for usage in usages),
+            peak_mb=max(usage.ru_maxrss for usage in usages) / 1024,
+            python_cpu_s=sum(python_cpu_s.values()),
+            exit_codes=tuple(codes),
+        )
 
-    def lab(self, *arguments: str) -> struct_rusage:
-        """Run a command of this version, and return what it and its children have used. Raises SetupError if it
-        fails. Neither version uses compiled nodes."""
-        variables = {"PYTHONPATH": str(self.sources), "PYTHONDONTWRITEBYTECODE": "", "BROKERLAB_NODES": "sources"}
-        self.folder.mkdir(exist_ok=True)
-        output = self.folder / "output.txt"
-        with output.open("wb") as file:
-            command = [sys.executable, "-P", "-m", "lab", *arguments]
-            process = subprocess.Popen(command, cwd=self.folder, env=os.environ | variables, stdout=file, stderr=file)
-            _, status, usage = os.wait4(process.pid, 0)
-        process.returncode = os.waitstatus_to_exitcode(status)
-        if process.returncode not in VERDICT_EXIT.values():
-            raise SetupError(f"`lab {' '.join(arguments)}` of {self.sources} failed:\n{output.read_text()[-2000:]}")
-        return usage
+
+def _python_cpu_s() -> dict[int, float]:
+    """Return the CPU time so far of each Python process below this one."""
+    python = psutil.Process().exe()
+    times = {}
+    for process in psutil.Process().children(recursive=True):
+        with suppress(psutil.Error):
+            if process.exe() == python:
+                times[process.pid] = sum(process.cpu_times()[:2])
+    return times
 
 
-def checkouts(session: Session) -> tuple[Checkout, Checkout]:
-    """Return this version and the other one. The first call unpacks the commit and builds its C code."""
+def _checkouts(session: Session) -> tuple[Checkout, Checkout]:
+    """Return this version and the other one. The first call unpacks the commit, builds its C code, and writes the
+    bytecode of both."""
     commit = session.options["commit"]
     sources = Path(commit).resolve() if Path(commit, "lab").is_dir() else session.folder / "sources"
     if not sources.exists():
@@ -85,76 +118,75 @@ def checkouts(session: Session) -> tuple[Checkout, Checkout]:
             done = subprocess.run(command, cwd=sources, capture_output=True, text=True, check=False)
             if done.returncode:
                 raise SetupError(f"`{' '.join(command)}` failed: {done.stderr}")
-    return Checkout(ROOT, session.folder / "this"), Checkout(sources, session.folder / "other")
+    checkouts = Checkout(ROOT), Checkout(sources)
+    if not (folder := session.folder / "compiling").exists():
+        for checkout in checkouts:
+            checkout.run(f'cd "$PYTHONPATH" && python -m compileall -q {" ".join(PACKAGES)}', folder)
+    return checkouts
 
 
-def ratio(session: Session, name: str, values: Sequence[float], unit: str, goal: float) -> Figure:
-    """Return the figure for two ``values``, in the order of `checkouts`."""
-    this, other = values
-    compared = f"{this:,.2f} {unit} against {other:,.2f} {unit} of {session.options['commit']}"
-    return Figure(name, this / other, "×", goal, compared_to=compared)
+def _inputs(script: str, session: Session) -> Mapping[str, Path]:
+    """Return the path of each input that a script names in braces, and make those that are missing. The other version
+    records the runs, since it may not be able to read those of this one."""
+    paths = {"examples": ROOT / "examples"}
+    for _, name, _, _ in Formatter().parse(script):
+        if not name or name in paths:
+            continue
+        path = paths[name] = session.folder / name.replace("_", ".")
+        if path.exists():
+            continue
+        session.say(f"writing {name}")
+        if name in FILES:
+            FILES[name](path)
+        else:
+            recorded = session.folder / "recording"
+            _checkouts(session)[1].run(RUNS[name].format_map(_inputs(RUNS[name], session)), recorded)
+            (recorded / "runs" / LATEST).resolve().rename(path)
+    return paths
 
 
-def _median_cpu_s(session: Session, command: Callable[[Checkout], struct_rusage]) -> list[float]:
-    """Return the CPU time of a short command for each version. A first turn, which writes bytecode, does not count."""
-    turns = [[command(checkout) for checkout in checkouts(session)] for _ in range(1 + SHORT_COMMAND_TURNS)]
-    return [statistics.median(use.ru_utime + use.ru_stime for use in uses) for uses in zip(*turns[1:], strict=True)]
+def _measure(name: str, row: Row, session: Session) -> Iterator[Figure]:
+    """Yield the ratio of a row, with the medians of both versions. Each turn begins in an empty folder."""
+    inputs = _inputs(row.script + row.preparation, session)
+    checkouts = _checkouts(session)
+    folder = session.folder / "turn"
+    session.say(name)
+    turns: list[list[Use]] = []
+    while len(turns) < MOST_TURNS and sum(use.wall_s for turn in turns for use in turn) < ENOUGH_S:
+        turns.append([])
+        for checkout in checkouts:
+            if row.preparation:
+                checkout.run(row.preparation.format_map(inputs), folder)
+            turns[-1].append(checkout.run(row.script.format_map(inputs), folder, samples=row.figure == "python_cpu_s"))
+            shutil.rmtree(folder)
+    if len(codes := {use.exit_codes for turn in turns for use in turn}) > 1:
+        session.notes.append(f"{name} ended with different exit codes, so the work may differ: {sorted(codes)}")
 
+    def medians(figure: str) -> list[float]:
+        return [median(getattr(use, figure) for use in uses) for uses in zip(*turns, strict=True)]
 
-def dry_run(session: Session) -> Iterator[Figure]:
-    """Measure the dry run of README's plan."""
-    cpu_s = _median_cpu_s(session, lambda checkout: checkout.lab(*README_RUN, "--dry-run"))
-    yield ratio(session, "CPU time of a dry run", cpu_s, "s", goal=0.5)
-
-
-def show(session: Session) -> Iterator[Figure]:
-    """Measure `lab show`. Both versions show the same run, which the other one records."""
-    _, other = checkouts(session)
-    other.lab(*README_RUN)
-    cpu_s = _median_cpu_s(session, lambda checkout: checkout.lab("show", str(other.latest_run.path)))
-    yield ratio(session, "CPU time of `lab show`", cpu_s, "s", goal=0.7)
-
-
-def dledger_start(session: Session) -> Iterator[Figure]:
-    """Measure the time until the load begins on Apache's DLedger. This version runs first, so that only the other one
-    can gain from the class archive that a first run leaves in the cache."""
-    plan = session.folder / "dledger.toml"
-    plan.write_text(DLEDGER_PLAN)
-    start_s = []
-    for checkout in checkouts(session):
-        checkout.lab("fetch", "rocketmq", "5.5.1")
-        checkout.lab("run", str(plan))
-        phases = read_phases(checkout.latest_run.phases)
-        start_s.append(phases[Phase.START].s + phases[Phase.TOPICS].s)
-    yield ratio(session, "time until the load on Apache's DLedger", start_s, "s", goal=0.7)
-
-
-def long_run(session: Session) -> Iterator[Figure]:
-    """Measure a run of 300,000 messages with its report. The CPU time is that of the lab, the clients and the nodes.
-    The memory is that of the largest process, which is the lab."""
-    plan = session.folder / "long.toml"
-    plan.write_text(LONG_PLAN)
-    peak_mb = []
-    cpu_s = []
-    for checkout in checkouts(session):
-        peak_mb.append(checkout.lab("run", str(plan)).ru_maxrss / 1024)
-        verdict = json.loads(checkout.latest_run.verdict.read_bytes())
-        if verdict["verdict"] != "valid":
-            why = " ".join(verdict["why"])
-            session.notes.append(f"The run of {checkout.sources} is not valid, so it may have left work undone: {why}")
-        phases = read_phases(checkout.latest_run.phases)
-        cpu_s.append(phases[Phase.DRAIN].cpu_s + phases[Phase.JUDGING].cpu_s)
-        session.say(
-            f"{checkout.sources}: {peak_mb[-1]:.0f} MB, {phases[Phase.JUDGING].cpu_s} of {cpu_s[-1]:.1f} s judging"
-        )
-    yield ratio(session, "peak memory for 300,000 messages", peak_mb, "MB", goal=0.6)
-    yield ratio(session, "CPU time from the end of that load to the verdict", cpu_s, "s", goal=0.8)
+    texts = {
+        "wall_s": "wall {:.2f} / {:.2f} s",
+        "cpu_s": "CPU {:.2f} / {:.2f} s",
+        **({"python_cpu_s": "Python's CPU {:.2f} / {:.2f} s"} if row.figure == "python_cpu_s" else {}),
+        "peak_mb": "{:.0f} / {:.0f} MB",
+    }
+    this, other = medians(row.figure)
+    unit = f"× {texts[row.figure].partition(' {')[0]}"
+    yield Figure(
+        name, this / other, unit, compared_to=", ".join(text.format(*medians(key)) for key, text in texts.items())
+    )
 
 
 BENCH: Final = Bench(
     "against",
-    f"The lab's time and memory as ratios against COMMIT, or a built clone. The goals are for {GOALS_COMMIT}.",
-    {"dry-run": dry_run, "show": show, "dledger-start": dledger_start, "long-run": long_run},
+    "Time each feature, on a small and a large input, as a ratio to COMMIT or to a built clone. Each pair of figures "
+    "has this version first.",
+    {name: partial(_measure, name, row) for name, row in (ROWS | CLUSTER_ROWS).items()},
     file="bench-against.json",
-    options=[click.Argument(["commit"], default=GOALS_COMMIT)],
+    options=[
+        click.Argument(["commit"], default="HEAD"),
+        click.Option(["--clusters"], is_flag=True, help="Also the rows that start clusters, which take two hours."),
+    ],
+    optional_parts=dict.fromkeys(CLUSTER_ROWS, "clusters"),
 )

@@ -1,5 +1,6 @@
 """The framework of the benchmarks: command line, execution of the parts, and output as a table and a JSON file."""
 
+import fnmatch
 import json
 import sys
 import tempfile
@@ -64,7 +65,7 @@ class Bench:
             metavar="PART",
             callback=self._selected_parts,
             hidden=len(self.parts) == 1,
-            help=f"Measure only these of: {names}.",
+            help=f"Measure only these, with * for any text: {names}.",
         )
         out = click.Option(
             ["--out"],
@@ -78,12 +79,12 @@ class Bench:
     def _selected_parts(
         self, context: click.Context, option: click.Parameter, values: tuple[str, ...]
     ) -> tuple[str, ...]:
-        """Return the parts from `--only`, which may be repeated or have several names with commas."""
-        names = [name for value in values for name in value.split(",")]
-        for name in names:
-            if name not in self.parts:
-                raise click.BadParameter(f"{name!r} is not one of {', '.join(self.parts)}")
-        return tuple(name for name in self.parts if name in names)
+        """Return the parts from `--only`, which may be repeated or have several names or patterns with commas."""
+        patterns = [pattern for value in values for pattern in value.split(",")]
+        for pattern in patterns:
+            if not fnmatch.filter(self.parts, pattern):
+                raise click.BadParameter(f"{pattern!r} is not one of {', '.join(self.parts)}")
+        return tuple(name for name in self.parts if any(fnmatch.fnmatch(name, pattern) for pattern in patterns))
 
     def _run(self, only: tuple[str, ...], out: str, **options: Any) -> None:
         """Measure the selected parts and write the figures.
