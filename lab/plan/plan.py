@@ -100,7 +100,7 @@ class ClusterTable(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
     system: Annotated[
         str,
         key_doc(
-            f"the nodes under test: {names_text()}; see `lab docs your-system` and `lab docs compose`",
+            f"the nodes under test: {names_text()}; see `lab docs your-system` and `lab docs assess`",
             ROCKETMQ,
         ),
     ] = OWN_NODES

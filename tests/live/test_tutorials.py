@@ -1,4 +1,4 @@
-"""The tutorials' commands are typed into a shell in an empty folder, and must print what their pages show."""
+"""The tutorial's commands are typed into a shell in an empty folder, and must print what its page shows."""
 
 import os
 import subprocess
@@ -16,8 +16,9 @@ from tests.transcripts import Command, matches, save_files, steps_in
 
 pytestmark = pytest.mark.timeout(3600)
 
-EXPERIMENT = (ROOT / "docs/tutorial.md").read_text()
-AUDIT = (ROOT / "docs/tutorial-audit.md").read_text()
+TUTORIAL = (ROOT / "docs/tutorial.md").read_text()
+FROM_FILES = ("9. An audit", "10. An assessment", "11. The patch")
+"""These sections need nothing from the earlier ones."""
 ENVIRONMENT = {
     "PATH": os.pathsep.join([str(Path(sys.executable).parent), os.environ["PATH"]]),
     "COLUMNS": "100",  # on a narrower screen, a long figure may push a reason off it
@@ -86,21 +87,21 @@ def follow(page, folder, *sections):
 
 @pytest.mark.live
 def test_the_experiment_by_hand(tmp_path):
-    follow(EXPERIMENT, tmp_path, "1. A failover by hand", "2. The report")
+    follow(TUTORIAL, tmp_path, "1. A failover by hand", "2. The report")
 
 
 def test_the_schedule_of_the_plan(tmp_path):
-    (dry_run,) = (command for command in commands_of(EXPERIMENT, ()) if "--dry-run" in command.line)
-    save_files(EXPERIMENT, tmp_path)
+    (dry_run,) = (command for command in commands_of(TUTORIAL, ()) if "--dry-run" in command.line)
+    save_files(TUTORIAL, tmp_path)
     assert not difference(dry_run, tmp_path)
 
 
 def test_the_search_and_the_shrinking(tmp_path):
-    follow(EXPERIMENT, tmp_path, "5. A search", "6. The smallest plan")
+    follow(TUTORIAL, tmp_path, "5. A search", "6. The smallest plan")
 
 
 def test_the_audit(tmp_path):
-    follow(AUDIT, tmp_path, "1. The audit")
+    follow(TUTORIAL, tmp_path, "9. An audit")
 
 
 def test_a_stale_output_and_a_failing_command_are_found(tmp_path):
@@ -111,13 +112,13 @@ def test_a_stale_output_and_a_failing_command_are_found(tmp_path):
 
 @pytest.mark.live("loop-ext4")
 @pytest.mark.thorough
-def test_the_whole_first_tutorial(tmp_path):
+def test_all_experiments(tmp_path):
     server_or_skip("rocketmq", "5.5.1")
-    follow(EXPERIMENT, tmp_path)
+    follow(TUTORIAL, tmp_path, *({command.section for command in commands_of(TUTORIAL, ())} - set(FROM_FILES)))
 
 
 @pytest.mark.live("loop-ext4", "fuse")
 @pytest.mark.thorough
-def test_the_whole_second_tutorial(tmp_path):
+def test_the_way_from_the_files_to_a_patch(tmp_path):
     server_or_skip("rocketmq", "5.5.1")
-    follow(AUDIT, tmp_path)
+    follow(TUTORIAL, tmp_path, *FROM_FILES)

@@ -226,7 +226,7 @@ class Surveyor:
         if not (counts := Counter(self._driver_names.values()).most_common()):
             raise NotReadyError(
                 f"no port speaks a protocol of {joined(list(self._drivers), len(self._drivers))}; "
-                "`x-brokerlab: {system: FILE.py}` names a system file for another product (`lab docs compose`)"
+                "`x-brokerlab: {system: FILE.py}` names a system file for another product (`lab docs assess`)"
             )
         if len(names := sorted(name for name, count in counts if count == counts[0][1])) > 1:
             raise UnsupportedError(f"it has {joined(names)}; choose one with `x-brokerlab: {{system: {names[0]}}}`")

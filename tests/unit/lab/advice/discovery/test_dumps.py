@@ -91,7 +91,7 @@ def test_names_and_the_noise_of_a_terminal_change_nothing(system, read):
 @pytest.mark.parametrize("system", EXPECTED)
 def test_the_manual_has_the_commands(system):
     lines = "\n".join(command_lines(advisor_named(system).dump_commands))
-    assert f"```\n{lines}\n```" in (ROOT / "docs/reference/assess-files.md").read_text()
+    assert f"```\n{lines}\n```" in (ROOT / "docs/audit.md").read_text()
 
 
 @pytest.mark.parametrize(
