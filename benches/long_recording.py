@@ -25,7 +25,7 @@ from lab.recording.event import LAB
 from lab.recording.journal import Journal
 from lab.recording.rundir import RunDir
 from lab.show import Silent
-from lab.stages.judging.judging_phase import judge_recording
+from lab.stages.judging_phase import judge_recording
 from lab.stages.results.trusted_code import NO_CODE
 
 MAX_GROWTH: Final = 12

@@ -7,8 +7,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Final
 
 from benches.support.figures import Figure
-from lab.hosts.networking.hosts import Hosts
-from lab.hosts.networking.interfaces import HostInterfaces
+from lab.hosts.networking.hosts import HostInterfaces, Hosts
 from lab.hosts.networking.network import LabNetwork
 from nemesis.levers.network_levers import Impairment, probe_statistics
 from nemesis.world import Pair

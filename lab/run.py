@@ -11,7 +11,7 @@ from lab.recording.phases import OnPhaseEnd
 from lab.recording.rundir import RunDir
 from lab.show import Show, Silent
 from lab.stages.checking.checked_plan import CheckedPlan
-from lab.stages.judging.judging_phase import judge_recording
+from lab.stages.judging_phase import judge_recording
 from lab.stages.new_run import naming_recording, new_run
 from lab.stages.planned_run import Run, Timings
 from lab.stages.results.trusted_code import code_of_plan

@@ -13,7 +13,7 @@ from lab.recording.rundir import UP, RunDir
 from lab.show import Silent
 from lab.simulation.infrastructure import SimulatedInfrastructure
 from lab.stages.checking.checked_plan import check_plan
-from lab.stages.judging.judging_phase import judge_recording
+from lab.stages.judging_phase import judge_recording
 from lab.stages.observing.observers import name_server_addresses
 from lab.stages.results.trusted_code import NO_CODE
 from lab.stages.tested_cluster.testcluster import TestCluster

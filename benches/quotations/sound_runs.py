@@ -6,7 +6,7 @@ from pathlib import Path
 from checkers.facts.run_start import start_of
 from checkers.history.builder import load_history
 from checkers.node_logs.reading import log_sources, node_entries
-from checkers.node_logs.routine import COMMENT, FOLDER, HEALTHY, WITH_FAULTS, gists_in
+from checkers.node_logs.unusual import COMMENT, FOLDER, HEALTHY, WITH_FAULTS, gists_in
 from lab.recording.rundir import RunDir
 
 

@@ -33,7 +33,7 @@ from checkers.explanation.losses.loss_story import LossExplanation
 from checkers.explanation.losses.message_causes import causes_of_lost, totals
 from checkers.explanation.remarks.declared_remarks import no_fault_text, nobody_read_text, planted_flaws_text
 from checkers.explanation.remarks.machine_remark import machine_sentence
-from checkers.explanation.remarks.restart_hazards import restart_hazard_sentences
+from checkers.explanation.remarks.run_remarks import restart_hazard_sentences
 from checkers.explanation.restart_explanations import (
     excuse_texts,
     failure_texts,

@@ -24,7 +24,7 @@ from checkers.facts.faults.restarts import recorded_values, rolls
 from checkers.facts.faults.user_faults import user_fault_failure, user_fault_failures
 from checkers.facts.leaders.lost_leaders import LOST_LEADER, LostLeader
 from checkers.facts.machine.stalls import stalled_spans
-from checkers.facts.service.ended_service import lasting_refusal
+from checkers.facts.service.group_outages import lasting_refusal
 from checkers.history.columns import DRAIN
 from checkers.history.lab_events import SHORTAGE
 from checkers.results.reasons import Reason, ReasonKind, Sentence, SentenceKind

@@ -20,7 +20,7 @@ from checkers.facts.machine.stalls import stalled_spans
 from checkers.facts.queues.subscriptions import queues_of_topic
 from checkers.facts.run_length import waits_of
 from checkers.facts.service.client_waits import SECOND, ClientWaits
-from checkers.facts.service.ended_service import groups_without_service
+from checkers.facts.service.group_outages import groups_without_service
 from checkers.facts.service.serving_conditions import Span
 from checkers.history.columns import DRAIN, OK, Int
 from checkers.history.lab_events import Awaited

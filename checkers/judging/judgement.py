@@ -17,7 +17,7 @@ from checkers.checks.declaration import Checker as Checker
 from checkers.checks.noted_excuses import noted_excuses
 from checkers.checks.service import progress_with_quorum
 from checkers.declarations.check_names import NAMES, CheckCode, code_of, known_words
-from checkers.explanation.blamed_faults import with_blamed_faults
+from checkers.explanation.losses.loss_faults import with_blamed_faults
 from checkers.export.user_checks import UserCheck, user_records
 from checkers.facts.facts import Facts, gather
 from checkers.history.builder import build_history, load_history

@@ -36,9 +36,8 @@ from checkers.explanation.tolerated_harms import checks_without_final_read, unde
 from checkers.facts.facts import Facts
 from checkers.history.stored_plan import secrets_of_run
 from checkers.node_logs.reading import CLIENT_LIBRARIES, LogEntry, log_sources
-from checkers.node_logs.routine import recorded_routine
 from checkers.node_logs.traces import DAMAGED, LOST, UNREACHABLE, LossTrace, Matches, Recognized, Recognizer
-from checkers.node_logs.unusual import unusual_lines
+from checkers.node_logs.unusual import recorded_routine, unusual_lines
 from checkers.results.figure_names import KNOWN_DEFECT, UNKNOWN
 from checkers.results.reasons import Sentence, SentenceKind, distinct_sentences, texts_of
 from checkers.results.summary import Cause, LoggedKind

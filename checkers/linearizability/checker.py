@@ -20,8 +20,7 @@ from checkers.linearizability.decision import (
     nonzero_counts,
 )
 from checkers.linearizability.encoding import encode_model
-from checkers.linearizability.model_methods import model_mistakes
-from checkers.linearizability.models import NAMES, TRANSACTIONS
+from checkers.linearizability.models import NAMES, TRANSACTIONS, model_mistakes
 from checkers.linearizability.operations import HistoryError, Operation, Operations
 from checkers.linearizability.search import search_columns
 from checkers.text.formatting import spelling_hint

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
+from math import ceil
 from typing import Any, Final, Literal
 
 from checkers.linearizability.operations import Operations
@@ -267,3 +268,16 @@ def decision_about_reads(
 def nonzero_counts(names: Sequence[str], numbers: Sequence[int]) -> dict[str, int]:
     """Return the counts of those anomaly classes that occur."""
     return {name: count for name, count in zip(names, numbers, strict=True) if count}
+
+
+# --- Lets the budget of a search grow with its history, since even one that never backtracks visits each operation.
+
+
+OPERATIONS_PER_BUDGET: Final = 100_000
+
+
+def grown_budget(budget: Budget, operations: int) -> Budget:
+    """Return the limits for so many operations: `budget` once for every `OPERATIONS_PER_BUDGET`, and at least once."""
+    factor = max(1.0, operations / OPERATIONS_PER_BUDGET)
+    limits = (budget.wall_ms, budget.memory_mb, budget.nodes)
+    return Budget(*(None if limit is None else ceil(limit * factor) for limit in limits))

@@ -26,7 +26,7 @@ PRELOADED: Final = (
     "lab.stages.results.index_page",
     "lab.stages.results.judged_run",
     "lab.run",
-    "lab.stages.judging.stored_verdict",
+    "lab.stages.results.stored_verdict",
     "lab.stages.loading.service_watch",
     "lab.simulation.infrastructure",
     "lab.systems.rocketmq.clients.consumer_group_member",

@@ -28,8 +28,8 @@ from lab.plan.plan import Plan
 from lab.plan.planfile import write_plan
 from lab.recording.rundir import RunDir
 from lab.show import Show
+from lab.stages.checking.checked_plan import resolve
 from lab.stages.checking.checks import mistakes_of
-from lab.stages.checking.seed_and_versions import resolve
 from lab.stages.foreign_programs import render_before_batch
 from lab.stages.results.settings import stored_plan
 from lab.stages.results.unplanned import refuse_unplanned

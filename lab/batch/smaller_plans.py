@@ -9,9 +9,8 @@ from msgspec.structs import replace
 from checkers.history.lab_events import Wait
 from checkers.history.meta import Gates
 from checkers.text.formatting import many
-from lab.plan.command_keys import command_keys
 from lab.plan.duration import NS_PER_S, Duration
-from lab.plan.fault_tables import REACTIONS
+from lab.plan.fault_tables import REACTIONS, command_keys
 from lab.plan.plan import MIN_TIME_LIMIT, FaultStep, Nemesis, Plan
 from lab.plan.schedules.chained_episodes import Steps, episodes_of, with_episodes
 from lab.plan.schedules.faults import FaultPlan, fault_schedule, written_fault

@@ -14,7 +14,7 @@ from lab.plan.plan import Plan
 from lab.recording.rundir import RunDir
 from lab.show import Show, progress_display
 from lab.stages.checking.checked_plan import check_plan
-from lab.stages.judging.judging_phase import judge_recording
+from lab.stages.judging_phase import judge_recording
 from lab.stages.results.index_page import write_index
 from lab.stages.results.settings import stored_plan
 from lab.stages.results.trusted_code import NO_CODE, TrustedCode, code_of_plan

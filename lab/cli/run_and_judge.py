@@ -4,23 +4,25 @@ Plans, the runner and the checkers are imported where they are used, since impor
 """
 
 import shlex
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 
+from checkers.declarations.check_names import NAMES
 from checkers.history.event import HistoryError
 from checkers.text.passwords import masked_text, secrets_in
-from lab.cli.screens.check_hints import check_hint, unknown_check_text
 from lab.errors import VERDICT_EXIT, ExitCode, PlanError, SetupError, storage_refusal
 from lab.plan.mistakes import OPTIONS, Source
 from lab.plan.shipped_plans import find_plan
+from lab.plan.synonyms import did_you_mean
 from lab.plan.toml_reader import read_source
 from lab.recording.rundir import RunDir
 from lab.show import Show, progress_display
 from lab.stages.results.run_folders import require_run
+from nemesis.parsing.suggest import similar, synonym
 
 if TYPE_CHECKING:
     from checkers.results.verdict import Verdict
@@ -184,7 +186,7 @@ def history_of(path: Path) -> Path:
     A run that was killed left only the journals of its processes. They are merged now, unless the machine went down in
     the meantime: then the journals may lack events that were not synced.
     """
-    from lab.hosts.cleanup.manifest import boot_id, owner_of
+    from lab.hosts.manifest import boot_id, owner_of
     from lab.recording.merge import merge_again
 
     if not path.is_dir():
@@ -313,9 +315,9 @@ def report_again(
     from checkers.history.builder import load_history
     from lab.cli.models.run_models import run_model
     from lab.cli.screens.result_screen import result_text
-    from lab.stages.judging.stored_verdict import store_report, store_verdict, unrepeated_checks
     from lab.stages.results.judged_run import judge_run
     from lab.stages.results.settings import stored_plan
+    from lab.stages.results.stored_verdict import store_report, store_verdict, unrepeated_checks
     from lab.stages.results.trusted_code import code_in_files
 
     folder = RunDir(path.resolve())
@@ -356,7 +358,7 @@ def planted(plan: Plan) -> tuple[str, ...]:
 
 def json_text(verdict: Verdict, folder: RunDir | None, flaws: Sequence[str] = ()) -> str:
     """Render the verdict as JSON: first the summary, which is the same for all judging commands, then details."""
-    from lab.stages.judging.stored_verdict import summary_of
+    from lab.stages.results.stored_verdict import summary_of
 
     value = {**summary_of(verdict, folder).to_json(), **verdict.details_json()}
     if flaws:
@@ -382,7 +384,7 @@ def doctor_text() -> tuple[ExitCode, str]:
 
 def clean_text() -> str:
     """Carry out `lab clean`: remove leftovers of labs that ended, and list them."""
-    from lab.hosts.cleanup.manifest import clean
+    from lab.hosts.manifest import clean
 
     lines = []
     for cleaned in clean():
@@ -391,3 +393,40 @@ def clean_text() -> str:
         lines += [f"removed {thing}" for thing in cleaned.removed]
         lines += [f"kept {thing}" for thing in cleaned.kept]
     return "\n".join(lines) or "nothing was left behind"
+
+
+# --- Suggests a check to somebody who has asked for its subject, as in `lab show lost`.
+
+
+_SUBJECTS: Final = {
+    **dict.fromkeys(("lost", "loss", "losses", "missing", "messages", "durability"), ("acknowledged-survive",)),
+    **dict.fromkeys(("downtime", "outage", "outages", "rto", "availability", "recovery"), ("recovery-time",)),
+    **dict.fromkeys(("duplicates", "redelivered", "redeliveries", "consumers", "unhandled"), ("delivery",)),
+    **dict.fromkeys(("order", "ordering", "reordered", "offsets"), ("read-as-written",)),
+    **dict.fromkeys(("replicas", "diverged", "divergence"), ("replicas-agree",)),
+    **dict.fromkeys(("fault", "faults", "nemesis"), ("faults-proven",)),
+    **dict.fromkeys(("leader", "leaders", "elections"), ("one-leader-per-term",)),
+    **dict.fromkeys(("crash", "crashes"), ("processes-healthy",)),
+    **dict.fromkeys(("stall", "stalls"), ("progress-with-quorum",)),
+    "rpo": ("loss-per-fault",),
+}
+_NO_CHECKS: Final = {
+    "lineari": "`lab show` has a section on linearizability, and `lab open` draws its counter-example",
+    "logs": "`lab show` quotes the unusual lines, and `lab logs NODE` prints all",
+    "report": "`lab open` shows the report",
+}
+"""The beginnings of subjects that no single check has, with where to find them."""
+
+
+def check_hint(word: str, known: Iterable[str]) -> str:
+    """Return the end of the error about a word that is none of the `known` checks; empty if nothing is near."""
+    for beginning, hint in _NO_CHECKS.items():
+        if word.lower().startswith(beginning):
+            return f"; {hint}"
+    names = list(known)
+    return did_you_mean(synonym(word, names, _SUBJECTS) or similar(word, names))
+
+
+def unknown_check_text(word: str, known: Iterable[str]) -> str:
+    """Return the error about a word that is none of the `known` checks."""
+    return f"unknown checker {word!r}" + (check_hint(word, known) or f"; known: {', '.join(NAMES.values())}")

@@ -30,7 +30,7 @@ from lab.cli.options.run_options import simulated_option, times_option
 from lab.errors import ExitCode, PlanError
 from lab.interrupts import sigterm_as_interrupt
 from lab.plan.system_names import names_text
-from lab.plan.workload_catalogue.lookup import workload_names
+from lab.plan.workload_catalogue import workload_names
 from lab.stages.results.cpu_tuning import tuned_for_computing
 from nodes.output_files import Output
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from lab.errors import PlanError, SetupError
-from lab.hosts.cleanup.manifest import clean
+from lab.hosts.manifest import clean
 from lab.load.workloads.values import body_of, value_of
 from lab.plan.plan import Plan
 from lab.plan.topology import majority

@@ -5,7 +5,7 @@
 * `storage`: disks, power cuts and flipped bits; `failing`: disks that fail on command
 * `file_calls`: holds a node at a file operation
 * `clocks`: wall clocks that can be wrong
-* `cleanup`: removes what a lab has created
+* `manifest`: records what a lab has created; `cleanup_process`: removes it, even after the lab was killed
 * `privileges`: what this user may do on this machine
 * `kernel`: namespaces, cgroups and mounts
 

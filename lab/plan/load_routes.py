@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from checkers.declarations.workload_routes import LoadTopic, Routes, Subscription
 from lab.plan.plan import Load
-from lab.plan.workload_catalogue.declaration import BOUND, DISJOINT, OF_PLAN, OVERLAPPING
+from lab.plan.workload_catalogue import BOUND, DISJOINT, OF_PLAN, OVERLAPPING
 
 _UNLABELLED: Final = ""
 """Stands for all messages of a topic without labels."""

@@ -7,8 +7,7 @@ from msgspec import Meta, Struct
 from checkers.declarations.workload_traits import Traits
 from lab.plan.duration import Duration
 from lab.plan.key_doc import key_doc
-from lab.plan.workload_catalogue.declaration import FILE_SUFFIX, OVERLAPPING, SHARINGS, Workload
-from lab.plan.workload_catalogue.lookup import DEFAULT_WORKLOAD, workload_named
+from lab.plan.workload_catalogue import DEFAULT_WORKLOAD, FILE_SUFFIX, OVERLAPPING, SHARINGS, Workload, workload_named
 
 GRPC = "grpc"
 INVISIBLE_S = 10  # of the messages that gRPC consumers receive; proxies accept no shorter time

@@ -4,8 +4,7 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
-from lab.plan.workload_catalogue.declaration import ClientNeed
-from lab.plan.workload_catalogue.lookup import workload_named
+from lab.plan.workload_catalogue import ClientNeed, workload_named
 from nemesis.timing.prerequisites import USUAL_CAUSES, Prerequisite, prerequisite_of
 
 Option = tuple[str, str]

@@ -7,9 +7,11 @@ the whole run.
 
 import os
 import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 from operator import attrgetter
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Annotated, Any, Final
 
 from msgspec import Meta, Struct
 from msgspec.structs import replace
@@ -40,7 +42,17 @@ from lab.plan.small_tables import Simulation as Simulation
 from lab.plan.small_tables import Sites
 from lab.plan.system_names import OWN_NODES, is_compose_file, is_system_file, names_text
 from lab.plan.system_names import SHIPPED_SYSTEMS as SHIPPED_SYSTEMS
-from lab.plan.written_keys import WrittenKeys
+
+WRITTEN: Final = "written"
+"""The field of `Plan` that holds them. It is no key of a plan file."""
+
+
+@dataclass(frozen=True, slots=True)
+class WrittenKeys:
+    """The paths of the written keys, such as ``load.rate``. They take no part in a comparison of plans."""
+
+    paths: frozenset[str] = field(default=frozenset(), compare=False)
+
 
 PLAN_NAME = re.compile(r"[^\W_][\w.-]{0,99}")  # it becomes the name of a folder
 SEED_COUNT = 2**63
@@ -472,3 +484,17 @@ class Plan(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
         if not self.cluster.names_file:
             return self
         return replace(self, cluster=replace(self.cluster, system=str(folder.absolute() / self.cluster.system)))
+
+
+# --- Remembers which keys a plan's author has written, since the lab may choose only the others.
+
+
+def written_keys(tables: Mapping[str, Any]) -> WrittenKeys:
+    """Return the keys that have a value in the tables of a plan."""
+    paths: set[str] = set()
+    for name, table in tables.items():
+        if isinstance(table, Mapping):
+            paths.update(f"{name}.{key}" for key, value in table.items() if value is not None)
+        elif table is not None:
+            paths.add(name)
+    return WrittenKeys(frozenset(paths))

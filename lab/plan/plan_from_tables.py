@@ -21,17 +21,17 @@ from lab.plan.plan import (
     PINNED,
     ROCKETMQ,
     SYSTEM_FILE_DEFAULTS,
+    WRITTEN,
     ClusterTable,
     FaultStep,
     Load,
     Plan,
+    written_keys,
 )
 from lab.plan.plan_keys import plan_keys, property_table, takes, value_types
 from lab.plan.spellings import as_meant
 from lab.plan.synonyms import OTHER_WORDS, did_you_mean, meant_word, nearest
-from lab.plan.workload_catalogue.declaration import DEFAULT_CLIENTS
-from lab.plan.workload_catalogue.lookup import workload_named
-from lab.plan.written_keys import WRITTEN, written_keys
+from lab.plan.workload_catalogue import DEFAULT_CLIENTS, workload_named
 from nemesis.parsing.suggest import synonym
 
 UNREADABLE: Final = object()

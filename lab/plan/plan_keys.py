@@ -10,8 +10,7 @@ from typing import Any, Final
 from msgspec import NODEFAULT, inspect
 
 from lab.plan.duration import Duration
-from lab.plan.plan import Plan
-from lab.plan.written_keys import WRITTEN
+from lab.plan.plan import WRITTEN, Plan
 from nodes.config.broker import BrokerConfig
 from nodes.config.keys_without_effect import BROKER_KEYS_WITHOUT_EFFECT, NAMESRV_KEYS_WITHOUT_EFFECT
 from nodes.config.namesrv import NamesrvConfig

@@ -9,13 +9,12 @@ import msgspec
 from checkers.safe_files import replace_file
 from checkers.text.passwords import has_secret
 from lab.plan.mistakes import SYSTEM, Place, Source, refusal, value_at
-from lab.plan.plan import ROCKETMQ, ClusterTable, Plan
+from lab.plan.plan import ROCKETMQ, WRITTEN, ClusterTable, Plan, WrittenKeys
 from lab.plan.plan_from_tables import plan_from_tables
 from lab.plan.synonyms import nearest as nearest
 from lab.plan.toml_reader import read_source
 from lab.plan.user_files import with_located_files
 from lab.plan.workload_needs import WORKLOAD
-from lab.plan.written_keys import WRITTEN, WrittenKeys
 
 _RARE_KEYS: Final = ("services", "masked_settings", "topics", "prepare_for")  # of [cluster]; written only if set
 _ROCKETMQ_KEYS: Final = ("namesrvs", "topic_on_slaves", "promote_as", "promote_by", "returns")

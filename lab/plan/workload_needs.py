@@ -7,7 +7,7 @@ from typing import Final
 from lab.errors import PlanError
 from lab.plan.mistakes import Mistake, Place
 from lab.plan.plan import Load, Plan
-from lab.plan.workload_catalogue.declaration import ClientNeed
+from lab.plan.workload_catalogue import ClientNeed
 
 WORKLOAD: Final[Place] = ("load", "workload")
 _CHOICE_OF_CLIENT: Final[tuple[Place, ...]] = (("cluster", "system"), ("load", "client"), ("load", "consume"))

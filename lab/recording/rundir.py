@@ -63,7 +63,7 @@ class RunDir:
 
     @property
     def manifest(self) -> Path:
-        """The list of what was created outside this folder, for people; see `lab.hosts.cleanup.manifest`."""
+        """The list of what was created outside this folder, for people; see `lab.hosts.manifest`."""
         return self.path / "manifest.json"
 
     @property

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from lab.errors import SendsRefusedError, storage_refusal
-from lab.hosts.cleanup.manifest import clean
+from lab.hosts.manifest import clean
 from lab.plan.plan import Plan
 from lab.plan.planfile import write_plan
 from lab.recording.phases import OnPhaseEnd

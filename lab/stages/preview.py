@@ -14,13 +14,11 @@ from lab.plan.plan import Plan
 from lab.plan.planfile import plan_tables, write_plan
 from lab.plan.schedules.faults import FaultPlan, fault_schedule
 from lab.plan.topology import Topology, topology_of
-from lab.stages.checking.checked_plan import check_tables, plan_to_show
+from lab.stages.checking.checked_plan import check_tables, plan_to_show, seed_of, with_time_for_distance
 from lab.stages.checking.cpu_savings import with_paced_polls
 from lab.stages.checking.drawn_groups import drawn_group_warnings
-from lab.stages.checking.far_clients import with_time_for_distance
 from lab.stages.checking.faults import impossible_faults
 from lab.stages.checking.reachable_gates import gate_warnings, refuse_unreachable_gates
-from lab.stages.checking.seed_and_versions import seed_of
 from lab.stages.foreign_programs import render_foreign_programs
 from lab.stages.run_size import run_size
 from lab.systems import product_of

@@ -3,9 +3,8 @@
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
-from lab.plan.workload_catalogue.declaration import ClientNeed
+from lab.plan.workload_catalogue import ClientNeed
 from lab.systems.interface.modes import Mode, mode_chosen_by, mode_named
-from lab.systems.interface.refusals import RefusalLines
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -30,6 +29,15 @@ if TYPE_CHECKING:
     from lab.systems.system_files.system_file import SystemFile
     from nemesis.catalogue import FaultSpec
     from nemesis.levers.operator_levers import Change
+
+
+class RefusalLines(NamedTuple):
+    """Regular expressions for lines of the servers' output, the most telling first. They count only in a cluster
+    with cluster.node_values, in which a refusal is permanent."""
+
+    at_start: tuple[str, ...] = ()
+    at_failover: tuple[str, ...] = ()
+
 
 NEEDS_OWN_NODES: Final = "'voter' needs the election log of the built-in brokers"
 DEFAULT_FAULTS: Final = ("partition:isolate-leader", "kill:leader")

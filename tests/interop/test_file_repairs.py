@@ -12,7 +12,7 @@ import sys
 import pytest
 
 from lab.systems.rocketmq.apache import lower_offsets
-from lab.systems.rocketmq.apache.progress_files import reset_progress
+from lab.systems.rocketmq.promotion import reset_progress
 from nodes.remoting.client import RemotingClient
 from nodes.remoting.codes import RequestCode, ResponseCode
 from nodes.remoting.command import request

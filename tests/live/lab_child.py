@@ -10,10 +10,10 @@ import os
 import sys
 from pathlib import Path
 
-from lab.hosts.cleanup.manifest import Kind, Manifest
 from lab.hosts.clocks.host_clocks import Clocks
 from lab.hosts.failing.disks import FailingDisks
 from lab.hosts.kernel.parent_thread import ParentThread
+from lab.hosts.manifest import Kind, Manifest
 from lab.hosts.networking.hosts import Hosts
 from lab.hosts.networking.network import LabNetwork, LeverName
 from lab.hosts.processes.limits import Limits

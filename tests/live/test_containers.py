@@ -14,10 +14,10 @@ import pytest
 
 from lab.container_spec import HOST_GATEWAY, Container, Endpoint, Mount, MountKind
 from lab.errors import SetupError
-from lab.hosts.cleanup.manifest import start_ticks
 from lab.hosts.containers.images import VARIABLE, load_image
 from lab.hosts.kernel.netns import is_machine_root
 from lab.hosts.kernel.parent_thread import ParentThread
+from lab.hosts.manifest import start_ticks
 from lab.hosts.networking.hosts import Hosts
 from lab.hosts.processes.supervisor import Supervisor
 from lab.hosts.storage.disks import FileSystem

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from lab.hosts.cleanup.manifest import clean
+from lab.hosts.manifest import clean
 from tests.live.fixed_roles import in_sessions
 from tests.live.leftovers import ROOT, WAIT_S, eventually, loop_backings
 

@@ -9,8 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from lab.hosts.networking.hosts import Hosts
-from lab.hosts.networking.interfaces import HostInterfaces
+from lab.hosts.networking.hosts import HostInterfaces, Hosts
 from lab.hosts.networking.links import LabLinks, Netem, PacketRelay
 from lab.hosts.networking.network import LabNetwork
 from lab.hosts.privileges import abilities

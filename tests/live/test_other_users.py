@@ -20,7 +20,7 @@ import pytest
 from lab.apps.background.cluster import cluster
 from lab.apps.control.cluster_requests import LocateHost
 from lab.apps.control.control_socket import ask, newest_cluster, wait_for_end
-from lab.hosts.cleanup.manifest import Kind, Manifest, boot_id, clean
+from lab.hosts.manifest import Kind, Manifest, boot_id, clean
 from lab.recording.rundir import RunDir
 from tests.live.judged import ROOT
 from tests.live.leftovers import assert_nothing_left

@@ -11,8 +11,8 @@ import subprocess
 from dataclasses import dataclass, fields
 from pathlib import Path
 
-from lab.hosts.cleanup.manifest import owner_of, start_ticks
 from lab.hosts.kernel.cgroups import find_root
+from lab.hosts.manifest import owner_of, start_ticks
 from lab.hosts.storage.disks import IMAGE_PREFIX
 
 COMMAND_S = 20.0

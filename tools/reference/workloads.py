@@ -7,8 +7,7 @@ from typing import Final
 from lab.load.workloads import api
 from lab.plan.plan import GRPC, POP, ROCKETMQ, ClusterTable, Load, Plan
 from lab.plan.system_names import OWN_NODES, SHIPPED_SYSTEMS
-from lab.plan.workload_catalogue.declaration import CALLS, Workload
-from lab.plan.workload_catalogue.lookup import WORKLOADS
+from lab.plan.workload_catalogue import CALLS, WORKLOADS, Workload
 from lab.systems.registry import product_of
 from tools.reference.system_files import class_tables
 from tools.reference.table import Table, code, codes

@@ -2,7 +2,7 @@
 
 The check only measures: whether a loss is a violation is decided by C1 (a lost SEND_OK always is). A bound in the plan
 turns a measured value into a violation. A lost message counts for every fault that its loss took. The check itself
-knows only the totals; `checkers/explanation/blamed_faults.py` repeats it with the faults that the explanation blames.
+knows only the totals; `checkers.explanation.losses.loss_faults` repeats it with the faults that the explanation blames.
 """
 
 from collections import Counter, defaultdict

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 import numpy as np
 
-from checkers.checks.order.log_rows import keeps_offset
+from checkers.checks.order.contradicting_offsets import keeps_offset
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.faults.fault_effects import Effect

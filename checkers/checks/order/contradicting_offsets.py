@@ -10,7 +10,6 @@ from dataclasses import dataclass
 import numpy as np
 
 from checkers.checks.capped_findings import report_capped
-from checkers.checks.order.log_rows import keeps_offset
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.faults.fault_groups import groups_hit
@@ -506,3 +505,14 @@ def _excuse_escaped(facts: Facts, findings: Findings, misplaced: Int, target_que
         )
         findings.excuses.append(excuse)
     return misplaced[~np.isin(misplaced, escaped)]
+
+
+# --- Looks up columns of the queues' logs for arrays of rows in which -1 stands for "no row".
+
+
+def keeps_offset(facts: Facts, log_rows: Int) -> Mask:
+    """Mark the log rows whose message was not discarded by a legal truncation in a failover. False for -1 (no row)."""
+    has_row = log_rows >= 0
+    is_kept = np.zeros(len(log_rows), dtype=bool)
+    is_kept[has_row] = facts.logs.keeps_offset_by_row[log_rows[has_row]]
+    return is_kept

@@ -23,13 +23,12 @@ import numpy as np
 
 from checkers.checks.declaration import AfterRestart, Checker
 from checkers.checks.order.consumer_streams import JudgedStream, Stream, has_streams, streams
-from checkers.checks.order.search_budgets import grown_budget
 from checkers.declarations.check_names import CheckCode
 from checkers.facts.facts import Facts
 from checkers.facts.text import seconds_text, value_text
 from checkers.history.columns import FAIL, NEVER, Int, Mask, mask_of
 from checkers.linearizability.checker import decide
-from checkers.linearizability.decision import Budget, Witness
+from checkers.linearizability.decision import Budget, Witness, grown_budget
 from checkers.linearizability.operations import Code, columns
 from checkers.results.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity, Validity
 

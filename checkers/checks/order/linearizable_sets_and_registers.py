@@ -12,13 +12,12 @@ from msgspec.structs import replace
 
 from checkers import api
 from checkers.checks.declaration import Checker, has_events
-from checkers.checks.order.search_budgets import grown_budget
 from checkers.declarations.check_names import CheckCode
 from checkers.facts.facts import Facts
 from checkers.history.builder import REGISTER_READ, SET_READ
 from checkers.history.rare_operations import Operation as RecordedOperation
 from checkers.history.rare_operations import operations_of
-from checkers.linearizability.decision import Budget, Decision, Witness
+from checkers.linearizability.decision import Budget, Decision, Witness, grown_budget
 from checkers.linearizability.encoding import canonical
 from checkers.linearizability.operations import NEVER, HistoryError, Operation, Outcome
 from checkers.results.verdict import Anomaly, Findings, Record, Severity

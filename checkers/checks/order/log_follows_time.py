@@ -17,8 +17,7 @@ import numpy as np
 
 from checkers.checks.capped_findings import report_capped
 from checkers.checks.declaration import AfterRestart, Checker
-from checkers.checks.order.contradicting_offsets import find_clashes, find_copies
-from checkers.checks.order.log_rows import keeps_offset
+from checkers.checks.order.contradicting_offsets import find_clashes, find_copies, keeps_offset
 from checkers.declarations.check_names import CheckCode
 from checkers.facts.causes.truncations import are_all_offsets_committed
 from checkers.facts.facts import Facts

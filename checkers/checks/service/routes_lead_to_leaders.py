@@ -7,7 +7,7 @@ stops, is excused while that lasts and for the bound after it. Takes O(n log n) 
 """
 
 from bisect import bisect_right
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import pairwise
 from operator import attrgetter
 from typing import Final
@@ -30,7 +30,6 @@ from checkers.facts.faults.fault_effects import Effect
 from checkers.facts.faults.group_changes import added_at
 from checkers.facts.faults.recorded_fault import RecordedFault
 from checkers.facts.faults.rivals import end_of
-from checkers.facts.faults.topic_requests import requested_queue_counts
 from checkers.facts.leaders.term_leaders import Term, acknowledgements, claims, timeline
 from checkers.facts.machine.stalls import excused_spans, stalls_that_held_up_load
 from checkers.facts.observations import SIDE_CHANNEL, Listing, Route
@@ -537,3 +536,21 @@ CHECKER: Final = Checker(
         "flapping": "route that changed back and forth",
     },
 )
+
+
+# --- Reads what the steps that change topics have asked for.
+
+
+def requested_queue_counts(windows: Iterable[RecordedFault], topic: str, until: int) -> set[int]:
+    """Return the numbers of queues that the plan had asked a topic to grow to by the time `until`.
+
+    Failed requests count too, since they may have taken effect.
+    """
+    counts = set()
+    for window in windows:
+        if window.has(Effect.ADDS_PARTITIONS) and window.inject_begin <= until:
+            evidence = window.evidence.get("inject")
+            request = evidence.get("request") if isinstance(evidence, Mapping) else None
+            if isinstance(request, Mapping) and request.get("topic") == topic and type(request.get("value")) is int:
+                counts.add(request["value"])
+    return counts

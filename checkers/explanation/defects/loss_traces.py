@@ -24,7 +24,7 @@ from checkers.facts.faults.restarts import FAILED_START, failed_starts
 from checkers.facts.queues.held_messages import ready_times
 from checkers.facts.queues.subscriptions import are_between_filters
 from checkers.facts.replica_dumps import Dump
-from checkers.facts.service.ended_service import LASTING_NS, groups_without_service
+from checkers.facts.service.group_outages import LASTING_NS, groups_without_service
 from checkers.history.columns import FAIL, HANDLE, OK, History, Int
 from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import (

@@ -1,6 +1,7 @@
 """Collects the remarks of a run. A new kind of remark is one more function in `_SOURCES`."""
 
 import math
+import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
@@ -8,6 +9,7 @@ from checkers.checks.service.measured_outages import Direction
 from checkers.checks.service.progress_with_quorum import waived_stalls
 from checkers.checks.service.unowed_outages import REPEATED_FAULTS, UNOWED_OUTAGES
 from checkers.declarations.check_names import CheckCode
+from checkers.declarations.claims import Claims
 from checkers.explanation.remarks.declared_remarks import declared_remarks, no_fault_text, nobody_read_text
 from checkers.explanation.remarks.machine_remark import machine_remark
 from checkers.explanation.restart_explanations import repair_sentences
@@ -15,6 +17,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.faults.fault_effects import Effect
 from checkers.facts.faults.operator_actions import Action, operator_actions
 from checkers.facts.faults.recorded_fault import RecordedFault
+from checkers.facts.faults.restarts import rolls
 from checkers.facts.faults.user_faults import exits_during_user_faults, forbids_exits
 from checkers.facts.leaders.leaderships import leaderships
 from checkers.facts.machine.overload import shortfall_of, skipped_operations
@@ -29,11 +32,11 @@ from checkers.history.lab_events import Awaited
 from checkers.results.fault_course import NOTABLE_S, AfterElection, CourseKind
 from checkers.results.fault_row import FaultRow
 from checkers.results.figure_names import LAB_WAIT, LONG_WAIT_MS, quantile_ms
-from checkers.results.reasons import SentenceKind
+from checkers.results.reasons import Sentence, SentenceKind
 from checkers.results.remarks import Figure, Remark, RemarkKind
 from checkers.results.summary import RecoveryState, outage_text, time_away
 from checkers.results.verdict import Verdict
-from checkers.text.formatting import crash_text, joined, listed, many
+from checkers.text.formatting import crash_text, joined, listed, many, sentence
 
 _AWAITED: Final = {
     Awaited.WARM_UP: "the warm-up",
@@ -197,8 +200,8 @@ def _operator_remarks(facts: Facts, _verdict: Verdict) -> Iterator[Remark]:
         general_text = _TEXTS[action].format("some nodes")
         figures = (Figure.DOWNTIME,) if action in _ROUTINE else ()
         yield Remark(RemarkKind.OPERATOR, text, figures, general_text[0].upper() + general_text[1:])
-    for sentence in repair_sentences(facts):
-        yield Remark(RemarkKind.OPERATOR, sentence.text, general_text="The lab applied the vendor's repair to a node.")
+    for repair in repair_sentences(facts):
+        yield Remark(RemarkKind.OPERATOR, repair.text, general_text="The lab applied the vendor's repair to a node.")
     yield from _declared_work(facts)
 
 
@@ -431,3 +434,34 @@ _SOURCES: Final[tuple[Callable[[Facts, Verdict], Iterator[Remark]], ...]] = (
     _missing_recount,
     _machine_trouble,
 )
+
+
+# --- Warns of settings that lose messages if a restart deploys them, when a roll has done so or the advice names them.
+
+
+_ROLE_PREFIX = re.compile(r"^role\.[^.]+\.")
+
+
+def restart_hazard_sentences(facts: Facts, advised: Mapping[str, str]) -> Iterator[Sentence]:
+    """Yield a warning for each setting that can lose messages when a restart applies it.
+
+    Settings that the run's rolling restarts applied come first, then those that the verdict recommends (`advised`).
+    Each change is warned about once.
+    """
+    claims = facts.history.meta.claims  # what the system declares about itself, including such settings
+    warning_by_applied_change: dict[str, str] = {}
+    for roll in rolls(facts.history):
+        if roll.steps:  # it got as far as its first node
+            warning_by_applied_change |= _warnings_by_change(claims, roll.settings)
+    for warning in warning_by_applied_change.values():
+        yield Sentence(SentenceKind.OTHER, sentence(warning))
+    for change, warning in _warnings_by_change(claims, advised).items():
+        if change not in warning_by_applied_change:
+            yield Sentence(SentenceKind.DRAWBACK, sentence(warning))
+
+
+def _warnings_by_change(claims: Claims, settings: Mapping[str, str]) -> dict[str, str]:
+    """Return the warnings, by ``key=value``, for those settings that are unsafe to deploy by a restart. Case and a
+    prefix ``role.NAME.`` are ignored."""
+    changes = {f"{_ROLE_PREFIX.sub('', key)}={value}".casefold() for key, value in settings.items()}
+    return {change: warning for change, warning in claims.restart_hazards.items() if change.casefold() in changes}

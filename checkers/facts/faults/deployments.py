@@ -5,11 +5,11 @@ from dataclasses import dataclass
 
 import numpy as np
 
-from checkers.declarations.member_changes import MEMBER_CHANGE, MemberChange
 from checkers.facts.faults.fault_effects import Effect
 from checkers.facts.faults.recorded_fault import RecordedFault
 from checkers.facts.faults.restarts import recorded_values
 from checkers.history.columns import INVOKE, NEVER, History
+from checkers.history.lab_events import MEMBER_CHANGE, MemberChange
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,9 +9,12 @@ from typing import Any, Final
 import msgspec
 import numpy as np
 
+from checkers.declarations.drain_rules import DrainRule
+from checkers.facts.facts import Facts
 from checkers.facts.faults.recorded_fault import RecordedFault
 from checkers.facts.service.outages import FaultPeriod, ScopeOperations
 from checkers.facts.service.serving_conditions import Span
+from checkers.history.columns import DRAIN, FAIL, OK
 
 MIN_SILENCE_NS: Final = 3_000_000_000
 MIN_ACKS_PER_OTHER_GROUP: Final = 20
@@ -123,3 +126,39 @@ def _has_cluster_served(all_sends: ScopeOperations, begin: int, end: int, period
 def _comparison_end(sends: ScopeOperations, begin: int, period: FaultPeriod) -> int:
     """Return the end of a fault's period, extended if needed to include `MIN_SILENCE_NS` of load from `begin` on."""
     return max(period.end, sends.idle.after_load(begin, loaded_ns=MIN_SILENCE_NS))
+
+
+# --- Finds the groups that refused to serve until a run ended, for which more time is not known to help.
+
+
+LASTING_NS: Final = 5_000_000_000
+"""For a shorter time, a ready group may refuse requests only because its clients still have an old route."""
+
+
+def groups_without_service(facts: Facts) -> list[str]:
+    """Return the groups that were healed and ready, and yet kept refusing the end markers of the drain."""
+    queues = (queue for queue in facts.drain.doubts if DrainRule.END_MARKER in facts.drain.broken_rules(queue))
+    return list(dict.fromkeys(facts.group_of(queue) for queue in queues if lasting_refusal(facts, queue)))
+
+
+def lasting_refusal(facts: Facts, queue: int) -> str:
+    """Return the error with which a healed and ready group kept refusing a queue's end marker, or else its final read.
+
+    It is empty if the attempts timed out, made progress, or were given little time.
+    """
+    history = facts.history
+    broken = facts.drain.broken_rules(queue)
+    if DrainRule.HEALED in broken or DrainRule.READY in broken:
+        return ""
+    sends, reads = history.sends, history.reads
+    if DrainRule.END_MARKER in broken:
+        rows = np.flatnonzero((sends.sentinel == 1) & ((sends.queue == queue) | (sends.queue < 0)))
+        types, invoked = sends.type[rows], sends.invoked[rows]
+        errors = [history.errors[number] for number in sends.error[rows][types == FAIL].tolist() if number >= 0]
+    else:
+        rows = np.flatnonzero((reads.kind == DRAIN) & (reads.queue == queue))
+        types, invoked, errors = reads.type[rows], reads.invoked[rows], []
+    refused_at = history.events.time[invoked[types == FAIL]]
+    if (types == OK).any() or 2 * len(refused_at) <= len(rows) or np.ptp(refused_at) < LASTING_NS:
+        return ""
+    return errors[-1] if errors else "an error"

@@ -46,7 +46,7 @@ from lab.batch.machine_load import machine_load
 from lab.batch.suite import Execution, TableRuns
 from lab.batch.suite_cells import Cell
 from lab.plan.plan import Plan
-from lab.plan.workload_catalogue.lookup import DEFAULT_WORKLOAD
+from lab.plan.workload_catalogue import DEFAULT_WORKLOAD
 from lab.show import Show, Silent
 from lab.stages.foreign_programs import render_foreign_programs
 from lab.stages.results.index_page import write_index

@@ -8,7 +8,7 @@ from typing import Final
 
 from lab.advice.config_parsing.configuration import Configuration
 from lab.errors import PlanError, SetupError
-from lab.plan.workload_catalogue.lookup import WORKLOADS, workload_names
+from lab.plan.workload_catalogue import WORKLOADS, workload_names
 from lab.plan.workload_needs import need_mistakes
 from lab.stages.checking.checked_plan import NOWHERE, plan_of_tables
 from lab.systems.registry import product_of

@@ -12,7 +12,7 @@ from lab.apps.control.control_socket import ask, wait_for_end
 from lab.apps.control.request import Request
 from lab.apps.control.topic_requests import CreateTopics, RememberStart
 from lab.errors import LabError, PlanError
-from lab.hosts.cleanup.manifest import Owner
+from lab.hosts.manifest import Owner
 from lab.recording.rundir import LATEST
 from lab.stages.checking.checked_plan import CheckedPlan
 

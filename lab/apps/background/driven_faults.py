@@ -18,9 +18,8 @@ from lab.apps.control.fault_requests import FaultEvent, Healing, Injection
 from lab.apps.program_faults.fault_play import Half
 from lab.errors import PlanError, SetupError
 from lab.load.workers.messages import ExpectFault
-from lab.plan.command_keys import command_keys
 from lab.plan.duration import Duration
-from lab.plan.fault_tables import FaultStep
+from lab.plan.fault_tables import FaultStep, command_keys
 from lab.plan.plan import Plan
 from lab.plan.schedules.driven_schedule import DrivenSchedule
 from lab.plan.schedules.faults import FaultPlan

@@ -27,7 +27,7 @@ from lab.apps.programs.reporter import Reporter
 from lab.errors import PlanError, ProgramError, UnprovenError
 from lab.recording.rundir import RunDir
 from lab.show import Silent
-from lab.stages.judging.judging_phase import judge_recording
+from lab.stages.judging_phase import judge_recording
 from lab.stages.results.trusted_code import TrustedCode
 from lab.stages.results.unplanned import write_unplanned
 from nemesis.custom.command import literal_arguments

@@ -21,7 +21,7 @@ from lab.apps.control.cluster_requests import OpenSocket, StopCluster
 from lab.apps.control.control_socket import LINE_MAX, peer_uid, short_path
 from lab.apps.control.request import Failure, Request, decoded_request
 from lab.errors import LabBugError, LabError, SetupError
-from lab.hosts.cleanup.manifest import start_ticks
+from lab.hosts.manifest import start_ticks
 from lab.load.workers.pool import WorkerPool
 from lab.plan.mistakes import Source
 from lab.plan.planfile import read_plan

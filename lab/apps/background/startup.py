@@ -11,7 +11,7 @@ from typing import Final
 from checkers.text.passwords import masked_command
 from lab.apps.control.control_socket import STOP_S
 from lab.errors import SetupError
-from lab.hosts.cleanup.manifest import Owner, clean
+from lab.hosts.manifest import Owner, clean
 from lab.hosts.privileges.sudo_user import lab_command, typed_command
 from lab.hosts.privileges.userns import require_hosts
 from lab.interpreter import python_command

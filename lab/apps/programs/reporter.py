@@ -172,8 +172,8 @@ JUDGE_S: Final = 120.0
 def _judge_journals(folder: RunDir, trusted: TrustedCode) -> Verdict:
     """Return the verdict of a cluster's journals, and write the history, verdict.json and the page into its folder."""
     from checkers.history.builder import load_history  # imported late, since tests without a verdict need no numpy
-    from lab.stages.judging.stored_verdict import store_verdict
     from lab.stages.results.judged_run import judge_run
+    from lab.stages.results.stored_verdict import store_verdict
 
     merge_journals(folder, {})
     history = load_history(folder.history, folder=folder.path)

@@ -23,7 +23,7 @@ from lab.plan.schedules.search_plans import RATE, narrowed
 from lab.plan.schedules.situations.catalogue import BY_ID
 from lab.plan.schedules.tolerated_faults import Envelope
 from lab.plan.system_names import is_compose_file
-from lab.plan.workload_catalogue.lookup import WORKLOADS
+from lab.plan.workload_catalogue import WORKLOADS
 from lab.plan.workload_needs import NEED_BY_KEY, unavailable_load_keys
 from lab.stages.checking.checked_plan import CheckedPlan
 from lab.stages.checking.remedied import with_changes

@@ -9,8 +9,7 @@ from types import ModuleType
 from typing import Any
 
 from checkers.linearizability import picture
-from checkers.linearizability.model_methods import model_mistakes
-from checkers.linearizability.models import MAELSTROM_WORKLOADS, NAMES
+from checkers.linearizability.models import MAELSTROM_WORKLOADS, NAMES, model_mistakes
 from lab.errors import PlanError
 
 

@@ -19,7 +19,7 @@ from typing import Any, Final, NoReturn
 
 import click
 
-from lab.cli.options.surroundings import surrounded_by
+from lab.cli.options.preparation import surrounded_by
 from lab.errors import ExitCode, MachineError, PlanError, SetupError
 from lab.hosts.kernel.netns import is_linux, is_machine_root
 from lab.hosts.privileges.sudo_user import COMMANDS, OPTION, sudo_user

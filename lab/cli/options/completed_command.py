@@ -8,7 +8,7 @@ from typing import Any, Final
 
 import click
 
-from lab.cli.options.surroundings import Command, surrounded_by
+from lab.cli.options.preparation import Command, surrounded_by
 from lab.errors import LabError, PlanError
 
 SIMULATED: Final = "--simulated"

@@ -4,7 +4,7 @@ import contextlib
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from lab.cli.options.surroundings import Command, surrounded_by
+from lab.cli.options.preparation import Command, surrounded_by
 from lab.errors import Alternative, LabError, MachineError
 
 

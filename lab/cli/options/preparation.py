@@ -1,13 +1,13 @@
 """What commands do once and as the user, before they start again in a user namespace or through sudo."""
 
 import contextlib
+import functools
 import os
 from collections.abc import Callable, Iterator
 from typing import Any, Final
 
 import click
 
-from lab.cli.options.surroundings import Command, Surrounding, surrounded_by
 from lab.interrupts import sigterm_as_interrupt
 
 PREPARED: Final = "BROKERLAB_PREPARED"
@@ -81,3 +81,36 @@ def downloads_allowed() -> Iterator[None]:
 
     with contextlib.closing(progress_display()) as show, sigterm_as_interrupt(), fetching(show):
         yield
+
+
+# --- Runs a command inside of contexts, such as one that first downloads its server, or adds advice to an error.
+
+
+Command = Callable[..., None]
+Surrounding = Callable[[dict[str, Any]], contextlib.AbstractContextManager[object]]
+"""Makes a context from a command's arguments. It may remove an argument that is meant for it alone."""
+
+
+class _Surrounded:
+    def __init__(self, command: Command) -> None:
+        functools.update_wrapper(self, command)
+        self._command = command
+        self.surroundings: list[Surrounding] = []
+
+    def __call__(self, **arguments: Any) -> None:
+        with contextlib.ExitStack() as stack:
+            for surrounding in self.surroundings:
+                stack.enter_context(surrounding(arguments))
+            self._command(**arguments)
+
+
+def surrounded_by(surrounding: Surrounding) -> Callable[[Command], Command]:
+    """Return a decorator that puts a further context around a command, outside of those that it has."""
+
+    def decorated(command: Command) -> Command:
+        surrounded = command if isinstance(command, _Surrounded) else _Surrounded(command)
+        if surrounding not in surrounded.surroundings:
+            surrounded.surroundings.insert(0, surrounding)
+        return surrounded
+
+    return decorated

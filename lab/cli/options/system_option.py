@@ -7,7 +7,7 @@ from typing import Any, Final
 
 import click
 
-from lab.cli.options.surroundings import surrounded_by
+from lab.cli.options.preparation import surrounded_by
 from lab.plan.system_names import substitution_text
 
 ALREADY_TOLD_VARIABLE: Final = "BROKERLAB_SYSTEM_TOLD"

@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
 from typing import Final
 
-from lab.hosts.cleanup.manifest import owner_of
+from lab.hosts.manifest import owner_of
 from lab.recording.rundir import RunDir
 from lab.systems.downloads.downloading import cache_root
 

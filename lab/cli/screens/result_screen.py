@@ -6,6 +6,7 @@ at the end.
 
 import os
 import re
+import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
@@ -24,20 +25,26 @@ from checkers.report.terminal import (
 from checkers.results.figure_names import UNKNOWN
 from checkers.results.reasons import SentenceKind, texts_of
 from checkers.results.remarks import MARK, Remark, RemarkKind, is_remarked
-from checkers.results.summary import Summary, undelivered_text
+from checkers.results.summary import LoggedKind, Summary, undelivered_text
 from checkers.results.verdict import Validity, Verdict
 from checkers.text.escaping import visible, visible_line
 from checkers.text.formatting import listed, many
 from checkers.text.wrapping import wrap
 from lab.cli.screens.output_device import NAME_COLUMNS, Screen, cut
 from lab.cli.screens.result_faults import fault_lines, range_legend
-from lab.cli.screens.result_logs import logs_command, quotation_rows, quoted_lines
 from lab.cli.screens.result_rows import Rows, further_rows, limiting_rows, measured_rows
 from lab.plan.small_tables import expectation_text
 from lab.recording.rundir import RunDir
-from lab.stages.judging.stored_verdict import summary_of
 from lab.stages.results.expectation import is_expected, unmet_text
 from lab.stages.results.outcome import decode_outcome
+from lab.stages.results.stored_verdict import summary_of
+
+QUOTED_LINES: Final = 3
+_CONTEXT: Final = re.compile(r"^([A-Z]+ )\[[^\]=]*=[^\]]*\] (?=\S)|^(\[[a-z]+\] )<[\d.]+> ")
+"""A level and a prefix such as Kafka's ``[ReplicaFetcher replicaId=0, leaderId=1]`` or the id of a process of Erlang,
+which would fill much of a row."""
+_WITH_EXCEPTION: Final = re.compile(r"(?P<level>[A-Z]+) .* (?:\w+\.)+(?P<exception>\w+(?:Exception|Error): (?!null).+)")
+_INDENT: Final = "  "
 
 ROWS: Final = 24
 SENTENCE_ROWS: Final = 2
@@ -384,3 +391,43 @@ def _shorten_reason(reason: str, screen: Screen, rows: int = SENTENCE_ROWS) -> l
         if screen.rows(lines) <= rows:
             return lines
     return screen.wrapped(reason, rows=rows)
+
+
+# --- What a result shows of the logs: a few telling lines, or else the command that prints them all.
+
+
+def quoted_lines(summary: Summary) -> list[LoggedKind]:
+    """Return the lines to quote. They tell more only for a known defect, or for a harm without a cause."""
+    if not summary.known_losses and not _lacks_cause(summary):
+        return []
+    return [line for line in summary.logged if not line.is_minor][:QUOTED_LINES]
+
+
+def quotation_rows(line: LoggedKind, screen: Screen, rows: int) -> list[str]:
+    """Render a line in one or two rows. If it is too long for them, its exception takes the place of its message."""
+    message = _CONTEXT.sub(r"\1\2", line.text)
+    text = _INDENT + visible_line(replace(line, text=message).render())
+    if len(text) > rows * screen.columns and (found := _WITH_EXCEPTION.match(message)):
+        text = _INDENT + visible_line(replace(line, text=f"{found['level']} … {found['exception']}").render())
+    if rows == 1 or len(text) <= screen.columns:
+        return [cut(text, screen.columns)]
+    end = max(text.rfind(" ", 0, screen.columns + 1), screen.columns // 2)
+    return [text[:end], cut(2 * _INDENT + text[end:].lstrip(), screen.columns)]
+
+
+def logs_command(summary: Summary) -> str | None:
+    """Return the command that prints the logs about the time of a harm for which there is no cause and no line."""
+    if summary.logs_at_s is None or summary.known_losses or not _lacks_cause(summary) or quoted_lines(summary):
+        return None
+    run = [] if summary.folder is None else [summary.folder]
+    return shlex.join(["lab", "logs", "all", *run, "--at", f"{summary.logs_at_s:.0f}s"])
+
+
+def _lacks_cause(summary: Summary) -> bool:
+    """A cause that names neither a fault nor a setting only describes the symptom. The advice of an unknown verdict
+    only leads to a run that proves more."""
+    if any(cause.name == UNKNOWN for cause in summary.causes):
+        return True
+    has_symptom = any(not (cause.faults or cause.settings) for cause in summary.causes)
+    has_remedy = bool(summary.advice) and summary.verdict != Validity.UNKNOWN.word
+    return not has_remedy and (has_symptom or not summary.causes)

@@ -9,7 +9,7 @@ from lab.apps.programs.trial_result import OF_OTHER_CHECKS, TrialResult
 from lab.cli.screens.output_device import Screen
 from lab.cli.screens.result_screen import command_lines, render_screen
 from lab.recording.rundir import RunDir
-from lab.stages.judging.stored_verdict import summary_of
+from lab.stages.results.stored_verdict import summary_of
 
 
 def trial_text(trial: TrialResult, screen: Screen) -> str:

@@ -10,6 +10,7 @@ hosts passes one netfilter hook there, which is where partitions are cut.
     hosts.close()
 """
 
+import asyncio
 import ipaddress
 import os
 import socket
@@ -22,10 +23,20 @@ from typing import TYPE_CHECKING
 
 from lab.container_spec import HOST_GATEWAY, Endpoint
 from lab.errors import SetupError
-from lab.hosts.kernel.netns import NamespaceError, inside, interface_up, new_netns, open_netlink, setns
+from lab.hosts.kernel.netns import (
+    IFF_RUNNING,
+    NamespaceError,
+    inside,
+    interface_flags,
+    interface_up,
+    new_netns,
+    open_netlink,
+    setns,
+)
 from lab.hosts.networking.endpoints import Endpoints, publishing_rules
 from lab.hosts.networking.libnftables import Nft
 from nemesis.network.nft_socket import NftError
+from nemesis.world import LeverError
 
 if TYPE_CHECKING:
     from pyroute2 import IPRoute
@@ -325,3 +336,44 @@ def _sysctl(key: str, value: str) -> bool:
     except OSError:
         return False
     return True
+
+
+# --- Unplugs and plugs in the network interfaces of hosts. Implements ``nemesis.world.NetworkInterfaces``.
+
+
+class HostInterfaces:
+    """The network interfaces of all hosts of one lab; a host may have two, numbered from 0."""
+
+    def __init__(self, hosts: Hosts) -> None:
+        self._hosts = hosts
+
+    def plugged(self, host: str) -> tuple[bool, ...]:
+        """Return for each interface of the host whether it has a carrier."""
+        with self._hosts.run_inside(host):
+            return tuple(bool(interface_flags(f"eth{line}") & IFF_RUNNING) for line in range(self._hosts.lines))
+
+    async def unplug(self, host: str, line: int) -> str:
+        """Take the switch's end of the link down, and its route with it: both sides use the next link at once."""
+        port = self._hosts.host(host).ports[line]
+        with inside(self._hosts.switch_fd):
+            interface_up(port, up=False)
+        return f"unplugged eth{line} of {host}"
+
+    async def plug(self, host: str, line: int) -> str:
+        """Take the switch's end up, and restore its route. Raises LeverError."""
+        await asyncio.to_thread(self._plug, host, line)
+        return f"plugged in eth{line} of {host}"
+
+    def _plug(self, host: str, line: int) -> None:
+        from pyroute2 import NetlinkError
+
+        state = self._hosts.host(host)
+        with inside(self._hosts.switch_fd):
+            interface_up(state.ports[line])
+        switch = open_netlink(self._hosts.switch_fd)
+        try:
+            self._hosts.route_to(switch, state, line)
+        except NetlinkError as error:
+            raise LeverError(f"{host} did not get its route over this interface back: {error}") from None
+        finally:
+            switch.close()

@@ -21,7 +21,7 @@ from pathlib import Path
 
 from lab.container_spec import Container, Image, Mount, MountKind
 from lab.errors import MachineError, SetupError
-from lab.hosts.cleanup.cleanup_process import CleanupProcess
+from lab.hosts.cleanup_process import CleanupProcess
 from lab.hosts.clocks.host_clocks import build
 from lab.hosts.containers.runtime import require_runtime
 from lab.hosts.failing.disks import FailingDisks

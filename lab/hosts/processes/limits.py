@@ -15,9 +15,9 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
-from lab.hosts.cleanup.manifest import Kind, Manifest
 from lab.hosts.kernel.cgroups import Cgroup, Tree, find_tree
 from lab.hosts.kernel.death_signal import with_death_signal
+from lab.hosts.manifest import Kind, Manifest
 from lab.hosts.processes.supervisor import Supervisor
 from nemesis.world import LeverError, LimitProbe, Share
 

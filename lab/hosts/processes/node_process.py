@@ -10,8 +10,8 @@ from typing import Final
 
 import psutil
 
-from lab.hosts.cleanup.manifest import Kind, Manifest, start_ticks
 from lab.hosts.kernel.cgroups import CONTROLLERS, REMOVE_WAIT_S, Cgroup, find_root, find_tree
+from lab.hosts.manifest import Kind, Manifest, start_ticks
 from nodes.pidfd import open_pidfd
 
 

@@ -10,25 +10,25 @@ The class implements ``nemesis.world.Processes``, and `NodeProcesses` and `RunsC
 
 import asyncio
 import contextlib
+import ctypes
 import functools
 import os
 import shutil
 import signal
 import subprocess
 import time
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import AbstractAsyncContextManager
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager, contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from checkers.node_logs.json_lines import readable_line
 from lab.container_spec import Completed
-from lab.hosts.cleanup.cleanup_process import CleanupProcess
-from lab.hosts.cleanup.manifest import Manifest, start_ticks
+from lab.hosts.cleanup_process import CleanupProcess
 from lab.hosts.kernel.cgroups import Cgroup, find_root
 from lab.hosts.kernel.death_signal import with_death_signal
 from lab.hosts.kernel.parent_thread import ParentThread
-from lab.hosts.kernel.timer_slack import INHERITED, timer_slack_for_children
+from lab.hosts.manifest import Manifest, start_ticks
 from lab.hosts.networking.hosts import Hosts
 from lab.hosts.networking.port_probe import listening_ports, probe_port
 from lab.hosts.processes import other_user
@@ -563,3 +563,26 @@ def _delete(folder: Path) -> None:
 
 def _gone(folder: Path) -> bool:
     return not folder.exists() or next(folder.iterdir(), None) is None
+
+
+# --- Timer slack: how much later than asked the kernel may wake a sleeping thread. A new process inherits it.
+
+
+PR_SET_TIMERSLACK: Final = 29
+INHERITED: Final = 0
+"""Stands for the slack with which the thread began, usually 50 microseconds."""
+
+
+def set_timer_slack(slack_ns: int) -> None:
+    """Set the slack of the calling thread."""
+    ctypes.CDLL(None).prctl(PR_SET_TIMERSLACK, ctypes.c_ulong(slack_ns), 0, 0, 0)
+
+
+@contextmanager
+def timer_slack_for_children(slack_ns: int) -> Iterator[None]:
+    """Give this slack to the processes that the calling thread starts within the block."""
+    set_timer_slack(slack_ns)
+    try:
+        yield
+    finally:
+        set_timer_slack(INHERITED)

@@ -9,7 +9,7 @@ from lab.load.workers.pool import WorkerPool
 from lab.plan.load_routes import routes_of
 from lab.plan.plan import Load
 from lab.plan.schedules.threads import Kind, Thread, Threads
-from lab.plan.workload_catalogue.declaration import DISJOINT
+from lab.plan.workload_catalogue import DISJOINT
 from nemesis.levers.operator_levers import CHANGE_S, Duty, Member, Presence
 from nemesis.world import LeverError, NodeState
 

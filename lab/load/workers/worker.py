@@ -17,7 +17,7 @@ from typing import Any, Final
 
 import msgspec
 
-from checkers.declarations.member_changes import MEMBER_CHANGE, MemberChange
+from checkers.history.lab_events import MEMBER_CHANGE, MemberChange
 from lab.errors import SetupError, storage_refusal
 from lab.infrastructure import MACHINE_CLOCK, Clock
 from lab.load.workers.messages import (
@@ -52,11 +52,10 @@ from lab.load.workers.messages import (
     SuspendConsumers,
     Suspended,
 )
-from lab.load.workloads.client_process import ClientProcess, Membership, Tally, WorkerContext
+from lab.load.workloads.client_process import ClientProcess, Membership, ReadProgress, Tally, WorkerContext
 from lab.load.workloads.clients import ClientsFactory, Clocks, ConsumerWork, Host
 from lab.load.workloads.draining import drain_queues, place_sentinel
 from lab.load.workloads.load_clock import LoadClock
-from lab.load.workloads.read_progress import ReadProgress
 from lab.load.workloads.recorded_calls import FinalReads
 from lab.plan.load_routes import routes_of
 from lab.plan.plan import Plan

@@ -12,7 +12,7 @@ from lab.load.workloads.values import body_of, value_of
 from lab.plan.plan import NOISE
 from lab.plan.schedules.operations import Op
 from lab.plan.topology import Queue
-from lab.plan.workload_catalogue.declaration import NO_OPTIONS, SendOptions
+from lab.plan.workload_catalogue import NO_OPTIONS, SendOptions
 from lab.recording.event import fault_text
 
 IDLE_POLL_S: Final = 0.1

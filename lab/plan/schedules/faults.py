@@ -4,22 +4,21 @@ their roles.
 
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 from typing import Final
 
 from msgspec import structs
 
 from lab.errors import PlanError
-from lab.plan.command_keys import parse_command
 from lab.plan.duration import Duration
-from lab.plan.fault_tables import OF_DISKS, REACTIONS
+from lab.plan.fault_tables import OF_DISKS, REACTIONS, parse_command
 from lab.plan.fault_tables import spec_of as spec_of
 from lab.plan.plan import FaultStep, Plan
-from lab.plan.schedules.fault_plan import FaultPlan as FaultPlan
 from lab.plan.schedules.randomness import random_stream
 from lab.plan.synonyms import nearest
-from nemesis.catalogue import CatalogueError, parse
-from nemesis.effects import Effect
+from nemesis.catalogue import CatalogueError, effects_of, kind_of, parse
+from nemesis.effects import Effect, Effects
+from nemesis.levers.custom_levers import Command
 from nemesis.timing.prerequisites import USUAL_CAUSES, causes, may_disturb_nodes, prerequisite_of
 
 QUIET_SHARE: Final = 0.2  # part of the load phase that stays without faults at its beginning, and again at its end
@@ -298,3 +297,54 @@ def _together_with(fault: FaultPlan, cause: FaultPlan) -> FaultPlan:
     """Return an injection of `cause` that begins when `fault` begins to wait."""
     cause = replace(_in_place_of(fault, cause), id=_id_of_cause(fault), is_drawn=fault.is_drawn)
     return replace(cause, after=fault.after, during=fault.during, delay_ns=fault.delay_ns)
+
+
+# --- One fault of a schedule, with its times.
+
+
+@dataclass(frozen=True, slots=True)
+class FaultPlan:
+    """One fault with its times since the load began; ``heal_ns`` is None if the drain heals it.
+
+    A fault with ``after`` or ``during`` begins ``delay_ns`` after the healing or the beginning of the fault with that
+    id. Its other times are the earliest possible ones, but with ``until`` it is healed at ``heal_ns`` at the latest.
+    With ``outlasts``, the time from ``at_ns`` to ``heal_ns`` begins only when the faults with these ids are over.
+    """
+
+    id: str
+    spec: str  # kind[:target], as the nemesis' catalogue reads it
+    at_ns: int
+    heal_ns: int | None
+    after: str = ""
+    during: str = ""
+    delay_ns: int = 0
+    until: str = ""
+    await_service_ns: int | None = None
+    await_recovery: bool = False
+    command: Command | None = None  # of the kind command
+    sends: int | None = None
+    outlasts: tuple[str, ...] = ()
+    episode_leader: str = ""
+    is_drawn: bool = field(default=False, compare=False)  # the lab has chosen its time, and may move it
+    may_grow: bool = field(default=False, compare=False)  # the lab has chosen its length, too
+
+    @property
+    def kind(self) -> str:
+        """The fault's name in the catalogue."""
+        return kind_of(self.spec)
+
+    @property
+    def effects(self) -> Effects:
+        """What the fault does and needs."""
+        return effects_of(self.spec)
+
+    @property
+    def has_end(self) -> bool:
+        """Whether the plan says when it is healed."""
+        return self.heal_ns is not None or bool(self.until or self.outlasts)
+
+    @property
+    def begins_idle(self) -> bool:
+        """Whether it stops the load before its first send."""
+        waits = self.after or self.during or self.await_recovery or self.await_service_ns is not None
+        return self.effects.has(Effect.STOPS_LOAD) and not (self.at_ns or waits or ",when=" in self.spec)

@@ -18,7 +18,7 @@ from lab.plan.plan import Load, Plan
 from lab.plan.schedules.randomness import random_stream
 from lab.plan.schedules.threads import Thread
 from lab.plan.topology import Queue
-from lab.plan.workload_catalogue.declaration import NO_OPTIONS, SendOptions
+from lab.plan.workload_catalogue import NO_OPTIONS, SendOptions
 
 JITTER: Final = 0.2  # part of the interval, so that threads do not send in step
 BURST_SPEEDUP: Final = 10

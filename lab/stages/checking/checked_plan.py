@@ -6,18 +6,22 @@ seed.
 """
 
 import contextlib
+import math
+import os
+import platform
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from operator import attrgetter
 from string import ascii_lowercase
 from typing import Any, Final, final
 
+import msgspec
 from msgspec.structs import replace
 
 from lab.errors import LabBugError, NotSurveyedError, SetupError
 from lab.plan.duration import Duration
 from lab.plan.fault_tables import FaultStep
 from lab.plan.mistakes import Mistake, Source, independent_mistakes, refusal
-from lab.plan.plan import DIGEST_KEY, LONGEST_WAIT, Plan
+from lab.plan.plan import DIGEST_KEY, LONGEST_WAIT, WORKLOAD_DIGEST_KEY, Plan
 from lab.plan.plan_from_tables import plan_from_tables, times_without_unit
 from lab.plan.planfile import REQUIRED_BY_CLIENTS, with_located_system
 from lab.plan.settings.assignments import Origins
@@ -25,16 +29,22 @@ from lab.plan.settings.resolved import Resolved
 from lab.plan.settings.sentences import shadowed_sentences
 from lab.plan.spellings import as_meant
 from lab.plan.system_names import substitution_remarks
-from lab.plan.topology import Topology, groups_of_faults, has_effect, topology_of
+from lab.plan.topology import (
+    ROUND_TRIPS_OF_FIRST_SEND,
+    Topology,
+    far_clients_round_trip_s,
+    groups_of_faults,
+    has_effect,
+    topology_of,
+)
 from lab.stages.checking.checks import mistakes_of
 from lab.stages.checking.cpu_savings import pause_caveats, with_paced_polls, with_saved_cpu
 from lab.stages.checking.drawn_groups import drawn_group_caveats
-from lab.stages.checking.far_clients import with_time_for_distance
 from lab.stages.checking.rolls import roll_mistakes, roll_remarks
-from lab.stages.checking.seed_and_versions import resolve
 from lab.systems.interface.plan_settings import added_by_lab, origins_in, setting_tables, without_replaced
 from lab.systems.interface.secret_settings import with_masked_settings
 from lab.systems.registry import product_of
+from lab.version import VERSION, commit
 from nemesis.catalogue import CatalogueError, effects_of, parse
 from nemesis.effects import Effect, Need
 
@@ -250,3 +260,56 @@ def _with_named_groups(plan: Plan) -> Plan:
     while count < len(ascii_lowercase) and f"broker-{ascii_lowercase[count]}" in named:
         count += 1
     return plan.with_absent("cluster", groups=count)
+
+
+# --- Gives clients in a distant zone the time that their distance takes.
+
+
+def with_time_for_distance(plan: Plan) -> tuple[Plan, list[str]]:
+    """Return the plan and remarks. If a first send does not fit into the default timeout, it is raised; a written
+    timeout stays."""
+    round_trip_s = far_clients_round_trip_s(plan)
+    first_send_s = ROUND_TRIPS_OF_FIRST_SEND * round_trip_s
+    timeout = plan.load.operation_timeout
+    if first_send_s < timeout.s:
+        return plan, []
+    distance = f"a round trip of the clients takes up to {round_trip_s:g} s"
+    if plan.sets("load.operation_timeout"):
+        return plan, [f"{distance}, so load.operation_timeout = {timeout} may be too short to connect and send"]
+    timeout = Duration.seconds(math.ceil(timeout.s + first_send_s))
+    plan = replace(plan, load=replace(plan.load, operation_timeout=timeout))
+    return plan, [f"{distance}, so load.operation_timeout is {timeout}"]
+
+
+# --- Completes a plan for its run: draws a seed, and notes the versions that carry it out.
+
+
+SEED_BITS: Final = 31  # short enough to type
+
+
+def seed_of(plan: Plan) -> int:
+    """Return the plan's seed, or a newly drawn one."""
+    return plan.seed if plan.seed is not None else int.from_bytes(os.urandom(8), "big") >> (64 - SEED_BITS)
+
+
+def resolve(plan: Plan) -> Plan:
+    """Return the plan with its seed and with the versions that will carry it out.
+
+    Raises SetupError if a server or a client that the plan names is missing, and PlanError for a mistake in a user's
+    file.
+    """
+    plan = product_of(plan).with_versions(plan)
+    of_lab = {
+        "python": platform.python_version(),
+        "kernel": platform.release(),
+        "brokerlab": VERSION,
+        "commit": commit(),
+    }
+    if plan.load.has_workload_file and (workload := product_of(plan).workload(plan)) is not None:
+        of_lab[WORKLOAD_DIGEST_KEY] = workload.digest
+    versions = of_lab | plan.versions
+    if plan.files:
+        from lab.stages.extensions.loading import checked_digests  # imported late, since few plans have files
+
+        versions |= checked_digests(plan)
+    return msgspec.structs.replace(plan, seed=seed_of(plan), versions=versions)

@@ -23,7 +23,7 @@ from lab.plan.plan_from_tables import place_text
 from lab.plan.settings.assignments import SETTING_TABLES
 from lab.plan.synonyms import nearest
 from lab.plan.topology import topology_of
-from lab.plan.workload_catalogue.lookup import WORKLOADS
+from lab.plan.workload_catalogue import WORKLOADS
 from lab.plan.workload_needs import WORKLOAD
 from lab.stages.checking.demands import unmeasured_demands
 from lab.stages.checking.episodes import adaptive_mistakes

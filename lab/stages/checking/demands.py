@@ -11,7 +11,7 @@ from lab.plan.client_behaviour import (
 )
 from lab.plan.mistakes import Mistake, Place
 from lab.plan.plan import GRPC, Plan
-from lab.plan.workload_catalogue.lookup import workload_names
+from lab.plan.workload_catalogue import workload_names
 from lab.stages.checking.simulation import NOT_JUDGED
 
 THROUGH_PROXIES: Final = {

@@ -9,7 +9,7 @@ from lab.plan.client_behaviour import (
 from lab.plan.fault_tables import spec_of
 from lab.plan.load_routes import routes_of
 from lab.plan.plan import Load, Plan
-from lab.plan.workload_catalogue.declaration import BOUND, DISJOINT, OVERLAPPING, UNSHARED
+from lab.plan.workload_catalogue import BOUND, DISJOINT, OVERLAPPING, UNSHARED
 from lab.systems.registry import product_of
 from nemesis.catalogue import CatalogueError, parse
 from nemesis.effects import Effect, Need

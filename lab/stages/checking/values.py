@@ -19,8 +19,7 @@ from lab.plan.small_tables import LOST, VERDICTS
 from lab.plan.synonyms import nearest
 from lab.plan.system_names import ENTRIES, is_system
 from lab.plan.user_files import check_files
-from lab.plan.workload_catalogue.declaration import Workload
-from lab.plan.workload_catalogue.lookup import workload_names
+from lab.plan.workload_catalogue import Workload, workload_names
 from lab.plan.workload_needs import WORKLOAD
 from lab.recording.rundir import LATEST
 from lab.systems.registry import known_losses_of, product_of

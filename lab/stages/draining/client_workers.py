@@ -23,7 +23,7 @@ from lab.load.workloads.client_process import Sentinel
 from lab.load.workloads.recorded_calls import FinalReads, Unread
 from lab.plan.plan import GRPC, Plan
 from lab.plan.topology import Queue
-from lab.stages.display.waits import Waits
+from lab.stages.waits import Waits
 
 GRACE_S: Final = (
     10.0  # a worker answers at its deadline at the latest; if it does not do so within this time, it is stuck

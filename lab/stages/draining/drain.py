@@ -16,12 +16,12 @@ from lab.load.workloads.client_process import Sentinel
 from lab.plan.duration import Duration
 from lab.plan.plan import Drain as Bounds
 from lab.plan.topology import Group, Queue, Topology
-from lab.stages.display.waits import Waits
 from lab.stages.draining.drain_limits import LAST_TRY_TIMEOUT, MIN_RECOVERY_WAIT_S
 from lab.stages.draining.drain_polling import ReadinessPoller, ReplicaCatchUp
 from lab.stages.draining.drain_protocols import Clients, DrainedCluster, Recorder, Recovery
 from lab.stages.draining.drain_readiness import EXTENSION
 from lab.stages.draining.held_messages import HeldMessages
+from lab.stages.waits import Waits
 from lab.systems.interface.contract import View, Views
 
 _PlacedAndMissing = tuple[Sequence[Sentinel], Sequence[Queue]]

@@ -21,7 +21,6 @@ from lab.plan.plan import Drain as Bounds
 from lab.plan.plan import Plan
 from lab.plan.topology import Queue
 from lab.show import Show
-from lab.stages.display.waits import Waits
 from lab.stages.draining.client_workers import ClientWorkers
 from lab.stages.draining.drain import READY_POLL_S, DrainPhase, Outcome, render_step
 from lab.stages.draining.drain_limits import brief_bounds, drain_bounds
@@ -32,6 +31,7 @@ from lab.stages.journaling.lab_journal import LabJournal, thinned
 from lab.stages.journaling.run_recording import RunRecording
 from lab.stages.loading.load_phase import WORKER_READY_S, LoadPhase
 from lab.stages.tested_cluster.testcluster import TestCluster
+from lab.stages.waits import Waits
 from lab.systems import product_of
 
 

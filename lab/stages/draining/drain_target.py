@@ -12,12 +12,12 @@ from checkers.facts.faults.operator_actions import Action
 from checkers.facts.faults.restarts import HANG, OPERATOR_RESTART, Hang
 from checkers.facts.leaders.lost_leaders import LOST_LEADER
 from lab.plan.topology import Group, Queue
-from lab.stages.display.waits import Waits
 from lab.stages.faults.fault_scheduler import FaultScheduler
 from lab.stages.journaling.lab_journal import LabJournal
 from lab.stages.tested_cluster.lost_leaders import lost_leader
 from lab.stages.tested_cluster.readiness import RoutedLeaders
 from lab.stages.tested_cluster.testcluster import TestCluster
+from lab.stages.waits import Waits
 from lab.systems.interface.contract import ReplicaDump, View, Views
 from lab.systems.interface.dump_files import write_messages
 from nemesis.fault import Verified

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any, Final
 
-from checkers.linearizability.model_methods import takes
+from checkers.linearizability.models import takes
 from checkers.text.passwords import secrets_in
 from lab.errors import PlanError
 from lab.plan.plan import Plan

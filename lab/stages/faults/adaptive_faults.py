@@ -24,12 +24,12 @@ from lab.plan.schedules.situations.catalogue import BY_ID
 from lab.plan.schedules.situations.declaration import InitialGroup, Situation
 from lab.plan.schedules.target_choice import Step
 from lab.plan.topology import Group
-from lab.stages.display.waits import Waits
 from lab.stages.faults.episode_runner import LEVEL_S, EpisodeRunner
 from lab.stages.faults.fault_scheduler import FaultScheduler
 from lab.stages.faults.present_state import PresentState
 from lab.stages.loading.overtime import COUNT_LAG_S, needed_sends
 from lab.stages.tested_cluster.testcluster import TestCluster
+from lab.stages.waits import Waits
 from lab.systems import envelope_of
 from nemesis.catalogue import effects_of
 from nemesis.effects import Effect

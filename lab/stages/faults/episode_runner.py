@@ -17,13 +17,13 @@ from lab.plan.schedules.recorded_schedule import InjectedFault
 from lab.plan.schedules.target_choice import Aim, AimedFault, Aiming, Step
 from lab.plan.schedules.tolerated_faults import Envelope
 from lab.plan.topology import Group
-from lab.stages.display.waits import Waits
 from lab.stages.faults.fault_progress import Course
 from lab.stages.faults.fault_scheduler import FaultScheduler
 from lab.stages.faults.node_watch import USUAL_LOG_FILES
 from lab.stages.faults.present_state import PresentState
 from lab.stages.loading.overtime import LONGEST_S
 from lab.stages.tested_cluster.testcluster import TestCluster
+from lab.stages.waits import Waits
 from nemesis.catalogue import effects_of
 from nemesis.effects import Effect
 from nemesis.fault import Record

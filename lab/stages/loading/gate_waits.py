@@ -15,10 +15,10 @@ from lab.load.workers.pool import WorkerPool
 from lab.load.workloads.load_clock import LoadClock
 from lab.plan.fault_tables import LONGEST_GATE_WAIT
 from lab.plan.topology import Queue
-from lab.stages.display.waits import Waits
 from lab.stages.loading.overtime import COUNT_LAG_S, POLL_S, recovery_limit_ns
 from lab.stages.tested_cluster.lost_leaders import lost_leader
 from lab.stages.tested_cluster.testcluster import TestCluster
+from lab.stages.waits import Waits
 
 ATTEMPTS_MARGIN: Final = 1.5
 """Sends are due at slightly irregular times, so a fault lasts this much longer than its attempts need on average."""

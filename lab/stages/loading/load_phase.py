@@ -25,13 +25,11 @@ from lab.plan.plan import Plan
 from lab.plan.schedules.threads import threads_of
 from lab.plan.topology import far_clients_round_trip_s
 from lab.show import Live, Show, Silent
-from lab.stages.display.live_state import live_table
-from lab.stages.display.progress_line import ProgressLine, leaders_of
-from lab.stages.display.waits import Waits
 from lab.stages.faults.fault_scheduler import FaultScheduler
 from lab.stages.journaling.run_recording import RunRecording
 from lab.stages.loading.gate_waits import GateWaits
 from lab.stages.loading.overtime import Overtime
+from lab.stages.loading.progress_line import ProgressLine, leaders_of, live_table
 from lab.stages.loading.recovery_limits import RecoveryLimits
 from lab.stages.loading.send_watch import JournalSends, PositionWatch, RefusalWatch
 from lab.stages.loading.size_watch import SizeWatch
@@ -40,6 +38,7 @@ from lab.stages.observing.holdings_watch import HoldingsWatch
 from lab.stages.observing.observers import Observers, name_server_addresses
 from lab.stages.tested_cluster.lost_leaders import lost_leader
 from lab.stages.tested_cluster.testcluster import TestCluster
+from lab.stages.waits import Waits
 from nemesis.catalogue import effects_of
 from nemesis.effects import Effect
 from nemesis.fault import Record, Verified

@@ -8,8 +8,8 @@ from collections.abc import Callable, Mapping
 from typing import Final
 
 from lab.load.workloads.load_clock import LoadClock
-from lab.stages.display.waits import Waits
 from lab.stages.faults.fault_scheduler import restarts_nodes
+from lab.stages.waits import Waits
 from nemesis.catalogue import effects_of
 from nemesis.effects import Effect
 from nemesis.fault import Record

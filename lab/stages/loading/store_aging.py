@@ -18,9 +18,9 @@ from lab.load.workloads.load_clock import LoadClock
 from lab.plan.aging_table import CHECKPOINT, ROLLED_FILE, AgingSign
 from lab.plan.plan import Plan
 from lab.show import Show
-from lab.stages.display.waits import Waits
 from lab.stages.journaling.lab_journal import LabJournal
 from lab.stages.tested_cluster.testcluster import TestCluster
+from lab.stages.waits import Waits
 from lab.systems import product_of
 from nemesis.world import LeverError
 

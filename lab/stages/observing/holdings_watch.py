@@ -9,8 +9,8 @@ import msgspec
 
 from checkers.facts.faults.crashes import VANISHED, Missing, Vanished
 from lab.plan.load_routes import routes_of
-from lab.stages.display.waits import Waits
 from lab.stages.tested_cluster.testcluster import TestCluster
+from lab.stages.waits import Waits
 from lab.systems.interface.contract import Holdings
 
 POLL_S: Final = 0.5

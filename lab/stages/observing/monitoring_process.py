@@ -19,7 +19,7 @@ import msgspec
 
 from checkers.text.passwords import command_secrets, masked_shell_command, masked_text
 from lab.errors import PlanError, SetupError
-from lab.hosts.cleanup.manifest import start_ticks
+from lab.hosts.manifest import start_ticks
 from lab.infrastructure import Hosts
 from lab.interpreter import python_command
 from lab.plan.mistakes import without_tokens

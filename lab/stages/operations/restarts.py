@@ -13,12 +13,12 @@ from checkers.facts.faults.restarts import CLEAN_EXITS, FAILED_START, FailedStar
 from checkers.text.passwords import masked_line, masked_text, secrets_in
 from lab.errors import LabError
 from lab.infrastructure import NodeExit
-from lab.plan.plan import Plan
+from lab.plan.load_routes import routes_of
+from lab.plan.plan import Load, Plan
 from lab.plan.planfile import plan_tables
 from lab.plan.topology import Group, ephemeral_nodes
 from lab.recording.rundir import RunDir
 from lab.stages.faults.node_watch import USUAL_LOG_FILES
-from lab.stages.loading.load_topics import create_load_topics
 from lab.stages.observing.left_files import left_files
 from lab.stages.operations.members import Members
 from lab.stages.starting.start_logs import cause_since, log_sizes
@@ -26,7 +26,7 @@ from lab.stages.tested_cluster.readiness import RoutedLeaders, reasons_not_level
 from lab.stages.tested_cluster.roles import Roles
 from lab.stages.tested_cluster.running_cluster import RunningCluster
 from lab.systems import product_of
-from lab.systems.interface.contract import Changes, Features, Views
+from lab.systems.interface.contract import Changes, Features, System, Views
 from nemesis.effects import Need
 from nemesis.levers.operator_levers import Change, Reported
 from nemesis.vocabulary import kinds_with
@@ -556,3 +556,12 @@ class NodeRestarts:
     def _log_patterns(self) -> Sequence[str]:
         """Return the glob patterns of the log files in a node's folder."""
         return self._cluster.system.declaration.log_files or USUAL_LOG_FILES
+
+
+# --- Creates the topics of the load again on a cluster that has lost them.
+
+
+async def create_load_topics(system: System, node: str, load: Load) -> str:
+    """Create each topic through a node. Return the first refusal; empty if there is none."""
+    refusals = [await system.create_topic(node, topic, load.queues) for topic in routes_of(load).topic_names]
+    return next(filter(None, refusals), "")

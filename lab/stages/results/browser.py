@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Final
 
 from lab.errors import PlanError
-from lab.hosts.cleanup.manifest import owner_of
+from lab.hosts.manifest import owner_of
 from lab.hosts.privileges.remedies import in_container
 from lab.hosts.privileges.sudo_user import in_lab_image
 from lab.recording.rundir import RunDir

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from lab.errors import PlanError
-from lab.hosts.cleanup.manifest import owner_of
+from lab.hosts.manifest import owner_of
 from lab.recording.rundir import LATEST, SEARCH, UP, RunDir
 
 PREVIOUS: Final = "previous"

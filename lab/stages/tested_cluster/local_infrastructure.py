@@ -8,12 +8,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from lab.errors import MachineError, SetupError
-from lab.hosts.cleanup.manifest import Kind, Manifest
 from lab.hosts.file_calls.system_calls import SYNCFS, SYSTEM_CALLS, WITHOUT_WRITES, SystemCall
 from lab.hosts.kernel.netns import NamespaceError
 from lab.hosts.kernel.parent_thread import ParentThread
-from lab.hosts.networking.hosts import Hosts
-from lab.hosts.networking.interfaces import HostInterfaces
+from lab.hosts.manifest import Kind, Manifest
+from lab.hosts.networking.hosts import HostInterfaces, Hosts
 from lab.hosts.networking.network import LabNetwork, LeverName
 from lab.hosts.processes.supervisor import Supervisor
 from lab.hosts.storage.corruption import Corruption

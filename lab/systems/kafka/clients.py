@@ -9,7 +9,7 @@ from typing import Any
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 
 from lab.plan.settings.declared import Scope
-from lab.plan.workload_catalogue.lookup import workload_named
+from lab.plan.workload_catalogue import workload_named
 from lab.systems.kafka.delivery_errors import delivery_exception
 from lab.systems.kafka.java.clients import JavaProducer
 from lab.systems.kafka.java.process import java_command

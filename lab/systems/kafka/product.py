@@ -8,10 +8,9 @@ from msgspec.structs import replace
 from lab.plan.mistakes import Mistake
 from lab.plan.plan import Load
 from lab.plan.settings.resolved import whole_number
-from lab.systems.interface.refusals import RefusalLines
 from lab.systems.kafka.modes import NOT_IN_KRAFT, USUAL_ENSEMBLE
 from lab.systems.kafka.settings import COMBINED, CONTROLLER, KRAFT, POLL_RECORDS, USUAL_RECORDS, ZOOKEEPER
-from lab.systems.product import FULL_POLL
+from lab.systems.product import FULL_POLL, RefusalLines
 from lab.systems.system_files.product import ShippedProduct
 
 if TYPE_CHECKING:

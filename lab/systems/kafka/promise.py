@@ -6,7 +6,7 @@ from typing import Final
 from checkers.declarations.remedy import with_three_nodes
 from lab.plan.settings.declared import Scope
 from lab.plan.settings.resolved import Resolved
-from lab.plan.workload_catalogue.lookup import workload_named
+from lab.plan.workload_catalogue import workload_named
 from lab.systems.kafka.java import settings as java_settings
 from lab.systems.kafka.log_limits import limits_of, why_unreadable
 from lab.systems.kafka.settings import (

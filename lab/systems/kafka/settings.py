@@ -6,7 +6,7 @@ from typing import Any, Final
 from lab.plan.settings.declared import ByVersion, Computed, Declarations, Deviation, Scope, Setting
 from lab.plan.settings.resolved import Resolved
 from lab.plan.system_names import ENTRIES
-from lab.plan.workload_catalogue.lookup import workload_named
+from lab.plan.workload_catalogue import workload_named
 from lab.systems.interface.versions import version_numbers
 from lab.systems.kafka.client_keys import ALIASES, SIDES, keys_of_sides, usual_key
 

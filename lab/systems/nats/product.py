@@ -4,7 +4,7 @@ from typing import Final
 
 from checkers.declarations.loss_bounds import Capacity
 from lab.plan.settings.resolved import Resolved
-from lab.systems.interface.refusals import RefusalLines
+from lab.systems.product import RefusalLines
 from lab.systems.system_files.product import ShippedProduct
 
 

@@ -7,7 +7,7 @@ from checkers.declarations.loss_bounds import Capacity
 from checkers.declarations.remedy import with_three_nodes
 from lab.plan.settings.declared import Scope
 from lab.plan.settings.resolved import Resolved
-from lab.plan.workload_catalogue.declaration import DISJOINT, OVERLAPPING, UNSHARED
+from lab.plan.workload_catalogue import DISJOINT, OVERLAPPING, UNSHARED
 from lab.systems.nats.options import client_options
 from lab.systems.nats.settings import REPLICAS_MAX
 from lab.systems.nats.store import overhead_bytes, why_unreadable

@@ -10,7 +10,7 @@ from checkers.declarations.loss_bounds import (
 from checkers.declarations.remedy import REPLICAS, Remedy
 from lab.plan.settings.resolved import Resolved
 from lab.plan.topology import majority
-from lab.plan.workload_catalogue.declaration import BOUND
+from lab.plan.workload_catalogue import BOUND
 from lab.systems.rabbitmq.mirrors import ON_FAILURE, ON_SHUTDOWN, SYNC_MODE, is_mirrored, replica_count
 from lab.systems.rabbitmq.policies import QUEUE_TYPE, is_quorum, policy_value
 from lab.systems.rabbitmq.queue_setup import typed

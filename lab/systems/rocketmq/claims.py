@@ -21,8 +21,8 @@ from lab.plan.topology import HA_PORT
 from lab.systems.interface.changes import changes_of
 from lab.systems.rocketmq.description import JAVA_PUSH_S, LINK_EXPIRY, failover_s, recovery_s, routing
 from lab.systems.rocketmq.migration import brokers_after_move
+from lab.systems.rocketmq.plan_checks.faults import refused_changes
 from lab.systems.rocketmq.promise import SendOkPromise, send_ok_promise
-from lab.systems.rocketmq.refused_changes import refused_changes
 from lab.systems.rocketmq.send_ok import MASTER_AND_ONE_SLAVE
 from lab.systems.rocketmq.setting_values import resolved, settings_of, values_of
 from lab.systems.rocketmq.settings import ATTEMPT_TIMEOUT, AVOIDS_FAILED, CONNECT_TIMEOUT

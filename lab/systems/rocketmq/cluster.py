@@ -34,10 +34,10 @@ from lab.systems.rocketmq.description import description
 from lab.systems.rocketmq.dump import ReplicaLogs
 from lab.systems.rocketmq.elections import ElectionFeed
 from lab.systems.rocketmq.node_calls import RocketMQNodes
+from lab.systems.rocketmq.plan_checks.faults import refused_changes
 from lab.systems.rocketmq.plan_checks.message_kinds import release_within_s
 from lab.systems.rocketmq.promotion import SlavePromotion
 from lab.systems.rocketmq.proxies import APACHE_STARTS, prepare_proxy
-from lab.systems.rocketmq.refused_changes import refused_changes
 from lab.systems.rocketmq.send_ok import flush_of, send_ok_guarantee
 from lab.systems.rocketmq.setting_values import resolved, values_of
 from lab.systems.rocketmq.startup import set_up

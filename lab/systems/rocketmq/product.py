@@ -6,12 +6,23 @@ from typing import TYPE_CHECKING, Any, Final
 from msgspec.structs import replace
 
 from lab.plan.aging_table import CHECKPOINT, ROLLED_FILE, AgingSign, AgingSigns
-from lab.plan.plan import CONTROLLER, DLEDGER, GRPC, JAVA_CLIENT, MASTER_SLAVE, ROCKETMQ, Plan, names_folder
+from lab.plan.duration import Duration
+from lab.plan.plan import (
+    CONTROLLER,
+    DLEDGER,
+    GRPC,
+    INVISIBLE_S,
+    JAVA_CLIENT,
+    MASTER_SLAVE,
+    ROCKETMQ,
+    Plan,
+    names_folder,
+)
 from lab.plan.topology import has_effect, topology_of
-from lab.plan.workload_catalogue.declaration import ClientNeed
+from lab.plan.workload_catalogue import ClientNeed
 from lab.systems.interface.modes import Mode, mode_chosen_by
 from lab.systems.product import DEFAULT_FAULTS, Choices, Product
-from lab.systems.rocketmq.modes import BY_CONTROLLERS, BY_ELECTION, BY_OPERATOR
+from lab.systems.rocketmq.producer_settings import JAVA_HEARTBEAT_S
 from lab.systems.rocketmq.setting_values import resolved
 from nemesis.effects import Need
 
@@ -80,9 +91,9 @@ class RocketMQProduct(Product):
         return property_table(key) or "broker"
 
     def with_needs(self, plan: Plan) -> Plan:
-        from lab.systems.rocketmq.plan_checks.catch_up_time import with_catch_up_time
         from lab.systems.rocketmq.plan_checks.grpc_load import with_grpc_needs
         from lab.systems.rocketmq.plan_checks.message_kinds import with_message_kind_needs
+        from lab.systems.rocketmq.product import with_catch_up_time
 
         return with_catch_up_time(with_grpc_needs(with_message_kind_needs(plan)))
 
@@ -253,3 +264,37 @@ def _checkpoint_period_s(plan: Plan) -> float:
     common = plan.broker.get(CHECKPOINT_PERIOD, DEFAULT_PERIOD_MS)
     periods = [str(table.get(CHECKPOINT_PERIOD, common)) for table in (plan.master, plan.slave)]
     return max(map(int, periods)) / 1000 if all(period.isdecimal() for period in periods) else 0.0
+
+
+# --- The ways in which a group of RocketMQ's brokers replicates.
+
+
+MASTER_SLAVE_KEYS: Final = ("brokerRole", "inSyncReplicas")
+
+BY_OPERATOR: Final = Mode(MASTER_SLAVE, "an operator promotes a slave", chosen_by=MASTER_SLAVE_KEYS)
+BY_ELECTION: Final = Mode(DLEDGER, "each group elects its leader")
+BY_CONTROLLERS: Final = Mode(CONTROLLER, "the controllers of a 5.x release appoint the master")
+
+
+# --- Chooses `drain.consume_within` for RocketMQ's consumers whose own timers need more than its default.
+
+
+POP_S: Final = 6 * INVISIBLE_S
+"""Long enough for a message to come again, and then for the silence that proves a missing one."""
+LOCK_EXPIRY_S: Final = 90
+"""A broker keeps the lock of a dead orderly consumer for 60 s, and its successor asks for it every 20 s."""
+JAVA_PULL_TIMEOUT_S: Final = 30
+JAVA_REBALANCE_S: Final = 30  # every 20 s, and a margin
+
+
+def with_catch_up_time(plan: Plan) -> Plan:
+    """Return the plan with the time that its consumers need after the healing, unless it sets that itself."""
+    load = plan.load
+    needed_s = [plan.drain.consume_within.s]
+    if load.pops:
+        needed_s.append(POP_S)
+    if load.pushes and load.traits.is_ordered:
+        needed_s.append(LOCK_EXPIRY_S)
+    if load.pushes and load.client == "java":  # it finds the new master, registers there, and gets its queues
+        needed_s.append(max(load.route_poll.s, JAVA_PULL_TIMEOUT_S) + JAVA_HEARTBEAT_S + JAVA_REBALANCE_S)
+    return plan.with_absent("drain", consume_within=Duration.seconds(max(needed_s)))

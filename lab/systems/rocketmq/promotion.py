@@ -2,6 +2,8 @@
 them.
 """
 
+import re
+import shutil
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from pathlib import Path
@@ -12,7 +14,6 @@ from lab.plan.plan import AS_IT_WAS, COPIED, EMPTY, RECONFIGURE, RESTART, ROCKET
 from lab.plan.topology import Group, Topology
 from lab.systems.interface.contract import RunningCluster
 from lab.systems.rocketmq.apache.lower_offsets import lower_offsets
-from lab.systems.rocketmq.apache.progress_files import reset_progress
 from lab.systems.rocketmq.calls import Assigned, SwitchCalls, System
 from lab.systems.rocketmq.setting_values import values_of
 from nemesis.world import LeverError, NodeState
@@ -195,3 +196,36 @@ class FailoverSteps:
         copy_store(self._store_of(slave), self._store_of(receiver))
         self._cluster.record_action(Action.COPIED_STORE, receiver)
         return [f"gave {receiver} a copy of its store"]
+
+
+# --- Resets the progress of delay levels, timers and transactions in the store of a stopped broker. A slave copies that
+# progress apart from the commit log, so it may cover messages whose released copies the log lacks. Without it, the
+# broker releases every delayed message in its log again, and asks about every transaction that has no recorded end.
+# docs/rocketmq.md has the same steps for an operator.
+
+
+_DELAY_AND_TIMER_FILES: Final = ("config/delayOffset.json*", "config/timercheck", "config/timermetrics*", "timerwheel")
+_TIMER_LOG: Final = "timerlog"
+_OFFSET_FILES: Final = "config/consumerOffset.json*"
+_TRANSACTION_OFFSETS: Final = re.compile(r'(@CID_RMQ_SYS_TRANS"\s*:\s*)\{[^}]*\}')
+"""The file is no valid JSON, since its queue ids may lack quotes."""
+
+
+def reset_progress(store: Path) -> None:
+    """Make a stopped broker forget which delayed messages and transactions it has dealt with. Raises OSError.
+
+    This includes the backup files, which a broker reads in place of missing ones.
+    """
+    for pattern in _DELAY_AND_TIMER_FILES:
+        for path in store.glob(pattern):
+            path.unlink()
+    if (store / _TIMER_LOG).exists():
+        shutil.rmtree(store / _TIMER_LOG)
+    for path in store.glob(_OFFSET_FILES):
+        _clear_transaction_offsets(path)
+
+
+def _clear_transaction_offsets(offset_file: Path) -> None:
+    """Replace the offsets of the internal consumer group for transactions by "{}". Those of other groups stay."""
+    text = offset_file.read_text(encoding="utf-8")
+    offset_file.write_text(_TRANSACTION_OFFSETS.sub(r"\1{}", text), encoding="utf-8")

@@ -17,7 +17,7 @@ from lab.systems.interface.extents import Extent
 from lab.systems.interface.pending import PendingMessages
 from lab.systems.rocketmq.node_calls import CLUSTER, RocketMQNodes
 from lab.systems.rocketmq.pending import pending_messages
-from lab.systems.rocketmq.refused_changes import RETENTION
+from lab.systems.rocketmq.plan_checks.faults import RETENTION
 from nemesis.levers.operator_levers import TopicChange, TopicRequest
 from nemesis.world import ABSENT, READ_ONLY, WRITABLE, LeverError
 from nodes.broker.topic_names import system_topics

@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any, Final
 
-from checkers.linearizability.model_methods import method_header, takes
+from checkers.linearizability.models import method_header, takes
 from checkers.text.escaping import visible_line
 from checkers.text.passwords import masked_text
 from lab.errors import LabError, PlanError

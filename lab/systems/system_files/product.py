@@ -14,7 +14,7 @@ from lab.plan.duration import NS_PER_S
 from lab.plan.plan import BROKER, DIGEST_KEY, Plan
 from lab.plan.settings.assignments import assignments_in
 from lab.plan.settings.resolved import Resolved
-from lab.plan.workload_catalogue.declaration import BOUND, OVERLAPPING, SHARINGS, UNSHARED, ClientNeed
+from lab.plan.workload_catalogue import BOUND, OVERLAPPING, SHARINGS, UNSHARED, ClientNeed
 from lab.systems.interface.modes import Mode, mode_chosen_by
 from lab.systems.interface.plan_settings import context_of, setting_tables
 from lab.systems.product import DEFAULT_FAULTS, RELEASE_TIME_LIMIT, Choices, Product, Review

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from checkers.declarations.claims import Repair
 from checkers.declarations.remedy import MODE, Remedy
-from checkers.linearizability.model_methods import method_header, takes
+from checkers.linearizability.models import method_header, takes
 from checkers.text.passwords import secrets_in
 from lab.errors import PlanError, SetupError
 from lab.plan.load_routes import routes_of
@@ -22,7 +22,7 @@ from lab.plan.settings.declared import Declarations, TopicKind
 from lab.plan.settings.resolved import Resolved
 from lab.plan.synonyms import nearest
 from lab.plan.topology import has_effect, property_text
-from lab.plan.workload_catalogue.declaration import SHARINGS
+from lab.plan.workload_catalogue import SHARINGS
 from lab.systems.interface.changes import changed_plan, rolled_plans, with_features
 from lab.systems.interface.modes import Mode, mode_named
 from lab.systems.interface.plan_settings import context_of, setting_tables

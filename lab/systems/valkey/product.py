@@ -4,7 +4,7 @@ from typing import Final
 
 from lab.plan.plan import Plan
 from lab.systems.interface.program_settings import programs_in_settings
-from lab.systems.interface.refusals import RefusalLines
+from lab.systems.product import RefusalLines
 from lab.systems.system_files.product import ShippedProduct
 
 

@@ -4,9 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from checkers.cluster_state.deciding_moment import deciding_moment
 from checkers.cluster_state.from_history import cluster_history
-from checkers.cluster_state.sole_copies import sole_copies
 from checkers.cluster_state.state import (
     LEADER,
     ROWS,
@@ -24,6 +22,7 @@ from checkers.history.builder import load_history
 from checkers.judging.judgement import judge
 from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.unusual import first_unusual_entries
+from checkers.report.cluster_data import deciding_moment, sole_copies
 from tests.unit.checkers.cluster_story import ClusterStory
 from tests.unit.checkers.partitioned import failover
 

@@ -20,10 +20,10 @@ from checkers.report.html import render_html
 from checkers.results.reasons import SentenceKind
 from checkers.results.verdict import Validity
 from lab.recording.rundir import RunDir
-from lab.stages.judging.stored_verdict import store_first_verdict
 from lab.stages.results.expectation import is_expected
 from lab.stages.results.judged_run import judge_run
 from lab.stages.results.outcome import decode_outcome
+from lab.stages.results.stored_verdict import store_first_verdict
 from lab.stages.results.trusted_code import NO_CODE
 from tests.unit.checkers.check_scripts import Script
 

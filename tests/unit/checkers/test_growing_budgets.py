@@ -4,8 +4,7 @@ from itertools import count
 from types import SimpleNamespace
 
 from checkers.catalogue import check_budget
-from checkers.checks.order.search_budgets import grown_budget
-from checkers.linearizability.decision import Budget
+from checkers.linearizability.decision import Budget, grown_budget
 from checkers.results.verdict import Record, Validity
 
 

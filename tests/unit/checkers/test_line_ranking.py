@@ -6,8 +6,7 @@ import pytest
 
 from checkers.node_logs.kinds import gist_of_line
 from checkers.node_logs.reading import LogEntry, Start, node_entries
-from checkers.node_logs.routine import Routine, recorded_routine
-from checkers.node_logs.unusual import Period, Scene, unusual_lines
+from checkers.node_logs.unusual import Period, Routine, Scene, recorded_routine, unusual_lines
 
 S = 10**9
 SCENE = Scene(onsets=[Period(15 * S, 30 * S)], affected={"a"}, load_begin=5 * S, calm_until=15 * S, healed_at=25 * S)

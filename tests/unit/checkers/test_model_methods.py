@@ -2,7 +2,7 @@
 
 import pytest
 
-from checkers.linearizability.model_methods import model_mistakes
+from checkers.linearizability.models import model_mistakes
 
 
 class Register:

@@ -6,8 +6,8 @@ from click.testing import CliRunner
 
 from lab.cli.main import main
 from lab.cli.run_and_judge import plan_of
+from lab.stages.checking.checked_plan import resolve
 from lab.stages.checking.options import RunOptions
-from lab.stages.checking.seed_and_versions import resolve
 from lab.version import COMMIT_FILE, ROOT, UNKNOWN, VERSION, commit
 
 

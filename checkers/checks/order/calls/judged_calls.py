@@ -18,7 +18,6 @@ from checkers import api
 from checkers.checks.order.calls.kept_keys import KeptKeys, kept_keys_of
 from checkers.checks.order.calls.key_histories import KeyHistory, all_key_histories, begin_ns, end_ns, struck_between
 from checkers.checks.order.linearizable_sets_and_registers import events_of_operations
-from checkers.checks.order.search_budgets import grown_budget
 from checkers.counter_examples.checked import CheckedHistory, identity
 from checkers.counter_examples.counter_example import CounterExample, counter_example
 from checkers.counter_examples.example_picture import example_picture
@@ -29,7 +28,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.faults.fault_effects import LOSES_DATA, Effect
 from checkers.facts.faults.recorded_fault import RecordedFault
 from checkers.history.calls import CALL, calls_of_load, is_of_load, kept_key_in
-from checkers.linearizability.decision import Decision
+from checkers.linearizability.decision import Decision, grown_budget
 from checkers.linearizability.formats.calls import Call
 from checkers.linearizability.formats.kept_locks import disturbs_until, expiry_excuses
 from checkers.linearizability.formats.lab_calls import model_of_run, model_operations, name_in_model, recorded_calls

@@ -9,10 +9,10 @@ from functools import cached_property
 from typing import Any, Final
 
 from checkers import api
-from checkers.checks.order.search_budgets import grown_budget
 from checkers.facts.faults.fault_effects import SILENCES, Effect
 from checkers.facts.faults.recorded_fault import RecordedFault
 from checkers.history.columns import NEVER
+from checkers.linearizability.decision import grown_budget
 from checkers.linearizability.formats import transactions
 from checkers.linearizability.formats.keys import KEYED_MODELS
 from checkers.linearizability.partitions import partition_by_key

@@ -30,7 +30,7 @@ from lab.advice.assessment.result import (
 from lab.advice.events import untried
 from lab.advice.findings.finding import Finding
 from lab.plan.settings.formats.text_files import places_text
-from lab.plan.workload_catalogue.lookup import workload_named
+from lab.plan.workload_catalogue import workload_named
 from lab.stages.results.formatting import cell
 
 _WITHOUT_ADVICE: Final = {

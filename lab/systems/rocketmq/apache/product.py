@@ -24,10 +24,9 @@ from lab.systems.rocketmq.apache.election_delays import late_slaves, retaken_rou
 from lab.systems.rocketmq.apache.jvm_programs import TIMER_WHEEL
 from lab.systems.rocketmq.apache.known_losses import KNOWN_LOSSES
 from lab.systems.rocketmq.apache.release import java, release_of
-from lab.systems.rocketmq.modes import BY_CONTROLLERS, BY_ELECTION, BY_OPERATOR
+from lab.systems.rocketmq.plan_checks.faults import may_add_queues
 from lab.systems.rocketmq.producer_settings import can_choose_queues
-from lab.systems.rocketmq.product import RocketMQProduct
-from lab.systems.rocketmq.refused_changes import may_add_queues
+from lab.systems.rocketmq.product import BY_CONTROLLERS, BY_ELECTION, BY_OPERATOR, RocketMQProduct
 from lab.systems.rocketmq.settings import DECLARED
 
 if TYPE_CHECKING:

@@ -10,9 +10,8 @@ from dataclasses import dataclass
 from functools import cached_property, partial
 from typing import Any, ClassVar, Final
 
-from lab.load.workloads.client_process import Batch, ClientProcess, Entries, Sentinel, WorkerContext
+from lab.load.workloads.client_process import RESUME_AFTER, Batch, ClientProcess, Entries, Sentinel, WorkerContext
 from lab.load.workloads.outcomes import Completion, broken
-from lab.load.workloads.read_progress import RESUME_AFTER
 from lab.load.workloads.reading import attempt, value_text
 from lab.plan.load_routes import routes_of
 from lab.plan.plan import Plan

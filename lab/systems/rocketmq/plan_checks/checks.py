@@ -25,7 +25,7 @@ from lab.plan.plan import (
     Plan,
 )
 from lab.plan.synonyms import nearest
-from lab.plan.workload_catalogue.declaration import BOUND, ClientNeed
+from lab.plan.workload_catalogue import BOUND, ClientNeed
 from lab.plan.workload_needs import need_mistakes
 from lab.systems.interface.versions import version_numbers
 from lab.systems.rocketmq.plan_checks.grpc_load import grpc_load_mistakes

@@ -14,7 +14,7 @@ from lab.plan.plan import (
     Load,
     Plan,
 )
-from lab.plan.workload_catalogue.declaration import ClientNeed
+from lab.plan.workload_catalogue import ClientNeed
 from nodes.proxy import INSTALL_ADVICE
 
 CLIENT: Final = ("load", "client")

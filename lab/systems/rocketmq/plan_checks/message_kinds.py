@@ -9,8 +9,7 @@ from msgspec.structs import replace
 from lab.load.workloads.flaws import ClientFlaw
 from lab.plan.mistakes import Mistake
 from lab.plan.plan import Load, Plan
-from lab.plan.workload_catalogue.declaration import ClientNeed
-from lab.plan.workload_catalogue.lookup import workload_names
+from lab.plan.workload_catalogue import ClientNeed, workload_names
 from lab.plan.workload_needs import WORKLOAD
 from lab.systems.rocketmq.producer_settings import JAVA_HEARTBEAT_S
 from lab.systems.rocketmq.setting_values import values_of

@@ -7,8 +7,7 @@ from msgspec.structs import replace
 from lab.plan.mistakes import Mistake
 from lab.plan.plan import Plan
 from lab.plan.synonyms import nearest
-from lab.plan.workload_catalogue.declaration import DEFAULT_CLIENTS
-from lab.plan.workload_catalogue.lookup import WORKLOADS
+from lab.plan.workload_catalogue import DEFAULT_CLIENTS, WORKLOADS
 from lab.plan.workload_needs import WORKLOAD
 from lab.systems.system_files.system_file import SystemFile
 

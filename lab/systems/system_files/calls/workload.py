@@ -9,7 +9,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from checkers.declarations.workload_traits import ModelTraits
-from checkers.linearizability.model_methods import methods_of
+from checkers.linearizability.models import methods_of
 from lab.errors import PlanError
 from lab.plan.plan import WORKLOAD_DIGEST_KEY, Plan
 from lab.plan.synonyms import nearest

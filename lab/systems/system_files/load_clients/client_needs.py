@@ -4,7 +4,7 @@ from typing import Any, Final
 
 from lab.errors import PlanError
 from lab.plan.plan import Plan
-from lab.plan.workload_catalogue.declaration import ClientNeed
+from lab.plan.workload_catalogue import ClientNeed
 from lab.plan.workload_needs import NEED_BY_KEY
 from lab.systems.system_files.claims import consumers_can_reject
 from lab.systems.system_files.consumer_promises import is_overridden_without

@@ -8,10 +8,9 @@ from functools import partial
 from typing import Final
 
 from lab.errors import SetupError
-from lab.load.workloads.client_process import Batch, ClientProcess, Entries, Sentinel, WorkerContext
+from lab.load.workloads.client_process import RESUME_AFTER, Batch, ClientProcess, Entries, Sentinel, WorkerContext
 from lab.load.workloads.clients import Clients, Clocks, ConsumerWork, Host
 from lab.load.workloads.outcomes import Completion
-from lab.load.workloads.read_progress import RESUME_AFTER
 from lab.load.workloads.reading import value_text
 from lab.plan.load_routes import routes_of
 from lab.plan.schedules.threads import Kind, Thread

@@ -13,8 +13,8 @@ from typing import Any, Final
 
 import msgspec
 
-from checkers.declarations.member_changes import MEMBER_CHANGE, MemberChange
 from checkers.history.drain_parts import DRAIN_PART
+from checkers.history.lab_events import MEMBER_CHANGE, MemberChange
 from lab.load.workloads.client_process import Sentinel
 from lab.plan.load_routes import routes_of
 from lab.plan.plan import Load, Plan

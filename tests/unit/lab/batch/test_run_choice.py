@@ -12,7 +12,7 @@ from lab.batch.real_search.loads import LoadMaker, without_named_situations
 from lab.batch.real_search.run_choice import RunChooser
 from lab.batch.real_search.search_runs import Choice, Purpose, SearchRun
 from lab.plan.plan import Load
-from lab.plan.workload_catalogue.lookup import WORKLOADS
+from lab.plan.workload_catalogue import WORKLOADS
 from lab.stages.checking.checked_plan import NOWHERE, check_plan, check_tables
 from lab.systems import envelope_of
 from lab.systems.system_files.templates import first_system_file

@@ -14,7 +14,7 @@ from lab.cli.main import main
 from lab.cli.options import as_root
 from lab.cli.options.users_files import handed_back
 from lab.errors import PlanError
-from lab.hosts.cleanup.manifest import boot_id, start_ticks
+from lab.hosts.manifest import boot_id, start_ticks
 from lab.hosts.privileges.sudo_user import with_sudo
 
 PROGRAM = """

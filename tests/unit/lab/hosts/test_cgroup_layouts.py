@@ -4,10 +4,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from lab.hosts.cleanup.cleanup_process import CleanupProcess
-from lab.hosts.cleanup.manifest import CGROUP
+from lab.hosts.cleanup_process import CleanupProcess
 from lab.hosts.kernel import cgroups
 from lab.hosts.kernel.cgroups import Tree, find_tree
+from lab.hosts.manifest import CGROUP
 from lab.hosts.processes import node_process
 from lab.hosts.processes.limits import Limits
 from lab.hosts.processes.node_process import NodeCgroups

@@ -12,9 +12,9 @@ from typing import cast
 
 import pytest
 
-from lab.hosts.cleanup.manifest import Kind, Manifest, Owner, boot_id, clean, registry_folder, start_ticks
 from lab.hosts.clocks.host_clocks import new_folder
 from lab.hosts.kernel.parent_thread import ParentThread
+from lab.hosts.manifest import Kind, Manifest, Owner, boot_id, clean, registry_folder, start_ticks
 from lab.hosts.networking.hosts import Hosts
 from lab.hosts.processes import supervisor
 from lab.recording.rundir import RunDir
@@ -299,6 +299,6 @@ def test_the_registry_is_one_folder_for_each_user() -> None:
 
 def test_nothing_is_cleaned_on_a_system_that_cannot_tell_whether_a_lab_runs(tmp_path, monkeypatch):
     running = Manifest(tmp_path / "manifest.json", registry=tmp_path / "registry")
-    monkeypatch.setattr("lab.hosts.cleanup.manifest.is_linux", lambda: False)
+    monkeypatch.setattr("lab.hosts.manifest.is_linux", lambda: False)
     clean(tmp_path / "registry")
     assert running.record.exists()

@@ -19,7 +19,7 @@ from typing import cast
 
 import pytest
 
-from lab.hosts.cleanup.cleanup_process import CleanupProcess
+from lab.hosts.cleanup_process import CleanupProcess
 from lab.hosts.kernel.cgroups import Cgroup
 from lab.hosts.kernel.parent_thread import ParentThread
 from lab.hosts.networking.hosts import Hosts

@@ -11,8 +11,8 @@ from typing import Any, cast
 
 import pytest
 
-from lab.hosts.cleanup.manifest import start_ticks
 from lab.hosts.kernel.parent_thread import ParentThread
+from lab.hosts.manifest import start_ticks
 from lab.hosts.networking.hosts import Hosts
 from lab.hosts.processes.supervisor import Supervisor
 from lab.infrastructure import NodeExit, NodeSpec

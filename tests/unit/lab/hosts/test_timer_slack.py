@@ -2,7 +2,7 @@
 
 import subprocess
 
-from lab.hosts.kernel.timer_slack import timer_slack_for_children
+from lab.hosts.processes.supervisor import timer_slack_for_children
 
 
 def slack_of_child_ns():

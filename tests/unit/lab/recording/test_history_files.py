@@ -19,7 +19,7 @@ from lab.recording.journal import Journal
 from lab.recording.merge import merge, merge_again, merge_journals, read_journal, remove_journals, write_history
 from lab.recording.rundir import RunDir
 from lab.show import Silent
-from lab.stages.judging.judging_phase import judge_recording
+from lab.stages.judging_phase import judge_recording
 from lab.stages.results.trusted_code import NO_CODE
 from lab.systems.rocketmq.clients.process import entries_of
 from nodes.client.messages import Message

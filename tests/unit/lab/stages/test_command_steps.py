@@ -9,8 +9,8 @@ from lab.batch.repeatable_plans import repeatable_plan
 from lab.batch.smaller_plans import smaller, written_out
 from lab.errors import PlanError
 from lab.plan import planfile
-from lab.plan.command_keys import command_keys, parse_command
 from lab.plan.duration import Duration
+from lab.plan.fault_tables import command_keys, parse_command
 from lab.plan.plan import FaultStep
 from lab.plan.planfile import plan_tables, write_plan
 from lab.plan.schedules.faults import fault_schedule

@@ -13,9 +13,9 @@ from lab.plan.duration import Duration
 from lab.plan.plan import Drain
 from lab.plan.planfile import build_plan
 from lab.plan.topology import Group, Queue, Topology, topology_of
-from lab.stages.display.waits import Waits
 from lab.stages.draining.drain import STEPS, DrainPhase, Outcome, render_step
 from lab.stages.tested_cluster.readiness import RoutedLeaders, reasons_not_ready
+from lab.stages.waits import Waits
 from lab.systems.interface.contract import View, Views
 from lab.systems.rocketmq.calls import NodeStatus, RaftView
 from lab.systems.rocketmq.cluster import WORDS

@@ -13,7 +13,7 @@ from checkers.results.verdict import Validity
 from lab.cli.models.check_model import CheckOptions, check_model
 from lab.cli.run_and_judge import check_history, report_again
 from lab.errors import ExitCode, PlanError, SetupError
-from lab.hosts.cleanup.manifest import Owner
+from lab.hosts.manifest import Owner
 from lab.recording.rundir import RunDir
 from lab.stages.results.judged_run import judge_run
 from lab.stages.results.trusted_code import NO_CODE

@@ -11,7 +11,7 @@ from checkers.history.drain_parts import DRAIN_PART
 from checkers.history.files import read_events
 from checkers.judging.judgement import judge
 from lab.load.workloads import draining
-from lab.load.workloads.read_progress import ReadProgress
+from lab.load.workloads.client_process import ReadProgress
 from lab.stages.draining.client_workers import ClientWorkers
 from lab.systems.rocketmq.clients import process
 from lab.systems.system_files.load_clients import clients

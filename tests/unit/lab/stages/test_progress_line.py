@@ -2,7 +2,7 @@
 
 from lab.load.workers.messages import Progress
 from lab.plan.topology import Group
-from lab.stages.display.progress_line import ProgressLine, leaders_of
+from lab.stages.loading.progress_line import ProgressLine, leaders_of
 from lab.systems.interface.contract import View
 
 S = 1_000_000_000

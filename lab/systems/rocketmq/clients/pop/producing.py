@@ -17,7 +17,7 @@ from lab.load.workloads.values import body_of, value_of
 from lab.plan.plan import NOISE
 from lab.plan.schedules.operations import Op
 from lab.plan.topology import Queue
-from lab.plan.workload_catalogue.declaration import SendOptions
+from lab.plan.workload_catalogue import SendOptions
 from lab.systems.rocketmq.clients.classify import UNKNOWN_BROKER, Completion
 from lab.systems.rocketmq.clients.configs import timer_due_s
 from lab.systems.rocketmq.clients.shared_state import Mark, SharedState

@@ -8,7 +8,7 @@ import pytest
 from checkers.history.older_meta import traits_by_name
 from checkers.results.reasons import SentenceKind
 from lab.plan.plan import ClusterTable, Load, Plan
-from lab.plan.workload_catalogue.lookup import WORKLOADS
+from lab.plan.workload_catalogue import WORKLOADS
 from lab.plan.workload_needs import WORKLOAD, need_mistakes
 from lab.systems.registry import product_of
 from tests.simulated import SMALL, simulate

@@ -8,11 +8,10 @@ from unittest import mock
 import pytest
 
 from lab.load.workloads import draining
-from lab.load.workloads.client_process import Batch, ClientProcess, Sentinel
+from lab.load.workloads.client_process import Batch, ClientProcess, ReadProgress, Sentinel
 from lab.load.workloads.clients import log_loop
 from lab.load.workloads.load_clock import LoadClock
 from lab.load.workloads.outcomes import Completion
-from lab.load.workloads.read_progress import ReadProgress
 from lab.plan.schedules.operations import Op
 from lab.plan.topology import Queue
 from tests.unit.lab.worker_contexts import THREADS, worker_context

@@ -10,8 +10,7 @@ from lab.plan.planfile import build_plan
 from lab.plan.schedules.operations import send_schedule
 from lab.plan.schedules.threads import Kind, threads_of
 from lab.plan.topology import topology_of
-from lab.plan.workload_catalogue.declaration import OF_PLAN, OVERLAPPING, SHARINGS
-from lab.plan.workload_catalogue.lookup import WORKLOADS
+from lab.plan.workload_catalogue import OF_PLAN, OVERLAPPING, SHARINGS, WORKLOADS
 from lab.systems.registry import product_of
 from tests.simulated import SMALL, simulate
 

@@ -22,7 +22,7 @@ from checkers.judging.judgement import judge
 from lab.batch.suite_table import render_outcome
 from lab.cli.main import main
 from lab.errors import ExitCode, PlanError
-from lab.hosts.cleanup.manifest import Owner
+from lab.hosts.manifest import Owner
 from lab.plan.plan_from_tables import plan_from_tables
 from lab.plan.planfile import write_plan
 from lab.plan.shipped_plans import SHIPPED

@@ -1,4 +1,8 @@
-"""How a workload declares itself. The rest of the lab reads these fields, and never compares a workload's name."""
+"""The workloads of messages: how one declares itself, the declarations, and finding one by its name.
+
+The rest of the lab reads the fields of a `Workload`, and never compares its name. Plans and help texts need them, so
+this module imports nothing else of the lab. `lab.load.workloads` carries them out.
+"""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
@@ -105,3 +109,114 @@ CALLS: Final = Workload(
     has_consumers=False,
     checks=("operations-linearizable",),
 )
+
+
+# --- The shipped workloads.
+
+
+QUEUE: Final = Workload(name="queue", says="send plain messages, and consume them")
+"""Plain messages on one topic. It is the default."""
+
+
+APPEND_SHARE: Final = 0.7
+END_SHARE: Final = 0.1
+
+
+def next_operation(random: Random) -> str:
+    """Draw what a client does next: append a message, read from an offset, or ask for the end offset."""
+    draw = random.random()
+    if draw < APPEND_SHARE:
+        return "append"
+    return "end" if draw >= 1 - END_SHARE else "read"
+
+
+_LOG: Final = Workload(
+    name="log",
+    says="append, read from an offset, and ask for the end",
+    needs=(ClientNeed.POSITIONS,),
+    traits=Traits(senders_read=True),
+    has_consumers=False,
+    next_operation=next_operation,
+)
+"""Each queue is used as an append-only log, which must be linearizable."""
+
+
+_ORDERED: Final = Workload(
+    name="ordered",
+    says="send with one ordering key for each client, and consume in that order",
+    needs=(ClientNeed.ORDERING_KEYS,),
+    traits=Traits(is_ordered=True),
+    send_options=lambda thread, _counter: SendOptions(ordering_key=f"sender-{thread}"),
+)
+"""Messages with the same key must be consumed in the order of their sends."""
+
+
+_PIPELINE: Final = Workload(
+    name="pipeline",
+    says="read, process and write in transactions",
+    needs=(ClientNeed.PROGRESS_IN_TRANSACTIONS, ClientNeed.POSITIONS),
+    traits=Traits(in_transactions=True, processes_inputs=True),
+    checks=("transactions-hold",),
+)
+"""Each input must lead to exactly one committed output."""
+
+
+_ROUTING: Final = Workload(
+    name="routing",
+    says="send to three topics, of which one is nearly idle; three groups consume them with different filters",
+    needs=(ClientNeed.SUBSCRIPTIONS,),
+    routes=Routes(
+        topics=(
+            LoadTopic(name=OF_PLAN, weight=66, labels=("paid", "packed", "returned")),
+            LoadTopic(name="events", weight=33),
+            LoadTopic(name="rare", weight=1),
+        ),
+        subscriptions=(
+            Subscription(group=OF_PLAN, topic=OF_PLAN, labels=("paid", "returned")),
+            Subscription(group="shipping", topic=OF_PLAN, labels=("packed",)),
+            Subscription(group="audit", topic=OF_PLAN, labels=("returned",)),
+            Subscription(group="audit", topic="events"),
+            Subscription(group="audit", topic="rare"),
+        ),
+    ),
+)
+"""Each consumer group must get every message that matches its subscriptions, and no other."""
+
+
+DELAY_S: Final = 5
+
+_TIMERS: Final = Workload(
+    name="timers",
+    says=f"send messages that are due after {DELAY_S} s, and consume them",
+    needs=(ClientNeed.DELAYS,),
+    traits=Traits(is_delayed=True),
+    send_options=lambda _thread, _counter: SendOptions(delay_s=DELAY_S),
+    longest_delay_s=DELAY_S,
+)
+"""Each message waits in the broker, and must be delivered when it is due and no sooner."""
+
+
+_TRANSACTIONS: Final = Workload(
+    name="transactions",
+    says="send in transactions, and roll some of them back",
+    needs=(ClientNeed.TRANSACTIONS,),
+    traits=Traits(in_transactions=True),
+    checks=("transactions-hold",),
+)
+"""Committed messages must appear, and those of a rollback must not."""
+
+WORKLOADS: Final[Mapping[str, Workload]] = {
+    workload.name: workload for workload in (QUEUE, _LOG, _ORDERED, _PIPELINE, _ROUTING, _TIMERS, _TRANSACTIONS)
+}
+DEFAULT_WORKLOAD: Final = QUEUE.name
+
+
+def workload_named(name: str) -> Workload:
+    """Return the built-in workload with this name. Any other name gives `CALLS`, which stands for a user's workload."""
+    return WORKLOADS.get(name, CALLS)
+
+
+def workload_names(condition: Callable[[Workload], bool] = lambda _: True) -> str:
+    """Return the names of the workloads that meet a condition, as in "pipeline or transactions"."""
+    *others, last = [name for name, workload in WORKLOADS.items() if condition(workload)]
+    return f"{', '.join(others)} or {last}" if others else last

@@ -26,8 +26,8 @@ def judge_recording(folder: RunDir, sizes: Mapping[str, int], trusted: TrustedCo
     damaged journal. The journals are deleted only after all their events were read from the history.
     """
     from checkers.history.builder import load_history  # imported late: numpy and the templates would delay the start
-    from lab.stages.judging.stored_verdict import store_first_verdict
     from lab.stages.results.judged_run import judge_run
+    from lab.stages.results.stored_verdict import store_first_verdict
 
     began_s = time.monotonic()
 

@@ -1,1 +1,0 @@
-"""What the terminal shows while a run is in progress."""
