@@ -73,7 +73,7 @@ coverage: tools ## the lines and branches that the tests without clusters reach,
 	BROKERLAB_NODES=sources $(BIN)/coverage run -m pytest -n 2 $(or $(TESTS),$(OTHERS)); tests=$$?; \
 	$(BIN)/coverage combine -q && $(BIN)/coverage html -q -d build/coverage && $(BIN)/coverage report && exit $$tests
 
-reference: tools ## write the manual's generated pages and tables from the code
+reference: tools ## write the manual's generated pages from the code and from docs/measured
 	$(BIN)/python -m tools.reference
 
 docs: tools ## the manual as a site with search, in build/docs/index.html
@@ -191,11 +191,14 @@ bench-search: tools ## search real servers with planted bugs, and print which we
 compared: install ## the same faults on our nodes and on Apache's releases, side by side: runs/compared.md (two hours; goes on where it was)
 	$(BIN)/python -m tools.campaigns.compared $(ARGS)
 
-partitions: install ## the partition matrix of each vendor's servers, for docs/partitions.md (two hours); ARGS="--only nats" or --stored
+partitions: install ## the partition matrix of each vendor's servers, for the measurements (two hours); ARGS="--only nats" or --stored
 	$(BIN)/python -m tools.campaigns.partitions $(ARGS)
+	$(BIN)/python -m tools.reference
 
-brokers: install ## assess each shipped broker, and write one page about all (as root; hours; goes on where it was)
+brokers: install ## assess each shipped broker, for the measurements (as root; hours; goes on where it was)
 	$(BIN)/python -m tools.campaigns.brokers $(ARGS)
+	$(BIN)/python -m tools.reference
 
-libraries: install ## client libraries in a failover, with defaults and safe options: docs/measured/libraries.md (20 minutes; goes on where it was)
+libraries: install ## client libraries in a failover, with defaults and safe options, for the measurements (20 minutes; goes on where it was)
 	$(BIN)/python -m tools.campaigns.libraries $(ARGS)
+	$(BIN)/python -m tools.reference

@@ -24,7 +24,10 @@ PARTS = (
 )  # fmt: skip
 MACROS = [("Py_LIMITED_API", "0x030E0000"), ("_GNU_SOURCE", None)]
 FLAGS = ["-std=c23", "-O3", "-g0", "-fvisibility=hidden", "-Wall", "-Wextra"]
-MANUAL = ("*.md", "docs/**/*.md", "docs/*.png", "lab/*.md", "checkers/**/*.md", "nodes/**/*.md", "examples/**/*.md")
+MANUAL = (
+    *("*.md", "docs/**/*.md", "docs/*.png"),
+    *("lab/*.md", "benches/*.md", "checkers/**/*.md", "nodes/**/*.md", "examples/**/*.md"),
+)
 DATA = (
     (".", "lab/cli/manual", MANUAL),
     ("plans", "lab/plan/library", ("**/*.toml", "**/*.json")),

@@ -11,7 +11,7 @@ from lab.errors import SetupError
 PACKAGED: Final = Path(__file__).resolve().parent / "manual"
 """The folder of a wheel into which setup.py copies the manual. A clone does not have it."""
 REPOSITORY_ROOT: Final = Path(__file__).resolve().parents[2]
-FOLDERS_WITH_PAGES: Final = ("checkers", "nodes", "examples")
+FOLDERS_WITH_PAGES: Final = ("checkers", "nodes", "examples", "benches")
 """The manual links to pages beside the sources in these folders."""
 _CHAPTER_LINK: Final = re.compile(r"([\w.-]+)\.md\)")
 _CODE_BLOCK: Final = re.compile(r"^```.*?^```", re.MULTILINE | re.DOTALL)

@@ -193,8 +193,8 @@ class Nemesis(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     situations: Annotated[
         tuple[str, ...],
         key_doc(
-            "with adaptive: the run brings about these [situations](search-details.md#situations) in place of random "
-            "faults, however long that takes",
+            "with adaptive: the run brings about these [situations](faults.md#situations-of-a-search) in place of "
+            "random faults, however long that takes",
             ["stale-returns-first", "leader-cut-off"],
         ),
     ] = ()

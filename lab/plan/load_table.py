@@ -71,7 +71,8 @@ class Load(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     reconsume_share: Annotated[
         Share,
         key_doc(
-            "the share of messages that consumers reject at first, [if they can](search-details.md#rejected-messages)",
+            "the share of messages that consumers reject at first, if they can: the push consumers of RocketMQ, and "
+            "those of NATS, RabbitMQ and Valkey's streams",
             0.1,
         ),
     ] = 0.0
@@ -162,7 +163,7 @@ class Load(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     routing: Annotated[
         str,
         key_doc(
-            "[who chooses the queue of a send](rocketmq-details.md#how-the-labs-producers-choose-a-queue)",
+            "[who chooses the queue of a send](../rocketmq.md#how-the-labs-producers-choose-a-queue)",
             AS_JAVA,
             words=ROUTINGS,
             without="pinned; on Apache's servers as-java, if the clients and the workload allow it",
@@ -197,7 +198,7 @@ class Load(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     ] = Duration(0)
     undecided_share: Annotated[
         Share,
-        key_doc("the share of transactions that [end late or never](search-details.md#undecided-transactions)", 0.05),
+        key_doc("the share of transactions that their producers end late or never", 0.05),
     ] = 0.0
     delay_by: Annotated[
         str,

@@ -127,8 +127,8 @@ class ClusterTable(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
     mode: Annotated[
         str,
         key_doc(
-            "the topology, one of the system's modes (`lab docs settings`); RocketMQ has master-slave, dledger and "
-            "controller",
+            "the topology, one of the system's modes (`lab docs broker-settings`); RocketMQ has master-slave, "
+            "dledger and controller",
             DLEDGER,
         ),
     ] = MASTER_SLAVE
@@ -374,7 +374,7 @@ class Plan(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     time_limit: Annotated[
         Duration,
         key_doc(
-            "how long the load lasts, without start, drain and [waits](plans.md#what-a-run-waits-for)",
+            "how long the load lasts, without start, drain and [waits](../experiments.md#what-a-run-waits-for)",
             "60s",
             least=MIN_TIME_LIMIT,
             most=MAX_TIME_LIMIT,

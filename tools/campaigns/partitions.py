@@ -1,13 +1,12 @@
-"""Measures the partition matrix of each vendor's servers, and writes the tables of docs/partitions.md.
+"""Measures the partition matrix of each vendor's servers, and stores it for the page of the measurements.
 
 python -m tools.campaigns.partitions --only nats    # measures one column, and keeps the others
 python -m tools.campaigns.partitions --stored       # judges the stored runs again, and starts no cluster
 """
 
-import re
 import shlex
 import subprocess
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
@@ -17,7 +16,7 @@ import msgspec
 
 from checkers.text.tables import render_markdown
 from lab.batch.origin import Origin, render_origins
-from lab.batch.partitions.figures import figures_of
+from lab.batch.partitions.figures import Figures, figures_of
 from lab.batch.partitions.measured_cut import cut_of, with_cut
 from lab.batch.suite_cells import INVALID, VALID
 from lab.cli.run_and_judge import report_again
@@ -28,7 +27,12 @@ from lab.stages.results.stored_comparisons import COMPARED
 from lab.version import ROOT
 
 DATA: Final = ROOT / "docs" / "measured" / "partitions.json"
-CHAPTER: Final = ROOT / "docs" / "partitions.md"
+_METHOD: Final = """\
+`make partitions` runs [the partition matrix](../partitions.md) on each cluster, with the lab's own clients and 30 sends
+a second. A cell shows its worst run, and its times are those without sends. A dash is a cut that the cluster lacks."""
+_TIMERS: Final = """\
+RocketMQ's producers refreshed their routes at once; Java's may need 30 s more. Valkey had the lab's
+`down-after-milliseconds=2000`, and [fails over later](#stalls) with its default."""
 _APACHE: Final = (
     "--system rocketmq --version 5.5.1 --set timerWheelEnable=false --set load.poll_pause=100ms "
     "--set load.routing=pinned"
@@ -67,7 +71,8 @@ class Run(msgspec.Struct, kw_only=True):
     cut: str
     verdict: str = ""
     what_happened: str = ""
-    brief: str = ""
+    lost: int = 0
+    outage_s: float = 0.0  # of the sends; it only ranks the runs of a cell
     linearizable: str = ""
     lasted_s: float | None = None
     known_defects: list[str] = []
@@ -104,41 +109,57 @@ def _run(cell: Mapping[str, Any], folder: str) -> Run:
     return Run(
         cut=cell["cut"],
         verdict=figures.verdict,
-        what_happened=figures.text,
-        brief=figures.brief,
+        what_happened="; ".join(_plain_words(figures)),
+        lost=figures.lost or 0,
+        outage_s=round(figures.sends.seconds, 1) if figures.sends else 0.0,
         linearizable=figures.linearizable,
         lasted_s=round(cut.lasted_s, 1) if cut else None,
         known_defects=list(figures.worst.known_losses),
     )
 
 
-def render_tables(calls: Mapping[str, Sequence[Call]]) -> dict[str, str]:
-    """Return the two tables of the chapter as Markdown, by the names of their places."""
+def _plain_words(figures: Figures) -> Iterator[str]:
+    """Yield what became of the messages and of the sends, in words that need no legend."""
+    if figures.lost:
+        yield f"lost {figures.lost:,} messages" + " when the leader then failed" * figures.is_lost_by_failover
+    elif figures.single_copies:
+        yield f"{figures.single_copies:,} messages on one node only"
+    if (sends := figures.sends) is None:
+        yield "sends not measured"
+    elif sends.is_endless:
+        yield "not back after the healing"
+    elif sends.stops:
+        yield "partly " * sends.is_partial + "down during the cut"
+    elif figures.stops_service:
+        yield "deliveries stopped"
+    else:
+        yield f"down for {sends.seconds:.0f} s" if sends.seconds >= 1 else "kept serving"
+
+
+def render_section(calls: Mapping[str, Sequence[Call]]) -> str:
+    """Return the Markdown of the matrix, with the options and the known defects of each column."""
     names = [name for name in COLUMNS if calls.get(name)]
-    cells = [(f"`{cut}`", *(_cell_text(cut, calls[name]) for name in names)) for cut in ROWS]
-    columns = [(COLUMNS[name][0], f"`{COLUMNS[name][1]}`", _minutes(calls[name])) for name in names]
+    runs = {name: [run for call in calls[name] for run in call.cells] for name in names}
+    cells = [(f"`{cut}`", *(_cell_text(cut, runs[name]) for name in names)) for cut in ROWS]
+    columns = [(COLUMNS[name][0], f"`{COLUMNS[name][1]}`", _defect_links(runs[name])) for name in names]
     origins = (origin for name in names for call in calls[name] for origin in call.origins or [Origin()])
-    return {
-        "cells": render_markdown(("cut", *(COLUMNS[name][0] for name in names)), cells),
-        "origins": f"{render_markdown(('column', 'options', 'minutes'), columns)}\n\n{render_origins(origins)}",
-    }
+    matrix = render_markdown(("cut", *(COLUMNS[name][0] for name in names)), cells)
+    options = render_markdown(("column", "options of `lab run partitions`", "known defects that showed"), columns)
+    return "\n\n".join([_METHOD, matrix, _TIMERS, options, render_origins(origins)])
 
 
-def _cell_text(cut: str, calls: Sequence[Call]) -> str:
-    """Return the results of a cell's runs, the oldest first. Equal ones are given once."""
-    runs = [run for call in calls for run in call.cells if run.cut == cut]
-    forms = {VALID: "{}", INVALID: "**✗ {}**"}
-    return "; ".join(dict.fromkeys(forms.get(run.verdict, "? {}").format(run.brief) for run in runs)) or "–"
+def _cell_text(cut: str, runs: Sequence[Run]) -> str:
+    """Return what happened in the worst run of a cut, with its verdict unless that is valid."""
+    of_cut = [run for run in runs if run.cut == cut]
+    if not of_cut:
+        return "–"
+    worst = max(of_cut, key=lambda run: (run.verdict == INVALID, run.verdict != VALID, run.lost, run.outage_s))
+    return worst.what_happened if worst.verdict == VALID else f"**{worst.verdict}**: {worst.what_happened}"
 
 
-def _minutes(calls: Sequence[Call]) -> str:
-    return " + ".join(f"{call.took_s / 60:.0f}" for call in calls)
-
-
-def with_tables(chapter: str, tables: Mapping[str, str]) -> str:
-    """Return the chapter with each table between the comments ``<!-- NAME -->`` and ``<!-- end -->``."""
-    place = re.compile(r"<!-- (\w+) -->\n.*?<!-- end -->", re.DOTALL)
-    return place.sub(lambda found: f"<!-- {found[1]} -->\n\n{tables[found[1]]}\n\n<!-- end -->", chapter)
+def _defect_links(runs: Sequence[Run]) -> str:
+    defects = sorted({defect for run in runs for defect in run.known_defects})
+    return ", ".join(f"[`{defect}`](defects.md#{defect})" for defect in defects)
 
 
 def stored_calls() -> dict[str, list[Call]]:
@@ -158,7 +179,6 @@ def main(only: tuple[str, ...], stored: bool, out: Path) -> None:
             subprocess.run(python_command("lab", "run", "partitions", *options), check=False)
         calls[name] = calls_in(out / name) or calls.get(name, [])
         DATA.write_bytes(msgspec.json.format(msgspec.json.encode(calls), indent=1) + b"\n")
-    CHAPTER.write_text(with_tables(CHAPTER.read_text("utf-8"), render_tables(calls)), "utf-8")
 
 
 if __name__ == "__main__":

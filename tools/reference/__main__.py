@@ -1,8 +1,7 @@
-"""`make reference`: writes the generated pages of the manual, and the tables in other chapters."""
+"""`make reference`: writes the generated pages of the manual."""
 
 import click
 
-from tools.reference.chapter_tables import updated_chapters
 from tools.reference.pages import PAGES, page_path, render_page
 
 
@@ -11,8 +10,6 @@ def main() -> None:
     """Write the generated pages from the code."""
     for name in PAGES:
         page_path(name).write_text(render_page(name), encoding="utf-8")
-    for path, text in updated_chapters().items():
-        path.write_text(text, encoding="utf-8")
 
 
 if __name__ == "__main__":

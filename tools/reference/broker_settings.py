@@ -1,4 +1,4 @@
-"""The tables of the settings that each shipped broker declares."""
+"""The tables of the modes and the settings that each shipped broker declares."""
 
 from collections.abc import Iterator
 from typing import Final
@@ -15,7 +15,8 @@ HEAD: Final = ("setting", "also spelled", "of the", "vendor's default", "lab's v
 
 
 def tables() -> Iterator[Table]:
-    """Yield a table for each broker that the lab downloads."""
+    """Yield the modes, and then a table for each broker that the lab downloads."""
+    yield Table("Modes", ("system", "mode", "topology", "further nodes", "versions"), [*_mode_rows()])
     for name in ENTRIES:
         product = product_named(name)
         if (download := product.download()) is None:
@@ -23,6 +24,16 @@ def tables() -> Iterator[Table]:
         options = RunOptions(system=name, version=download.default_version)
         settings = product.resolved_settings(plan_of_tables(apply_options(default_tables(options), options), NOWHERE))
         yield Table(code(f"--system {name}"), HEAD, [_row(setting, settings) for setting in settings.declared])
+
+
+def _mode_rows() -> Iterator[tuple[str, ...]]:
+    for name in ENTRIES:
+        product = product_named(name)
+        for mode in product.modes() if product.download() else ():
+            nodes = ", ".join(f"{count} × `{role}`" for role, count in mode.roles.items() if count)
+            bounds = {"from": mode.since, "before": mode.removed_in, "by default": mode.default_version}
+            versions = ", ".join(f"{word} {version}" for word, version in bounds.items() if version)
+            yield code(name), code(mode.name), mode.title, nodes, versions
 
 
 def _row(setting: Setting, settings: Resolved) -> tuple[str, ...]:

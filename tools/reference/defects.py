@@ -16,8 +16,9 @@ from lab.systems.interface.known_losses import (
     versions_text,
 )
 from lab.systems.interface.reproductions import ControlKind, Fix, LostMessages
+from lab.systems.registry import product_named
 from tools.reference.report_links import with_links
-from tools.reference.table import Section, Table, code
+from tools.reference.table import Section, Table, code, table_markdown
 
 _MEANINGS: Final = {
     Category.FOUND: "The lab found it, and we found no public report up to August 2026. No vendor has confirmed it.",
@@ -30,7 +31,7 @@ Several plans for one cause count once. A range of releases comes from runs and 
 has shown the defect only in the releases after *seen in*. A *control* is a run that must not show the defect.
 
 Commands with disk faults or power cuts need root. For RocketMQ 5.x on two CPUs, add `--set timerWheelEnable=false`.
-[`lab defects`](../maintainers.md) tries the entries on another release or on your own build.
+[`lab defects`](../search.md#testing-a-patch-of-a-broker) tries the entries on another release or on your own build.
 
 A *tried fix* is a change of a few lines that tests a diagnosis; no vendor has reviewed it. In a clone,
 `make bench-search ARGS=--fixes` applies each fix to the fetched release, and runs the plan without and with it. The
@@ -46,7 +47,7 @@ def totals() -> Counter[Category]:
 
 
 def parts() -> Iterator[Table | Section]:
-    """Yield the categories, a table of all defects, and then an entry for each."""
+    """Yield the categories, a table of all defects, and then each system's losses by design and its defects."""
     counts = totals()
     categories = [
         (str(category), str(counts[category]), text) for category, text in _MEANINGS.items() if counts[category]
@@ -58,9 +59,25 @@ def parts() -> Iterator[Table | Section]:
     yield Table("Overview", ("id", "system", "releases", "loses messages", "category"), rows)
     yield Section("How to read an entry", _GUIDE)
     for system, defects in defects_by_system().items():
+        if losses := [loss for loss in product_named(system).known_losses() if not loss.is_defect]:
+            yield Section(f"{code(system)}: losses by design", with_links(_losses_table(losses), system))
         for loses_messages, heading in _HEADINGS.items():
             if entries := [_entry(system, defect) for defect in defects if defect.loses_messages is loses_messages]:
                 yield Section(f"{code(system)}: {heading}", "\n\n".join(entries))
+
+
+def _losses_table(losses: Sequence[KnownLoss]) -> str:
+    rows = [
+        (
+            _joined(loss.what, loss.mechanism),
+            versions_text(loss).removeprefix("by design; ").removeprefix("by design "),
+            code(loss.run),
+            remedies_text(loss, as_options=True),
+            loss.source,
+        )
+        for loss in losses
+    ]
+    return table_markdown(("what is lost", "versions", "`lab run …`", "avoided by", "source"), rows)
 
 
 def _row(system: str, defect: KnownLoss, defects: Sequence[KnownLoss]) -> tuple[str, ...]:

@@ -3,13 +3,14 @@
 from collections.abc import Iterator
 
 from lab.plan.fault_reference import Entry, sections
+from lab.plan.schedules.situations.catalogue import SITUATIONS
 from nemesis.effects import Effects
 from nemesis.vocabulary import all_kinds
 from tools.reference.table import Table, code
 
 
 def tables() -> Iterator[Table]:
-    """Yield the table of kinds, then one for each other part of the notation."""
+    """Yield the table of kinds, one for each other part of the notation, and the situations of a search."""
     kinds_section, *other_sections = sections()
     kinds = [
         (
@@ -25,6 +26,8 @@ def tables() -> Iterator[Table]:
     yield Table(kinds_section.title, ("kind", "effect", "healing", "proven by", "default target", "example"), kinds)
     for section in other_sections:
         yield Table(section.title, ("word", "meaning", "example"), [_entry_row(entry) for entry in section.entries])
+    situations = [(code(situation.id), situation.title, situation.exposes) for situation in SITUATIONS]
+    yield Table("Situations of a search", ("situation", "what happens", "exposes"), situations)
 
 
 def effect_tables() -> Iterator[Table]:

@@ -1,19 +1,23 @@
 """The generated pages of the manual: their titles, their tables and their folders."""
 
 from collections.abc import Callable, Iterable, Mapping
+from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from lab.batch.drills.catalogue import CHINESE, ENGLISH
 from tools.reference import (
     audit_rules,
     broker_settings,
     checks,
     commands,
     defects,
+    drills,
     events,
     export,
     faults,
     flaws,
+    measurements,
     monitor,
     nodes,
     plan_keys,
@@ -48,8 +52,11 @@ PAGES: Final[Mapping[str, Page]] = {
     "events.md": Page("Events of `lab assess`", events.tables),
     "audit-rules.md": Page("Rules of `lab audit`", audit_rules.tables),
     "system-files.md": Page("System files", system_files.tables),
-    "broker-settings.md": Page("Settings that the lab reasons about", broker_settings.tables),
+    "broker-settings.md": Page("Modes, and the settings that the lab reasons about", broker_settings.tables),
     "defects.md": Page("Known defects that the lab reproduces", defects.parts),
+    "measurements.md": Page("Measurements", measurements.sections),
+    "drills.md": Page("Drills", partial(drills.parts, ENGLISH), FOLDER.parent),
+    "drills.zh-CN.md": Page("故障演练", partial(drills.parts, CHINESE), FOLDER.parent),
     "flaws.md": Page("Planted flaws", flaws.tables, NODES_FOLDER),
     "requests.md": Page("Requests that the built-in broker serves", nodes.request_tables, NODES_FOLDER),
     "node-settings.md": Page("Settings of the built-in broker", nodes.setting_tables, NODES_FOLDER),

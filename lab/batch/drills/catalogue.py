@@ -54,6 +54,23 @@ class Drill(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         return f"{command} --sudo" if self.needs_root and not simulated else command
 
 
+class Belief(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """A common belief about RocketMQ, and the command that tests it."""
+
+    command: str
+    texts: dict[str, tuple[str, str]]  # by language, the belief and whether it is true
+
+
+class PagePhrases(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The first paragraph and the headings of the drills' page in the manual."""
+
+    purpose: str
+    running: str
+    beliefs: str
+    beliefs_head: tuple[str, str, str]
+    questions: str
+
+
 class Phrases(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The headings, and the templates for measured figures, in one language."""
 
@@ -82,13 +99,15 @@ class Phrases(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     lost: str
     nothing_lost: str
     duplicates: str
+    page: PagePhrases
     origin: OriginPhrases = OriginPhrases()
 
 
 class Catalogue(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """All drills in the order of their page, and the `phrases` by language."""
+    """All drills and beliefs in the order of their page, and the `phrases` by language."""
 
     drills: tuple[Drill, ...]
+    beliefs: tuple[Belief, ...]
     phrases: dict[str, Phrases]
 
 

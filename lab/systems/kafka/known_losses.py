@@ -1,4 +1,4 @@
-"""The known losses of Kafka. `make reference` writes them into docs/kafka.md and docs/reference/defects.md.
+"""The known losses of Kafka. `make reference` writes them into docs/reference/defects.md.
 
 They include defects from the tracker of Kafka's servers, with the evidence of each.
 """

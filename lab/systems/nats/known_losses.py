@@ -1,4 +1,4 @@
-"""The known losses of NATS. `make reference` writes them into docs/nats.md and docs/reference/defects.md."""
+"""The known losses of NATS. `make reference` writes them into docs/reference/defects.md."""
 
 import re
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""The known losses of RabbitMQ. `make reference` writes them into docs/rabbitmq.md and docs/reference/defects.md.
+"""The known losses of RabbitMQ. `make reference` writes them into docs/reference/defects.md.
 
 The first is the defect by which the leader of a quorum queue commits without a majority. Those from RabbitMQ's tracker
 follow. Each comes with its evidence in the nodes' logs.

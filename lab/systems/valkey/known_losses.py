@@ -1,4 +1,4 @@
-"""The known losses of Valkey. `make reference` writes them into docs/valkey.md and docs/reference/defects.md.
+"""The known losses of Valkey. `make reference` writes them into docs/reference/defects.md.
 
 They include defects from the tracker of Valkey, with the evidence of each.
 """

@@ -1,4 +1,4 @@
-"""`make brokers`: assesses each cluster that has no result yet, and then writes the page."""
+"""`make brokers`: assesses each cluster that has no result yet, and stores it for the page of the measurements."""
 
 import sys
 import time
@@ -12,14 +12,13 @@ from lab.batch.origin import OriginMeter
 from lab.errors import ExitCode, LabError
 from tools.campaigns.brokers.clusters import CLUSTERS
 from tools.campaigns.brokers.column import Column, column_of, read_columns, with_repeated_cells, write_columns
-from tools.campaigns.brokers.page import page
 from tools.campaigns.brokers.stalls import measure_stalls, read_stalls, stalls_file, write_stalls
 
 
 @click.command()
 @click.option("--only", multiple=True, type=click.Choice([*CLUSTERS]), help="Assess only this cluster; repeatable.")
 @click.option("--again", is_flag=True, help="Forget the finished assessments of the chosen clusters.")
-@click.option("--page", "path", default="docs/measured/brokers.md", show_default=True, type=click.Path(path_type=Path))
+@click.option("--to", "path", default="docs/measured/brokers.json", show_default=True, type=click.Path(path_type=Path))
 @click.option("--out", default="runs/brokers", show_default=True, type=click.Path(path_type=Path), help="For the runs.")
 @click.option("--jobs", type=click.IntRange(1), help="Number of parallel runs; by default as many as fit.")
 @click.option("--stalls", is_flag=True, help="Measure only the table of stalls, one run at a time.")
@@ -27,10 +26,10 @@ from tools.campaigns.brokers.stalls import measure_stalls, read_stalls, stalls_f
 def main(
     only: tuple[str, ...], again: bool, path: Path, out: Path, jobs: int | None, stalls: bool, events: tuple[str, ...]
 ) -> None:
-    """Assess each broker as shipped and as recommended, and write one page. Needs root and a quiet machine.
+    """Assess each broker as shipped and as recommended, and store the results. Needs root and a quiet machine.
 
     After an interruption, the same command without --again continues with the run that was under way. A cluster that
-    is not chosen, or whose server has not been fetched, keeps its column from the JSON file beside the page.
+    is not chosen, or whose server has not been fetched, keeps its stored column.
     """
     if stalls:
         sys.exit(_update_stalls(only or tuple(CLUSTERS), again, path, out / "stalls"))
@@ -38,7 +37,6 @@ def main(
         sys.exit(_repeat_events(only or tuple(CLUSTERS), events, path, out, jobs))
     chosen = only or tuple(CLUSTERS)
     progress = out / "columns.json"
-    kept = path.with_suffix(".json")
     finished = {name: column for name, column in _current_columns(progress).items() if not (again and name in chosen)}
     write_columns(progress, finished)
     for name in (name for name in chosen if name not in finished):
@@ -51,36 +49,31 @@ def main(
         except KeyboardInterrupt:
             click.echo("interrupted; the same command without --again continues", err=True)
             sys.exit(ExitCode.UNKNOWN)
-    if columns := _current_columns(kept) | {name: finished[name] for name in chosen if name in finished}:
-        write_columns(kept, columns)
-        path.write_text(page(columns, read_stalls(stalls_file(path))), "utf-8")
+    if columns := _current_columns(path) | {name: finished[name] for name in chosen if name in finished}:
+        write_columns(path, columns)
         click.echo(f"{len(columns)} of {len(CLUSTERS)} clusters are in {path}")
     if not all(name in finished for name in chosen):
         sys.exit(ExitCode.SETUP_FAILED)
 
 
 def _repeat_events(chosen: tuple[str, ...], events: tuple[str, ...], path: Path, out: Path, jobs: int | None) -> int:
-    """Repeat the events on those chosen clusters that the page has, write it after each, and return the exit code."""
-    kept = path.with_suffix(".json")
-    columns = _current_columns(kept)
+    """Repeat the events on those chosen clusters that are stored, store each at once, and return the exit code."""
+    columns = _current_columns(path)
 
     def repeat(name: str) -> None:
         columns[name] = with_repeated_cells(columns[name], _assessed(name, out, jobs, events))
-        write_columns(kept, columns)
-        path.write_text(page(columns, read_stalls(stalls_file(path))), "utf-8")
+        write_columns(path, columns)
 
     return _measure_each([name for name in chosen if name in columns], repeat)
 
 
 def _update_stalls(chosen: tuple[str, ...], again: bool, path: Path, out: Path) -> int:
-    """Measure the chosen clusters that have no stalls yet, write the page after each, and return the exit code."""
-    columns = _current_columns(path.with_suffix(".json"))
+    """Measure the chosen clusters that have no stalls yet, store each at once, and return the exit code."""
     stalls = read_stalls(stalls_file(path))
 
     def measure(name: str) -> None:
         stalls[name] = measure_stalls(name, out)
         write_stalls(stalls_file(path), stalls)
-        path.write_text(page(columns, stalls), "utf-8")
 
     return _measure_each([name for name in chosen if again or name not in stalls], measure)
 

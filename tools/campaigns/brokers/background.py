@@ -16,11 +16,12 @@ The manual recommends quorum queues and `pause_minority` (*Production Deployment
 default `disk_free_limit`, and turns off the limit of 20 redeliveries."""
 
 NATS: Final = """\
-The default `sync_interval` is meant for three or five servers in separate zones (*JetStream*), so one assessment fills
-both columns. This version also has a loss that no event shows: `lab run nats-catch-up`."""
+The default `sync_interval` is meant for three or five servers in separate zones (*JetStream*), so the shipped
+cluster is also the recommended one. This version also has a loss that no event shows: `lab run nats-catch-up`."""
 
 VALKEY: Final = """\
-As shipped, there is no append-only file, and Sentinel waits 30 s before a failover. No setting rules out every loss."""
+As shipped, there is no append-only file, and Sentinel waits 30 s before a failover. No setting rules out every loss:
+the advised `wait=1` lost messages in [a partition](#network-partitions)."""
 
 VALKEY_RECOMMENDED: Final = """\
 The recommended cluster has three zones, `min-replicas-to-write 1`, a failover after 5 s (*High availability with

@@ -1,4 +1,4 @@
-"""What the page shows of one assessment, and the file that keeps these columns beside the page."""
+"""What the page shows of one assessment, and the file that keeps these columns."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -58,7 +58,6 @@ class Column:
     newly_failing: Sequence[str] = ()  # the events of `worse` in which a check fails only with the advice
     steps: Sequence[Step] = ()
     wall_s: float | None = None  # None unless one call has made all runs
-    is_older: bool = False  # measured by release 0.3.0
     repeated: Sequence[str] = ()  # the events whose cells in `as_shipped` are newer than all others
     origins: Sequence[Origin] = ()  # of the assessment, and then of each repetition
 

@@ -1,5 +1,5 @@
 """Measures how long clients stall when a leader fails. A stall says something about a broker only on a quiet machine,
-so these runs are apart from those of the verdicts, and have their own file beside the page."""
+so these runs are apart from those of the verdicts, and have their own file."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -81,6 +81,6 @@ def write_stalls(path: Path, stalls: Mapping[str, Stalls]) -> None:
     replace_file(path, msgspec.json.format(msgspec.json.encode(stalls), indent=1) + b"\n")
 
 
-def stalls_file(page: Path) -> Path:
-    """Return the file that keeps the stalls of this page."""
-    return page.with_name(f"{page.stem}-stalls.json")
+def stalls_file(columns: Path) -> Path:
+    """Return the file that keeps the stalls of the clusters in this file of columns."""
+    return columns.with_name(f"{columns.stem}-stalls.json")

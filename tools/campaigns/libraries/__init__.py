@@ -1,1 +1,1 @@
-"""`make libraries`: runs example programs of client libraries in a failover, and writes docs/measured/libraries.md."""
+"""`make libraries`: runs example programs of client libraries in a failover, for the page of the measurements."""

@@ -1,4 +1,4 @@
-"""`make libraries`: measures each library and setting without a result, and writes the page after each cluster."""
+"""`make libraries`: measures each library and setting without a result, and stores the results of each cluster."""
 
 import sys
 from collections.abc import Iterable, Sequence
@@ -12,7 +12,7 @@ from lab.errors import ExitCode, LabError, PlanError
 from lab.show import Plain
 from tools.campaigns.libraries.building import built_folder
 from tools.campaigns.libraries.catalogue import Case, Library, Setting, read_libraries
-from tools.campaigns.libraries.page import cells_of, page
+from tools.campaigns.libraries.page import result_text
 from tools.campaigns.libraries.results import Result, read_results, unmeasured, write_results
 from tools.campaigns.libraries.shared_run import measured_together
 
@@ -23,16 +23,15 @@ from tools.campaigns.libraries.shared_run import measured_together
 @click.option("--again", is_flag=True, help="Forget the results of the chosen libraries.")
 @click.option("--build", "only_builds", is_flag=True, help="Only build the programs.")
 @click.option(
-    "--page", "path", default="docs/measured/libraries.md", show_default=True, type=click.Path(path_type=Path)
+    "--to", "path", default="docs/measured/libraries.json", show_default=True, type=click.Path(path_type=Path)
 )
 @click.option(
     "--out", default="runs/libraries", show_default=True, type=click.Path(path_type=Path), help="For the runs."
 )
 def main(only: tuple[str, ...], setting: str | None, again: bool, only_builds: bool, path: Path, out: Path) -> None:
-    """Run the example programs in a failover, and write one page. Needs Go, Node.js, Maven and the fetched servers.
+    """Run the example programs in a failover, and store the results. Needs Go, Node.js, Maven and the fetched servers.
 
-    The results are kept in a JSON file beside the page. After an interruption, the same command without --again
-    continues with the cluster that was under way.
+    After an interruption, the same command without --again continues with the cluster that was under way.
     """
     try:
         libraries = read_libraries()
@@ -72,14 +71,13 @@ def open_clusters(cases: Sequence[Case], results: Iterable[Result]) -> list[list
 def _measure_all(libraries: Sequence[Library], cases: Sequence[Case], again: bool, path: Path, out: Path) -> bool:
     """Measure those of the cases that lack figures, and return whether all have some then."""
     versions = {library.name: library.version for library in libraries}
-    stored = read_results(path.with_suffix(".json"))
+    stored = read_results(path)
     results = {(each.library, each.setting): each for each in stored if each.version == versions.get(each.library)}
     for case in cases if again else ():
         results.pop((case.library.name, case.setting), None)
 
     def store() -> None:
-        write_results(path.with_suffix(".json"), [results[row] for row in sorted(results)])
-        path.write_text(page(libraries, [*results.values()]), encoding="utf-8")
+        write_results(path, [results[row] for row in sorted(results)])
 
     path.parent.mkdir(parents=True, exist_ok=True)
     store()
@@ -89,8 +87,8 @@ def _measure_all(libraries: Sequence[Library], cases: Sequence[Case], again: boo
         store()
         for case in sharing:
             result = results[case.library.name, case.setting]
-            click.echo(f"  {case.name}: {result.problem or ' | '.join(cells_of(case.library, result))}", err=True)
-    click.echo(f"the page is {path}")
+            click.echo(f"  {case.name}: {result.problem or result_text(case.library, result)}", err=True)
+    click.echo(f"the results are in {path}")
     return not open_clusters(cases, results.values())
 
 

@@ -1,4 +1,4 @@
-"""The known losses of RocketMQ. `make reference` writes them into docs/rocketmq.md and docs/reference/defects.md."""
+"""The known losses of RocketMQ. `make reference` writes them into docs/reference/defects.md."""
 
 from typing import Final
 
@@ -32,7 +32,7 @@ _AGAINST_FULL_DISK: Final = (
 )
 _NO_REBUILD: Final = (
     "Do not rebuild the consume queues: an idle queue then begins again at 0, and its groups skip new messages "
-    '(`lab docs rocketmq-details`, "Repairs of a store").'
+    '(`lab docs rocketmq`, "Repairs of a store").'
 )
 _RETURN_OF_MASTER: Final = "a former master may return with its store, or empty"
 _COPY_STORE: Final = (

@@ -31,7 +31,7 @@ def unmet_needs(file: SystemFile, plan: Plan) -> dict[ClientNeed, str]:
 
 def _lacking_features(file: SystemFile, plan: Plan) -> dict[ClientNeed, str]:
     offered = _offered_keys(file, plan)
-    reason = f"the clients of {file.name} cannot do that with these settings (`lab docs plans`)"
+    reason = f"the clients of {file.name} cannot do that with these settings (`lab docs experiments`)"
     lacking = {NEED_BY_KEY[key]: reason for key in FEATURE_KEYS if key not in offered}
     if ClientNeed.POISON in lacking or not consumers_can_reject(file, plan):
         lacking[ClientNeed.POISON] = reason

@@ -1,10 +1,7 @@
 """`make brokers` has plans that the lab accepts, continues after an interruption, and hides no missing cluster."""
 
-import json
-import re
 import shutil
 from dataclasses import replace
-from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
@@ -20,7 +17,7 @@ from tools.campaigns.brokers import __main__ as program
 from tools.campaigns.brokers import stalls
 from tools.campaigns.brokers.clusters import CLUSTERS
 from tools.campaigns.brokers.column import column_of, read_columns, write_columns
-from tools.campaigns.brokers.page import NOT_ANNOUNCED, page
+from tools.campaigns.brokers.page import NOT_ANNOUNCED, render_comparison, render_stalls
 from tools.campaigns.forecast_fit import Fit, fit_of
 
 
@@ -44,41 +41,44 @@ def make_brokers(tmp_path, monkeypatch, *options, errors=None):
         return assessment(replace(advised(), version=CLUSTERS[plan.stem].version))
 
     monkeypatch.setattr(program, "assess", assess)
-    arguments = ["--page", str(tmp_path / "brokers.md"), "--out", str(tmp_path / "runs"), *options]
+    arguments = ["--to", str(tmp_path / "brokers.json"), "--out", str(tmp_path / "runs"), *options]
     return CliRunner().invoke(program.main, arguments, catch_exceptions=False).exit_code, begun
 
 
-def test_an_interrupted_call_writes_no_page_and_the_next_one_continues(tmp_path, monkeypatch):
+def stored_text(tmp_path):
+    """Return what the page of the measurements would say about the results in this folder."""
+    path = tmp_path / "brokers.json"
+    return f"{render_comparison(read_columns(path))}\n{render_stalls(stalls.read_stalls(stalls.stalls_file(path)))}"
+
+
+def test_an_interrupted_call_stores_nothing_and_the_next_one_continues(tmp_path, monkeypatch):
     names = list(CLUSTERS)
     assert make_brokers(tmp_path, monkeypatch, errors={names[2]: KeyboardInterrupt()}) == (ExitCode.UNKNOWN, names[:3])
-    assert not (tmp_path / "brokers.md").exists()
+    assert not (tmp_path / "brokers.json").exists()
     assert make_brokers(tmp_path, monkeypatch) == (0, names[2:])
     assert make_brokers(tmp_path, monkeypatch, "--again", "--only", "nats") == (0, ["nats"])
-    shipped, _, with_advice = (tmp_path / "brokers.md").read_text().partition("## With the advice")
-    assert shipped.count("loses 412 of 4,020") == len(CLUSTERS) + 1  # NATS is in two tables
-    assert "loses 412" not in with_advice
+    rows = stored_text(tmp_path).splitlines()
+    assert [row[:4] for row in rows if f"`{LOSING.event}` (412)" in row] == ["| **"] * len(CLUSTERS)
 
 
 def test_a_cluster_whose_server_is_missing_is_named(tmp_path, monkeypatch):
     code, begun = make_brokers(tmp_path, monkeypatch, errors={"kafka": SetupError("lab fetch kafka")})
     assert (code, begun) == (ExitCode.SETUP_FAILED, list(CLUSTERS))
-    assert "Not assessed: Kafka.\n" in (tmp_path / "brokers.md").read_text()
+    assert "Not assessed: Kafka.\n" in stored_text(tmp_path)
 
 
 def test_one_cluster_is_assessed_anew_without_the_runs_of_the_others(tmp_path, monkeypatch):
     make_brokers(tmp_path, monkeypatch)
     shutil.rmtree(tmp_path / "runs")
     assert make_brokers(tmp_path, monkeypatch, "--only", "nats") == (0, ["nats"])
-    assert (tmp_path / "brokers.md").read_text().count("loses 412 of 4,020") == len(
-        CLUSTERS
-    ) + 1  # NATS is in two tables
+    assert stored_text(tmp_path).count(f"`{LOSING.event}` (412)") == len(CLUSTERS)
 
 
 def test_the_column_of_another_version_is_not_kept(tmp_path, monkeypatch):
     make_brokers(tmp_path, monkeypatch)
     monkeypatch.setitem(CLUSTERS, "kafka", replace(CLUSTERS["kafka"], version="9.0.0"))
     make_brokers(tmp_path, monkeypatch, "--only", "nats")
-    assert "Not assessed: Kafka.\n" in (tmp_path / "brokers.md").read_text()
+    assert "Not assessed: Kafka.\n" in stored_text(tmp_path)
     assert make_brokers(tmp_path, monkeypatch) == (0, ["kafka"])
 
 
@@ -91,7 +91,7 @@ def test_a_repeated_event_replaces_its_cell_and_no_other(tmp_path, monkeypatch):
         return assessment(candidate(replace(LOSING, lost=7)))
 
     monkeypatch.setattr(program, "assess", assess)
-    arguments = ["--page", str(tmp_path / "brokers.md"), "--out", str(tmp_path), "--only=nats", "--event", LOSING.event]
+    arguments = ["--to", str(tmp_path / "brokers.json"), "--out", str(tmp_path), "--only=nats", "--event", LOSING.event]
     assert CliRunner().invoke(program.main, arguments, catch_exceptions=False).exit_code == 0
     after = read_columns(tmp_path / "brokers.json")
     assert [name for name in before if after[name] != before[name]] == ["nats"]
@@ -104,27 +104,22 @@ def test_a_repeated_event_replaces_its_cell_and_no_other(tmp_path, monkeypatch):
 
 
 def line_of_page(start):
-    lines = page({"kafka": column_of(assessment(advised()), "")}).splitlines()
+    lines = render_comparison({"kafka": column_of(assessment(advised()), "")}).splitlines()
     return next(line for line in lines if line.startswith(start))
 
 
-def footnote_of(title):
-    number = re.search(r"\((\d+)\)\*\*", line_of_page(f"| {title} |"))[1]
-    return line_of_page(f"* ({number}) ")
-
-
 def test_each_loss_says_whether_the_manual_announces_it():
-    titles = {row.event: row.title for row in advised().rows}
-    assert "Kafka's manual announces" in footnote_of(titles["power-all"])
-    assert NOT_ANNOUNCED in footnote_of(titles["isolate-leader"])
+    assert "Kafka's manual announces" in line_of_page("* `power-all`: ")
+    assert NOT_ANNOUNCED in line_of_page("* `isolate-leader`: ")
 
 
-def test_the_overview_counts_every_event_that_was_not_survived():
-    _, _, as_shipped, _, _, with_advice, _ = line_of_page("| Kafka (4.4.0)").split("|")
-    assert "loses messages: 2" in as_shipped
-    assert "undecided: 1" in as_shipped
-    assert "not tried: 1" in with_advice
-    assert "no recovery: 1" in with_advice
+def test_the_table_names_every_event_that_was_not_survived():
+    _, _, _, losses, others, _ = line_of_page("| **Kafka** (4.4.0)").split("|")
+    assert losses.count("(") == 2
+    assert "undecided" in others
+    with_advice = line_of_page("| with the advice")
+    assert "not tried" in with_advice
+    assert "no recovery" in with_advice
 
 
 def test_a_cautious_forecast_is_not_counted_as_exactly_right():
@@ -141,7 +136,7 @@ def test_a_cautious_forecast_is_not_counted_as_exactly_right():
     ]
     rows = [replace(row, event=str(number)) for number, (row, _) in enumerate(cases)]
     assert [*map(fit_of, rows)] == [fit for _, fit in cases]
-    text = page({"kafka": column_of(assessment(candidate(*rows)), "")})
+    text = render_comparison({"kafka": column_of(assessment(candidate(*rows)), "")})
     assert "Of the 5 forecasts" in text
     assert "2 were exactly right and 1 were contradicted" in text
 
@@ -150,10 +145,9 @@ def test_steps_are_shown_and_the_wall_time_is_stored(tmp_path):
     one = advised()
     one = replace(one, steps=(AdviceStep(Goal.ONE_NODE, one.changes[:1], rows=one.advised_rows),))
     write_columns(tmp_path / "columns.json", {"kafka": column_of(assessment(one), "", 321.0)})
-    text = page(read_columns(tmp_path / "columns.json"))
-    assert "step 1: `acks=all`" in text
+    text = render_comparison(read_columns(tmp_path / "columns.json"))
+    assert "with the advice: `acks=all`" in text
     assert read_columns(tmp_path / "columns.json")["kafka"].wall_s == 321
-    assert "0.3.0" not in text
 
 
 def measure_kafka(tmp_path, monkeypatch, rows, *, is_quiet=True):
@@ -169,45 +163,23 @@ def measure_kafka(tmp_path, monkeypatch, rows, *, is_quiet=True):
 
 
 def test_only_stalls_that_were_measured_alone_are_shown(tmp_path, monkeypatch):
-    path = tmp_path / "brokers.md"
     make_brokers(tmp_path, monkeypatch)
-    assert "12.2–12.4 s" not in path.read_text()
+    assert "12.2–12.4 s" not in stored_text(tmp_path)
     assert measure_kafka(tmp_path, monkeypatch, (LUCKY, LOSING)) == 0
     make_brokers(tmp_path, monkeypatch, "--again", "--only", "nats")
-    assert "| Kafka | 9.1–9.3 s | 9.4–9.9 s | 12.2–12.4 s ✗ | 9.4–9.9 s |" in path.read_text()
+    assert "| Kafka | 9.1–9.3 s | 9.4–9.9 s | 12.2–12.4 s; lost messages | 9.4–9.9 s |" in stored_text(tmp_path)
 
 
 def test_stalls_of_a_busy_machine_are_not_stored(tmp_path, monkeypatch):
     assert measure_kafka(tmp_path, monkeypatch, (LUCKY, LOSING), is_quiet=False) == ExitCode.SETUP_FAILED
-    assert stalls.read_stalls(stalls.stalls_file(tmp_path / "brokers.md")) == {}
+    assert stalls.read_stalls(stalls.stalls_file(tmp_path / "brokers.json")) == {}
 
 
 @pytest.mark.parametrize("flaw", [{"processor_wait_s": 6.2}, {"overload": "12 sends/s"}, {"verdict": "unknown"}])
 def test_a_run_that_the_machine_may_have_distorted_gives_no_stall(tmp_path, monkeypatch, flaw):
     measure_kafka(tmp_path, monkeypatch, (replace(LUCKY, **flaw), LOSING))
-    assert "| Kafka | not measured | not measured | 12.2–12.4 s ✗ |" in (tmp_path / "brokers.md").read_text()
+    assert "| Kafka | not measured | not measured | 12.2–12.4 s; lost messages |" in stored_text(tmp_path)
 
 
 def test_a_continued_assessment_has_no_wall_time():
     assert column_of(assessment(candidate(replace(SAFE, is_resumed=True))), "", 5.0).wall_s is None
-
-
-def test_an_older_column_stays_marked_when_it_is_stored_again(tmp_path):
-    path = tmp_path / "columns.json"
-    empty = {key: {} for key in ("as_shipped", "with_advice", "worse", "unhelped")}
-    path.write_text(
-        json.dumps({"nats": {"version": "2.15.3", "conditions": "", "advice": [], "is_older": True, **empty}})
-    )
-    write_columns(path, read_columns(path))
-    assert "0.3.0, and not since:** NATS JetStream." in page(read_columns(path))
-
-
-def test_the_page_is_short_enough_to_read():
-    assert len((Path(__file__).parents[4] / "docs/measured/brokers.md").read_text().split()) < 3000
-
-
-def test_the_page_of_the_manual_is_that_of_its_stored_columns():
-    path = Path(__file__).parents[4] / "docs/measured/brokers.md"
-    assert path.read_text() == page(
-        read_columns(path.with_suffix(".json")), stalls.read_stalls(stalls.stalls_file(path))
-    )

@@ -11,10 +11,10 @@ from lab.errors import PlanError, SetupError
 from tools.campaigns.libraries import building
 from tools.campaigns.libraries.__main__ import chosen_libraries, open_clusters
 from tools.campaigns.libraries.catalogue import EXAMPLES, Case, Defaults, Setting, read_libraries
-from tools.campaigns.libraries.page import BEHIND, NOT_RUN, cells_of, page
+from tools.campaigns.libraries.page import NOT_RUN, result_text
 from tools.campaigns.libraries.results import Counts, Result, counts_of, read_results
 
-PAGE = Path(__file__).parents[4] / "docs/measured/libraries.md"
+RESULTS = Path(__file__).parents[4] / "docs/measured/libraries.json"
 LIBRARIES = {library.name: library for library in read_libraries()}
 EACH_LIBRARY = pytest.mark.parametrize("library", LIBRARIES.values(), ids=LIBRARIES)
 BUILD_FILES = ("go.mod", "package.json", "requirements.txt", "pom.xml")
@@ -57,7 +57,7 @@ def test_each_default_on_the_page_is_the_audits_assumption(library):
 
 @EACH_LIBRARY
 def test_what_was_measured_with_the_defaults_fits_the_audits_assumption(library):
-    results = {(result.library, result.setting): result for result in read_results(PAGE.with_suffix(".json"))}
+    results = {(result.library, result.setting): result for result in read_results(RESULTS)}
     if (result := results.get((library.name, Setting.DEFAULTS))) is None or result.counts is None:
         pytest.skip("the page has no figures for it")
     counts = result.counts
@@ -72,10 +72,6 @@ def test_what_was_measured_with_the_defaults_fits_the_audits_assumption(library)
 def test_the_version_on_the_page_is_pinned_in_the_example(library):
     (build_file,) = (path for name in BUILD_FILES if (path := EXAMPLES / library.folder / name).exists())
     assert any(f"{before}{library.version}" in build_file.read_text() for before in (" v", '"', "==", "<version>"))
-
-
-def test_the_page_shows_the_stored_results():
-    assert PAGE.read_text() == page([*LIBRARIES.values()], read_results(PAGE.with_suffix(".json")))
 
 
 @pytest.mark.parametrize(
@@ -95,9 +91,9 @@ def test_unhandled_keys_are_lost_or_skipped_only_where_the_run_shows_it(missing_
 
 def test_a_row_has_no_figure_that_was_not_measured():
     sarama = LIBRARIES["sarama"]
-    assert cells_of(sarama, None) == cells_of(sarama, result_of("sarama", problem="no Go")) == 6 * [NOT_RUN]
+    assert result_text(sarama, None) == result_text(sarama, result_of("sarama", problem="no Go")) == NOT_RUN
     stuck = result_of("sarama", counts=Counts(9, 0, None, 0), sending_stall_s=2.0)
-    assert cells_of(sarama, stuck) == ["9", "0", "unknown", "0", "2.0 s", BEHIND]
+    assert result_text(sarama, stuck) == "**an unknown number skipped** of 9"
 
 
 def test_only_what_has_no_figures_runs_again():

@@ -1,18 +1,20 @@
-"""The chapter on partitions has the tables of the stored measurements, with every run of a cell."""
+"""A cell of the vendors' partition matrix shows its worst run."""
 
-from tools.campaigns.partitions import CHAPTER, Call, Run, render_tables, stored_calls, with_tables
+import pytest
 
-
-def test_the_chapter_has_the_stored_tables():
-    chapter = CHAPTER.read_text("utf-8")
-    tables = render_tables(stored_calls())
-    assert with_tables(chapter, tables) == chapter
-    assert all(table in chapter for table in tables.values())
+from tools.campaigns.partitions import Call, Run, render_section
 
 
-def test_a_repetition_stands_beside_the_first_run():
-    def call(verdict, brief):
-        return Call(took_s=60, cells=[Run(cut="replication", verdict=verdict, brief=brief)])
-
-    tables = render_tables({"nats": [call("invalid", "lost 3"), call("valid", "down"), call("valid", "down")]})
-    assert "| `replication` | **✗ lost 3**; down |" in tables["cells"]
+@pytest.mark.parametrize(
+    ("better", "worse", "shown"),
+    [
+        ({"verdict": "valid", "outage_s": 9.0}, {"verdict": "valid", "outage_s": 36.0}, "worse"),
+        ({"verdict": "valid", "outage_s": 9.0}, {"verdict": "unknown"}, "**unknown**: worse"),
+        ({"verdict": "unknown", "outage_s": 9.0}, {"verdict": "invalid"}, "**invalid**: worse"),
+        ({"verdict": "invalid", "lost": 3, "outage_s": 9.0}, {"verdict": "invalid", "lost": 4}, "**invalid**: worse"),
+    ],
+)
+def test_a_cell_shows_its_worst_run(better, worse, shown):
+    runs = [Run(cut="replication", what_happened="better", **better)] * 2
+    runs.insert(1, Run(cut="replication", what_happened="worse", **worse))
+    assert f"| `replication` | {shown} |" in render_section({"nats": [Call(took_s=60, cells=[run]) for run in runs]})

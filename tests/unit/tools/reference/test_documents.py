@@ -15,7 +15,7 @@ from lab.stages.checking.options import RunOptions
 from tests.transcripts import BLOCK
 from tests.unit.tools.reference.documents import PAGES, REFERENCE, ROOT, TRANSLATIONS, typed
 
-OTHER_FOLDERS = ("docs/*", "lab", "checkers", "nodes", "tests", "examples")
+OTHER_FOLDERS = ("docs/*", "lab", "checkers", "nodes", "tests", "examples", "benches")
 ALL_PAGES = sorted(
     {*PAGES, *ROOT.glob("*.md"), *(path for name in OTHER_FOLDERS for path in ROOT.glob(f"{name}/**/*.md"))}
 )

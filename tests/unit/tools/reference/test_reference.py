@@ -46,8 +46,10 @@ def test_make_reference_changes_nothing(name):
 
 
 def test_the_generated_pages_are_marked_and_have_tables_only():
-    assert sorted(path.name for path in REFERENCE if MARK in path.read_text().splitlines()) == sorted(PAGES)
+    paths = [*REFERENCE, *(ROOT / "docs").glob("*.md")]
+    assert sorted(path.name for path in paths if MARK in path.read_text().splitlines()) == sorted(PAGES)
     with_prose = {"defects.md", "commands.md", "python.md", "node-programs.md", "node-client.md"}
+    with_prose |= {"measurements.md", "drills.md", "drills.zh-CN.md"}
     for name in set(PAGES) - with_prose:
         lines = page_path(name).read_text().splitlines()
         assert [line for line in lines if line not in ("", MARK) and line[0] not in "#|"] == []

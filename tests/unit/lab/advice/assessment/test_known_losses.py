@@ -17,7 +17,6 @@ from lab.stages.results.outcome import Outcome
 from lab.systems.product import Review
 from lab.systems.registry import product_named
 from lab.systems.rocketmq.apache.release import Release
-from tools.reference.chapter_tables import updated_chapters
 
 UNCLEAN = "unclean.leader.election.enable"
 STOCK = "rocketmq/sync-master-stock"
@@ -161,10 +160,6 @@ def test_a_defect_breaks_a_promise_only_if_the_settings_make_it(version, mode, s
     users = Variant({"cluster": {"system": "rocketmq", "version": version, "mode": mode}, "broker": settings})
     losses = [exposure.loss for exposure in exposures_of(users, {})]
     assert {loss.id for loss in losses if loss.breaks_promise_of(users.claims)} == broken | {"full-ext4"}
-
-
-def test_the_tables_of_the_manual_are_up_to_date():
-    assert [path.name for path, text in updated_chapters().items() if path.read_text() != text] == [], "make reference"
 
 
 @pytest.mark.parametrize(("version", "is_unavoidable"), [("3.9.1", False), ("4.1.0", True)])

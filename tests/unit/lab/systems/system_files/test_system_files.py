@@ -462,8 +462,8 @@ def test_a_replica_is_dumped_when_it_has_the_sentinel(tmp_path):
 )
 def test_advice_may_name_a_declared_setting_that_no_plan_gives(tmp_path, options, advice):
     """The class is that of the manual, with the other methods of the file above."""
-    manual = (Path(__file__).parents[5] / "docs/reference/settings.md").read_text()
-    example = manual.partition("## In your own system file")[2].partition("```python")[2].partition("```")[0]
+    manual = (Path(__file__).parents[5] / "docs/your-system.md").read_text()
+    example = manual.partition("## Settings that depend on")[2].partition("```python")[2].partition("```")[0]
     example = example.replace("class System:", "class System(System):\n    settings = {}")
     plan = checked(tmp_path, "class Client:", f"{example}\nclass Client:", **options).plan
     claims = product_of(plan).claims(plan)
