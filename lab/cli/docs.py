@@ -40,7 +40,7 @@ def manual_parts() -> dict[str, dict[str, Path]]:
     for part in contents.split("\n## ")[1:]:
         title, _, text = part.partition("\n")
         parts[title] = {name: unlisted.pop(name) for name in _CHAPTER_LINK.findall(text.lower()) if name in unlisted}
-    return {**parts, "Details and other pages": unlisted}
+    return {**parts, "Other pages": unlisted}
 
 
 def _headings(path: Path) -> list[str]:

@@ -92,8 +92,8 @@ def test_every_link_leads_somewhere(tmp_path: Path) -> None:
 
 def test_the_manuals_table_of_contents_is_complete() -> None:
     contents = ROOT / "docs/contents.md"
-    chapters = set(contents.parent.glob("*.md")) - {contents}
-    assert [chapter.name for chapter in chapters if f"({chapter.name})" not in contents.read_text()] == []
+    pages = {page.relative_to(contents.parent) for page in contents.parent.rglob("*.md") if page != contents}
+    assert [page for page in pages if f"({page})" not in contents.read_text()] == []
 
 
 def test_no_two_pages_share_a_name() -> None:
