@@ -14,13 +14,13 @@ from nodes.acl.accounts import Account, Accounts, UnreadableAccountFile, account
 from nodes.acl.address_patterns import matches
 from nodes.acl.required_rights import ADMINISTRATION, Right, required_rights
 from nodes.broker.runtime.json_bodies import BodyError
-from nodes.broker.topic_names import RETRY_PREFIX, TRACE_TOPIC, is_retry_topic
 from nodes.config.own_address import is_own_address
 from nodes.log import EventLog
 from nodes.remoting.codes import RequestCode, ResponseCode
 from nodes.remoting.command import Command
 from nodes.remoting.connection import Connection, Handler
 from nodes.remoting.signature import ACCESS_KEY, SIGNATURE, signature_of
+from nodes.topic_names import RETRY_PREFIX, TRACE_TOPIC, is_retry_topic
 
 __all__ = ["AccessControl", "refusal_reason"]
 

@@ -17,7 +17,7 @@ import yaml
 
 from nodes.acl.address_patterns import Pattern, parse_patterns
 from nodes.acl.required_rights import Right
-from nodes.broker.topic_names import retry_topic
+from nodes.topic_names import retry_topic
 
 __all__ = ["Account", "Accounts", "UnreadableAccountFile", "account_files", "read_accounts"]
 

@@ -6,10 +6,10 @@ Sources: RocketMQ classes PlainAccessValidator and Permission. All other request
 from enum import Flag, auto
 
 from nodes.broker.runtime.json_bodies import BodyError, Heartbeat, decode
-from nodes.broker.topic_names import is_retry_topic, retry_topic
 from nodes.remoting.codes import RequestCode
 from nodes.remoting.command import Command
 from nodes.remoting.pop import decode_batch_ack
+from nodes.topic_names import is_retry_topic, retry_topic
 
 __all__ = ["ADMINISTRATION", "Right", "required_rights"]
 

@@ -30,7 +30,6 @@ from nodes.broker.runtime.core import BrokerCore, ServingState
 from nodes.broker.runtime.pipeline import Pipeline
 from nodes.broker.runtime.store_settings import store_config
 from nodes.broker.runtime.vip_channel import VipChannel, listen_reclaiming_port
-from nodes.broker.topic_names import SCHEDULE_TOPIC
 from nodes.broker.visibility.deliveries import Deliveries
 from nodes.clock import Clock, SystemClock
 from nodes.config import BrokerConfig
@@ -47,6 +46,7 @@ from nodes.store.disk import Disk, RealDisk
 from nodes.store.errors import StoreCorrupt, StoreFailed, StoreRefused
 from nodes.store.flawed import make_store
 from nodes.store.store import MessageStore
+from nodes.topic_names import SCHEDULE_TOPIC
 
 __all__ = ["Broker", "StartRefused", "run", "store_config"]
 

@@ -8,7 +8,6 @@ from typing import Any, Final
 
 import msgspec
 
-from nodes.broker.topic_names import group_name_problem, topic_name_problem
 from nodes.client.client import Client
 from nodes.client.config import ClientConfig
 from nodes.client.exchange import CallEnded
@@ -20,6 +19,7 @@ from nodes.proxy.schema import MessageType
 from nodes.proxy.status import Code, Refusal, refusal_for
 from nodes.remoting.codes import RequestCode, ResponseCode
 from nodes.remoting.command import Command, request
+from nodes.topic_names import group_name_problem, topic_name_problem
 
 __all__ = ["ASK_S", "Brokers", "GroupSettings", "check_group", "check_topic"]
 

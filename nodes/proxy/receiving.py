@@ -6,7 +6,6 @@ from typing import Final, NamedTuple
 
 from nodes.broker.filters.apache_filters import effective_expression
 from nodes.broker.filters.subscription import SQL92, TAG
-from nodes.broker.topic_names import is_dead_letter_topic
 from nodes.proxy.brokers import ASK_S, Brokers, GroupSettings
 from nodes.proxy.compatibility import Compatibility
 from nodes.proxy.config import ProxyConfig
@@ -19,6 +18,7 @@ from nodes.remoting.codes import RequestCode, ResponseCode
 from nodes.remoting.command import request
 from nodes.remoting.message import TAGS
 from nodes.remoting.pop import ANY_QUEUE, LIMIT_REMARK, PopRequest, decode_popped
+from nodes.topic_names import is_dead_letter_topic
 
 __all__ = ["BATCH_MAX", "Receiving"]
 

@@ -20,7 +20,6 @@ from lab.systems.rocketmq.pending import pending_messages
 from lab.systems.rocketmq.plan_checks.faults import RETENTION
 from nemesis.levers.operator_levers import TopicChange, TopicRequest
 from nemesis.world import ABSENT, READ_ONLY, WRITABLE, LeverError
-from nodes.broker.topic_names import system_topics
 from nodes.client.admin import AdminClient
 from nodes.client.client import Client
 from nodes.client.config import ClientConfig
@@ -30,6 +29,7 @@ from nodes.client.queues import MessageQueue
 from nodes.client.results import CommandFailed
 from nodes.client.routes import PERM_WRITE
 from nodes.remoting.codes import ResponseCode
+from nodes.topic_names import system_topics
 
 CALLS_S: Final = 30.0
 PULL: Final = 32

@@ -17,7 +17,6 @@ from nodes.broker.metadata.topics import TopicConfig
 from nodes.broker.runtime.connected_clients import Client
 from nodes.broker.runtime.core import BrokerCore
 from nodes.broker.runtime.json_bodies import BodyError, decode, encode
-from nodes.broker.topic_names import group_name_problem
 from nodes.broker.visibility.pop import PopProcessor
 from nodes.limits import FRAME_MAX
 from nodes.remoting.codes import ResponseCode
@@ -26,6 +25,7 @@ from nodes.remoting.connection import CallRefused, Connection
 from nodes.remoting.message import format_host, parse_offset_message_id
 from nodes.replication.master_slave.frame_types import TableKind
 from nodes.time_slices import Steps
+from nodes.topic_names import group_name_problem
 
 __all__ = ["GroupAdmin"]
 

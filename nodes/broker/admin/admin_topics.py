@@ -7,7 +7,6 @@ from nodes.broker.metadata.topics import TopicConfig
 from nodes.broker.runtime.core import BrokerCore
 from nodes.broker.runtime.json_bodies import bare_key_map, encode
 from nodes.broker.runtime.queue_locks import QueueName
-from nodes.broker.topic_names import is_dead_letter_topic, is_retry_topic, system_topics, topic_name_problem
 from nodes.broker.visibility.pop import PopProcessor
 from nodes.differences import Difference
 from nodes.remoting.codes import ResponseCode
@@ -16,6 +15,7 @@ from nodes.remoting.connection import Connection
 from nodes.replication.master_slave.frame_types import TableKind
 from nodes.store.errors import StoreFailed, StoreRefused
 from nodes.time_slices import Steps
+from nodes.topic_names import is_dead_letter_topic, is_retry_topic, system_topics, topic_name_problem
 
 __all__ = ["TopicAdmin"]
 

@@ -11,7 +11,6 @@ from nodes.broker.leadership.roles import RoleError, Roles
 from nodes.broker.metadata.delay_levels import scheduled_queue
 from nodes.broker.runtime.core import BrokerCore
 from nodes.broker.runtime.json_bodies import encode
-from nodes.broker.topic_names import SCHEDULE_TOPIC
 from nodes.broker.visibility.deliveries import Deliveries
 from nodes.config import BrokerRole
 from nodes.remoting.codes import ResponseCode
@@ -19,6 +18,7 @@ from nodes.remoting.command import Command
 from nodes.remoting.connection import Connection
 from nodes.replication.dledger.records import SYSTEM_TOPIC
 from nodes.replication.master_slave.primary import whole_records
+from nodes.topic_names import SCHEDULE_TOPIC
 
 __all__ = ["LabProcessor"]
 

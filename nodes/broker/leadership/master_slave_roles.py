@@ -28,7 +28,6 @@ from nodes.broker.metadata.topics import default_topics
 from nodes.broker.runtime.acknowledgement import Rule, rule_for
 from nodes.broker.runtime.core import BrokerCore
 from nodes.broker.runtime.vip_channel import listen_reclaiming_port
-from nodes.broker.topic_names import SCHEDULE_TOPIC
 from nodes.broker.visibility.deliveries import Deliveries
 from nodes.config import BrokerRole
 from nodes.replication.master_slave.driver import Primary, Replica
@@ -37,6 +36,7 @@ from nodes.replication.master_slave.master_epochs import MasterEpoch, is_superse
 from nodes.replication.master_slave.ports import Identity, ReplicaState, Timing
 from nodes.store.disk import Disk
 from nodes.store.errors import StoreFailed
+from nodes.topic_names import SCHEDULE_TOPIC
 
 __all__ = ["MasterSlaveRoles", "RoleError"]
 

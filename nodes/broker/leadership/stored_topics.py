@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from nodes.broker.metadata.table_recovery import NAMES_LOGGED_MAX
 from nodes.broker.metadata.topics import TopicConfig
 from nodes.broker.runtime.core import BrokerCore
-from nodes.broker.topic_names import INTERNAL_TOPICS
 from nodes.store.store import MessageStore
+from nodes.topic_names import INTERNAL_TOPICS
 
 __all__ = ["note_deletions_of_master", "reconcile_topics"]
 

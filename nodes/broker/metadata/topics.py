@@ -8,7 +8,7 @@ from collections.abc import Iterable
 import msgspec
 
 from nodes.broker.metadata.settings_table import DataVersion, SettingsTable, TableChanges
-from nodes.broker.topic_names import AUTO_CREATE_TOPIC, INTERNAL_TOPICS, SCHEDULE_TOPIC, system_topics
+from nodes.topic_names import AUTO_CREATE_TOPIC, INTERNAL_TOPICS, SCHEDULE_TOPIC, system_topics
 
 __all__ = [
     "PERM_INHERIT",

@@ -13,10 +13,10 @@ from nodes.broker.header_fields import RequestError, text_field
 from nodes.broker.metadata.topics import TopicConfig
 from nodes.broker.runtime.core import BrokerCore
 from nodes.broker.runtime.json_bodies import BodyError, CheckClientConfig, Heartbeat, LockBody, decode, encode
-from nodes.broker.topic_names import group_name_problem, retry_topic
 from nodes.remoting.codes import RequestCode, ResponseCode
 from nodes.remoting.command import Command, request
 from nodes.remoting.connection import Connection
+from nodes.topic_names import group_name_problem, retry_topic
 
 __all__ = ["ClientProcessor"]
 

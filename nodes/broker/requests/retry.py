@@ -5,7 +5,7 @@ Source: RocketMQ classes SendMessageProcessor (consumerSendMsgBack), AbstractSen
 
 from dataclasses import dataclass
 
-from nodes.broker.topic_names import dead_letter_topic, retry_topic
+from nodes.topic_names import dead_letter_topic, retry_topic
 
 __all__ = ["FIRST_RETRY_LEVEL", "RetryPlan", "plan_resend", "plan_retry"]
 

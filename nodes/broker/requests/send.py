@@ -14,16 +14,6 @@ from nodes.broker.metadata.topics import PERM_READ, PERM_WRITE, TopicConfig
 from nodes.broker.requests.retry import plan_resend, plan_retry
 from nodes.broker.runtime.core import BrokerCore
 from nodes.broker.runtime.pipeline import Reply
-from nodes.broker.topic_names import (
-    INTERNAL_TOPICS,
-    RETRY_PREFIX,
-    SCHEDULE_TOPIC,
-    is_dead_letter_topic,
-    is_retry_topic,
-    retry_topic,
-    sendable_problem,
-    topic_name_problem,
-)
 from nodes.broker.visibility.deliveries import Deliveries
 from nodes.broker.visibility.timers import is_timer_message
 from nodes.flaws import Flaw
@@ -33,6 +23,16 @@ from nodes.remoting.command import FLAG_ONEWAY, Command
 from nodes.remoting.connection import Connection
 from nodes.store.errors import Refusal, StoreRefused
 from nodes.store.results import MessageIn, Place
+from nodes.topic_names import (
+    INTERNAL_TOPICS,
+    RETRY_PREFIX,
+    SCHEDULE_TOPIC,
+    is_dead_letter_topic,
+    is_retry_topic,
+    retry_topic,
+    sendable_problem,
+    topic_name_problem,
+)
 
 __all__ = ["SendProcessor"]
 

@@ -14,11 +14,11 @@ from nodes.broker.header_fields import RequestError
 from nodes.broker.metadata.delay_levels import scheduled_queue
 from nodes.broker.metadata.topics import TopicConfig
 from nodes.broker.runtime.core import BrokerCore
-from nodes.broker.topic_names import SCHEDULE_TOPIC, is_dead_letter_topic, is_retry_topic
 from nodes.flaws import Flaw
 from nodes.remoting import message as layout
 from nodes.store.errors import Refusal, StoreRefused
 from nodes.store.results import MessageIn, ReadStatus
+from nodes.topic_names import SCHEDULE_TOPIC, is_dead_letter_topic, is_retry_topic
 
 __all__ = ["DelayedDelivery"]
 

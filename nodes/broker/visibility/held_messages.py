@@ -17,7 +17,6 @@ from nodes.broker.limits import HELD_MESSAGES_MAX
 from nodes.broker.metadata.topics import TopicConfig
 from nodes.broker.runtime.core import BrokerCore
 from nodes.broker.runtime.limit_warnings import LimitWarnings
-from nodes.broker.topic_names import is_dead_letter_topic, is_retry_topic
 from nodes.broker.visibility.copies import copy_of, without_properties
 from nodes.broker.visibility.journal import Journal, read_message
 from nodes.remoting import message as layout
@@ -26,6 +25,7 @@ from nodes.remoting.frame import FrameError
 from nodes.store.consume_queue import ENTRY
 from nodes.store.results import Appended, MessageIn
 from nodes.time_slices import Steps
+from nodes.topic_names import is_dead_letter_topic, is_retry_topic
 
 __all__ = ["HeldMessages", "destination_of"]
 

@@ -20,7 +20,6 @@ from nodes.broker.header_fields import RequestError, bool_field, int_field, text
 from nodes.broker.limits import BATCH_ACK_MAX, INVISIBLE_MAX_MS, POP_MESSAGES_MAX
 from nodes.broker.runtime.core import BrokerCore
 from nodes.broker.runtime.limit_warnings import LimitWarnings
-from nodes.broker.topic_names import group_name_problem
 from nodes.broker.visibility.pop_progress import Changed, Finished
 from nodes.broker.visibility.pop_table import PopTable
 from nodes.broker.visibility.pop_taking import Taking
@@ -41,6 +40,7 @@ from nodes.remoting.pop import (
     popped_fields,
 )
 from nodes.time_slices import Steps, TimeSlicer
+from nodes.topic_names import group_name_problem
 
 __all__ = ["PopProcessor"]
 

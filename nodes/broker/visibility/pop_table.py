@@ -13,12 +13,12 @@ import msgspec
 
 from nodes.broker.header_fields import RequestError
 from nodes.broker.runtime.core import BrokerCore
-from nodes.broker.topic_names import POP_JOURNAL_TOPIC
 from nodes.broker.visibility.journal import Journal
 from nodes.broker.visibility.pop_progress import Event, Finished, Forgotten, Now, QueueProgress, Whole
 from nodes.remoting.message import StoredMessage
 from nodes.store.results import MessageIn
 from nodes.time_slices import Steps
+from nodes.topic_names import POP_JOURNAL_TOPIC
 
 __all__ = ["PopTable"]
 

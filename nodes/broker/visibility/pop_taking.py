@@ -11,7 +11,6 @@ from nodes.broker.header_fields import RequestError
 from nodes.broker.limits import OFFSETS_MAX, UNACKNOWLEDGED_IN_QUEUE_MAX, UNACKNOWLEDGED_MAX
 from nodes.broker.metadata.topics import TopicConfig
 from nodes.broker.runtime.core import BrokerCore
-from nodes.broker.topic_names import dead_letter_topic, is_retry_topic
 from nodes.broker.visibility.copies import copy_of, encode_copy, without_properties
 from nodes.broker.visibility.journal import read_message
 from nodes.broker.visibility.pop_progress import Changed, Delivery, Event, Finished, QueueProgress, Taken, Whole
@@ -20,6 +19,7 @@ from nodes.differences import REDELIVERY_LAG_S, Difference
 from nodes.remoting import message as layout
 from nodes.remoting.codes import ResponseCode
 from nodes.remoting.pop import LIMIT_REMARK, POP_CK, PopRequest
+from nodes.topic_names import dead_letter_topic, is_retry_topic
 
 __all__ = ["Taking"]
 

@@ -7,7 +7,6 @@ from hashlib import blake2b
 
 from nodes.broker.header_fields import RequestError, text_field
 from nodes.broker.runtime.core import BrokerCore
-from nodes.broker.topic_names import TIMER_JOURNAL_TOPIC, TIMER_TOPIC
 from nodes.broker.visibility.copies import copy_of
 from nodes.broker.visibility.held_messages import HeldMessages
 from nodes.remoting import message as layout
@@ -16,6 +15,7 @@ from nodes.remoting.command import Command
 from nodes.remoting.connection import Connection, Handler
 from nodes.remoting.timers import TIMER_DELAY_MS, TIMER_DELAY_SEC, TIMER_DELIVER_MS, RecallHandle
 from nodes.store.results import MessageIn
+from nodes.topic_names import TIMER_JOURNAL_TOPIC, TIMER_TOPIC
 
 __all__ = ["Timers", "is_timer_message"]
 

@@ -13,7 +13,6 @@ from nodes.broker.header_fields import RequestError, bool_field, int_field, text
 from nodes.broker.limits import CHECK_BYTES_MAX, CHECKS_MAX
 from nodes.broker.metadata.topics import TopicConfig
 from nodes.broker.runtime.core import BrokerCore
-from nodes.broker.topic_names import HALF_JOURNAL_TOPIC, HALF_TOPIC, UNDECIDED_TOPIC
 from nodes.broker.visibility.copies import copy_of, encode_copy, without_properties
 from nodes.broker.visibility.held_messages import HeldMessages, destination_of
 from nodes.broker.visibility.journal import read_message
@@ -26,6 +25,7 @@ from nodes.remoting.connection import Connection, Handler
 from nodes.remoting.transactions import CHECK_IMMUNITY, CHECK_TIMES, NOT_ASKED, HalfMessage, Resolution
 from nodes.store.results import Appended, MessageIn
 from nodes.time_slices import Steps
+from nodes.topic_names import HALF_JOURNAL_TOPIC, HALF_TOPIC, UNDECIDED_TOPIC
 
 __all__ = ["Transactions"]
 

@@ -8,12 +8,12 @@ import json
 from pathlib import Path
 from typing import Any
 
-from nodes.broker.topic_names import SCHEDULE_TOPIC
 from nodes.remoting.client import RemotingClient
 from nodes.remoting.codes import RequestCode
 from nodes.remoting.command import Command
 from nodes.remoting.frame import FrameDecoder
 from nodes.remoting.message import parse_offset_message_id
+from nodes.topic_names import SCHEDULE_TOPIC
 from tests.unit.nodes.broker_support import PATIENCE_S, running, settings, until
 
 GOLDEN = Path(__file__).parents[2] / "golden" / "wire" / "rocketmq-4.9.8-client-and-admin.jsonl"

@@ -10,11 +10,11 @@ from types import SimpleNamespace
 import pytest
 
 from nodes import time_slices
-from nodes.broker.topic_names import POP_JOURNAL_TOPIC
 from nodes.broker.visibility import journal, pop_table, pop_taking
 from nodes.remoting.codes import RequestCode
 from nodes.remoting.command import request
 from nodes.remoting.pop import PopRequest
+from nodes.topic_names import POP_JOURNAL_TOPIC
 from tests.examples import examples
 from tests.unit.nodes.batch_acks import encode_batch_ack
 from tests.unit.nodes.broker_support import ASYNC, FlushDiskType, until

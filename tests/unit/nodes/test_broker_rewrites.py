@@ -8,10 +8,10 @@ import pytest
 
 from nodes import time_slices
 from nodes.broker.header_fields import RequestError
-from nodes.broker.topic_names import POP_JOURNAL_TOPIC
 from nodes.broker.visibility import held_messages, journal, pop_table
 from nodes.broker.visibility.pop_progress import Event, Now, QueueProgress
 from nodes.remoting.message import decode_record
+from nodes.topic_names import POP_JOURNAL_TOPIC
 from tests.examples import examples
 from tests.unit.nodes.failover_support import brokers, every_failover, run_virtually
 from tests.unit.nodes.held_messages import COMMIT, asked, end, recall, send_half, send_timed

@@ -22,9 +22,9 @@ from nodes.broker.runtime.json_bodies import (
 )
 from nodes.broker.runtime.pull_decision import PullStatus, decide, divergence_offset, status_at
 from nodes.broker.runtime.queue_locks import LockTable, QueueName
-from nodes.broker.topic_names import group_name_problem, sendable_problem, topic_name_problem
 from nodes.remoting.message import tag_hash
 from nodes.time_slices import run_at_once
+from nodes.topic_names import group_name_problem, sendable_problem, topic_name_problem
 
 
 def table() -> TopicTable:

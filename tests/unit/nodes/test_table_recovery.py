@@ -17,7 +17,6 @@ from nodes.broker.metadata import table_file
 from nodes.broker.metadata.subscription_groups import GroupConfig
 from nodes.broker.metadata.tables import BrokerTables, TableFile, TablesDamaged
 from nodes.broker.metadata.topics import TopicConfig
-from nodes.broker.topic_names import HALF_TOPIC, INTERNAL_TOPICS
 from nodes.log import EventLog
 from nodes.namesrv.kv import KvConfig
 from nodes.remoting.codes import RequestCode
@@ -25,6 +24,7 @@ from nodes.replication.master_slave.epoch_history import EpochHistory
 from nodes.replication.master_slave.frame_types import TableKind
 from nodes.replication.master_slave.progress import Marks
 from nodes.store.errors import StoreCorrupt
+from nodes.topic_names import HALF_TOPIC, INTERNAL_TOPICS
 from tests.examples import THOROUGH
 from tests.unit.nodes.broker_support import SLAVE, pair, running, settings, until
 from tests.unit.nodes.forgetful_disk import ForgetfulDisk, Keep

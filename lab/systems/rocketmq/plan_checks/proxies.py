@@ -9,7 +9,7 @@ from lab.plan.plan import MESSAGE_TYPES, ROCKETMQ, Plan
 from lab.plan.synonyms import nearest
 from nemesis.catalogue import without_pattern
 from nodes import proxy
-from nodes.broker.topic_names import group_name_problem, topic_name_problem
+from nodes.topic_names import group_name_problem, topic_name_problem
 
 PROXIES = ("cluster", "proxies")
 PROXY_TARGET = re.compile(r"\bprox(y|ies)\b(?!-)")
