@@ -47,16 +47,18 @@ from typing import Any, Final, Literal
 
 import numpy as np
 
-from checkers.linearizability import initial_state, interpretations, picture
+from checkers.linearizability import initial_state, interpretations
 from checkers.linearizability.checker import decide
 from checkers.linearizability.decision import (
     DEFAULT,
+    WALL_S,
     Budget,
     Decision,
     Delivery,
     Engine,
     InterpretationVerdict,
     Level,
+    Minimal,
     NullRead,
 )
 from checkers.linearizability.encoding import keyed_registers
@@ -70,7 +72,6 @@ from checkers.linearizability.formats.ambiguities import (
 )
 from checkers.linearizability.formats.source import Format, FormatError
 from checkers.linearizability.garbage_collection import garbage_collection_paused
-from checkers.linearizability.minimize import WALL_S, Minimal, minimize
 from checkers.linearizability.models import NAMES, Model
 from checkers.linearizability.operations import HistoryError, Operation, Operations, columns, with_integer_times
 from checkers.linearizability.partitions import decide_partitions, partition_by_key, with_object_count
@@ -423,6 +424,8 @@ def minimal(
     It shows the same kind of anomaly as the first witness of the complete history. `decision` is the result of `check`
     with the same arguments; without it the history is judged first. Raises ValueError if the history is not invalid.
     """
+    from checkers.linearizability.minimize import minimize
+
     model = model() if isinstance(model, type) else model
     complete = loaded_history(history, model, init)
     model = judged_as(complete, model)
@@ -470,6 +473,8 @@ def minimal(
 
 def picture_of(operations: Iterable[Operation], title: str, *, proof: Iterable[Operation] = ()) -> str:
     """Return operations as an SVG time diagram, those of `proof` in red. Everything from a history is escaped."""
+    from checkers.linearizability import picture
+
     return picture.svg(picture.diagram(list(operations), list(proof)), title)
 
 

@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from enum import Enum, StrEnum
-from typing import Final, Protocol
+from typing import Final, Protocol, runtime_checkable
 
 from nemesis.effects import Effect
 from nemesis.vocabulary import MODULES, effects_of, is_declared
@@ -365,3 +365,26 @@ def _failed_proof(error: Exception) -> Proof:
     if isinstance(error, HalfDoneError):  # it wraps another error, whose message is passed on unchanged
         return Proof.of(False, reason=str(error), error=type(error).__name__)
     return Proof.of(False, reason=str(error) or repr(error), error=type(error).__name__)  # some errors have no message
+
+
+async def _run_without_recording(step: FaultRun, action: Action) -> Record:
+    """Stop (inject) or start (heal) one node of a rolling restart, without writing that to the history."""
+    return await (step.inject() if action is Action.INJECT else step.heal())
+
+
+@dataclass(frozen=True, slots=True)
+class Surroundings:
+    """What a roll needs of whoever carries out the faults."""
+
+    run_and_record: Callable[[FaultRun, Action], Awaitable[Record]] = (
+        _run_without_recording  # injects or heals one step
+    )
+    has_other_faults: Callable[[], bool] = lambda: False
+    is_stopped: Callable[[], bool] = lambda: False  # no further step may begin
+
+
+@runtime_checkable
+class InSteps(Protocol):
+    """A fault that consists of other faults, as a roll does. Whoever injects it sets `surroundings` first."""
+
+    surroundings: Surroundings

@@ -2,15 +2,10 @@
 
 import re
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, Protocol, runtime_checkable
 
-from nemesis.custom.command import CommandStep
 from nemesis.effects import Effect, Effects
 from nemesis.fault import Fault, FaultError
-from nemesis.network.degraded_link import DegradedLink
-from nemesis.network.hold import Hold
-from nemesis.network.partition import Partition
-from nemesis.processes.power import Power
 from nemesis.processes.process import Destroy, Kill, Pause, ProcessFault, Terminate
 from nemesis.targets import BROKER_ROLES, MOMENT_WORDS, THAT_NODE, in_each_group, resolve
 from nemesis.timing.log_pattern import without_pattern
@@ -40,6 +35,23 @@ _UNSUPPORTED_ON_CLIENTS: Final = (
 _EVENT_CHOSEN_TARGET: Final = re.compile(rf"(?<!when=)(?<!by=)\b({'|'.join((*MOMENT_WORDS, THAT_NODE))})\b")
 
 
+@runtime_checkable
+class ChoosesTargets(Protocol):
+    """A fault with its own selection of targets, such as the links of a partition."""
+
+    def check_targets(self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random) -> None:
+        """Choose the targets, and discard them. Raises FaultError if there are none."""
+
+
+@runtime_checkable
+class MayDamage(Protocol):
+    """A fault that can be asked to corrupt unsynced writes, as a power cut can."""
+
+    @property
+    def damages(self) -> bool:
+        """Whether it was asked to."""
+
+
 def has_moment_target(asked: str) -> bool:
     """Return whether a fault's target is chosen by a later event, as in kill:elected."""
     return _EVENT_CHOSEN_TARGET.search(without_pattern(asked)) is not None
@@ -55,30 +67,13 @@ def check_reach(
     target_selector, _, _options = fault.asked.partition(",")  # as in "leader,signal=TERM"
     effects = effects_of(f"{fault.kind}:{fault.asked}")
     unwrapped = fault.inner if isinstance(fault, AtMoment) else fault  # `AtMoment` only adds the wait for a trigger
-    if isinstance(unwrapped, Partition | DegradedLink | Hold | CommandStep):  # these have their own target selection
-        _dry_run_target_choice(unwrapped, hosts, roles, rng)
+    if isinstance(unwrapped, ChoosesTargets):
+        unwrapped.check_targets(hosts, roles, rng)
     elif not effects.has(*EFFECTS_WITHOUT_TARGET_NODE):  # it acts on nodes, unlike a change of the topic, for example
         targets = [roles[node] for node in resolve(target_selector, roles, rng)]
         _check_targets(unwrapped, effects, target_selector, targets)
         if _needs_stored_data(unwrapped, effects, all_have_stores=all_have_stores):
             _reject_stateless_targets(targets)
-
-
-def _dry_run_target_choice(
-    fault: Partition | DegradedLink | Hold | CommandStep,
-    hosts: Sequence[str],
-    roles: Mapping[str, RoleReport],
-    rng: random.Random,
-) -> None:
-    """Let a fault choose its targets, and discard them. The choice raises FaultError if there are none."""
-    if isinstance(fault, Partition):
-        fault.cut_among(hosts, roles, rng)
-    elif isinstance(fault, DegradedLink):
-        fault.links_among(hosts, roles, rng)
-    elif isinstance(fault, Hold):
-        fault.pairs_among(hosts, roles, rng)
-    else:
-        fault.target_among(roles, rng)
 
 
 def _needs_stored_data(fault: Fault, effects: Effects, *, all_have_stores: bool) -> bool:
@@ -87,7 +82,7 @@ def _needs_stored_data(fault: Fault, effects: Effects, *, all_have_stores: bool)
     Corrupting unsynced writes always needs one. Deleting the data directory (store) does too, unless every node has
     such a directory (`all_have_stores`).
     """
-    if isinstance(fault, Power) and fault.damages:  # it corrupts unsynced writes
+    if isinstance(fault, MayDamage) and fault.damages:  # it corrupts unsynced writes
         return True
     deletes_store = effects.has(Effect.LOSES_STORE)
     return deletes_store and not all_have_stores

@@ -5,6 +5,7 @@ reports them in its log at start and in its status.
 """
 
 from enum import StrEnum
+from typing import Final
 
 __all__ = ["Flaw", "parse_flaws"]
 
@@ -128,3 +129,18 @@ def parse_flaws(text: str) -> frozenset[Flaw]:
         except ValueError:
             raise ValueError(f"unknown flaw {name!r}; known: {', '.join(flaw.value for flaw in Flaw)}") from None
     return frozenset(flaws)
+
+
+DEGRADING_FLAWS: Final = frozenset(
+    {
+        Flaw.LEAK_MEMORY,
+        Flaw.LEAK_FILES,
+        Flaw.LEAK_THREADS,
+        Flaw.LEAK_REQUESTS,
+        Flaw.GROW_SLOWER,
+        Flaw.SEARCH_SENT,
+        Flaw.FORGET_ANSWER,
+        Flaw.SLOW_GROUP,
+    }
+)
+"""The flaws that make a broker grow or slow down."""

@@ -6,7 +6,6 @@ Sources: RocketMQ classes TopicValidator, MixAll and NamespaceUtil.
 import re
 
 from nodes.limits import GROUP_NAME_MAX, TOPIC_NAME_MAX
-from nodes.replication.dledger.records import SYSTEM_TOPIC
 
 __all__ = [
     "AUTO_CREATE_TOPIC",
@@ -17,6 +16,7 @@ __all__ = [
     "POP_JOURNAL_TOPIC",
     "RETRY_PREFIX",
     "SCHEDULE_TOPIC",
+    "SYSTEM_TOPIC",
     "TIMER_JOURNAL_TOPIC",
     "TIMER_TOPIC",
     "TRACE_TOPIC",
@@ -39,6 +39,8 @@ SCHEDULE_TOPIC = "SCHEDULE_TOPIC_XXXX"
 """Holds delayed messages until they are due, one queue a delay level."""
 TRACE_TOPIC = "RMQ_SYS_TRACE_TOPIC"
 """The topic to which clients send traces of their requests, if tracing is on."""
+SYSTEM_TOPIC = "RMQ_SYS_DLEDGER_GROUP"
+"""Holds the records that a DLedger group itself writes. Clients can neither read nor write it."""
 HALF_TOPIC = "RMQ_SYS_TRANS_HALF_TOPIC"
 """Holds half messages until their transactions end."""
 HALF_JOURNAL_TOPIC = "RMQ_SYS_TRANS_OP_HALF_TOPIC"

@@ -5,13 +5,13 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
-from checkers.counter_examples import cycles, register_anomalies
+from checkers.counter_examples import register_anomalies
 from checkers.counter_examples.finding import ExplainedAnomaly, at, call_at, who
 from checkers.counter_examples.labels import SHORT, comparable, label, shortened, shown
 from checkers.linearizability.checker import QUEUES
 from checkers.linearizability.decision import Dependency, Witness
 from checkers.linearizability.encoding import is_pending, return_time
-from checkers.linearizability.formats import etcd_revisions
+from checkers.linearizability.findings import REVISION_ANOMALIES
 from checkers.linearizability.operations import Operation, Operations
 from checkers.linearizability.sentences import operation_text
 
@@ -116,12 +116,12 @@ def _by_model(evidence: Evidence) -> Iterator[ExplainedAnomaly]:
     anomaly = evidence.witness.anomaly
     proof = evidence.proof
     cycle: Sequence[Dependency] = evidence.witness.cycle
-    if anomaly in etcd_revisions.ANOMALIES:  # the operations do not show their revisions
+    if anomaly in REVISION_ANOMALIES:  # the operations do not show their revisions
         return
-    if cycle:
-        yield from cycles.describe(anomaly, proof, cycle)
-    elif anomaly == "lost-update":
-        yield from cycles.describe_lost_update(proof)
+    if cycle or anomaly == "lost-update":
+        from checkers.counter_examples import cycles
+
+        yield from cycles.describe(anomaly, proof, cycle) if cycle else cycles.describe_lost_update(proof)
     elif model in register_anomalies.MODELS:
         yield from register_anomalies.describe(model, evidence.example, evidence.context, evidence.init)
     elif proof and anomaly not in SEARCHED and model in _DESCRIBERS:

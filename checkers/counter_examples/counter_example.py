@@ -15,7 +15,7 @@ from checkers.counter_examples.labels import comparable, shown
 from checkers.counter_examples.register_anomalies import MODELS as REGISTERS
 from checkers.linearizability.decision import DEFAULT
 from checkers.linearizability.encoding import is_pending, return_time
-from checkers.linearizability.formats import etcd_revisions
+from checkers.linearizability.findings import REVISION_ANOMALIES
 from checkers.linearizability.refusals import is_refused
 from checkers.linearizability.subhistory import prefix_until
 from checkers.results.verdict import Validity
@@ -146,7 +146,7 @@ def _described(
     known = set() if finding.suffices else set(map(identity, example))
     added = {id(op): op for op in spoken_of if identity(op) not in known}
     operations = sorted([*(() if finding.suffices else example), *added.values()], key=lambda op: op.invoked)
-    is_about_key = bool(operations) and witness.anomaly not in etcd_revisions.ANOMALIES
+    is_about_key = bool(operations) and witness.anomaly not in REVISION_ANOMALIES
     key = key_name(checked.key_of(operations[-1])) if is_about_key else ""
     return CounterExample(tuple(operations), finding, witness.anomaly, key)
 

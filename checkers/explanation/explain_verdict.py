@@ -15,7 +15,6 @@ from checkers.checks.consumers.unsubscribed_messages import MISROUTED
 from checkers.declarations.check_names import CheckCode
 from checkers.declarations.remedy import Remedy, combined
 from checkers.declarations.workload_traits import ModelTraits
-from checkers.explanation.call_explanations import call_remedies, call_sentences, riskless_call_sentences
 from checkers.explanation.command_explanations import excused_text
 from checkers.explanation.consumer_explanations import EXPLAINED_FINDINGS, explain_unhandled, redeliveries_text
 from checkers.explanation.coverage_sentences import (
@@ -52,7 +51,6 @@ from checkers.explanation.transaction_explanations import (
     are_transactions_broken,
     late_requests_text,
 )
-from checkers.explanation.undecided import deciding_changes, is_covered_by_unknown_reasons, unknown_reasons
 from checkers.explanation.upgrade_answers import limit_texts, way_texts, ways_of
 from checkers.facts.causes.loss_evidence import Loss
 from checkers.facts.cluster_differences import differences_of
@@ -224,6 +222,8 @@ def _explain_calls(
     folder: Path | None,
 ) -> Explanation:
     """Explain the verdict on a workload without messages."""
+    from checkers.explanation.call_explanations import call_remedies, call_sentences, riskless_call_sentences
+
     reasons = []
     for record in records:
         reasons += [(record, reason) for reason in record.typed_reasons if reason.finding != NOT_LINEARIZABLE]
@@ -267,6 +267,8 @@ def _sentences_of_checks(
 ) -> Iterator[Sentence | str]:
     """Yield the `reasons` that no other sentence explains. Beside a violation, undecided checks are only named."""
     if valid is Validity.UNKNOWN:
+        from checkers.explanation.undecided import is_covered_by_unknown_reasons, unknown_reasons
+
         yield from unknown_reasons(facts, records, missing)
         for record, reason in reasons:
             if not is_covered_by_unknown_reasons(facts, record, reason):
@@ -334,7 +336,11 @@ def _advice(meta: Meta, changes: Sequence[Remedy], folder: Path | None) -> tuple
 def _deciding_command(facts: Facts, records: Sequence[Record], valid: Validity, folder: Path | None) -> tuple[str, ...]:
     """Return the command that repeats an unknown run with what it has lacked; nothing if no change helps."""
     meta = facts.history.meta
-    if valid is not Validity.UNKNOWN or not (changes := deciding_changes(facts, records)):
+    if valid is not Validity.UNKNOWN:
+        return ()
+    from checkers.explanation.undecided import deciding_changes
+
+    if not (changes := deciding_changes(facts, records)):
         return ()
     command = changed_command(command_with(meta, Remedy(), folder) or "", meta, changes)
     return () if command is None else (command,)

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial, reduce
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from checkers.catalogue.check_budget import DEFAULT_BUDGET, Budget, record_within_budget
 from checkers.catalogue.check_catalogue import CHECKERS as CHECKERS
@@ -16,9 +16,8 @@ from checkers.checks.declaration import AfterRestart
 from checkers.checks.declaration import Checker as Checker
 from checkers.checks.noted_excuses import noted_excuses
 from checkers.checks.service import progress_with_quorum
-from checkers.declarations.check_names import NAMES, CheckCode, code_of, known_words
+from checkers.declarations.check_names import NAMES, CheckCode, code_of, is_check_file, known_words
 from checkers.explanation.losses.loss_faults import with_blamed_faults
-from checkers.export.user_checks import UserCheck, user_records
 from checkers.facts.facts import Facts, gather
 from checkers.history.builder import build_history, load_history
 from checkers.history.columns import History
@@ -30,6 +29,9 @@ from checkers.judging.server_evidence import with_server_evidence
 from checkers.node_logs.traces import Recognizer
 from checkers.results.verdict import CRASHED_EXPLANATION, Record, Validity, Verdict
 from checkers.text.formatting import crash_text
+
+if TYPE_CHECKING:
+    from checkers.export.user_checks import UserCheck
 
 UNPROMISED_SERVICE: Final = Checker(
     name=progress_with_quorum.NAME,
@@ -158,7 +160,10 @@ def judge(
     for number, checker in enumerate(selected, 1):
         progress(f"check {number} of {len(selected)}: {checker.title}")
         records.append(run_checker(checker, facts, budget))
-    records += user_records(facts, user_checks or {}, budget)
+    if user_checks or any(map(is_check_file, facts.history.meta.required)):
+        from checkers.export.user_checks import user_records
+
+        records += user_records(facts, user_checks or {}, budget)
     verdict = compose(facts, records, folder, recognize)
     repeat_by_code = {checker.name: partial(run_checker, checker, facts, budget) for checker in selected}
     return with_server_evidence(verdict, facts, folder, recognize, repeat_by_code)

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Any, Final, Protocol, get_args
 
-from checkers.linearizability import grow_set, linearizations, logs, specifications
+from checkers.linearizability import linearizations, logs
 from checkers.linearizability.compiled import core_for
 from checkers.linearizability.decision import (
     DEFAULT,
@@ -22,7 +22,6 @@ from checkers.linearizability.decision import (
 from checkers.linearizability.encoding import encode_model
 from checkers.linearizability.models import NAMES, TRANSACTIONS, model_mistakes
 from checkers.linearizability.operations import HistoryError, Operation, Operations
-from checkers.linearizability.search import search_columns
 from checkers.text.formatting import spelling_hint
 
 QUEUES: Final = ("fifo-queue", "total-queue")
@@ -151,6 +150,8 @@ class SetChecker:
 
     def decide(self, operations: Operations | Sequence[Operation], options: Options) -> Decision:
         """Decide by the chain that the reads must form."""
+        from checkers.linearizability import grow_set
+
         ops = encode_model(self.name, operations, options.init)
         history = grow_set.sweep(ops)
         return linear_time_decision(
@@ -188,6 +189,9 @@ class LogChecker:
             counts = {} if ambiguous else nonzero_counts(logs.CLASSES, numbers[: len(logs.CLASSES)])
             filled = 0 if ambiguous else numbers[-1]
         if ambiguous:
+            from checkers.linearizability import specifications
+            from checkers.linearizability.search import search_columns
+
             why = "the place of some append is ambiguous: its offset is unknown and its value not unique"
             return search_columns(self.name, ops, specifications.log, (), options.budget, options.engine, why)
         return linear_time_decision(

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from math import ceil
 from typing import Any, Final, Literal
 
-from checkers.linearizability.operations import Operations
+from checkers.linearizability.operations import Operation, Operations
 from checkers.results.verdict import Validity
 
 NullRead = Literal["observed", "unknown"]
@@ -268,6 +268,22 @@ def decision_about_reads(
 def nonzero_counts(names: Sequence[str], numbers: Sequence[int]) -> dict[str, int]:
     """Return the counts of those anomaly classes that occur."""
     return {name: count for name, count in zip(names, numbers, strict=True) if count}
+
+
+WALL_S: Final = 20.0
+"""For how long a minimal history is searched by default."""
+
+
+@dataclass(frozen=True, slots=True)
+class Minimal:
+    """A small history that is illegal by itself. `notes` tell how it differs from the recorded operations."""
+
+    operations: tuple[Operation, ...]
+    of: int
+    checks: int
+    notes: tuple[str, ...] = ()
+    needs_file: bool = False
+    """Whether the anomaly is in parts of the file that the operations lack, so that these alone are legal."""
 
 
 # --- Lets the budget of a search grow with its history, since even one that never backtracks visits each operation.

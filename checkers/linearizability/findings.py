@@ -3,11 +3,19 @@
 from collections import Counter
 from collections.abc import Hashable, Sequence
 from dataclasses import dataclass, replace
+from typing import Final
 
 from checkers.linearizability.decision import Decision, Explanation, Witness
 from checkers.linearizability.operations import Operation
 from checkers.linearizability.subhistory import hashable
 from checkers.results.verdict import Validity
+
+GOES_BACK: Final = "revision-goes-back"
+REUSED: Final = "revision-reused"
+WRONG_MOD_REVISION: Final = "wrong-mod-revision"
+WRONG_BRANCH: Final = "wrong-branch"
+REVISION_ANOMALIES: Final = (GOES_BACK, REUSED, WRONG_MOD_REVISION, WRONG_BRANCH)
+"""What the revisions in etcd's answers can show, although the operations alone do not."""
 
 Mark = tuple[str, int | None, Hashable]
 """Identifies an operation in a decision: its name, the line of its invocation, and its value."""

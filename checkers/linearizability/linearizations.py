@@ -2,15 +2,18 @@
 
 import heapq
 from collections.abc import Iterable, Sequence
+from typing import TYPE_CHECKING
 
 import numpy as np
 
-from checkers.linearizability.grow_set import SetHistory
 from checkers.linearizability.logs import Log
 from checkers.linearizability.operations import NEVER, Code, Int, Mask, Operations
 from checkers.linearizability.queues import Queue
 from checkers.linearizability.sentences import rank
-from checkers.linearizability.zones import Zones
+
+if TYPE_CHECKING:
+    from checkers.linearizability.grow_set import SetHistory
+    from checkers.linearizability.zones import Zones
 
 
 def _order_by_level(ops: Operations, levels: dict[int, int], reads: dict[int, int], leads: Mask) -> tuple[int, ...]:

@@ -20,12 +20,12 @@ import math
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Sequence
-from dataclasses import dataclass
 from time import monotonic
 from typing import Any, Final
 
 import msgspec
 
+from checkers.linearizability.decision import WALL_S, Minimal
 from checkers.linearizability.models import TRANSACTIONS
 from checkers.linearizability.operations import Operation
 from checkers.linearizability.subhistory import as_pending, hashable, prefix_until
@@ -33,7 +33,6 @@ from checkers.linearizability.subhistory import as_pending, hashable, prefix_unt
 Failing = Callable[[list[Operation]], bool]
 """Tells whether operations are certainly not linearizable; False also stands for "could not be decided"."""
 
-WALL_S: Final = 20.0
 _READS: Final = {
     "register": ("read",), "cas-register": ("read",), "set": ("read",), "kv": ("get",), "kv-append": ("get",),
     "append-log": ("read",), "fifo-queue": (), "total-queue": (), "mutex": (), "multi-register": (),
@@ -47,18 +46,6 @@ _OVERWRITES: Final = {
 _KEYED: Final = ("get", "put", "append")
 NEAR_WRITES: Final = 32
 """How many writes before the failure are tried one after the other; earlier ones are tried at growing distances."""
-
-
-@dataclass(frozen=True, slots=True)
-class Minimal:
-    """A small history that is illegal by itself. `notes` tell how it differs from the recorded operations."""
-
-    operations: tuple[Operation, ...]
-    of: int
-    checks: int
-    notes: tuple[str, ...] = ()
-    needs_file: bool = False
-    """Whether the anomaly is in parts of the file that the operations lack, so that these alone are legal."""
 
 
 def minimize(

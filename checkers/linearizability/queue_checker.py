@@ -1,14 +1,12 @@
 """Checkers of queues, first in first out or in any order, under one of four delivery contracts."""
 
-from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
-from functools import partial
-from typing import Any, Final
+from typing import Final
 
 import numpy as np
 
-from checkers.linearizability import delivery_contracts, linearizations, queues, specifications
+from checkers.linearizability import delivery_contracts, linearizations, queues
 from checkers.linearizability.compiled import core_for
 from checkers.linearizability.decision import (
     Decision,
@@ -23,7 +21,6 @@ from checkers.linearizability.decision import (
 )
 from checkers.linearizability.encoding import encode_model
 from checkers.linearizability.operations import NEVER, NULL, Code, HistoryError, Int, Operation, Operations
-from checkers.linearizability.search import search_columns
 from checkers.results.verdict import Validity, kept_per_type
 
 DOUBTFUL: Final = "perhaps anomalies"
@@ -51,8 +48,11 @@ class QueueChecker:
         if counted is None and delivery != "exactly-once":
             return _undecided(self.name, ops, delivery)
         if counted is None:
+            from checkers.linearizability import specifications
+            from checkers.linearizability.search import search_columns
+
             why = "some value was put in more than once, so dequeues cannot be told apart"
-            step, initial = (specifications.fifo, ()) if self.ordered else _bag_specification(ops)
+            step, initial = (specifications.fifo, ()) if self.ordered else specifications.bag_for(ops)
             return search_columns(self.name, ops, step, initial, options.budget, options.engine, why)
         counts, metrics = counted
         if delivery == "at-most-once":
@@ -83,15 +83,6 @@ class QueueChecker:
         )
         decision = decision if self.ordered else _unknown_if_not_drained(decision, delivery)
         return _unknown_if_explainable(decision, metrics)
-
-
-def _bag_specification(ops: Operations) -> tuple[specifications.Specification, Any]:
-    """Return the specification of an unordered queue for these rows, and its initial state."""
-    empty = frozenset({()})
-    sizes = Counter(() if ops.b is None else ops.b[(ops.f == Code.DEQUEUE) & (ops.b != NULL)].tolist())
-    if sizes or (ops.f == Code.DRAIN).any():
-        return partial(specifications.bag_with_drains, sizes), (empty, (), False)
-    return specifications.bag, empty
 
 
 def _engine(engine: Engine) -> str:

@@ -4,10 +4,12 @@ A specification takes (state, code, a, b) and returns the next state, or None wh
 an immutable value.
 """
 
+from collections import Counter
 from collections.abc import Callable, Hashable, Mapping, Sequence
+from functools import partial
 from typing import Any, Final
 
-from checkers.linearizability.operations import NULL, Code
+from checkers.linearizability.operations import NULL, Code, Operations
 
 Next = Hashable | None
 Specification = Callable[[Any, int, int, int], Next]
@@ -98,3 +100,12 @@ def is_pure(f: int, a: int, b: int, *, pending_drains: bool) -> bool:
 
 
 _PURE: Final = frozenset({Code.READ, Code.CAS_FAILED, Code.LOG_READ, Code.LOG_END, Code.SET_READ})
+
+
+def bag_for(ops: Operations) -> tuple[Specification, Any]:
+    """Return the specification of an unordered queue for these rows, and its initial state."""
+    empty = frozenset({()})
+    sizes = Counter(() if ops.b is None else ops.b[(ops.f == Code.DEQUEUE) & (ops.b != NULL)].tolist())
+    if sizes or (ops.f == Code.DRAIN).any():
+        return partial(bag_with_drains, sizes), (empty, (), False)
+    return bag, empty

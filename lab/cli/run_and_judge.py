@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 
-from checkers.declarations.check_names import NAMES
+from checkers.declarations.check_names import NAMES, CheckCode, code_of, is_check_file, known_words
 from checkers.history.event import HistoryError
 from checkers.text.passwords import masked_text, secrets_in
 from lab.errors import VERDICT_EXIT, ExitCode, PlanError, SetupError, storage_refusal
@@ -237,7 +237,6 @@ def judge_history(path: Path, only: Sequence[str], model: str | None = None) -> 
 
     Returns the verdict, and the run's folder if the history belongs to one. Raises PlanError.
     """
-    from checkers.declarations.check_names import is_check_file
     from checkers.history.builder import load_history
     from lab.cli.models.run_models import run_model
     from lab.stages.results.judged_run import check_words, judge_run
@@ -273,7 +272,6 @@ def parse_show_arguments(run: str | None, check: str | None) -> tuple[Path, str 
 
     A single argument may name a run or a check. Raises PlanError for an unknown name.
     """
-    from checkers.declarations.check_names import is_check_file, known_words
     from lab.cli.console import RUNS, RunPath
 
     if check is None and (run in known_words() or is_check_file(run or "")):
@@ -290,7 +288,6 @@ def parse_show_arguments(run: str | None, check: str | None) -> tuple[Path, str 
 
 def show_run(path: Path, check: str | None, model: str | None = None, check_files: Sequence[str] = ()) -> str:
     """Carry out `lab show`: render one check in full, or all tables of a run. Only `check_files` are executed."""
-    from checkers.declarations.check_names import CheckCode, code_of, is_check_file
     from lab.cli.screens.result_screen import check_text, result_text
 
     only = () if check is None or is_check_file(check) else (check,)

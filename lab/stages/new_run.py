@@ -15,7 +15,6 @@ from lab.recording.rundir import RunDir
 from lab.show import Show
 from lab.stages.checking.checked_plan import CheckedPlan
 from lab.stages.checking.reachable_gates import gate_warnings, refuse_unreachable_gates
-from lab.stages.faults.recorded_faults import RecordedFaults
 from lab.stages.foreign_programs import render_foreign_programs
 from lab.stages.journaling.run_recording import with_copied_system_file
 from lab.stages.planned_run import Run
@@ -37,9 +36,13 @@ def new_run(
     simulation does not write its disks to that folder. The faults repeat the random choices of the run ``replayed``.
     """
     began = time.monotonic() if began is None else began
-    recorded = None if replayed is None else RecordedFaults.read(replayed)  # before the link `latest` moves
-    if recorded is None:
+    if replayed is None:
+        recorded = None
         refuse_unreachable_gates(checked.plan)
+    else:
+        from lab.stages.faults.recorded_faults import RecordedFaults
+
+        recorded = RecordedFaults.read(replayed)  # before the link `latest` moves
     _show_remarks(checked, show)
     folder = _prepare_folder(checked.plan, out)
     if checked.plan.simulated:

@@ -20,7 +20,6 @@ from lab.load.workers.pool import WorkerPool
 from lab.load.workloads.clients import ClientsFactory
 from lab.plan.planfile import store_plan, write_plan
 from lab.plan.schedules.faults import FaultPlan, fault_schedule, missing_causes, with_leader
-from lab.recording.injections import injections
 from lab.recording.phases import OnPhaseEnd, Phase, PhaseMeter
 from lab.recording.rundir import RunDir
 from lab.show import Live, Plain, Show
@@ -29,7 +28,6 @@ from lab.stages.draining.drain_phase import drain_run
 from lab.stages.draining.store_evidence import hits_stores
 from lab.stages.faults.fault_progress import FaultRecorder
 from lab.stages.faults.fault_scheduler import FaultScheduler
-from lab.stages.faults.recorded_faults import RecordedFaults
 from lab.stages.interruption import Interruption
 from lab.stages.journaling.meta_event import meta_value
 from lab.stages.journaling.run_recording import RunRecording, log_workers, with_copied_system_file
@@ -48,6 +46,7 @@ from nemesis.effects import Effect
 from nemesis.targets import names_clients
 
 if TYPE_CHECKING:
+    from lab.stages.faults.recorded_faults import RecordedFaults
     from lab.stages.loading.service_watch import ServiceWatch
 
 
@@ -295,7 +294,11 @@ class Run:
 
     def _record_replay_differences(self) -> None:
         """If this run is a replay, record which of its faults were not those of the replayed run."""
-        if self.replayed is not None and (differences := self.replayed.differences(injections(self.folder))):
+        if self.replayed is None:
+            return
+        from lab.recording.injections import injections
+
+        if differences := self.replayed.differences(injections(self.folder)):
             self.recording.record.note("replay-differs", {"release": self.replayed.release, "faults": differences})
 
     def _faults_for_actual_leader(self) -> tuple[FaultPlan, ...]:

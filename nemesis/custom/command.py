@@ -1,7 +1,7 @@
 """The step command: runs an operator's program once, on one of the lab's hosts. Its exit code is the proof."""
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
@@ -62,6 +62,10 @@ class CommandStep:
         self._command = command
         self._target_selector = word
         self._failure = "was not run"
+
+    def check_targets(self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random) -> None:
+        """See `nemesis.reach.ChoosesTargets`."""
+        self.target_among(roles, rng)
 
     def target_among(self, roles: Mapping[str, RoleReport], rng: random.Random) -> str:
         """Return the node that the step's target, such as ``leader``, selects; empty if the step has no target.

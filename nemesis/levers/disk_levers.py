@@ -3,7 +3,12 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import NamedTuple, Protocol, runtime_checkable
+from typing import Final, NamedTuple, Protocol, runtime_checkable
+
+SYNCED: Final = ".power-synced"
+UNSYNCED: Final = ".power-unsynced"
+LOOK: Final = ".disk-look"
+"""These three begin the names of the files with which the lab proves a power cut or the failure of a disk."""
 
 
 class Tail(StrEnum):

@@ -176,6 +176,10 @@ class DegradedLink:
         evidence = {**proof.evidence, "reason": "it had not lasted", "lapsed": self._early_end_signs}
         return Proof.of(False, **evidence)
 
+    def check_targets(self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random) -> None:
+        """See `nemesis.reach.ChoosesTargets`."""
+        self.links_among(hosts, roles, rng)
+
     def links_among(
         self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random
     ) -> tuple[tuple[str, ...], tuple[Pair, ...]]:

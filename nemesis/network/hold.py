@@ -48,6 +48,10 @@ class Hold:
         self._delivered_too_early: list[Pair] = []  # whose probes arrived before the healing
         self._abandoned_count = 0  # stalled connections that a client closed with a request in them
 
+    def check_targets(self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random) -> None:
+        """See `nemesis.reach.ChoosesTargets`."""
+        self.pairs_among(hosts, roles, rng)
+
     def pairs_among(
         self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random
     ) -> tuple[tuple[str, ...], list[Pair]]:

@@ -227,6 +227,10 @@ class Partition:
             self._client_side = previous_side
             raise
 
+    def check_targets(self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random) -> None:
+        """See `nemesis.reach.ChoosesTargets`."""
+        self.cut_among(hosts, roles, rng)
+
     def cut_among(self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random) -> Cut:
         """Return the links that this partition would cut among `hosts`. Raises FaultError if there are none."""
         cut = self._cut_for_shape(hosts, roles, rng)

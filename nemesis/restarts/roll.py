@@ -10,7 +10,18 @@ from dataclasses import dataclass
 from functools import partial
 from typing import NamedTuple
 
-from nemesis.fault import Action, Done, FaultError, FaultRun, MissedError, Proof, Record, UnsupportedError, Verified
+from nemesis.fault import (
+    Action,
+    Done,
+    FaultError,
+    FaultRun,
+    MissedError,
+    Proof,
+    Record,
+    Surroundings,
+    UnsupportedError,
+    Verified,
+)
 from nemesis.levers.operator_levers import Change, Restarts
 from nemesis.restarts.restart import Replacement, Restart
 from nemesis.targets import BROKER_ROLES, resolve
@@ -22,22 +33,6 @@ MIN_HEALTHY_PERIOD_S = 1.0
 """The cluster must be healthy for so long before the next node is stopped."""
 MAX_EXTENSION_S = 120.0
 """How far other active faults can postpone the deadline for the cluster's recovery."""
-
-
-async def _run_without_recording(step: FaultRun, action: Action) -> Record:
-    """Stop (inject) or start (heal) one node of a rolling restart, without writing that to the history."""
-    return await (step.inject() if action is Action.INJECT else step.heal())
-
-
-@dataclass(frozen=True, slots=True)
-class Surroundings:
-    """What a roll needs of whoever carries out the faults."""
-
-    run_and_record: Callable[[FaultRun, Action], Awaitable[Record]] = (
-        _run_without_recording  # injects or heals one step
-    )
-    has_other_faults: Callable[[], bool] = lambda: False
-    is_stopped: Callable[[], bool] = lambda: False  # no further step may begin
 
 
 @dataclass(frozen=True, slots=True)

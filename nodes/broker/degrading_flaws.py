@@ -6,25 +6,13 @@ import threading
 from collections.abc import Callable, Mapping
 from typing import Final
 
-from nodes.flaws import Flaw
+from nodes.flaws import DEGRADING_FLAWS, Flaw
 from nodes.remoting.codes import RequestCode
 from nodes.remoting.command import Command
 from nodes.remoting.connection import Connection, Handler
 
 __all__ = ["with_degrading_flaws"]
 
-DEGRADING_FLAWS: Final = frozenset(
-    {
-        Flaw.LEAK_MEMORY,
-        Flaw.LEAK_FILES,
-        Flaw.LEAK_THREADS,
-        Flaw.LEAK_REQUESTS,
-        Flaw.GROW_SLOWER,
-        Flaw.SEARCH_SENT,
-        Flaw.FORGET_ANSWER,
-        Flaw.SLOW_GROUP,
-    }
-)
 _SENDS: Final = frozenset({int(RequestCode.SEND_MESSAGE), int(RequestCode.SEND_MESSAGE_V2)})
 _LEAKED_BYTES: Final = 2048
 _FILE_EVERY: Final = 200

@@ -8,7 +8,7 @@ import os
 import random
 import socket
 from collections.abc import Callable, Coroutine, Mapping
-from typing import Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 import msgspec
 
@@ -27,7 +27,9 @@ from nodes.log import EventLog
 from nodes.remoting.client import RemotingClient
 from nodes.remoting.codes import RequestCode, ResponseCode
 from nodes.remoting.command import Command, request
-from nodes.remoting.server import Connection
+
+if TYPE_CHECKING:
+    from nodes.remoting.server import Connection
 
 __all__ = ["Client", "GroupMember"]
 

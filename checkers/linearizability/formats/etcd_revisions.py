@@ -10,13 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from checkers.linearizability.findings import FileAnomaly
-
-GOES_BACK: Final = "revision-goes-back"
-REUSED: Final = "revision-reused"
-WRONG_MOD_REVISION: Final = "wrong-mod-revision"
-WRONG_BRANCH: Final = "wrong-branch"
-ANOMALIES: Final = (GOES_BACK, REUSED, WRONG_MOD_REVISION, WRONG_BRANCH)
+from checkers.linearizability.findings import GOES_BACK, REUSED, WRONG_BRANCH, WRONG_MOD_REVISION, FileAnomaly
 
 _LINEARIZABLE_REQUESTS: Final = ("range", "txn", "leaseGrant", "leaseRevoke")
 """Compaction and defragmentation answer with the revision of one member, which may lag."""

@@ -23,8 +23,8 @@ from lab.hosts.failing.disk_faults import NO_NEW_SYNC, NO_SYNC, DiskFaults
 from lab.hosts.failing.fuse_mount import FuseMount
 from lab.hosts.kernel.parent_thread import ParentThread
 from lab.hosts.processes.log_tails import LogTails
-from lab.hosts.storage.disks import LOOK, DiskError
-from nemesis.levers.disk_levers import DiskUse
+from lab.hosts.storage.disks import DiskError
+from nemesis.levers.disk_levers import LOOK, DiskUse
 from nemesis.world import DiskFailure, DiskProbe, LeverError
 
 FILLER: Final = ".filler"  # beside the node's store, where the node does not see it

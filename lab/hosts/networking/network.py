@@ -21,7 +21,6 @@ from lab.hosts.networking.links import LabLinks
 from lab.hosts.networking.port_probe import listening_ports
 from lab.hosts.networking.reachability import ReachabilityProber
 from lab.hosts.privileges import remedies
-from nemesis.network.iptables import IptablesLever
 from nemesis.network.nft import (
     DESTINATION,
     DESTINATION_PORT,
@@ -62,9 +61,7 @@ class LabNetwork:
 
     def __init__(self, hosts: Hosts, *, lever: LeverName = LeverName.NFT) -> None:
         self._hosts = hosts
-        if lever is LeverName.IPTABLES and shutil.which("iptables") is None:
-            raise LeverError(f"iptables is missing; {remedies.install('iptables')}")
-        self._lever: Lever = NftLever(hosts.inside_switch) if lever is LeverName.NFT else IptablesLever(hosts)
+        self._lever: Lever = NftLever(hosts.inside_switch) if lever is LeverName.NFT else _iptables_lever(hosts)
         self.lines = LabLinks(hosts)
         self.ports = LabPortFilter(hosts)
         self.holds = LabHeldConnections(hosts)
@@ -322,3 +319,12 @@ class LabPortFilter:
     def active_tables(self) -> set[str]:
         """Return the names of the nftables tables of the active faults."""
         return set(self._tables.values())
+
+
+def _iptables_lever(hosts: Hosts) -> Lever:
+    """Return what cuts links with iptables. Raises LeverError if that program is missing."""
+    from nemesis.network.iptables import IptablesLever
+
+    if shutil.which("iptables") is None:
+        raise LeverError(f"iptables is missing; {remedies.install('iptables')}")
+    return IptablesLever(hosts)

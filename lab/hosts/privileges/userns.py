@@ -9,7 +9,6 @@ from pathlib import Path
 from typing import NoReturn
 
 from lab.errors import Alternative, MachineError
-from lab.hosts.containers.engines import leave_relay_outside
 from lab.hosts.kernel.netns import is_linux, new_netns
 from lab.hosts.privileges import remedies
 
@@ -79,6 +78,8 @@ def require_hosts() -> None:
 
 
 def _start_again(argv: list[str]) -> NoReturn:
+    from lab.hosts.containers.engines import leave_relay_outside
+
     leave_relay_outside()
     os.execvp(_UNSHARE[0], [*_UNSHARE, "--", *argv])
 

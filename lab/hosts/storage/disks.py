@@ -19,12 +19,6 @@ from typing import Final
 from lab.hosts.kernel.parent_thread import ParentThread
 from lab.hosts.privileges import remedies
 
-SYNCED: Final = ".power-synced"
-UNSYNCED: Final = ".power-unsynced"
-LOOK: Final = ".disk-look"
-"""These three begin the names of the files with which the lab proves a power cut or the failure of a disk."""
-
-
 IMAGE_PREFIX = "brokerlab-"
 """The name of an image begins with this and the lab's process id, which tells whose a loop device is."""
 COMMAND_TIMEOUT_S = 30.0

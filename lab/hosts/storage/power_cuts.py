@@ -20,9 +20,10 @@ from lab.hosts.failing.fuse_mount import FuseMount
 from lab.hosts.kernel.parent_thread import ParentThread
 from lab.hosts.processes.supervisor import Supervisor
 from lab.hosts.storage.crash_states import describe_cut
-from lab.hosts.storage.disks import SYNCED, UNSYNCED, Disk, DiskError, Disks, mount, sync_file_system, unmount
+from lab.hosts.storage.disks import Disk, DiskError, Disks, mount, sync_file_system, unmount
 from lab.hosts.storage.unsynced_tails import Damage, Written, damage, remember
 from lab.permissions import read_file
+from nemesis.levers.disk_levers import SYNCED, UNSYNCED
 from nemesis.world import Canaries, CrashState, LeverError, Tail
 
 SHUT_DOWN: Final = 0x8004587D  # EXT4_IOC_SHUTDOWN and XFS_IOC_GOINGDOWN have the same number

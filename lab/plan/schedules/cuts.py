@@ -7,7 +7,7 @@ from typing import Final
 
 from checkers.declarations.claims import Claims
 from checkers.text.formatting import plural
-from lab.plan.schedules.timers import TIMER_MARGIN_S
+from lab.plan.schedules.faults import TIMER_MARGIN_S
 from lab.plan.topology import NAMESRV, PROXY, Topology
 from nemesis.parsing.shape_parsing import BOTH_WAYS, LEFTWARD, RIGHTWARD, Link
 

@@ -21,6 +21,10 @@ from nemesis.effects import Effect, Effects
 from nemesis.levers.custom_levers import Command
 from nemesis.timing.prerequisites import USUAL_CAUSES, causes, may_disturb_nodes, prerequisite_of
 
+TIMER_MARGIN_S: Final = 10.0
+"""The time beyond a system's longest timer in which a group must show that it serves."""
+
+
 QUIET_SHARE: Final = 0.2  # part of the load phase that stays without faults at its beginning, and again at its end
 QUIET_MIN: Final = Duration.seconds(2)
 SLOT_MIN: Final = Duration.seconds(2)

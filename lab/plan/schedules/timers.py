@@ -10,8 +10,6 @@ from checkers.declarations.claims import Claims
 from lab.plan.plan import Plan
 from lab.plan.schedules.tolerated_faults import Envelope, Reach, family_of
 
-TIMER_MARGIN_S: Final = 10.0
-"""The time beyond a system's longest timer in which a group must show that it serves."""
 LONGEST_TIMER_S: Final = 120
 """No fault waits for a longer timer."""
 REACTION_S: Final = 3.0

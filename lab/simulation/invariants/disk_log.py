@@ -8,7 +8,8 @@ from typing import Any, Final
 from lab.simulation.disk import Folder, Inode, Volume
 from nodes.remoting.message import FILLER_MIN, HEAD_V4, MAGIC_FILLER, UNIQ_KEY, RecordError, peek
 from nodes.remoting.record_check import check_record
-from nodes.replication.dledger.records import SYSTEM_TOPIC, Lane
+from nodes.replication.dledger.records import Lane
+from nodes.topic_names import SYSTEM_TOPIC
 
 _CONTROL_QUEUE: Final = (SYSTEM_TOPIC, int(Lane.CONTROL))
 _KEY_MARK: Final = f"{UNIQ_KEY}\x01".encode()

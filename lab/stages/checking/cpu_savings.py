@@ -10,7 +10,6 @@ from lab.plan.duration import Duration
 from lab.plan.plan import Load, Plan
 from lab.plan.settings.assignments import Layer, Origin, Origins
 from lab.plan.settings.resolved import Resolved
-from lab.stages.checking.remedied import with_changes
 from lab.systems.interface.changes import changes_of
 from lab.systems.product import FULL_POLL
 from lab.systems.registry import product_of
@@ -35,6 +34,8 @@ class CpuSavings:
 
     def apply(self, tables: Mapping[str, Any]) -> dict[str, Any]:
         """Return the tables of a plan with these changes."""
+        from lab.stages.checking.remedied import with_changes
+
         cluster = {**self.cluster_keys, **tables.get("cluster", {})}
         load = {**self.load_keys, **tables.get("load", {})}
         return with_changes({**tables, "cluster": cluster, "load": load}, self.settings)

@@ -10,8 +10,7 @@ from lab.plan.plan import FAST_HEAL, Load, Plan
 from lab.systems.registry import product_of
 from nemesis.catalogue import effects_of
 from nemesis.effects import Need
-from nodes.broker.degrading_flaws import DEGRADING_FLAWS
-from nodes.flaws import Flaw
+from nodes.flaws import DEGRADING_FLAWS, Flaw
 
 NOT_JUDGED: Final[Mapping[str, str]] = {
     "latency": "computing takes no time in a simulation",

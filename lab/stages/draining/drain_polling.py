@@ -3,18 +3,20 @@
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from checkers.declarations.drain_rules import DrainRule
 from lab.infrastructure import Clock
 from lab.plan.plan import Drain as Bounds
 from lab.plan.topology import Group, Topology
-from lab.stages.draining.drain_protocols import DrainedCluster, Recorder
 from lab.stages.draining.drain_readiness import ReadinessWait
 from lab.stages.draining.held_messages import HeldMessages
 from lab.stages.tested_cluster.readiness import RoutedLeaders, replication_lag
 from lab.stages.waits import Waits
 from lab.systems.interface.contract import View, Views
+
+if TYPE_CHECKING:
+    from lab.stages.draining.drain_protocols import DrainedCluster, Recorder
 
 _ReasonsByGroup = Mapping[str, tuple[str, ...]]
 

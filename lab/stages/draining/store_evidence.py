@@ -22,8 +22,6 @@ from typing import Any, Final, NamedTuple
 import psutil
 
 from lab.container_spec import Container, MountKind
-from lab.hosts.containers.layers import resolved
-from lab.hosts.storage.disks import LOOK, SYNCED, UNSYNCED
 from lab.load.workloads.api import Operation
 from lab.load.workloads.recorded_calls import final_results, key_suffix
 from lab.plan.plan import Plan
@@ -31,6 +29,7 @@ from lab.plan.topology import has_effect
 from lab.stages.tested_cluster.testcluster import TestCluster
 from lab.systems.interface.contract import Calls, StoredMessage, TopicIncompleteError, TopicUnreadError, Views
 from nemesis.effects import Effect
+from nemesis.levers.disk_levers import LOOK, SYNCED, UNSYNCED
 from nemesis.world import LeverError, NodeState
 
 PIECE: Final = 4 << 20
@@ -330,6 +329,8 @@ def _tmpfs_mounts_containing(
     """Return the tmpfs mounts of these running containers that have one of the needles, each with its node."""
     if not needles:
         return []
+    from lab.hosts.containers.layers import resolved
+
     places = []
     for node, container in containers.items():
         mounts = [mount.target for mount in container.all_mounts if mount.kind is MountKind.TMPFS]

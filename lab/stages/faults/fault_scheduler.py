@@ -5,7 +5,7 @@ import contextlib
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from dataclasses import replace
 from functools import partial
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from checkers.text.escaping import visible_line
 from checkers.text.passwords import masked_tables
@@ -13,15 +13,16 @@ from lab.load.workloads.load_clock import LATE_NS, LoadClock
 from lab.plan.fault_tables import ELECTION, REACTIONS, SENDS, USUAL_SENDS
 from lab.plan.schedules.faults import FaultPlan, with_leader
 from lab.stages.faults.fault_progress import Course, FaultRecorder, phrase_of_record
-from lab.stages.faults.fault_waits import Pacing, Service
-from lab.stages.faults.recorded_faults import RecordedFaults
 from nemesis import catalogue
 from nemesis.effects import Effect, Effects, Need
-from nemesis.fault import CHANGES_MEMBERS, Action, Fault, FaultRun, Record, Verified
+from nemesis.fault import CHANGES_MEMBERS, Action, Fault, FaultRun, InSteps, Record, Surroundings, Verified
 from nemesis.phrases import phrase_of
 from nemesis.recorded_choices import ReplayRandom
-from nemesis.restarts.roll import Roll, Surroundings
 from nemesis.world import World
+
+if TYPE_CHECKING:
+    from lab.stages.faults.fault_waits import Pacing, Service
+    from lab.stages.faults.recorded_faults import RecordedFaults
 
 INTENDED_OVERLAP_NS: Final = 1_000_000_000
 """Changes of members that are planned less than this apart are meant to overlap."""
@@ -186,7 +187,7 @@ class FaultScheduler:
         if not fault.effects.has(Effect.STOPS_LOAD):
             self.has_begun = True  # a mere pause of the load does not count as a fault
         fault_run = self._fault_run(fault)
-        if isinstance(fault_run.fault, Roll):
+        if isinstance(fault_run.fault, InSteps):
             return await self._run_rolling_restart(fault_run, fault_run.fault, notes, on_step)
         record = await self._inject_and_print(fault_run, notes)
         if fault_run.fault.permanent and not record.skipped:
@@ -219,7 +220,11 @@ class FaultScheduler:
             await self._after_permanent(record)
 
     async def _run_rolling_restart(
-        self, fault_run: FaultRun, roll: Roll, notes: Mapping[str, object] | None, on_step: Callable[[Record], object]
+        self,
+        fault_run: FaultRun,
+        roll: InSteps,
+        notes: Mapping[str, object] | None,
+        on_step: Callable[[Record], object],
     ) -> Record:
         """Carry out a rolling restart (`roll`, the fault of `fault_run`), and return the record of the whole.
 
@@ -234,7 +239,7 @@ class FaultScheduler:
         record = await fault_run.inject()  # returns when the roll has ended
         self._recorder.roll(record)
         if record.verified is not Verified.TRUE:
-            self._print_line(f"the {phrase_of(_spec_text(roll))} stops: {record.evidence.get('reason')}")
+            self._print_line(f"the {phrase_of(_spec_text(fault_run.fault))} stops: {record.evidence.get('reason')}")
         return record
 
     async def _run_roll_step(

@@ -33,7 +33,6 @@ from lab.stages.loading.progress_line import ProgressLine, leaders_of, live_tabl
 from lab.stages.loading.recovery_limits import RecoveryLimits
 from lab.stages.loading.send_watch import JournalSends, PositionWatch, RefusalWatch
 from lab.stages.loading.size_watch import SizeWatch
-from lab.stages.loading.store_aging import age_stores
 from lab.stages.observing.holdings_watch import HoldingsWatch
 from lab.stages.observing.observers import Observers, name_server_addresses
 from lab.stages.tested_cluster.lost_leaders import lost_leader
@@ -321,6 +320,8 @@ class LoadPhase:
         """Wait until the load has filled the brokers' stores as far as the plan's table [aging] asks; return at once if
         it asks for nothing."""
         if self.cluster.plan.aging.is_wanted:
+            from lab.stages.loading.store_aging import age_stores
+
             self._status_line.is_aging = True
             await age_stores(self.cluster, self.clock, self.acknowledged, self.waits, self.recording.record, self.show)
             self._status_line.is_aging = False

@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 from lab.load.workers.messages import Progress
 from lab.load.workloads.stall_meter import StallMeter
-from lab.plan.schedules.timers import TIMER_MARGIN_S
+from lab.plan.schedules.faults import TIMER_MARGIN_S
 from lab.plan.topology import Group, Queue
 from lab.stages.tested_cluster.testcluster import TestCluster
 from nemesis.world import NodeState

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -13,7 +14,6 @@ from lab.plan.topology import NAMESRV_PORT
 from lab.show import Show
 from lab.stages.journaling.run_recording import RunRecording
 from lab.stages.observing.extent_watch import ExtentWatch
-from lab.stages.observing.monitoring_process import MonitoringProcess
 from lab.stages.observing.status_polling import StatusPoller
 from lab.stages.tested_cluster.testcluster import TestCluster
 from lab.systems import product_of
@@ -22,6 +22,9 @@ from nemesis.effects import Effect
 from nemesis.fault import Record
 from nemesis.levers.operator_levers import Change
 from nemesis.world import LeverError, NodeState
+
+if TYPE_CHECKING:
+    from lab.stages.observing.monitoring_process import MonitoringProcess
 
 
 def name_server_addresses(cluster: TestCluster) -> tuple[str, ...]:
@@ -48,6 +51,8 @@ class Observers:
         cluster = self._cluster
         if not cluster.plan.monitor.watches:
             return
+        from lab.stages.observing.monitoring_process import MonitoringProcess
+
         (host,) = cluster.topology.monitors
         name_servers = ";".join(name_server_addresses(cluster))
         self._monitoring = MonitoringProcess(

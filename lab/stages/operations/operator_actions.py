@@ -2,15 +2,18 @@
 
 import asyncio
 from collections.abc import Collection, Mapping, Sequence
+from typing import TYPE_CHECKING
 
 from checkers.facts.faults.operator_actions import Action
 from lab.plan.plan import COPIED
 from lab.plan.topology import Group
-from lab.stages.operations.members import Members
 from lab.stages.tested_cluster.guarantees import SendGuarantees
 from lab.stages.tested_cluster.roles import Roles
-from lab.stages.tested_cluster.running_cluster import RunningCluster
 from nemesis.world import LeverError, RoleReport
+
+if TYPE_CHECKING:
+    from lab.stages.operations.members import Members
+    from lab.stages.tested_cluster.running_cluster import RunningCluster
 
 
 class Operator:

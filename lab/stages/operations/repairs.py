@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 from dataclasses import replace
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import msgspec
 
@@ -12,8 +12,10 @@ from checkers.text.escaping import clipped
 from lab.infrastructure import REPAIR_EXIT_CODE, REPAIR_OUTPUT, NodeExit, NodeSpec
 from lab.permissions import read_file
 from lab.stages.operations.restarts import NodeRestarts
-from lab.stages.tested_cluster.running_cluster import RunningCluster
 from nemesis.world import LeverError, NodeState
+
+if TYPE_CHECKING:
+    from lab.stages.tested_cluster.running_cluster import RunningCluster
 
 POLL_S: Final = 0.02
 MAX_OUTPUT_LINES: Final = 8

@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 import msgspec
 
@@ -20,17 +20,19 @@ from lab.plan.topology import Group, ephemeral_nodes
 from lab.recording.rundir import RunDir
 from lab.stages.faults.node_watch import USUAL_LOG_FILES
 from lab.stages.observing.left_files import left_files
-from lab.stages.operations.members import Members
 from lab.stages.starting.start_logs import cause_since, log_sizes
 from lab.stages.tested_cluster.readiness import RoutedLeaders, reasons_not_level
 from lab.stages.tested_cluster.roles import Roles
-from lab.stages.tested_cluster.running_cluster import RunningCluster
 from lab.systems import product_of
 from lab.systems.interface.contract import Changes, Features, System, Views
 from nemesis.effects import Need
 from nemesis.levers.operator_levers import Change, Reported
 from nemesis.vocabulary import kinds_with
 from nemesis.world import LeverError, NodeState, PortState
+
+if TYPE_CHECKING:
+    from lab.stages.operations.members import Members
+    from lab.stages.tested_cluster.running_cluster import RunningCluster
 
 MIN_DOWNTIME_S: Final = 1.0
 SENDS_WHILE_DOWN: Final = 30

@@ -8,7 +8,6 @@ from lab.errors import SetupError
 from lab.show import Show
 from lab.stages.journaling.lab_journal import LabJournal
 from lab.stages.journaling.run_recording import RunRecording
-from lab.stages.tested_cluster.masters import Masters
 from lab.stages.tested_cluster.testcluster import TestCluster
 from nemesis.world import LeverError
 
@@ -26,6 +25,8 @@ async def start_nodes(
         kill = recording.memory_kills[0]
         raise SetupError(f"the kernel killed the starting {kill.node} for lack of memory: {kill.limit_text}") from None
     if further_topics := [topic for topic in cluster.plan.cluster.topics if topic != cluster.plan.load.topic]:
+        from lab.stages.tested_cluster.masters import Masters
+
         try:
             await Masters(cluster).create_topics(further_topics)
         except LeverError as error:

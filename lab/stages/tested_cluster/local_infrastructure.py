@@ -8,7 +8,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from lab.errors import MachineError, SetupError
-from lab.hosts.file_calls.system_calls import SYNCFS, SYSTEM_CALLS, WITHOUT_WRITES, SystemCall
 from lab.hosts.kernel.netns import NamespaceError
 from lab.hosts.kernel.parent_thread import ParentThread
 from lab.hosts.manifest import Kind, Manifest
@@ -16,11 +15,9 @@ from lab.hosts.networking.hosts import HostInterfaces, Hosts
 from lab.hosts.networking.network import LabNetwork, LeverName
 from lab.hosts.processes.supervisor import Supervisor
 from lab.hosts.storage.corruption import Corruption
-from lab.hosts.storage.disks import FileSystem
 from lab.infrastructure import MACHINE_CLOCK, Clock, NodeExit
 from lab.plan.plan import FAST_HEAL, Plan
 from lab.plan.topology import Topology, disk_of, disks_fail, has_effect, needs_slow_links, watches_files
-from lab.recording.file_operations import write_file_operations
 from lab.recording.rundir import RunDir
 from lab.systems import product_of
 from nemesis import world
@@ -30,6 +27,7 @@ from nemesis.world import LeverError
 if TYPE_CHECKING:
     from lab.hosts.clocks.host_clocks import Clocks
     from lab.hosts.file_calls.gate import FileGate
+    from lab.hosts.file_calls.system_calls import SystemCall
     from lab.hosts.processes.limits import Limits
     from lab.hosts.processes.machines import Machines
     from lab.hosts.processes.sampling import Sampler
@@ -132,7 +130,7 @@ class LocalInfrastructure:
             supervisor.machines = self.machines
         disk_kind = disk_of(self._plan)
         if disk_kind != "folder":  # a plain folder needs no set-up
-            await self._open_disks(self._parent_thread, supervisor, FileSystem(disk_kind))
+            await self._open_disks(self._parent_thread, supervisor, disk_kind)
 
     def _open_supervisor(self, parent_thread: ParentThread, on_exit: Callable[[NodeExit], None]) -> Supervisor:
         """Create, keep and return the supervisor, which starts and ends the nodes' processes."""
@@ -150,6 +148,8 @@ class LocalInfrastructure:
         Writes are included if a planned fault needs them, or if manual faults may wait for any call (`file_moments`).
         """
         if watches_files(self._plan):
+            from lab.hosts.file_calls.system_calls import SYSTEM_CALLS, WITHOUT_WRITES
+
             with_writes = self._plan.cluster.file_moments or has_effect(self._plan, Need.WATCHED_WRITES)
             self.files = await self._open_syscall_watcher(SYSTEM_CALLS if with_writes else WITHOUT_WRITES)
 
@@ -165,18 +165,19 @@ class LocalInfrastructure:
             except LeverError as error:
                 raise MachineError(f"line: this machine cannot degrade links: {error} (`lab doctor`)") from None
 
-    async def _open_disks(self, parent_thread: ParentThread, supervisor: Supervisor, file_system: FileSystem) -> None:
+    async def _open_disks(self, parent_thread: ParentThread, supervisor: Supervisor, disk_kind: str) -> None:
         """Give each node a disk of its own for power cuts and, if needed, for disk failures. Raises SetupError.
 
         Failures are normally injected by a FUSE layer. A fault that really fills the disk needs that layer left out.
         """
+        from lab.hosts.storage.disks import FileSystem
         from lab.stages.tested_cluster.store_disks import StoreDisks
 
         has_fill_fault = has_effect(self._plan, Need.DISK_WITHOUT_FUSE)
         may_fail = has_fill_fault or disks_fail(self._plan) or FUSE in self._features_to_prepare
         log_files = self._log_files if has_fill_fault else None  # without FUSE, only the logs show a full disk
         self._stores = StoreDisks(
-            self._folder, parent_thread, supervisor, file_system, fails=may_fail, log_files=log_files
+            self._folder, parent_thread, supervisor, FileSystem(disk_kind), fails=may_fail, log_files=log_files
         )
         await self._stores.open(self._topology.nodes)
         self.power = self._stores.power
@@ -189,6 +190,7 @@ class LocalInfrastructure:
         A power cut is refused for a node that has made such a call, since it would lose data that the node has synced.
         Without interception, it is refused for all servers but those of the shipped systems, which make no such call.
         """
+        from lab.hosts.file_calls.system_calls import SYNCFS
         from lab.hosts.file_calls.trial import can_hold_calls
 
         disks.power.may_call_syncfs = product_of(self._plan).may_call_syncfs(self._plan)
@@ -239,6 +241,8 @@ class LocalInfrastructure:
     async def write_file_operations(self) -> None:
         """Write to the run's folder how often the nodes have made each kind of file operation, if these are watched."""
         if self.files is not None:
+            from lab.recording.file_operations import write_file_operations
+
             with contextlib.suppress(LeverError):
                 self._file_operations.update(await self.files.take_counts())
                 write_file_operations(self._folder, self._file_operations, self.files.crashes)

@@ -10,7 +10,7 @@ import random
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import msgspec
 
@@ -28,7 +28,6 @@ from lab.stages.checking.simulation import refuse_simulated
 from lab.stages.faults.node_watch import USUAL_LOG_FILES, NodeWatch
 from lab.stages.operations.broker_groups import GroupOperator
 from lab.stages.operations.host_commands import HostCommands
-from lab.stages.operations.members import Members
 from lab.stages.operations.operator_actions import Operator
 from lab.stages.operations.repairs import NodeRepairs
 from lab.stages.operations.restarts import NodeRestarts
@@ -44,6 +43,9 @@ from nemesis.active_faults import ZONES, ActiveFaults
 from nemesis.levers.custom_levers import UserFaults
 from nemesis.levers.network_levers import UNIMPAIRED, Impairment, render_deviations
 from nemesis.world import LeverError, NodeState, Pair, World
+
+if TYPE_CHECKING:
+    from lab.stages.operations.members import Members
 
 ZONE_DELAY_CHECK_ATTEMPTS: Final = 5
 RESTART_S: Final = 1.0
@@ -96,8 +98,11 @@ class TestCluster:
         # Parts that observe and operate the nodes; None where the system lacks the ability
         self.roles = Roles(self)  # who leads, and who is a member
         self.guarantees = SendGuarantees(self.system)  # what an acknowledgement promises now
-        membership = self.system.abilities.membership
-        self._membership = None if membership is None else Members(self, self.roles, self.guarantees, membership)
+        self._membership: Members | None = None
+        if (membership := self.system.abilities.membership) is not None:
+            from lab.stages.operations.members import Members
+
+            self._membership = Members(self, self.roles, self.guarantees, membership)
         self.operator = Operator(self, self.roles, self.guarantees, self._membership)  # promotes and replaces nodes
         self.restarts = NodeRestarts(self, self.roles, self._membership, folder, self.is_supervised)
         self._repairs = NodeRepairs(self, self.restarts)

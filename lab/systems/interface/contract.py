@@ -10,7 +10,7 @@ and a partition of Kafka are both groups. The nodes that hold groups are *broker
 from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from checkers.declarations.claims import Claims
 from checkers.declarations.workload_traits import ModelTraits
@@ -23,11 +23,13 @@ from lab.load.workloads.outcomes import Guarantee
 from lab.plan.plan import Plan
 from lab.plan.topology import Group, Queue
 from lab.systems.interface.extents import Extent as Extent
-from lab.systems.interface.pending import PendingMessages
 from lab.systems.interface.programs import Habit, ProgramGuide
 from lab.systems.interface.words import Words
 from nemesis.levers.operator_levers import Change, Reported, TopicRequest
 from nemesis.world import Elections, ProofTimeouts
+
+if TYPE_CHECKING:
+    from lab.systems.interface.pending import PendingMessages
 
 
 @dataclass(frozen=True, slots=True)

@@ -20,7 +20,6 @@ from lab.plan.plan import CONTROLLER, COPIED, DLEDGER, EMPTY, MASTER_SLAVE, ROCK
 from lab.plan.topology import HA_PORT
 from lab.systems.interface.changes import changes_of
 from lab.systems.rocketmq.description import JAVA_PUSH_S, LINK_EXPIRY, failover_s, recovery_s, routing
-from lab.systems.rocketmq.migration import brokers_after_move
 from lab.systems.rocketmq.plan_checks.faults import refused_changes
 from lab.systems.rocketmq.promise import SendOkPromise, send_ok_promise
 from lab.systems.rocketmq.send_ok import MASTER_AND_ONE_SLAVE
@@ -238,6 +237,8 @@ def _with_second_broker(plan: Plan, to_copy: Remedy | None) -> Remedy | None:
     """Add the brokers that a group with a lone master lacks."""
     if min(plan.cluster.nodes) > 1:
         return to_copy
+    from lab.systems.rocketmq.migration import brokers_after_move
+
     brokers = brokers_after_move(plan.cluster.mode, max(plan.cluster.nodes))
     return replace(Remedy() if to_copy is None else to_copy, topology={REPLICAS: str(brokers)})
 

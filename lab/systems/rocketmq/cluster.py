@@ -37,7 +37,6 @@ from lab.systems.rocketmq.node_calls import RocketMQNodes
 from lab.systems.rocketmq.plan_checks.faults import refused_changes
 from lab.systems.rocketmq.plan_checks.message_kinds import release_within_s
 from lab.systems.rocketmq.promotion import SlavePromotion
-from lab.systems.rocketmq.proxies import APACHE_STARTS, prepare_proxy
 from lab.systems.rocketmq.send_ok import flush_of, send_ok_guarantee
 from lab.systems.rocketmq.setting_values import resolved, values_of
 from lab.systems.rocketmq.startup import set_up
@@ -66,6 +65,11 @@ def _habits(sent: bytes, received: bytes) -> Sequence[Habit]:
     from lab.systems.rocketmq.program_habits import habits
 
     return habits(sent, received)
+
+
+APACHE_STARTS: Final = 3
+"""How often Apache's proxy is started before the lab gives up. It exits if one of its first calls to a name server or
+broker times out, which happens on a busy machine."""
 
 
 class RocketMQ:
@@ -136,6 +140,8 @@ class RocketMQ:
         """See `System`."""
         if node not in self._topology.proxies:
             return self.nodes.prepare(node)
+        from lab.systems.rocketmq.proxies import prepare_proxy
+
         address = self._hosts.address(node)
         return prepare_proxy(self.nodes.plan_of(node), node, self._folder.node(node), address, self.nodes.name_servers)
 

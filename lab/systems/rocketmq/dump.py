@@ -26,7 +26,7 @@ from lab.systems.rocketmq.log_entries import LogEntry
 from nodes.client.messages import sent_body
 from nodes.remoting.message import RecordError, decode_record
 from nodes.remoting.record_check import measure_record
-from nodes.replication.dledger.records import SYSTEM_TOPIC, Lane, NoOpRecord, decode_control
+from nodes.topic_names import SYSTEM_TOPIC
 
 INDEX_ENTRY: Final = struct.Struct(">qiq")
 RETRY: Final = "%RETRY%"
@@ -237,8 +237,8 @@ def lines_of(
         value = value_in(sent_body(message)) if sound else None
         if value is not None and topic.startswith((RETRY, DEAD)):
             _keep(dump, topic, queue_id, queue_offset, value)
-        if internal and sound and queue_id == Lane.CONTROL:
-            dump.terms += _begun_terms(data[record_start:end], location[0])
+        if internal and sound:
+            dump.terms += _begun_terms(queue_id, data[record_start:end], location[0])
         dump.records += 1
         line = {
             "o": offset,
@@ -284,8 +284,12 @@ async def _read_index(system: RecordCalls, status: NodeStatus) -> Index | None:
     return index
 
 
-def _begun_terms(stored: bytes, offset: int) -> list[tuple[int, str, int]]:
-    """Return the term that begins with this control record (a no-op entry); empty for a record of another kind."""
+def _begun_terms(queue_id: int, stored: bytes, offset: int) -> list[tuple[int, str, int]]:
+    """Return the term that begins with this record of a DLedger group (a no-op entry); empty for any other kind."""
+    from nodes.replication.dledger.records import Lane, NoOpRecord, decode_control
+
+    if queue_id != Lane.CONTROL:
+        return []
     try:
         record, _ = decode_control(stored)
     except ValueError as error:

@@ -23,7 +23,7 @@ from lab.plan.workload_catalogue import ClientNeed
 from lab.systems.interface.modes import Mode, mode_chosen_by
 from lab.systems.product import DEFAULT_FAULTS, Choices, Product
 from lab.systems.rocketmq.producer_settings import JAVA_HEARTBEAT_S
-from lab.systems.rocketmq.setting_values import resolved
+from lab.systems.rocketmq.setting_values import resolved, settings_of
 from nemesis.effects import Need
 
 if TYPE_CHECKING:
@@ -81,7 +81,6 @@ class RocketMQProduct(Product):
         return tables
 
     def resolved_settings(self, plan: Plan, origins: Origins | None = None) -> Resolved:
-        from lab.systems.rocketmq.setting_values import resolved
 
         return resolved(plan, origins)
 
@@ -93,7 +92,6 @@ class RocketMQProduct(Product):
     def with_needs(self, plan: Plan) -> Plan:
         from lab.systems.rocketmq.plan_checks.grpc_load import with_grpc_needs
         from lab.systems.rocketmq.plan_checks.message_kinds import with_message_kind_needs
-        from lab.systems.rocketmq.product import with_catch_up_time
 
         return with_catch_up_time(with_grpc_needs(with_message_kind_needs(plan)))
 
@@ -114,7 +112,6 @@ class RocketMQProduct(Product):
         if plan.cluster.mode != CONTROLLER:
             return
         from lab.systems.rocketmq.description import LINK_EXPIRY, LONGEST_LINK_EXPIRY_S, link_expiry_s
-        from lab.systems.rocketmq.setting_values import settings_of
 
         if (expiry_s := link_expiry_s(settings_of(plan, master=True))) > LONGEST_LINK_EXPIRY_S:
             yield (

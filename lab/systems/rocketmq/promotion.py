@@ -13,7 +13,6 @@ from checkers.facts.faults.operator_actions import Action
 from lab.plan.plan import AS_IT_WAS, COPIED, EMPTY, RECONFIGURE, RESTART, ROCKETMQ, SAME, SWITCH, ClusterTable, Plan
 from lab.plan.topology import Group, Topology
 from lab.systems.interface.contract import RunningCluster
-from lab.systems.rocketmq.apache.lower_offsets import lower_offsets
 from lab.systems.rocketmq.calls import Assigned, SwitchCalls, System
 from lab.systems.rocketmq.setting_values import values_of
 from nemesis.world import LeverError, NodeState
@@ -166,6 +165,8 @@ class FailoverSteps:
                 self._cluster.record_action(Action.RESET_PROGRESS, slave)
                 done.append("reset its progress of delays and transactions")
             if lowers_offsets:
+                from lab.systems.rocketmq.apache.lower_offsets import lower_offsets
+
                 changes = lower_offsets(self._store_of(slave))
                 self._cluster.record_action(Action.LOWERED_OFFSETS, slave)
                 done.append(f"lowered {len(changes)} of its consumer offsets")

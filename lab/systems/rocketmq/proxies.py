@@ -17,9 +17,6 @@ PROXY_OWN: Final = ("namesrvAddr", "grpcServerPort", "bindAddress", "rocketMQClu
 """Settings that the lab gives to each proxy, so a plan must not."""
 HTTP2_PREFACE: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + bytes((0, 0, 0, 4, 0, 0, 0, 0, 0))
 """The first bytes of an HTTP/2 client, with an empty SETTINGS frame. A running gRPC server answers them."""
-APACHE_STARTS: Final = 3
-"""How often Apache's proxy is started before the lab gives up. It exits if one of its first calls to a name server or
-broker times out, which happens on a busy machine."""
 
 
 def proxy_settings(plan: Plan, name_servers: Sequence[str]) -> dict[str, str]:

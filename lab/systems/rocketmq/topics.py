@@ -7,16 +7,14 @@ import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Awaitable, Collection, Iterable, Sequence
 from dataclasses import fields
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from lab.infrastructure import Hosts
 from lab.plan.plan import Plan
 from lab.plan.topology import Queue, Topology
 from lab.systems.interface.contract import StoredMessage, TopicUnknownError, TopicUnreadError, View
 from lab.systems.interface.extents import Extent
-from lab.systems.interface.pending import PendingMessages
 from lab.systems.rocketmq.node_calls import CLUSTER, RocketMQNodes
-from lab.systems.rocketmq.pending import pending_messages
 from lab.systems.rocketmq.plan_checks.faults import RETENTION
 from nemesis.levers.operator_levers import TopicChange, TopicRequest
 from nemesis.world import ABSENT, READ_ONLY, WRITABLE, LeverError
@@ -30,6 +28,9 @@ from nodes.client.results import CommandFailed
 from nodes.client.routes import PERM_WRITE
 from nodes.remoting.codes import ResponseCode
 from nodes.topic_names import system_topics
+
+if TYPE_CHECKING:
+    from lab.systems.interface.pending import PendingMessages
 
 CALLS_S: Final = 30.0
 PULL: Final = 32
@@ -85,6 +86,8 @@ class Topics:
 
     async def pending(self, topic: str) -> list[PendingMessages]:
         """Return what each consumer group of a topic may still get. Raises TopicUnreadError."""
+        from lab.systems.rocketmq.pending import pending_messages
+
         broker_groups = [group.name for group in self._topology.groups]
         async with self._client(TopicUnreadError) as client:
             return await pending_messages(client, broker_groups, topic, self._delayed)

@@ -16,9 +16,8 @@ from nodes.config import BrokerRole
 from nodes.remoting.codes import ResponseCode
 from nodes.remoting.command import Command
 from nodes.remoting.connection import Connection
-from nodes.replication.dledger.records import SYSTEM_TOPIC
 from nodes.replication.master_slave.primary import whole_records
-from nodes.topic_names import SCHEDULE_TOPIC
+from nodes.topic_names import SCHEDULE_TOPIC, SYSTEM_TOPIC
 
 __all__ = ["LabProcessor"]
 

@@ -22,13 +22,14 @@ from nodes.broker.metadata.topics import TopicConfig, TopicsDocument
 from nodes.flaws import Flaw
 from nodes.log import EventLog
 from nodes.remoting.message import RecordError, decode_record
-from nodes.replication.dledger.records import SYSTEM_TOPIC, Lane
+from nodes.replication.dledger.records import Lane
 from nodes.replication.master_slave.frame_types import TableKind
 from nodes.store.checksum import with_checksum, without_checksum
 from nodes.store.disk import Disk
 from nodes.store.errors import RESTORE_REMEDY, StoreFailed, StoreRefused
 from nodes.store.store import MessageStore
 from nodes.time_slices import Steps, run_at_once, run_in_slices
+from nodes.topic_names import SYSTEM_TOPIC
 
 __all__ = ["Change", "ReplicatedTables", "load_applied"]
 

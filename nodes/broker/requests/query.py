@@ -6,7 +6,7 @@ from nodes.remoting.codes import ResponseCode
 from nodes.remoting.command import Command
 from nodes.remoting.connection import Connection
 from nodes.remoting.message import decode_record
-from nodes.replication.dledger.records import SYSTEM_TOPIC
+from nodes.topic_names import SYSTEM_TOPIC
 
 __all__ = ["QueryProcessor"]
 

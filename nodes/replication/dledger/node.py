@@ -23,7 +23,6 @@ from nodes.replication.dledger.events import logged
 from nodes.replication.dledger.leader_probe import LeaderProbe
 from nodes.replication.dledger.links import Links
 from nodes.replication.dledger.records import (
-    SYSTEM_TOPIC,
     Lane,
     NoOpRecord,
     SnapshotData,
@@ -46,6 +45,7 @@ from nodes.replication.raft.status import Status
 from nodes.store.errors import RecordDamaged, Refusal, StoreFailed, StoreRefused
 from nodes.store.results import MessageIn
 from nodes.store.store import MessageStore
+from nodes.topic_names import SYSTEM_TOPIC
 
 __all__ = ["GroupNode"]
 

@@ -14,6 +14,7 @@ import msgspec
 
 from nodes.remoting.message import RecordError, decode_record
 from nodes.replication.raft.membership import Member, Membership, MembershipError
+from nodes.topic_names import SYSTEM_TOPIC
 
 __all__ = [
     "SYSTEM_TOPIC",
@@ -28,9 +29,6 @@ __all__ = [
     "membership_of",
     "record_of",
 ]
-
-SYSTEM_TOPIC = "RMQ_SYS_DLEDGER_GROUP"
-"""Clients can neither read nor write it."""
 
 
 class Lane(IntEnum):

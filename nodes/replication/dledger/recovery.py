@@ -8,7 +8,6 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from nodes.replication.dledger.records import (
-    SYSTEM_TOPIC,
     Lane,
     MembershipRecord,
     NoOpRecord,
@@ -22,6 +21,7 @@ from nodes.replication.raft.membership import Member, Membership, MembershipRow
 from nodes.replication.raft.persistent import HardState, Restored, Snapshot
 from nodes.replication.raft.terms import TermError, TermRow, TermTable
 from nodes.store.store import MessageStore
+from nodes.topic_names import SYSTEM_TOPIC
 
 __all__ = ["RecoveredState", "restore"]
 

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from nodes.remoting.codes import RequestCode, ResponseCode
-from nodes.replication.dledger.records import SYSTEM_TOPIC
 from nodes.replication.raft.ready import Role
+from nodes.topic_names import SYSTEM_TOPIC
 from tests.unit.nodes.broker_support import until
 from tests.unit.nodes.group_steps import SEND, bodies, run, same_logs
 from tests.unit.nodes.group_support import Asker, group

@@ -9,7 +9,6 @@ from checkers.declarations.claims import Claims
 from checkers.declarations.vendor_differences import FaultPattern, PossibleDefect, VendorClaims
 from lab.plan.plan import COPIED, DLEDGER, EMPTY, MASTER_SLAVE, ROCKETMQ, Plan
 from lab.plan.schedules.faults import fault_schedule
-from lab.plan.schedules.target_choice import FaultWord
 from lab.plan.system_names import ENTRIES
 from lab.plan.topology import has_effect
 from lab.systems.interface.known_losses import KnownLoss
@@ -18,6 +17,7 @@ from lab.systems.rocketmq.built_in.own_settings import ELECTION_KEYS
 from lab.systems.rocketmq.claims import claims_of
 from lab.systems.rocketmq.setting_values import settings_of, values_of
 from nemesis.effects import Effect, Need
+from nemesis.vocabulary import target_of
 
 RELEASE: Final = ENTRIES[ROCKETMQ].default_release
 
@@ -96,7 +96,7 @@ def _loses_only_last_master(plan: Plan) -> bool:
     if plan.nemesis.faults or len(plan.fault) < 2:
         return False
     *earlier, loss, promotion = fault_schedule(plan, plan.seed or 0)
-    is_of_master = FaultWord.parse(loss.spec).target.rpartition("/")[2] in ("leader", "master")
+    is_of_master = target_of(loss.spec).rpartition("/")[2] in ("leader", "master")
     is_first_loss = not any(step.effects.has(Effect.LOSES_STORE) for step in earlier)
     return is_of_master and is_first_loss and promotion.during == loss.id and promotion.effects.has(Effect.PROMOTES)
 

@@ -2,7 +2,7 @@
 
 import math
 from dataclasses import fields
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from checkers.declarations.client_departures import ClientDeparture, departures_among
 from checkers.text.passwords import masked_tables
@@ -12,7 +12,9 @@ from lab.systems.rocketmq.clients.configs import client_config, producer_config,
 from lab.systems.rocketmq.producer_settings import DEFAULT_RETRIES, java_client_version
 from lab.systems.rocketmq.setting_values import resolved
 from nodes.client.config import ClientConfig
-from nodes.client.consumer_config import PushConfig
+
+if TYPE_CHECKING:
+    from nodes.client.consumer_config import PushConfig
 
 Options = dict[str, tuple[object, object]]
 """The value and the default of each option."""
@@ -51,7 +53,11 @@ def _own_options(plan: Plan) -> Options:
             options[name] = of_consumers
         else:
             options |= {f"producer.{name}": of_producers[name], f"consumer.{name}": of_consumers}
-    return options | (options_of(push_config(plan), PushConfig()) if plan.load.pushes else {})
+    if not plan.load.pushes:
+        return options
+    from nodes.client.consumer_config import PushConfig
+
+    return options | options_of(push_config(plan), PushConfig())
 
 
 def _java_options(plan: Plan) -> Options:

@@ -15,7 +15,6 @@ from lab.plan.plan import (
     Plan,
 )
 from lab.plan.workload_catalogue import ClientNeed
-from nodes.proxy import INSTALL_ADVICE
 
 CLIENT: Final = ("load", "client")
 TOPIC_TYPES: Final = {
@@ -93,6 +92,8 @@ def with_grpc_needs(plan: Plan) -> Plan:
 def grpc_client_version() -> str:
     """Return the version of the official Python client. Raises SetupError if it is not installed."""
     from importlib.metadata import PackageNotFoundError, version
+
+    from nodes.proxy import INSTALL_ADVICE
 
     try:
         return version("rocketmq-python-client")

@@ -8,7 +8,6 @@ from lab.plan.mistakes import Mistake, Place
 from lab.plan.plan import MESSAGE_TYPES, ROCKETMQ, Plan
 from lab.plan.synonyms import nearest
 from nemesis.catalogue import without_pattern
-from nodes import proxy
 from nodes.topic_names import group_name_problem, topic_name_problem
 
 PROXIES = ("cluster", "proxies")
@@ -60,7 +59,10 @@ def refuse_missing_proxy(plan: Plan) -> None:
         from lab.systems.rocketmq.apache.release import release_of
 
         release_of(plan, "proxy")
-    elif not proxy.is_installed():
+        return
+    from nodes import proxy
+
+    if not proxy.is_installed():
         raise SetupError(f"cluster.proxies = {plan.cluster.proxies}: {proxy.INSTALL_ADVICE}")
 
 

@@ -9,7 +9,10 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from checkers.declarations.workload_traits import ModelTraits
-from checkers.linearizability.models import methods_of
+from checkers.linearizability.models import (
+    NAMES,  # imported late, since most plans have no model
+    methods_of,
+)
 from lab.errors import PlanError
 from lab.plan.plan import WORKLOAD_DIGEST_KEY, Plan
 from lab.plan.synonyms import nearest
@@ -97,7 +100,6 @@ class FileWorkload:
 
     def _model_mistakes(self) -> Iterator[str]:
         """Yield a message if the workload's model is missing, has wrong methods, or names no built-in model."""
-        from checkers.linearizability.models import NAMES  # imported late, since most plans have no model
 
         if self.model is None:
             yield f'{self._location_of("model")}: the workload needs a model, such as model = "cas-register"'

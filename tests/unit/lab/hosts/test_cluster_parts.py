@@ -20,6 +20,7 @@ from typing import cast
 import pytest
 
 from lab.hosts.cleanup_process import CleanupProcess
+from lab.hosts.containers import engines
 from lab.hosts.kernel.cgroups import Cgroup
 from lab.hosts.kernel.parent_thread import ParentThread
 from lab.hosts.networking.hosts import Hosts
@@ -257,7 +258,7 @@ def test_who_may_not_starts_again_inside_a_user_namespace(monkeypatch: pytest.Mo
     monkeypatch.setattr(userns, "refusal", lambda: None)
     monkeypatch.setattr(os, "geteuid", lambda: 1000)
     monkeypatch.setattr(os, "execvp", lambda _, argv: executed.append(argv))
-    monkeypatch.setattr(userns, "leave_relay_outside", lambda: executed.append(["relay"]))
+    monkeypatch.setattr(engines, "leave_relay_outside", lambda: executed.append(["relay"]))
     ensure(["lab", "run"])
     assert executed == [["relay"], ["unshare", "--user", "--map-root-user", "--net", "--mount", "--", "lab", "run"]]
 

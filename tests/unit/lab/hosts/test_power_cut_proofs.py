@@ -10,8 +10,8 @@ import pytest
 from lab.hosts.failing.disk_faults import NO_SYNC, DiskFaults
 from lab.hosts.failing.fuse_mount import FuseMount
 from lab.hosts.storage import power_cuts
-from lab.hosts.storage.disks import SYNCED, UNSYNCED
 from lab.hosts.storage.power_cuts import PowerCuts
+from nemesis.levers.disk_levers import SYNCED, UNSYNCED
 from nemesis.world import LeverError, Tail
 
 

@@ -15,7 +15,6 @@ from lab.cli.main import main
 from lab.cli.run_and_judge import plan_of, tables_of
 from lab.errors import PlanError, SetupError
 from lab.hosts.storage.corruption import Corruption
-from lab.hosts.storage.disks import LOOK, SYNCED
 from lab.infrastructure import NodeSpec
 from lab.load.workloads.client_process import Sentinel
 from lab.load.workloads.draining import drain_queue
@@ -41,6 +40,7 @@ from lab.systems.system_files.api import NotStored
 from lab.systems.system_files.load_clients.clients import FileProcess, numbered
 from lab.systems.system_files.node_calls import CALLS_MAX
 from lab.systems.system_files.system_file import CallFailedError, SystemFile
+from nemesis.levers.disk_levers import LOOK, SYNCED
 from nemesis.world import LeverError
 from tests.unit.lab.systems.system_files.in_memory import IN_MEMORY, checked
 from tests.unit.lab.worker_contexts import worker_context
