@@ -19,7 +19,7 @@ from msgspec import to_builtins
 
 from benches.bench import Bench, Session
 from benches.support.figures import Figure
-from checkers.catalogue.check_budget import DEFAULT_BUDGET
+from checkers.check_budget import DEFAULT_BUDGET
 from checkers.facts.facts import gather
 from checkers.history.builder import load_history
 from checkers.history.event import Event

@@ -41,7 +41,7 @@ MODULES: Final[Mapping[str, str]] = {
     "alter": "nemesis.topology.alter",
     "deploy": "nemesis.clients.deploy",
     "idle": "nemesis.clients.idle",
-    "command": "nemesis.custom.command",
+    "command": "nemesis.command_step",
 }
 """The module that declares each kind, in the order of `lab faults`."""
 
@@ -90,7 +90,7 @@ def is_declared(word: str) -> bool:
 def declared_kind(word: str) -> Kind:
     """Import the module of the fault named `word`, such as "kill", and return its `Kind`. Raises LookupError."""
     if is_fault_file(word):
-        own_kind: Kind = importlib.import_module("nemesis.custom.user_fault").kind_of_file(word)
+        own_kind: Kind = importlib.import_module("nemesis.user_fault").kind_of_file(word)
         return own_kind
     for member in vars(importlib.import_module(MODULES[word])).values():
         if isinstance(member, Kind) and member.word == word:

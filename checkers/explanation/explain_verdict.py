@@ -53,8 +53,7 @@ from checkers.explanation.transaction_explanations import (
 )
 from checkers.explanation.upgrade_answers import limit_texts, way_texts, ways_of
 from checkers.facts.causes.loss_evidence import Loss
-from checkers.facts.cluster_differences import differences_of
-from checkers.facts.facts import Facts
+from checkers.facts.facts import Facts, differences_of
 from checkers.facts.fates import Fate
 from checkers.facts.faults.crashes import Missing
 from checkers.facts.faults.fault_effects import Effect

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Final
 
-from checkers.catalogue.check_budget import Budget, record_within_budget
+from checkers.check_budget import Budget, record_within_budget
 from checkers.declarations.check_names import is_check_file
 from checkers.export.rows import FaultInterval, MessageRow, MessageRows, OperationRow, fault_intervals, rows_of
 from checkers.facts.facts import Facts

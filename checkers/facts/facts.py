@@ -264,3 +264,12 @@ def _entries_read_from(history: History, queue: int, read_rows: list[int]) -> In
     reads = history.reads
     ranges = [np.arange(reads.start[row], reads.stop[row]) for row in read_rows if reads.queue[row] == queue]
     return np.concatenate(ranges) if ranges else np.zeros(0, dtype=np.int64)
+
+
+# --- Reads why the tested cluster is not the one that the user has described. Such a run cannot be valid.
+
+
+def differences_of(history: History) -> list[str]:
+    """Return why the tested cluster is not the user's: as the lab knew it when the load ended, or else at its start."""
+    noted = [event.value for event in history.lab("differences") if isinstance(event.value, list)]
+    return [str(sentence) for sentence in noted[-1]] if noted else history.meta.claims.differences

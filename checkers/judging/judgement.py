@@ -10,8 +10,8 @@ from functools import partial, reduce
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from checkers.catalogue.check_budget import DEFAULT_BUDGET, Budget, record_within_budget
-from checkers.catalogue.check_catalogue import CHECKERS as CHECKERS
+from checkers.check_budget import DEFAULT_BUDGET, Budget, record_within_budget
+from checkers.check_catalogue import CHECKERS as CHECKERS
 from checkers.checks.declaration import AfterRestart
 from checkers.checks.declaration import Checker as Checker
 from checkers.checks.noted_excuses import noted_excuses

@@ -19,8 +19,7 @@ from checkers.explanation.promise import promise_text, weakest_promise_text
 from checkers.explanation.remarks.run_remarks import remarks_of
 from checkers.explanation.remarks.vendor_servers import vendor_differences
 from checkers.explanation.service_explanations import service_remarks
-from checkers.facts.cluster_differences import differences_of
-from checkers.facts.facts import Facts
+from checkers.facts.facts import Facts, differences_of
 from checkers.facts.fault_sends import fault_sends
 from checkers.facts.faults.fault_risks import fault_risks
 from checkers.facts.faults.fault_windows import phases

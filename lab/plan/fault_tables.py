@@ -6,7 +6,7 @@ from msgspec import Meta, Struct, field
 
 from lab.plan.duration import Duration
 from lab.plan.key_doc import Setting, key_doc
-from nemesis.custom.command import TARGET_HOST
+from nemesis.command_step import TARGET_HOST
 from nemesis.effects import Effect, Need
 from nemesis.levers.custom_levers import DEFAULT_TIMEOUT_S, Command, Removal
 from nemesis.vocabulary import effects_of

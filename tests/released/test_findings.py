@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from checkers.catalogue.check_catalogue import DESCRIPTIONS
+from checkers.check_catalogue import DESCRIPTIONS
 from checkers.history.features import unknown_features
 from checkers.results.verdict import Anomaly, Findings, Severity
 from tests.released.findings import RELEASES, assert_no_release_overlooks

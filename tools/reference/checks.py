@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from checkers.catalogue.check_catalogue import DESCRIPTIONS, meaning_of
+from checkers.check_catalogue import DESCRIPTIONS, meaning_of
 from checkers.checks.claim_checks import CHECKED_CLAIMS, CheckedClaim
 from checkers.declarations.check_names import code_of, name_of
 from tools.reference.table import Table, code

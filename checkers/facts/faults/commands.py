@@ -11,7 +11,7 @@ from checkers.text.escaping import clipped, visible_line
 
 CONSUMED: Final = "consumed"
 ALL: Final = "all"
-"""The values of may_remove that excuse something; `nemesis.custom.command.Removal` defines them."""
+"""The values of may_remove that excuse something; `nemesis.command_step.Removal` defines them."""
 MAX_EFFECT_DELAY_NS: Final = 10_000_000_000
 """A change of the leader or a loss that begins up to so long after a command may be its result."""
 AFTERMATH_NS: Final = 30_000_000_000

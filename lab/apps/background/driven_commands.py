@@ -24,7 +24,7 @@ from lab.plan.planfile import plan_tables
 from lab.stages.operations.host_commands import OUTPUT_BYTES
 from lab.stages.tested_cluster.program_variables import invocation
 from lab.stages.tested_cluster.testcluster import TestCluster
-from nemesis.custom.command import TARGET_HOST, literal_arguments
+from nemesis.command_step import TARGET_HOST, literal_arguments
 from nemesis.levers.custom_levers import Command, CommandResult, Removal
 
 POLL_S: Final = 0.02

@@ -34,11 +34,11 @@ from lab.stages.faults.fault_scheduler import FaultScheduler, make_fault
 from lab.stages.loading.load_phase import LoadPhase
 from lab.stages.tested_cluster.testcluster import TestCluster
 from nemesis.catalogue import kind_of, parse
-from nemesis.custom.user_fault import ONLY_IN_PLANS
 from nemesis.effects import Effect, Effects, Need
 from nemesis.fault import Action, Fault, Record, Verified
 from nemesis.levers.custom_levers import Command, CommandResult
 from nemesis.phrases import phrase_of
+from nemesis.user_fault import ONLY_IN_PLANS
 from nemesis.vocabulary import effects_of
 from nemesis.world import World
 

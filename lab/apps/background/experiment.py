@@ -30,7 +30,7 @@ from lab.show import Silent
 from lab.stages.judging_phase import judge_recording
 from lab.stages.results.trusted_code import TrustedCode
 from lab.stages.results.unplanned import write_unplanned
-from nemesis.custom.command import literal_arguments
+from nemesis.command_step import literal_arguments
 from nemesis.levers.custom_levers import Removal
 
 if TYPE_CHECKING:

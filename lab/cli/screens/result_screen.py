@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from checkers.catalogue.check_catalogue import finding_phrase, meanings_of, screen_text
+from checkers.check_catalogue import finding_phrase, meanings_of, screen_text
 from checkers.checks.soundness.history_sound import BROKEN_HISTORY
 from checkers.declarations.check_names import CheckCode
 from checkers.explanation.explain_verdict import LOSSES_EXPLAINED

@@ -17,7 +17,7 @@ from lab.stages.checking.deployments import why_impossible
 from lab.stages.checking.fault_targets import why_unreachable
 from lab.systems.registry import product_of
 from nemesis.catalogue import CatalogueError, FaultSpec, kind_of, parse, without_pattern
-from nemesis.custom.command import TARGET_HOST, TARGET_VARIABLES, variable_names
+from nemesis.command_step import TARGET_HOST, TARGET_VARIABLES, variable_names
 from nemesis.effects import Effect, Need
 from nemesis.levers.custom_levers import Removal
 from nemesis.vocabulary import effects_of, is_declared, target_of

@@ -73,7 +73,7 @@ def _unknown_expectation(expect: str) -> Iterator[Mistake]:
     """Yield a mistake unless judge.expect names a verdict, or something that can make a run invalid."""
     if expect in ("", LOST, *VERDICTS):
         return
-    from checkers.catalogue.check_catalogue import CHECKERS  # imported late, since it loads numpy
+    from checkers.check_catalogue import CHECKERS  # imported late, since it loads numpy
 
     findings = [
         finding

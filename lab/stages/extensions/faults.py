@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from lab.stages.extensions.loading import UserFile
 from lab.systems.system_files.load_clients.call_thread import CallThread
-from nemesis.custom.command import TARGET_HOST
+from nemesis.command_step import TARGET_HOST
 from nemesis.levers.custom_levers import Command, CommandResult
 from nemesis.world import LeverError
 

@@ -21,7 +21,7 @@ from lab.plan.planfile import plan_tables
 from lab.plan.schedules.faults import FaultPlan
 from lab.stages.tested_cluster.local_infrastructure import LocalInfrastructure
 from lab.stages.tested_cluster.program_variables import Invocation, StartedCluster, invocation
-from nemesis.custom.command import TARGET_HOST
+from nemesis.command_step import TARGET_HOST
 from nemesis.levers.custom_levers import Command, CommandResult
 from nemesis.vocabulary import target_of
 from nemesis.world import LeverError

@@ -10,7 +10,7 @@ from lab.plan.plan import Plan
 from lab.plan.synonyms import nearest
 from lab.plan.topology import Topology
 from lab.systems.interface.contract import System
-from nemesis.custom.command import TARGET_VARIABLES, expanded_arguments, variable_names
+from nemesis.command_step import TARGET_VARIABLES, expanded_arguments, variable_names
 
 
 class StartedCluster(Protocol):

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from checkers.catalogue.check_catalogue import CHECKERS, ordered_checkers
+from checkers.check_catalogue import CHECKERS, ordered_checkers
 from checkers.declarations.check_names import NAMES
 from checkers.facts.facts import gather
 from checkers.judging.judgement import ALWAYS, REQUIRED

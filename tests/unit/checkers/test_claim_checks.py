@@ -2,7 +2,7 @@
 
 import pytest
 
-from checkers.catalogue.check_catalogue import CHECKERS
+from checkers.check_catalogue import CHECKERS
 from checkers.checks.claim_checks import CHECKED_CLAIMS
 from checkers.declarations.check_names import CheckCode
 from checkers.declarations.claims import Abilities, Claims

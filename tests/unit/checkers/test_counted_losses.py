@@ -2,7 +2,7 @@
 
 import pytest
 
-from checkers.catalogue.check_catalogue import CHECKERS
+from checkers.check_catalogue import CHECKERS
 from checkers.explanation.explain_verdict import explain
 from checkers.explanation.losses.counted_losses import LOST_DATA, LOST_MESSAGES, counted_loss
 from checkers.facts.facts import gather

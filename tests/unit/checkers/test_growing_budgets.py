@@ -3,7 +3,7 @@
 from itertools import count
 from types import SimpleNamespace
 
-from checkers.catalogue import check_budget
+from checkers import check_budget
 from checkers.linearizability.decision import Budget, grown_budget
 from checkers.results.verdict import Record, Validity
 

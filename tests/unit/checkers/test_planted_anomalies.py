@@ -2,7 +2,7 @@
 
 import pytest
 
-from checkers.catalogue.check_budget import Budget
+from checkers.check_budget import Budget
 from checkers.facts.facts import gather
 from checkers.judging.judgement import CHECKERS, Checker, judge, run_checker
 from checkers.results.verdict import Record, Validity

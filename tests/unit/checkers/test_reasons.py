@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from checkers.catalogue.check_budget import Budget
+from checkers.check_budget import Budget
 from checkers.declarations.drain_rules import DrainRule
 from checkers.facts.facts import gather
 from checkers.history.builder import load_history

@@ -2,7 +2,7 @@
 
 import pytest
 
-from checkers.catalogue.check_catalogue import DESCRIPTIONS, finding_phrase, screen_text
+from checkers.check_catalogue import DESCRIPTIONS, finding_phrase, screen_text
 from checkers.results import linearizability_result
 from checkers.results.linearizability_result import (
     LOST,

@@ -7,7 +7,7 @@ import zlib
 
 import pytest
 
-from checkers.catalogue.check_catalogue import DESCRIPTIONS, meaning_of
+from checkers.check_catalogue import DESCRIPTIONS, meaning_of
 from checkers.declarations.words import Words
 from checkers.judging.judgement import judge
 from checkers.report.html import render_html

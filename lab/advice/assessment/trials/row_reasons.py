@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Final
 
-from checkers.catalogue.check_catalogue import meaning_of
+from checkers.check_catalogue import meaning_of
 from checkers.results.reasons import Sentence, SentenceKind, distinct_sentences, texts_of
 from checkers.text.formatting import first_clause
 from lab.advice.assessment.result import INVALID

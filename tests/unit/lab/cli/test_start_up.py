@@ -103,8 +103,8 @@ OPTIONAL_FEATURES = (
     "nodes.replication",
     "nodes.store",
 )
-MOST_MODULES_OF_EVERY_RUN = 910
-"""Of our own. A real run adds about 35, which its plan and its result choose."""
+MOST_MODULES_OF_EVERY_RUN = 780
+"""Of our own. A real run adds about 30, which its plan and its result choose."""
 
 
 def test_a_run_imports_an_optional_feature_only_if_its_plan_uses_it():

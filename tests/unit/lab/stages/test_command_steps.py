@@ -18,7 +18,7 @@ from lab.recording.rundir import RunDir
 from lab.stages.checking.checks import mistakes_of
 from lab.stages.foreign_programs import render_foreign_programs
 from lab.stages.preview import preview
-from nemesis.custom.command import expanded_arguments
+from nemesis.command_step import expanded_arguments
 from nemesis.levers.custom_levers import Command, Removal
 from nemesis.vocabulary import drawn_kinds
 

@@ -11,7 +11,7 @@ import click
 import pytest
 from click.testing import CliRunner
 
-from checkers.catalogue.check_catalogue import DESCRIPTIONS
+from checkers.check_catalogue import DESCRIPTIONS
 from lab.cli import docs
 from lab.cli.main import main
 from tools.reference import python_interface

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 import brokerlab.system
-from checkers.catalogue.check_catalogue import DESCRIPTIONS, meaning_of
+from checkers.check_catalogue import DESCRIPTIONS, meaning_of
 from checkers.declarations.drain_rules import DrainRule
 from checkers.results.summary import ExitCode, Summary
 from lab.systems.system_files.method_signatures import (

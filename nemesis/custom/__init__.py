@@ -1,1 +1,0 @@
-"""Faults that users supply, as a command or as a Python file."""
