@@ -203,6 +203,35 @@ def test_the_search_for_a_moment_leaves_a_part_of_a_finite_backlog(tmp_path, mon
         tried(tmp_path, flaws.ACKNOWLEDGES_AND_RESTS, rate=200)
 
 
+@pytest.mark.parametrize(
+    ("flaw", "group", "loses", "is_blind"),
+    [
+        (flaws.COMMITS_FETCHED, "billing", True, False),
+        (flaws.COMMITS_HANDLED, "billing", False, False),
+        (flaws.PRINTS_AFTER_COMMIT, "billing", False, False),
+        (flaws.COMMITS_FETCHED, None, False, True),
+    ],
+)
+def test_a_plain_kill_meets_the_commit_of_a_consumer_without_keys(tmp_path, monkeypatch, flaw, group, loses, is_blind):
+    class Finished(Exception):
+        pass
+
+    def kill_as_test(cluster, plan, application, show):
+        consumer = cluster.spawn("true", "consume", group=group)
+        producer = cluster.spawn("true", "produce", acknowledged=application.acknowledged)
+        trial_module.time.sleep(1)
+        with cluster.fault("kill", consumer):
+            placed = set(producer.acknowledged)
+        trial_module.time.sleep(20)
+        remarks = [text for text in cluster.recording.caveats if "nothing at risk" in text]
+        raise Finished(bool(placed - set(consumer.output.split())), bool(remarks))
+
+    monkeypatch.setattr(trial_module, "_record_programs", kill_as_test)
+    with pytest.raises(Finished) as finished:
+        tried(tmp_path, flaw)
+    assert finished.value.args == (loses, is_blind)
+
+
 def test_a_standby_needs_no_message_in_hand(tmp_path):
     trial, moments = tried(tmp_path, flaws.COMMITS_EACH, consumers=("consume", "assist"))
     assert (trial.verdict, moments[2:]) == ("valid", [Moment.IDLE] * 2), trial.explanation

@@ -148,7 +148,9 @@ class _Background:
     async def _run_program(self, spec, stop):
         program = self._outputs[spec.name]
         program.begin_process()
-        say = self._terminals[spec.name].writer(program.say) if spec.name in self._terminals else program.say
+        say = program.say if spec.argv[1] == "produce" else program.write
+        if spec.name in self._terminals:
+            say = self._terminals[spec.name].writer(program.say)
         await getattr(self.programs, spec.argv[1])(say, stop)
 
 
@@ -208,6 +210,9 @@ class _Program(Program):
 
     def say(self, line):
         self._add_lines([line])
+
+    async def write(self, line):
+        self.say(line)
 
     @property
     def ended(self):

@@ -41,6 +41,7 @@ from lab.apps.control.program_requests import BeginRecording
 from lab.apps.control.request import Request
 from lab.apps.control.topic_requests import EmptyTopics, ExamineStores, FollowTopic
 from lab.apps.program_faults.fault_play import AimedFault, FaultPlay
+from lab.apps.program_faults.keyless_consumer import freeze_after_commit
 from lab.apps.program_faults.program_targets import checked_action
 from lab.apps.program_faults.stop_moment import await_stop_moment
 from lab.apps.programs.application_report import ApplicationRecording
@@ -483,13 +484,16 @@ class Cluster:
         programs = [one for one in recording.programs if recording.named_topics.get(one.name, topic) == topic]
         producers = [one for one in programs if one.is_producer]
         consumers = [one for one in programs if one.is_consumer and not one.is_producer]
-        if (
-            victim not in consumers
-            or not producers
-            or any(not (one.lasts or one.healed_ns) for one in recording.faults)
-        ):
+        if victim.is_producer or not producers or any(not (one.lasts or one.healed_ns) for one in recording.faults):
             return None
         progress = Progress(self, topic, self._key_patterns.get(topic), producers, consumers)
+        if not victim.is_consumer:
+            if freeze_after_commit(progress, victim):
+                text = f"{victim.name} was stopped in a backlog, perhaps between two messages."
+            else:
+                text = f"No message was seen to wait for {victim.name}, so its stop may have put nothing at risk."
+            recording.remark(f"{text} Spawn a consumer with handled=, a pattern or a function that returns its keys.")
+            return None
         stop = await_stop_moment(progress, victim, action, self.resume_s)
         if stop.moment is Moment.IDLE:
             recording.remark(f"{victim.name} had no message in hand when it was stopped, so that put nothing at risk.")
