@@ -8,7 +8,7 @@ from pathlib import Path
 import click
 
 from tests.model.commands import assessment_of, try_of
-from tests.model.excuses import MOST_UNKNOWN, has_failed, pair_of
+from tests.model.excuses import ENOUGH_SOUND_RUNS, MOST_UNKNOWN, allowed_unknown, has_failed, pair_of
 from tests.model.logs import logs_of
 from tests.model.machine import machine_of
 from tests.model.timing import timing_of
@@ -50,6 +50,8 @@ def main(seeds, first, seed, out, command):
         for name in commands_of(number, command):
             trial = COMMANDS[name](number)
             totals.update(trial.counts())
+            if name == "excuses" and trial.is_sound and trial.extended.verdict == "unknown":
+                click.echo(f"seed {number}, {name}: made unknown: {trial.extended.answer.summary.why[0]}")
             for kind, sentence in dict(reversed(trial.wrong)).items():
                 click.echo(f"seed {number}, {name}: {kind}: {sentence}")
     click.echo("\n".join([*lines_of_totals(totals), f"{time.process_time() - began_s:.0f} s of processor time"]))
@@ -109,7 +111,8 @@ def lines_of_totals(totals):
         yield f"    of which {totals['no longer sound']:,} were valid before, and have got no fault"
         yield f"  valid because may_remove covers a loss without a fault: {totals['taken for a removal']:,}"
         yield f"  sound: {verdicts(totals, 'sound')}"
-        yield f"  made unknown: {share(totals['sound unknown'], totals['sound'])}; the bound is {MOST_UNKNOWN:.0%}"
+        bound = f"{allowed_unknown(totals)}, which is {MOST_UNKNOWN:.0%} of {max(totals['sound'], ENOUGH_SOUND_RUNS):,}"
+        yield f"  made unknown: {share(totals['sound unknown'], totals['sound'])}; the bound is {bound}"
     yield f"answers with wrong statements: {totals['with wrong statements']:,}"
 
 

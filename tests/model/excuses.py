@@ -123,10 +123,14 @@ class Pair:
         return counts
 
 
+def allowed_unknown(totals):
+    """Return how many sound runs the additions may make unknown."""
+    return int(MOST_UNKNOWN * max(totals["sound"], ENOUGH_SOUND_RUNS))
+
+
 def has_failed(totals):
     """Tell whether a statement was wrong, or additions have made too many sound runs unknown."""
-    most_unknown = MOST_UNKNOWN * max(totals["sound"], ENOUGH_SOUND_RUNS)
-    return bool(totals["with wrong statements"]) or totals["sound unknown"] > most_unknown
+    return bool(totals["with wrong statements"]) or totals["sound unknown"] > allowed_unknown(totals)
 
 
 def pair_of(seed, kept_in=None):

@@ -6,6 +6,7 @@ from dataclasses import replace
 import pytest
 
 from tests.examples import sampled
+from tests.model.__main__ import lines_of_totals
 from tests.model.excuses import Pair, has_failed, judged_run, pair_of
 from tests.model.power_cut import POWER_CUT, with_summary
 from tests.model.scenario import FAR_LIMIT, STALL, STANDSTILL, TRIM_CONSUMED, TRIM_TO_LENGTH, CommandStep, Defect, Fault
@@ -122,6 +123,9 @@ def test_a_command_may_remove_only_what_the_plan_allows(action, may_remove, verd
     assert run.answer.summary.lost == len(run.truth.having_only(LOST))
 
 
-def test_the_command_fails_if_additions_make_too_many_sound_runs_unknown():
-    assert not has_failed(Counter({"sound": 400, "sound unknown": 8}))
-    assert has_failed(Counter({"sound": 400, "sound unknown": 9}))
+@pytest.mark.parametrize(("sound", "bound", "base"), [(42, 6, 300), (400, 8, 400), (449, 8, 449)])
+def test_the_command_fails_if_additions_make_more_sound_runs_unknown_than_it_says(sound, bound, base):
+    totals = Counter({"pairs": sound, "sound": sound, "sound unknown": bound})
+    assert any(line.endswith(f"the bound is {bound}, which is 2% of {base}") for line in lines_of_totals(totals))
+    assert not has_failed(totals)
+    assert has_failed(totals + Counter(["sound unknown"]))
