@@ -43,7 +43,7 @@ from contextlib import nullcontext
 from dataclasses import dataclass, field, replace
 from operator import attrgetter
 from pathlib import Path
-from typing import Any, Final, Literal
+from typing import Any, Final
 
 import numpy as np
 
@@ -70,7 +70,7 @@ from checkers.linearizability.formats.ambiguities import (
     Interpretation,
     judges_reads_alone,
 )
-from checkers.linearizability.formats.source import Format, FormatError
+from checkers.linearizability.formats.source import FailedCas, Format, FormatError
 from checkers.linearizability.garbage_collection import garbage_collection_paused
 from checkers.linearizability.models import NAMES, Model
 from checkers.linearizability.operations import HistoryError, Operation, Operations, columns, with_integer_times
@@ -86,8 +86,6 @@ RUN_METHOD: Final = "the checks of the run"
 """The method of a decision that rests on more than the operations, and so has no counter-example."""
 
 type ModelLike = str | Model
-FailedCas = Literal["dropped", "observed"]
-"""As in `formats.shapes`, which is not imported before a file is read."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)

@@ -26,8 +26,7 @@ from checkers.linearizability.formats.history_files import open_history
 from checkers.linearizability.formats.recorded_columns import encode, split_by_key
 from checkers.linearizability.formats.recording import RecordedOperations
 from checkers.linearizability.formats.semantics import Semantics
-from checkers.linearizability.formats.shapes import FailedCas
-from checkers.linearizability.formats.source import Format, FormatError, Limits, Source
+from checkers.linearizability.formats.source import FailedCas, Format, FormatError, Limits, Source
 from checkers.linearizability.garbage_collection import garbage_collection_paused
 from checkers.linearizability.models import TRANSACTIONS
 from checkers.linearizability.operations import Operation, Operations

@@ -4,16 +4,14 @@ A value of another shape is refused with its line: guessing what a history may h
 """
 
 from collections.abc import Callable, Mapping
-from typing import Any, Final, Literal
+from typing import Any, Final
 
 import msgspec
 
 from checkers.linearizability.formats.keys import QUEUES
 from checkers.linearizability.formats.recording import FAIL, INFO, OK, Result, Shape, ShapeError
+from checkers.linearizability.formats.source import FailedCas
 from checkers.linearizability.models import OPERATIONS, STEPS
-
-FailedCas = Literal["dropped", "observed"]
-"""What a failed cas without an error means: that it had no effect, or that the server answered "compare failed"."""
 
 UNSET: Final = msgspec.UNSET
 

@@ -10,6 +10,8 @@ from typing import IO, Final, Literal
 from checkers.history import compression
 from checkers.history.compression import LINE_MAX, DamagedFileError
 
+FailedCas = Literal["dropped", "observed"]
+"""What a failed cas without an error means: that it had no effect, or that the server answered "compare failed"."""
 Format = Literal["jsonl", "edn", "porcupine", "openchaos", "lab"]
 
 

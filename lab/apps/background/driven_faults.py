@@ -28,7 +28,6 @@ from lab.recording.journal import Journal
 from lab.stages.checking.driven_promise import refuse_weakening_rolls
 from lab.stages.checking.rolls import checked_change
 from lab.stages.draining.store_evidence import STORE_EFFECTS
-from lab.stages.draining.store_faults import STORE_FAULTS
 from lab.stages.faults.fault_progress import FaultRecorder
 from lab.stages.faults.fault_scheduler import FaultScheduler, make_fault
 from lab.stages.loading.load_phase import LoadPhase
@@ -39,8 +38,11 @@ from nemesis.fault import Action, Fault, Record, Verified
 from nemesis.levers.custom_levers import Command, CommandResult
 from nemesis.phrases import phrase_of
 from nemesis.user_fault import ONLY_IN_PLANS
-from nemesis.vocabulary import effects_of
+from nemesis.vocabulary import effects_of, kinds_with
 from nemesis.world import World
+
+STORE_FAULTS: Final = kinds_with(*STORE_EFFECTS)
+"""The kinds of faults that reach a node's store."""
 
 RunCommand = Callable[[str, str], Awaitable[CommandResult]]
 """Takes the id of a step and its target node, and returns when the command has ended."""
