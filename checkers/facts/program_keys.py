@@ -13,6 +13,7 @@ from checkers.programs.groups import consumers_by_groups
 from checkers.programs.key_marks import key_marks
 from checkers.programs.keys import separate
 from checkers.programs.observations import EVENTS, TAKEN, Flow, Groups, Wait
+from checkers.programs.older_kills import with_judged_kills
 from checkers.programs.output import RecordedProgram
 from checkers.programs.recording import Recording, parse_observation
 from checkers.programs.result import KeyMark
@@ -66,7 +67,7 @@ class ProgramKeys:
 def recording_of(history: History) -> Recording:
     """Return what a history says about users' programs."""
     events = sorted((event for name in EVENTS.values() for event in history.lab(name)), key=lambda event: event.index)
-    return Recording(parse_observation(event.f, event.time, event.value) for event in events)
+    return with_judged_kills(Recording(parse_observation(event.f, event.time, event.value) for event in events))
 
 
 def program_keys(facts: Facts) -> ProgramKeys:

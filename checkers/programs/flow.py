@@ -24,14 +24,7 @@ from checkers.programs.handling import (
     unhandled_keys,
 )
 from checkers.programs.keys import keys_text, printing_times_by_key, single_keys
-from checkers.programs.observations import ConsumerStop, Flow, Groups, KillAtWork, Moment, TopicReading
-from checkers.programs.older_kills import (
-    HELD,
-    are_convincing,
-    holding_evidence,
-    idle_kills_finding,
-    uncommitted_findings,
-)
+from checkers.programs.observations import ConsumerStop, Flow, Groups, JudgedStops, Moment, TopicReading
 from checkers.programs.output import Consumer, RecordedProgram
 from checkers.programs.recording import Recording
 from checkers.programs.result import (
@@ -52,7 +45,7 @@ from checkers.programs.standstill import is_served_during, late_consumers, longe
 from checkers.programs.stops import idle_stop_findings, unrepeated_findings
 from checkers.programs.stored_keys import StoredKeys
 from checkers.programs.unhandled import UnhandledKeys
-from checkers.results.risk import FaultRisk, RiskGap
+from checkers.results.risk import NOTHING_AT_RISK, FaultRisk, RiskGap
 from checkers.results.verdict import Severity
 from checkers.text.formatting import many
 
@@ -116,13 +109,9 @@ class FlowJudgement:
         self.findings += _reused_keys_doubts(
             self._producer, reading, self._consumers, unsettled, is_one_program=len(flow.producers) == 1
         )
-        kills = recording.all(KillAtWork)
-        copies = self._stored.copies(self._keys)
-        self._holdings = holding_evidence(
-            kills, self._faults, self._producer, self._consumers, copies, self._memberships
-        )
         self._stops = [stop for stop in recording.all(ConsumerStop) if stop.program in flow.consumers]
-        self._in_hand = {fault: holding in HELD for fault, holding in self._holdings.items()}
+        self._judged_stops = [judged for judged in recording.all(JudgedStops) if judged.flow is flow]
+        self._in_hand = {fault: held for judged in self._judged_stops for fault, held in judged.in_hand.items()}
         self._in_hand |= {stop.fault: stop.moment is not Moment.IDLE for stop in self._stops}
         self._risks = self._fault_risks()
 
@@ -184,11 +173,7 @@ class FlowJudgement:
         findings += idle_stop_findings(self._recording, self._consumers)
         if "handled" in self._flow.once:
             findings += unrepeated_findings(self._stops, self._copies.stored_twice)
-        if self._holdings and not are_convincing(self._holdings):
-            findings.append(idle_kills_finding(self._holdings, is_alone=len(self._consumers) == 1))
-        else:
-            kills = self._recording.all(KillAtWork)
-            findings += uncommitted_findings(kills, self._faults, self._consumers, self._memberships)
+        findings += (doubt(text, NOTHING_AT_RISK) for judged in self._judged_stops for text in judged.doubts)
         return findings
 
     def _loss_notes(self) -> list[ProgramFinding]:

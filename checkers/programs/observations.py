@@ -290,6 +290,15 @@ class KillAtWork(Observation, frozen=True, kw_only=True):
     commit_wait_ns: int | None = None
 
 
+class JudgedStops(Observation, frozen=True, kw_only=True):
+    """What is already decided about stops of consumers for one flow: for each fault whether the consumer had a message
+    in hand, and the doubts why these stops have put nothing at risk. It is derived from events, and is none itself."""
+
+    flow: Flow
+    in_hand: dict[str, bool]
+    doubts: tuple[str, ...] = ()
+
+
 class Habits(Observation, frozen=True, kw_only=True):
     """What the connections of programs have shown, by the kind of habit, and how a consumer avoids such a habit on this
     system. Without a ``topic`` it is about all programs, and otherwise about the consumers of that topic."""

@@ -1,8 +1,11 @@
-"""Decides, for recordings up to 0.10.0, whether a consumer held a message when the lab killed it."""
+"""Converts the kills of consumers in recordings up to 0.10.0, when these are read.
+
+Those releases did not record whether a consumer held a message at its kill, so that is decided here from the evidence.
+"""
 
 from bisect import bisect_left, bisect_right
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from enum import Enum, auto
 from typing import Final
 
@@ -10,11 +13,14 @@ from msgspec.structs import replace
 
 from checkers.programs.faults import FaultTimes
 from checkers.programs.groups import group_of_victims, states_of
+from checkers.programs.judge import judged_reading
 from checkers.programs.keys import split_batch
-from checkers.programs.observations import GroupState, KillAtWork, Membership
+from checkers.programs.observations import Flow, Groups, GroupState, JudgedStops, KillAtWork, Membership
 from checkers.programs.output import RecordedProgram
+from checkers.programs.recording import Recording
 from checkers.programs.result import ProgramFinding, doubt
 from checkers.programs.risks import has_waiting, waits_of
+from checkers.programs.stored_keys import StoredKeys
 from checkers.results.risk import NOTHING_AT_RISK
 from checkers.text.formatting import many
 
@@ -31,6 +37,32 @@ HELD: Final = (Holding.REDELIVERY, Holding.BROKER_STATE)
 CONVINCING_STATES: Final = 3
 """The brokers' state must show a held message at so many more kills than it shows none. A consumer that acknowledges
 before its work also holds each message for a moment, and some kills may hit that moment."""
+
+
+def with_judged_kills(recording: Recording) -> Recording:
+    """Return the recording with `JudgedStops` for each flow whose topic was read; as it is without a `KillAtWork`."""
+    return recording.extended(_judged_kills(recording)) if recording.all(KillAtWork) else recording
+
+
+def _judged_kills(recording: Recording) -> Iterator[JudgedStops]:
+    kills = recording.all(KillAtWork)
+    for flow in recording.all(Flow):
+        if (read := judged_reading(recording, flow)) is None:
+            continue
+        lines, reading = read
+        stored = StoredKeys(reading.keys)
+        producer = recording.program(*flow.producers)
+        consumers = recording.programs(flow.consumers)
+        groups = [seen for seen in recording.all(Groups) if seen.topic == flow.topic]
+        memberships = groups[-1].memberships if groups else ()
+        copies = stored.copies(stored.single_keys(producer.acknowledged.counts_in_first(lines), consumers))
+        found = holding_evidence(kills, recording.faults, producer, consumers, copies, memberships)
+        if found and not are_convincing(found):
+            findings = [idle_kills_finding(found, is_alone=len(consumers) == 1)]
+        else:
+            findings = uncommitted_findings(kills, recording.faults, consumers, memberships)
+        in_hand = {fault: holding in HELD for fault, holding in found.items()}
+        yield JudgedStops(t_ns=reading.t_ns, flow=flow, in_hand=in_hand, doubts=tuple(one.text for one in findings))
 
 
 def holding_evidence(

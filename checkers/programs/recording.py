@@ -72,6 +72,10 @@ class Recording:
         """Return the recording as it was at this moment."""
         return Recording(seen for seen in self._observations if seen.t_ns <= t_ns)
 
+    def extended(self, observations: Iterable[Observation]) -> Recording:
+        """Return the recording with further observations at its end."""
+        return Recording([*self._observations, *observations])
+
     def program(self, *names: str) -> RecordedProgram:
         """Return the program with this name, or those with these names as if they were one."""
         if names not in self._programs:

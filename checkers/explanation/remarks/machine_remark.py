@@ -86,8 +86,8 @@ def _stall_clauses(facts: Facts) -> Iterator[str]:
     stalls = recorded_stalls(facts)
     for kind, phrase in _STALL_PHRASES.items():
         spans = [(stall.begin, stall.end) for stall in stalls if stall.kind is kind]
-        if not stalls and kind is StallKind.PAUSE:  # the inferred ones of an earlier release
-            spans = clip_spans(stalled_spans(facts), facts.span.load_begin, facts.span.load_end)
+        if not stalls and kind is StallKind.PAUSE:
+            spans = clip_spans(facts.suspected_pauses, facts.span.load_begin, facts.span.load_end)
         if len(spans) == 1:
             yield f"{phrase} for {total_seconds(spans):.1f} s at {at(spans[0][0])}"
         elif spans:

@@ -12,9 +12,11 @@ from typing import Final
 
 import numpy as np
 
-from checkers.facts.facts import Facts
-from checkers.facts.service.serving_conditions import Span
-from checkers.history.columns import Int
+from checkers.facts.observations import Observed
+from checkers.history.columns import History, Int
+from checkers.history.lab_events import MACHINE_CPU, MACHINE_STALL
+
+type Span = tuple[int, int]
 
 MIN_MACHINE_PAUSE_NS: Final = 500_000_000
 """Shorter pauses are common on a busy machine, and followers tolerate them."""
@@ -49,28 +51,28 @@ class PollSchedule:
         return previous_ended_at + self.pause + tolerance
 
 
-def inferred_pauses(facts: Facts) -> tuple[Span, ...]:
+def inferred_pauses(history: History, observed: Observed) -> tuple[Span, ...]:
     """Return the sorted spans in which the whole machine was paused: nothing was recorded for `MIN_MACHINE_PAUSE_NS`,
-    and the lab missed its own regular polls. A simulated run has none."""
-    if facts.history.meta.simulated:
+    and the lab missed its own regular polls. A simulated run has none, nor has one that has recorded its machine."""
+    if history.meta.simulated or history.lab(MACHINE_CPU) or history.lab(MACHINE_STALL):
         return ()
-    name_server_polls = _name_server_schedules(facts)
-    broker_polls = _broker_schedules(facts)
+    name_server_polls = _name_server_schedules(observed)
+    broker_polls = _broker_schedules(observed)
     poll_times = [polls.asked_at for polls in (*name_server_polls, *broker_polls)]
-    silences = _silences([facts.history.events.time, *poll_times]) if poll_times else []
+    silences = _silences([history.events.time, *poll_times]) if poll_times else []
     return tuple(span for span in silences if _lab_missed_polls(name_server_polls, broker_polls, span))
 
 
-def _name_server_schedules(facts: Facts) -> list[PollSchedule]:
+def _name_server_schedules(observed: Observed) -> list[PollSchedule]:
     """Return when the lab asked for routes, with a schedule for each pair of name server and asking host."""
     return _poll_schedules(
-        (f"{route.name_server} {route.source}", route.asked_at, route.time) for route in facts.observed.routes
+        (f"{route.name_server} {route.source}", route.asked_at, route.time) for route in observed.routes
     )
 
 
-def _broker_schedules(facts: Facts) -> list[PollSchedule]:
+def _broker_schedules(observed: Observed) -> list[PollSchedule]:
     """Return when the lab asked for statuses, with a schedule for each broker."""
-    return _poll_schedules((status.node, status.asked_at, status.time) for status in facts.observed.all_statuses)
+    return _poll_schedules((status.node, status.asked_at, status.time) for status in observed.all_statuses)
 
 
 def _silences(activity_times: list[Int]) -> list[Span]:

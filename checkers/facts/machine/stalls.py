@@ -10,12 +10,10 @@ from weakref import WeakKeyDictionary
 import msgspec
 
 from checkers.facts.facts import Facts
-from checkers.facts.machine.older_pauses import inferred_pauses
 from checkers.facts.observations import Status
 from checkers.facts.service.serving_conditions import Span, merge_spans
 from checkers.facts.spans import clip_spans
 from checkers.history.lab_events import (
-    MACHINE_CPU,
     MACHINE_STALL,
     MIN_STALL_NS,
     MachineStall,
@@ -81,11 +79,10 @@ def _ends_of_elections(facts: Facts, stall: MachineStall, answers: Sequence[Stat
 def stalled_spans(facts: Facts) -> list[Span]:
     """Return the sorted spans in which the machine stalled, with the elections that this caused.
 
-    Earlier releases did not record the machine, so their pauses are inferred. That is enough to doubt a violation.
+    Suspected pauses count too, since they are enough to doubt a violation.
     """
-    if not facts.history.lab(MACHINE_CPU) and not facts.history.lab(MACHINE_STALL):
-        return list(inferred_pauses(facts))
-    return merge_spans((stall.begin, stall.settled_at) for stall in recorded_stalls(facts))
+    recorded = merge_spans((stall.begin, stall.settled_at) for stall in recorded_stalls(facts))
+    return recorded or list(facts.suspected_pauses)
 
 
 def excused_spans(facts: Facts) -> list[Span]:

@@ -7,7 +7,6 @@ from checkers.checks.service.progress_with_quorum import check_progress
 from checkers.checks.service.recovery_time import check_recovery_time
 from checkers.explanation.explain_verdict import explain
 from checkers.facts.facts import gather
-from checkers.facts.machine.older_pauses import inferred_pauses
 from checkers.facts.spans import subtract_spans, total_seconds
 from checkers.results.verdict import Validity
 from tests.unit.checkers.raft import SERVERS, A, RaftStory
@@ -52,7 +51,7 @@ def stopped(**more):
 def test_a_stall_of_a_machine_that_stood_still_is_undecided():
     """And so is what its group needs to elect anew."""
     facts = stopped().until(11, "fail").until(16).facts()
-    (span,) = inferred_pauses(facts)
+    (span,) = facts.suspected_pauses
     assert round((span[1] - span[0]) / SECOND, 1) == 3.0
     record = check_progress(facts)
     assert record.valid is Validity.UNKNOWN, record.reasons
@@ -71,7 +70,7 @@ def test_a_cluster_that_hangs_as_a_whole_stalls():
     watched.send(3)
     watched.story.route(SERVERS[0], A, t_asked=asked)
     facts = watched.until(16).facts()
-    assert inferred_pauses(facts) == ()
+    assert facts.suspected_pauses == ()
     assert check_progress(facts).valid is Validity.INVALID
 
 
@@ -85,12 +84,12 @@ def test_a_slow_status_of_several_partitions_is_one_poll():
         for partition in ("second", "third"):
             story.status(A, group=partition, t_asked=asked)
         story.now += SECOND // 2
-    assert inferred_pauses(gather(story.history())) == ()
+    assert gather(story.history()).suspected_pauses == ()
 
 
 def test_silence_where_no_lab_asks_proves_nothing():
     facts = stopped(lab=False).until(16).facts()
-    assert inferred_pauses(facts) == ()
+    assert facts.suspected_pauses == ()
     assert check_progress(facts).valid is Validity.INVALID
 
 
@@ -125,7 +124,7 @@ def test_only_a_standstill_within_the_outage_explains_it(stops_at, valid):
             watched.story.fault("k", "kill", targets=[A])
     watched.story.fault("k", "kill", "heal", targets=[A])
     facts = watched.until(32).facts()
-    assert round(total_seconds(inferred_pauses(facts))) == 6
+    assert round(total_seconds(facts.suspected_pauses)) == 6
     record = check_recovery_time(facts)
     assert record.valid is valid, record.reasons
 

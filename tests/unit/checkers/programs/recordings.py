@@ -4,6 +4,7 @@ from collections import Counter
 
 from checkers.programs.faults import FaultTimes
 from checkers.programs.observations import GroupState, KeyMessages, Keys, PendingSpan, Start, TopicReading
+from checkers.programs.older_kills import with_judged_kills
 from checkers.programs.recording import Recording
 
 
@@ -47,7 +48,7 @@ def group(count, *spans, name="g", **fields):
 
 
 def recording(*observations):
-    return Recording(sorted(observations, key=lambda seen: seen.t_ns))
+    return with_judged_kills(Recording(sorted(observations, key=lambda seen: seen.t_ns)))
 
 
 def consumer(keys, first=1.5, name="consumer"):
