@@ -287,7 +287,7 @@ def show(run: str | None, check: str | None, model: str | None, check_files: tup
     With a message's ID from `lab export`, tell what happened to it. Ends with 0 whatever the verdict is.
     """
     from lab.cli.run_and_judge import parse_show_arguments, show_run
-    from lab.cli.screens.older_run import print_newer_work
+    from lab.cli.screens.newer_work import print_newer_work
     from lab.recording.rundir import RunDir
 
     click.get_current_context().with_resource(tuned_for_computing())

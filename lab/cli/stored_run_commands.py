@@ -96,7 +96,7 @@ def open_(name: str | None) -> None:
 
     By default it is the latest run, or the assessment or comparison that this run belongs to.
     """
-    from lab.cli.screens.older_run import print_newer_work
+    from lab.cli.screens.newer_work import print_newer_work
     from lab.stages.results.assessments import assessment_page
     from lab.stages.results.browser import show_assessment, show_page, show_report
     from lab.stages.results.run_folders import require_run
