@@ -1,10 +1,9 @@
 """Talks to one NATS server: through its client port, the JetStream API and its monitoring pages."""
 
 import contextlib
+import http.client
 import inspect
 import json
-import urllib.error
-import urllib.request
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
@@ -15,11 +14,15 @@ from nats.aio.client import Client as Connection
 from lab.systems.system_files.api import (
     Node,
 )
+from lab.systems.system_files.kept_connections import kept
 
 CLIENT_PORT: Final = 4222
 MONITORING_PORT: Final = 8222
 _ONCE: Final = {"allow_reconnect": False, "max_reconnect_attempts": 1, "reconnect_time_wait": 0, "connect_timeout": 1}
-_WITHOUT_PROXY: Final = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+
+
+class PageRefusedError(OSError):
+    """A server has answered the request for a monitoring page with an error."""
 
 
 async def connect(node: Node, **arguments: Any) -> Connection:
@@ -88,14 +91,23 @@ async def request(node: Node, subject: str, body: Mapping[str, Any] | None, time
 
 
 def monitoring(node: Node, path: str) -> Any:
-    """Return the JSON of one of the node's monitoring pages."""
-    port = node.access.get("http_port", MONITORING_PORT)
-    try:
-        with _WITHOUT_PROXY.open(f"http://{node.address}:{port}/{path}", timeout=2) as answer:
-            return json.load(answer)
-    except urllib.error.HTTPError as refusal:
-        refusal.close()  # it holds the connection
-        raise
+    """Return the JSON of one of the node's monitoring pages. Raises OSError, such as PageRefusedError."""
+    address = node.address, node.access.get("http_port", MONITORING_PORT)
+    with kept(address, lambda: contextlib.closing(http.client.HTTPConnection(*address, timeout=2))) as connection:
+        if connection.sock is not None:
+            with contextlib.suppress(ConnectionError):  # the server has closed it, or was restarted
+                return _page(connection, path)
+            connection.close()
+        return _page(connection, path)
+
+
+def _page(connection: http.client.HTTPConnection, path: str) -> Any:
+    connection.request("GET", f"/{path}")
+    with connection.getresponse() as answer:
+        body = answer.read()
+    if answer.status != http.HTTPStatus.OK:
+        raise PageRefusedError(f"HTTP Error {answer.status}: {answer.reason}")
+    return json.loads(body)
 
 
 def stream_in(report: Any, topic: str) -> Any:

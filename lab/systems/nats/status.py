@@ -1,10 +1,9 @@
 """Asks one NATS server about its replica of a stream."""
 
 import contextlib
-import urllib.error
 from typing import Any
 
-from lab.systems.nats.connections import monitoring, stream_in
+from lab.systems.nats.connections import PageRefusedError, monitoring, stream_in
 from lab.systems.system_files.api import (
     Node,
     NoSuchTopic,
@@ -28,7 +27,7 @@ def status_of(node: Node, topic: str) -> Status:
         return Status(node.name, end=last, members=[node.name], position=last + 1, consumer_groups=consumers)
     term = 0
     if group := stream.get("stream_raft_group"):
-        with contextlib.suppress(urllib.error.HTTPError):  # version 2.9 has no such page
+        with contextlib.suppress(PageRefusedError):  # version 2.9 has no such page
             account = stream.get("account", "$G")
             term = monitoring(node, f"raftz?acc={account}&group={group}")[account][group]["term"]
     names = {node.name, *(replica["name"] for replica in stream["cluster"].get("replicas") or ())}

@@ -75,7 +75,7 @@ STATUS_S: Final = 3.0
 ADMIN_S: Final = 20.0
 REPLICA_S: Final = 120.0
 """The least time for replica(). It shows no progress, so after a longer run it gets as long as that has taken."""
-POLL_S: Final = 0.2  # each call makes a new connection
+POLL_S: Final = 0.2
 STANDSTILL_S: Final = 5.0
 """A replica that has got no further message for so long is dumped as it is, once the time for a recovery is over."""
 NO_LEADER_S: Final = 5.0
@@ -295,7 +295,8 @@ class SystemOfFile:
         }
 
     async def close(self) -> None:
-        """Stop writing the log of client libraries. The threads of calls that hang end when the nodes do."""
+        """End the polls' threads and the log of client libraries. Calls that hang end when the nodes do."""
+        self._calls.close()
         self._library_log.close()
 
     # --- abilities

@@ -462,7 +462,7 @@ class MessageSystem(Protocol):
     """The class ``System`` of a system file. Its constructor takes no arguments.
 
     Except for `promise` and `program`, methods may block or be coroutines, and may use any library or run commands.
-    Each call about a node runs in a new thread inside that node's network.
+    Each call about a node runs inside that node's network, in a thread that no other call uses meanwhile.
     """
 
     @property

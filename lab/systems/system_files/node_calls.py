@@ -1,7 +1,9 @@
 """Calls the methods of a system file that ask or change one node."""
 
+import inspect
 from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -10,6 +12,7 @@ from lab.plan.plan import Plan
 from lab.recording.rundir import RunDir
 from lab.systems.system_files.api import Node, NoSuchTopic
 from lab.systems.system_files.failure_texts import FileSource
+from lab.systems.system_files.kept_connections import close_connections, keep_connections
 from lab.systems.system_files.load_clients.call_thread import CallThread
 from lab.systems.system_files.load_clients.connection import as_list
 from lab.systems.system_files.programs import node_of
@@ -17,10 +20,15 @@ from lab.systems.system_files.system_file import CallFailedError, SystemFile
 
 CALLS_MAX: Final = 16
 """How many calls about one node may be under way. Calls without a timeout of their own hang while it is paused."""
+POLLS: Final = ("status", "leads")
 
 
 class NodeCalls:
-    """Runs each call in a new thread in the node's own host, where no partition lies between them."""
+    """Runs each call in a thread in the node's own host, where no partition lies between them.
+
+    The thread of a poll that has succeeded serves the next poll, with its `kept_connections`. Every other call gets a
+    new thread, and so does a coroutine, whose library may leave tasks that only the thread's end cancels.
+    """
 
     def __init__(self, file: SystemFile, plan: Plan, folder: RunDir, hosts: Hosts) -> None:
         self._file = file
@@ -30,6 +38,8 @@ class NodeCalls:
         self._nodes: dict[str, Node] = {}
         self._changed_plans: dict[str, Plan] = {}
         self._threads: dict[str, list[CallThread]] = {}
+        self._idle_pollers: dict[str, CallThread] = {}
+        self._is_closed = False
 
     def node(self, name: str) -> Node:
         """Return a node as the file gets it."""
@@ -68,23 +78,45 @@ class NodeCalls:
         elif self._file.has("create"):
             await self.call(name, store, "create", timeout_s, topic, partitions=partitions)
 
+    def close(self) -> None:
+        """End the threads that wait for a poll, since they keep their hosts' networks alive."""
+        self._is_closed = True
+        while self._idle_pollers:
+            _end(self._idle_pollers.popitem()[1])
+
     async def _call(
         self, file: FileSource, owner: object, method_name: str, node: Node, timeout_s: float, *arguments: object
     ) -> Any:
         name = node.name
         method: Callable[..., Any] = getattr(owner, method_name)
-        threads = self._threads[name] = [thread for thread in self._threads.get(name, ()) if thread.alive]
-        if len(threads) >= CALLS_MAX:
-            text = f"{file.place(method)}: {CALLS_MAX} calls about {name} have not returned; give them a timeout"
-            raise CallFailedError(text, is_mistake=False)
-        threads.append(thread := CallThread(lambda: self._hosts.enter(name)))
+        is_poll = method_name in POLLS and not inspect.iscoroutinefunction(method)
+        if not is_poll or (thread := self._idle_pollers.pop(name, None)) is None:
+            threads = self._threads[name] = [thread for thread in self._threads.get(name, ()) if thread.alive]
+            if len(threads) >= CALLS_MAX:
+                text = f"{file.place(method)}: {CALLS_MAX} calls about {name} have not returned; give them a timeout"
+                raise CallFailedError(text, is_mistake=False)
+            threads.append(thread := CallThread(partial(self._enter, name, keeps_connections=is_poll)))
         try:
             if method_name == "replica":
                 return await thread.call(lambda: as_list(method(node, *arguments)), timeout_s)
-            return await thread.call(lambda: method(node, *arguments), timeout_s)
+            result = await thread.call(lambda: method(node, *arguments), timeout_s)
+            if is_poll and not self._is_closed:
+                self._idle_pollers.setdefault(name, thread)
+            return result
         except Exception as error:
             if isinstance(error, NoSuchTopic) and method_name == "status":
                 raise
             raise file.failure(error, method) from None
         finally:
-            thread.close()
+            if self._idle_pollers.get(name) is not thread:
+                _end(thread)
+
+    def _enter(self, host: str, *, keeps_connections: bool) -> None:
+        self._hosts.enter(host)
+        if keeps_connections:
+            keep_connections()
+
+
+def _end(thread: CallThread) -> None:
+    thread.submit(close_connections)
+    thread.close()

@@ -9,6 +9,7 @@ from redis.backoff import NoBackoff
 from redis.retry import Retry
 
 from lab.systems.system_files.api import Node, Status
+from lab.systems.system_files.kept_connections import kept
 from lab.systems.valkey.before_redis_7 import entries_added
 from lab.systems.valkey.node_values import LOOPBACK, PROTECTED, login_of, number_at
 from lab.systems.valkey.settings import may_evict
@@ -49,7 +50,7 @@ def sentinels_of(node: Node) -> list[str]:
 def master_at(address: str, timeout_s: float = 2) -> Any:
     """Return what the Sentinel at an address knows of the master."""
     timeouts = {"socket_timeout": timeout_s, "socket_connect_timeout": min(timeout_s, 1)}
-    with connect(address, SENTINEL_PORT, **timeouts) as sentinel:
+    with kept((address, timeout_s), lambda: connect(address, SENTINEL_PORT, **timeouts)) as sentinel:
         return sentinel.sentinel_master("lab")
 
 

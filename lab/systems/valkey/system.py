@@ -29,6 +29,7 @@ from lab.systems.system_files.api import (
     Words,
 )
 from lab.systems.system_files.consumer_promises import inheritable
+from lab.systems.system_files.kept_connections import kept
 from lab.systems.valkey import programs
 from lab.systems.valkey.before_redis_7 import REDIS_7
 from lab.systems.valkey.clients import Client, Consumer, ListClient, messages
@@ -202,7 +203,7 @@ class System:
 
     def server_state(self, node: Node, topic: str) -> tuple[Any, Status]:
         """Return a server's answer to INFO REPLICATION, and how much of the topic it holds."""
-        with server_of(node) as server:
+        with kept(node.name, lambda: server_of(node)) as server:
             return server.info("replication"), topic_status(server, topic, is_list=_has_list(node))
 
     def replica(self, node: Node, topic: str) -> list[tuple[int, bytes]]:

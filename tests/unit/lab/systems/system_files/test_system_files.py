@@ -1,6 +1,7 @@
 """System files without a cluster: what every implementation must keep, and how mistakes in a file are told."""
 
 import asyncio
+import contextlib
 import dataclasses
 import shutil
 import threading
@@ -373,6 +374,49 @@ def test_only_the_nodes_own_answer_says_that_the_topic_is_missing(tmp_path):
     assert (view.leads, view.lacks_topic) == (True, False)
     assert status("raise NoSuchTopic from None; ")["broker-a"].lacks_topic
     assert status("raise TimeoutError from None; ") is None
+
+
+KEEPING_STATUS = """\
+from lab.systems.system_files.kept_connections import kept
+        with kept("node", lambda: self.connect(node.name)):
+            if self.is_down:
+                raise ConnectionError
+        return Status("""
+
+
+def test_polls_keep_their_connection_until_one_fails_or_the_cluster_ends(tmp_path):
+    described = system(tmp_path, "return Status(", KEEPING_STATUS)
+    events = []
+
+    @contextlib.contextmanager
+    def connect(node):
+        events.append(f"open {node[-1]}")
+        yield
+        events.append(f"close {node[-1]}")
+
+    async def ask(node, *, is_down=False):
+        described.file.system.connect, described.file.system.is_down = connect, is_down
+        assert (await described.observe(node, "lab") is None) == is_down
+
+    def await_threads(threads):
+        for thread in threads:
+            thread.join(60)
+
+    async def story():
+        before = set(threading.enumerate())
+        await ask("broker-a-0")
+        await ask("broker-a-0")
+        await ask("broker-a-0", is_down=True)
+        await_threads(set(threading.enumerate()) - before)
+        assert events == ["open 0", "close 0"]
+        for node in ("broker-a-0", "broker-a-1") * 2:
+            await ask(node)
+        assert events[2:] == ["open 0", "open 1"]
+        await described.close()
+        await_threads(set(threading.enumerate()) - before)
+        assert sorted(events[4:]) == ["close 0", "close 1"]
+
+    asyncio.run(story())
 
 
 def test_calls_that_hang_take_a_bounded_number_of_threads(tmp_path, monkeypatch):
