@@ -11,8 +11,10 @@ from pathlib import Path
 from typing import Any, Final, Protocol, Self, runtime_checkable
 
 from checkers.safe_files import read_regular, replace_file
+from lab.batch.fork_server import ForkServer
 from lab.batch.process import RunProcess, end_runs
 from lab.errors import SetupError
+from lab.hosts.privileges.userns import may_make_hosts
 from lab.plan.plan import Plan
 from lab.recording.phases import Phase
 from lab.recording.rundir import RunDir
@@ -77,6 +79,7 @@ class LocalExecutor:
         self._running: dict[RunProcess, str] = {}  # with their names
         self._lock = threading.Lock()
         self._is_closed = False
+        self._server: ForkServer | None = None
 
     def submit(self, plan: Plan, name: str) -> Future[Outcome]:
         """Start a run."""
@@ -107,7 +110,7 @@ class LocalExecutor:
             if self._is_closed:
                 raise SetupError("the batch ended before this run started")
             try:
-                process = RunProcess(plan, self._out, replayed=self._replayed)
+                process = RunProcess(plan, self._out, replayed=self._replayed, server=self._server_for(plan))
             except OSError as error:  # such as a lack of memory; the results of the other runs still count
                 return self._examine(Outcome(why=(f"the process of the run did not start: {error}",)))
             self._running[process] = name
@@ -118,6 +121,12 @@ class LocalExecutor:
                 with self._lock:
                     del self._running[process]
 
+    def _server_for(self, plan: Plan) -> ForkServer | None:
+        """Return the server that forks the runs. There is none if each would start again, in a user namespace."""
+        if (self._server is None or self._server.has_ended) and may_make_hosts():
+            self._server = ForkServer(plan.cluster.system)
+        return self._server
+
     def __enter__(self) -> Self:
         return self
 
@@ -126,6 +135,8 @@ class LocalExecutor:
             self._is_closed = True
         self.end_running()
         self._threads.shutdown(cancel_futures=True)
+        if self._server is not None:
+            self._server.close()
 
 
 def run_on_worker(plan: Plan, out: str, examine: Examine = unchanged) -> tuple[Outcome, bytes]:

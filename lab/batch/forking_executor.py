@@ -1,6 +1,5 @@
 """Carries out simulated runs, each in a process that is forked from one that has imported everything."""
 
-import gc
 import multiprocessing
 import os
 import signal
@@ -8,38 +7,25 @@ import sys
 import traceback
 from collections.abc import Callable
 from concurrent.futures import Future
-from importlib import import_module
 from multiprocessing.connection import Connection, wait
 from multiprocessing.process import BaseProcess
 from typing import Final, Self
 
+from lab.batch.fork_server import prepare_forks
 from lab.batch.process import ERROR_CHARS, refused_outcome
 from lab.errors import ExitCode, LabBugError, LabError
 from lab.hosts.kernel.parent_thread import die_with_parent
 from lab.interrupts import INTERRUPTS, interrupts_deferred
 from lab.plan.plan import Plan
 from lab.stages.results.outcome import Outcome
-from lab.version import commit
 from nodes import compiled
 
-PRELOADED: Final = (
-    "lab.stages.results.index_page",
-    "lab.stages.results.judged_run",
-    "lab.run",
-    "lab.stages.results.stored_verdict",
-    "lab.stages.loading.service_watch",
+MODULES_OF_SIMULATIONS: Final = (
     "lab.simulation.infrastructure",
     "lab.systems.rocketmq.clients.consumer_group_member",
     "lab.systems.rocketmq.cluster",
     "lab.systems.rocketmq.built_in.own_nodes",
-    "checkers.linearizability.compiled",
-    "checkers.linearizability.logs",
-    "checkers.linearizability.queue_checker",
-    "checkers.linearizability.search",
-    "importlib.metadata",
-    "numpy.ma",
 )
-"""Modules that a run imports late."""
 LARGE_BLOCK: Final = 30 << 20
 """Once a block of this size was freed, glibc keeps twice as much free memory instead of returning it to the kernel. The
 copies of disks in trial crashes then cause no page faults."""
@@ -55,7 +41,9 @@ class ForkingExecutor:
         self.slots = jobs
         self._simulate = simulate
         self._running: dict[Connection, tuple[Future[Outcome], BaseProcess]] = {}
-        _prepare_forks()
+        prepare_forks(MODULES_OF_SIMULATIONS)
+        compiled.are_in_use()  # reads all sources of the nodes, and remembers the answer
+        bytes(LARGE_BLOCK)
 
     def submit(self, plan: Plan, name: str) -> Future[Outcome]:
         """Start a run."""
@@ -120,13 +108,3 @@ class ForkingExecutor:
 
     def __exit__(self, *_: object) -> None:
         self.end_running()
-
-
-def _prepare_forks() -> None:
-    """Do once in this process what every forked run would do for itself."""
-    for module in PRELOADED:
-        import_module(module)
-    commit()  # asks git, and remembers the answer
-    compiled.are_in_use()  # reads all sources of the nodes, and remembers the answer
-    bytes(LARGE_BLOCK)
-    gc.freeze()  # collections in a child would otherwise copy all pages of its parent

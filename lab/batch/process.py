@@ -18,6 +18,7 @@ from typing import Any, Final
 import psutil
 
 from checkers.results.verdict import Verdict
+from lab.batch.fork_server import ForkedProcess, ForkServer
 from lab.errors import ExitCode, LabBugError, LabError, SendsRefusedError, SetupError
 from lab.hosts.kernel.netns import is_machine_root
 from lab.interpreter import python_command
@@ -89,8 +90,18 @@ def refused_outcome(error: LabError) -> Outcome:
 class RunProcess:
     """A run in a child process. It starts at once, and the end of a ``with`` ends it if it still goes on."""
 
-    def __init__(self, plan: AnyPlan, out: str | Path, *, replayed: RunDir | None = None, **options: Any) -> None:
-        """`options` are fields of `RunOptions`. They go through a private file, since settings may be passwords."""
+    def __init__(
+        self,
+        plan: AnyPlan,
+        out: str | Path,
+        *,
+        replayed: RunDir | None = None,
+        server: ForkServer | None = None,
+        **options: Any,
+    ) -> None:
+        """With a `server`, the process is its child, and starts sooner. `options` are fields of `RunOptions`. They go
+        through a private file, since settings may be passwords."""
+        self._server = server
         self._folder = tempfile.TemporaryDirectory(prefix="brokerlab-")
         folder = Path(self._folder.name)
         self._result = folder / "result"
@@ -105,17 +116,20 @@ class RunProcess:
 
     def _start(
         self, plan: AnyPlan, out: str | Path, replayed: RunDir | None, options: Mapping[str, Any]
-    ) -> subprocess.Popen[bytes]:
+    ) -> subprocess.Popen[bytes] | ForkedProcess:
         folder = Path(self._folder.name)
         self._ended_phases.mkdir()
         options_file = folder / "options"
         options_file.write_bytes(pickle.dumps(options))
-        arguments = [_plan_file(plan, folder), str(out), str(self._result), str(os.getpid())]
+        parent = os.getpid() if self._server is None else self._server.pid
+        arguments = [_plan_file(plan, folder), str(out), str(self._result), str(parent), f"--options={options_file}"]
         if replayed is not None:
             arguments.append(f"--replay={replayed.path}")
+        if self._server is not None:
+            return self._server.start(PROGRAM, arguments, self._errors)
         with self._errors.open("wb") as errors:
             return subprocess.Popen(
-                python_command(PROGRAM, *arguments, f"--options={options_file}"),
+                python_command(PROGRAM, *arguments),
                 stdin=subprocess.DEVNULL,
                 stderr=errors,
                 start_new_session=True,  # Ctrl-C reaches only the caller, which then ends the run in order

@@ -16,7 +16,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass
 from functools import cached_property, partial
 from pathlib import Path
-from typing import Any, Final, Protocol, Self
+from typing import TYPE_CHECKING, Any, Final, Protocol, Self
 from urllib.parse import quote
 
 import msgspec
@@ -44,9 +44,11 @@ from lab.errors import PlanError
 from lab.interrupts import Terminated
 from lab.plan.plan import Plan
 from lab.recording.phases import Phase
-from lab.run import RunResult
 from lab.show import Live, Show
 from lab.stages.results.outcome import Outcome
+
+if TYPE_CHECKING:
+    from lab.run import RunResult
 
 FILE: Final = "suite.jsonl"
 LIVE_PROGRESS_S: Final = 1.0

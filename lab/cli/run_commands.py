@@ -194,11 +194,13 @@ def run(plan: Path | None, out: Path, verbose: bool, as_json: bool, dry_run: boo
 
     comparison = _pop_comparison(plan, options)
     if comparison and comparison.cuts:
-        from lab.cli.batches.partitions_run import run_partitions
+        with tuned_for_computing():
+            from lab.cli.batches.partitions_run import run_partitions
 
         end(*run_partitions(plan, RunOptions(**options), comparison, out, as_json=as_json, dry_run=dry_run))
     if comparison:
-        from lab.cli.batches.comparison_run import run_comparison
+        with tuned_for_computing():
+            from lab.cli.batches.comparison_run import run_comparison
 
         end(*run_comparison(plan, RunOptions(**options), comparison, out, as_json=as_json, dry_run=dry_run))
     if dry_run:

@@ -24,6 +24,7 @@ from lab.show import Silent
 @pytest.fixture(autouse=True)
 def played(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(process, "PROGRAM", "tests.unit.lab.played_run")
+    monkeypatch.setattr(executors, "may_make_hosts", lambda: False)  # so there is no fork server
 
 
 @pytest.mark.slow
