@@ -121,6 +121,9 @@ class InlineCalls:
     def __init__(self, errors, enter=None):
         self._errors = errors
 
+    def submit(self, call):
+        call()
+
     async def call(self, call, timeout_s):
         try:
             result = call()
