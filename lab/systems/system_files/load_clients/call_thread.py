@@ -3,8 +3,10 @@
 import asyncio
 import contextlib
 import inspect
+import queue
 import threading
-from collections.abc import Callable
+import weakref
+from collections.abc import Awaitable, Callable
 from concurrent.futures import Future
 from typing import Any
 
@@ -72,17 +74,18 @@ class CallsInLoop:
 class CallThread:
     """A daemon thread that carries out calls one after the other; a call may block, or return an awaitable.
 
-    The thread has an event loop, which runs between calls, too, because asynchronous libraries keep tasks in the
-    background. Blocking calls run outside of that loop, so they may start one of their own. ``enter`` moves the thread
-    into the network of a host; threads that a library starts from it inherit that network.
+    From the first awaitable on, the thread has an event loop, which runs between calls, too, because asynchronous
+    libraries keep tasks in the background. Blocking calls run outside of that loop, so they may start one of their own.
+    ``enter`` moves the thread into the network of a host; threads that a library starts from it inherit that network.
     """
 
     def __init__(self, enter: Callable[[], None] = lambda: None) -> None:
         self._enter = enter
-        self._loop = asyncio.new_event_loop()
-        self._loop.set_exception_handler(lambda loop, context: None)  # a library's failed background task
-        self._jobs: asyncio.Queue[Job | None] = asyncio.Queue()
-        self._awaited: asyncio.Future[Any] | None = None
+        self._loop: asyncio.AbstractEventLoop | None = None
+        self._jobs: queue.SimpleQueue[Job | None] = queue.SimpleQueue()
+        self._has_new_job = asyncio.Event()
+        self._awaited: tuple[Future[Any], asyncio.Future[Any]] | None = None  # the newest, after its call's future
+        self._given_up: weakref.WeakSet[Future[Any]] = weakref.WeakSet()
         self._thread = threading.Thread(target=self._serve, name="brokerlab-system-call", daemon=True)
         self._thread.start()
 
@@ -95,49 +98,75 @@ class CallThread:
         """Queue a call, and return the future of its result."""
         future: Future[Any] = Future()
         future.set_running_or_notify_cancel()  # a caller that gives up must not cancel the future under the thread
-        self._loop.call_soon_threadsafe(self._jobs.put_nowait, (call, future))
+        self._queue((call, future))
         return future
 
     async def call(self, call: Callable[[], Any], timeout_s: float) -> Any:
         """Return the result of a call. Raises what the call raises, or NoReturnError; a coroutine is cancelled then,
         while a blocking call goes on. A pause of this whole process uses up one second of the time at most, since the
         call is paused, too."""
-        result = asyncio.wrap_future(self.submit(call))
+        result = asyncio.wrap_future(future := self.submit(call))
         try:
             return await _result_within(result, timeout_s)
         finally:
             if result.cancelled():
-                self._loop.call_soon_threadsafe(self._cancel_awaited)
+                self._given_up.add(future)
+                self._call_in_loop(self._cancel_given_up)
 
     def close(self) -> None:
         """End the thread after the queued calls, without waiting for it."""
-        self._loop.call_soon_threadsafe(self._jobs.put_nowait, None)
+        self._queue(None)
 
-    def _cancel_awaited(self) -> None:
-        if self._awaited is not None:
-            self._awaited.cancel()
+    def _queue(self, job: Job | None) -> None:
+        self._jobs.put(job)
+        self._call_in_loop(self._has_new_job.set)
+
+    def _call_in_loop(self, callback: Callable[[], None]) -> None:
+        if self._loop is not None:
+            with contextlib.suppress(RuntimeError):  # the thread has ended, and has closed its loop
+                self._loop.call_soon_threadsafe(callback)
+
+    def _cancel_given_up(self) -> None:
+        if self._awaited is not None and self._awaited[0] in self._given_up:
+            self._awaited[1].cancel()
 
     def _serve(self) -> None:
-        loop = self._loop
         entered = False
-        while (job := loop.run_until_complete(self._jobs.get())) is not None:
+        while (job := self._next_job()) is not None:
             call, future = job
             try:
                 if not entered:
                     self._enter()
                     entered = True
                 result = call()
-                if inspect.isawaitable(result):
-                    self._awaited = asyncio.ensure_future(result, loop=loop)
-                    result = loop.run_until_complete(self._awaited)
-                future.set_result(result)
+                future.set_result(self._awaited_result(future, result) if inspect.isawaitable(result) else result)
             except Exception as error:
                 future.set_exception(error)
             except BaseException as error:  # these would end the caller, too
                 future.set_exception(RuntimeError(repr(error)).with_traceback(error.__traceback__))
-        tasks = asyncio.all_tasks(loop)
-        for task in tasks:
-            task.cancel()
-        with contextlib.suppress(ValueError):  # there are no tasks
-            loop.run_until_complete(asyncio.wait(tasks, timeout=1))
-        loop.close()
+        if self._loop is not None:
+            _close(self._loop)
+
+    def _next_job(self) -> Job | None:
+        while self._loop is not None and self._jobs.empty():
+            self._loop.run_until_complete(self._has_new_job.wait())
+            self._has_new_job.clear()
+        return self._jobs.get()
+
+    def _awaited_result(self, future: Future[Any], awaitable: Awaitable[Any]) -> Any:
+        if self._loop is None:
+            self._loop = asyncio.new_event_loop()
+            self._loop.set_exception_handler(lambda loop, context: None)  # a library's failed background task
+        task = asyncio.ensure_future(awaitable, loop=self._loop)
+        self._awaited = future, task
+        self._loop.call_soon(self._cancel_given_up)  # its time may have been over before there was a loop
+        return self._loop.run_until_complete(task)
+
+
+def _close(loop: asyncio.AbstractEventLoop) -> None:
+    tasks = asyncio.all_tasks(loop)
+    for task in tasks:
+        task.cancel()
+    with contextlib.suppress(ValueError):  # there are no tasks
+        loop.run_until_complete(asyncio.wait(tasks, timeout=1))
+    loop.close()
