@@ -20,6 +20,7 @@ from multiprocessing.reduction import recv_handle, send_handle
 from pathlib import Path
 from typing import Final
 
+from checkers.report.assets import templates
 from lab.interpreter import python_command
 from lab.plan.system_names import SHIPPED_SYSTEMS
 from lab.stages.results.cpu_tuning import tuned_for_computing
@@ -52,6 +53,8 @@ def prepare_forks(further_modules: Iterable[str]) -> None:
     with tuned_for_computing():
         for module in (*MODULES_OF_RUNS, *further_modules):
             import_module(module)
+    for name in templates().list_templates(["j2"]):
+        templates().get_template(name)  # compiles it, and remembers the result
     commit()  # asks git, and remembers the answer
     gc.freeze()  # collections in a child would otherwise copy all pages of its parent
 
