@@ -1,5 +1,6 @@
 """Finds the `Product` of whatever a plan names, and imports only that one. `lab.plan.system_names` lists them."""
 
+from functools import cache
 from importlib import import_module
 from typing import TYPE_CHECKING
 
@@ -19,6 +20,7 @@ def product_of(plan: Plan) -> Product:
     return product_named(plan.cluster.system)
 
 
+@cache
 def product_named(system: str) -> Product:
     """Return the product for a value of ``cluster.system``: a name, or the path of a system file or a compose file.
 

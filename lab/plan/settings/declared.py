@@ -159,6 +159,7 @@ class Declarations:
         self._by_key: dict[str, Setting] = {}
         self._overriding: dict[str, Setting] = {}
         self._undeclared = lru_cache(maxsize=4096)(self._new_undeclared)  # an audit asks for each key many times
+        self.most_specific = lru_cache(maxsize=4096)(self._most_specific)
         for setting in settings:
             self._add(setting)
 
@@ -208,7 +209,7 @@ class Declarations:
         prefix, dot, _ = setting.name.partition(".")
         return setting.scope or _SCOPE_OF_PREFIX.get(prefix + dot, Scope.SERVER)
 
-    def most_specific(self, key: str) -> Setting:
+    def _most_specific(self, key: str) -> Setting:
         """Return the last of the settings that override this one, directly or not; the setting itself if none does."""
         setting = self._supplied_by(key) or self[key]
         while setting.name in self._overriding:

@@ -1,8 +1,8 @@
 """Decides which value each setting has. Servers, clients, claims and results all get their values from here."""
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from checkers.text.passwords import secrets_in
 from lab.plan.settings.assignments import Assignment, Layer, Origin, Slot, property_text
@@ -36,6 +36,7 @@ class Resolved:
 
     Of several assignments to one setting, that of the highest `Layer` counts. Within a layer, one for a single role
     comes before one for all, and then the order of `Setting.keys` decides; of two options the later one counts.
+    It never changes, and so computes each value once.
     """
 
     def __init__(
@@ -45,6 +46,8 @@ class Resolved:
         self.context = context or Context()
         self.version = self.context.version or declared.version
         self.assignments = tuple(one for one in assignments if not self._repeats_declaration(one))
+        self._values: dict[tuple[str, str], Assignment | None] = {}
+        self._derived: dict[Callable[[Resolved], Any], Any] = {}
         self._by_name: dict[str, list[Assignment]] = {}
         for assignment in self.assignments:
             self._by_name.setdefault(declared.name_of(assignment.key), []).append(assignment)
@@ -76,6 +79,18 @@ class Resolved:
 
     def value(self, key: str, role: str = "") -> Assignment | None:
         """Return the value that this very setting has or inherits on the nodes of a role, by default of the first."""
+        if (key, role) not in self._values:
+            self._values[key, role] = self._resolve(key, role)
+        return self._values[key, role]
+
+    def derived[T](self, function: Callable[[Resolved], T]) -> T:
+        """Return what a pure function makes of these settings. It is called once, so do not change its result."""
+        if function not in self._derived:
+            self._derived[function] = function(self)
+        result: T = self._derived[function]
+        return result
+
+    def _resolve(self, key: str, role: str) -> Assignment | None:
         setting = self.declared[key]
         own = self._configured(setting, self.deciding_role(key) or role or self._first_role)
         inherited = self.value(setting.overrides, role) if setting.overrides else None
@@ -191,6 +206,8 @@ class Resolved:
         candidates = [one for one in self._by_name.get(setting.name, ()) if one.role in ("", role)]
         if not candidates:
             return self._deviation(setting)
+        if len(candidates) == 1:
+            return candidates[0]
         return max(reversed(candidates), key=lambda assignment: _precedence(setting, assignment))
 
     def _deviation(self, setting: Setting) -> Assignment | None:

@@ -114,10 +114,13 @@ def highest(values: Resolved, kind: str) -> list[Policy]:
     return [policy for policy in matching if policy.priority == priority]
 
 
+def _applied_policies(values: Resolved) -> list[Policy]:
+    return [policy for kind in (OPERATOR_POLICY, POLICY) for policy in highest(values, kind)[:1]]
+
+
 def policy_value(key: str, values: Resolved) -> Assignment | None:
     """Return what the queue's policy and its operator policy together say about a key; None if neither has it."""
-    applied = [policy for kind in (OPERATOR_POLICY, POLICY) for policy in highest(values, kind)[:1]]
-    given = [policy.members[key] for policy in applied if key in policy.members]
+    given = [policy.members[key] for policy in values.derived(_applied_policies) if key in policy.members]
     if key in LIMITS:
         given.sort(key=lambda value: _bound(value.text))
     elif key == "ha-mode":  # the policy with more mirrors counts
