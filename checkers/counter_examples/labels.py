@@ -30,7 +30,7 @@ def shortened(text: str, size: int) -> str:
 def shown(value: Any, size: int = SHORT) -> str:
     """Return a value as JSON of at most `size` characters; a value that JSON cannot hold as Python prints it."""
     try:
-        text = msgspec.json.encode(value).decode()
+        text = str(value) if value.__class__ is int else msgspec.json.encode(value).decode()
     except TypeError, ValueError, msgspec.MsgspecError:
         text = ascii(value)
     return shortened(text, size)

@@ -5,7 +5,8 @@ A read with a wrong total or a negative balance is found in one pass over the hi
 
 from collections.abc import Callable, Hashable, Sequence
 from itertools import chain
-from operator import itemgetter, lshift
+from math import sumprod
+from operator import itemgetter
 from typing import Any, Final
 
 import numpy as np
@@ -54,12 +55,14 @@ def totals_differ(operations: Sequence[Operation]) -> bool:
     return bool(_BankHistory(operations).wrong_totals(None))
 
 
+def _all_balances(results: Sequence[Any]) -> list[Balances]:
+    """Return what each of these reads shows. The accounts of a list are its positions."""
+    tables = [result if isinstance(result, dict) else dict(enumerate(result)) for result in results]
+    return [(tuple(table), tuple(table.values())) for table in tables]
+
+
 def _balances(result: Any) -> Balances:
-    return (
-        (tuple(result), tuple(result.values()))
-        if isinstance(result, dict)
-        else (tuple(range(len(result))), tuple(result))
-    )
+    return _all_balances([result])[0]
 
 
 def _initial_balances(init: Any) -> Balances:
@@ -76,7 +79,7 @@ class _BankHistory:
         self.read_rows = [row for row, op in enumerate(source) if op.f == READ and op.outcome == "ok"]
         self.transfer_rows = [row for row, op in enumerate(source) if op.f == "transfer" and op.outcome != "fail"]
         try:
-            reads = [_balances(source[row].result) for row in self.read_rows]
+            reads = _all_balances([source[row].result for row in self.read_rows])
             transfers = [_TRANSFER(source[row].argument) for row in self.transfer_rows]
             amounts = chain(chain.from_iterable(map(itemgetter(1), reads)), map(itemgetter(2), transfers))
             is_regular = set(map(type, amounts)) <= {int} and {op.f for op in source} <= {READ, "transfer"}
@@ -92,9 +95,9 @@ class _BankHistory:
 
         All are of the class of the first.
         """
-        totals = [sum(held) if min(held, default=0) >= 0 else None for _, held in self.reads]
+        totals = [None if held and min(held) < 0 else sum(held) for _, held in self.reads]
         total = sum(initial[1]) if initial else next((total for total in totals if total is not None), 0)
-        if all(read_total == total for read_total in totals):
+        if totals.count(total) == len(totals):
             return []
         rows_and_numbers = list(zip(self.read_rows, self.read_numbers.tolist(), strict=True))
         proof = [] if initial else [row for row, number in rows_and_numbers if totals[number] == total][:1]
@@ -155,8 +158,8 @@ class _Bank:
         largest = (sum(known[0][1]) if known else 0) + max((abs(transfer[2]) for transfer in transfers), default=0)
         width = self.width = largest.bit_length() + 1
         self.guards = sum(1 << (width * (place + 1) - 1) for place in range(len(self.accounts)))
-        shifts = {accounts: [width * place[str(account)] for account in accounts] for accounts in layouts}
-        packed = [sum(map(lshift, held, shifts[accounts], strict=False), self.guards) for accounts, held in known]
+        units = {accounts: [1 << width * place[str(account)] for account in accounts] for accounts in layouts}
+        packed = [int(sumprod(held, units[accounts])) + self.guards for accounts, held in known]
         self.read_count = len(reads)
         self.operands = packed[: len(reads)] + [
             (amount << width * target) - (amount << width * source) for source, target, amount in self.transfers

@@ -39,7 +39,7 @@ class Ids:
         if value is None:
             return NULL
         kind = value.__class__
-        key = value if kind is str else ("n", value) if kind is int or kind is float else canonical(value)
+        key = value if kind is int or kind is str or kind is float else canonical(value)
         number = self._numbers.get(key)
         if number is None:
             number = self._numbers[key] = len(self.names)
@@ -152,11 +152,16 @@ def recorded_operations(operations: Operations | Sequence[Operation], model: str
 def one_row_each(source: Sequence[Operation], codes: Sequence[Code] | None = None) -> Operations:
     """Return columns with one row for each operation, those that failed included."""
     return Operations(
-        call=np.array([op.invoked for op in source], dtype=np.int64),
+        call=call_times(source),
         ret=return_times(source),
         f=np.array(codes, dtype=np.uint8) if codes else np.full(len(source), Code.TRANSACTION, dtype=np.uint8),
         source=source,
     )
+
+
+def call_times(operations: Sequence[Operation]) -> Int:
+    """Return the time at which each operation was invoked."""
+    return np.fromiter([op.invoked for op in operations], np.int64, len(operations))
 
 
 def return_time(op: Operation) -> int:
@@ -167,7 +172,7 @@ def return_time(op: Operation) -> int:
 def return_times(operations: Sequence[Operation]) -> Int:
     """Return the `return_time` of each operation, without a call for each."""
     times = [NEVER if op.returned is None or op.outcome == "info" else op.returned for op in operations]
-    return np.array(times, dtype=np.int64)
+    return np.fromiter(times, np.int64, len(times))
 
 
 def is_pending(op: Operation) -> bool:
@@ -375,7 +380,7 @@ def keyed_registers(source: Sequence[Operation]) -> Operations | None:
     codes = {"read": int(Code.READ), "write": int(Code.WRITE)}
     try:
         f = np.frombuffer(bytes([codes[op.f] for op in rows]), np.uint8)
-        call = np.array([op.invoked for op in rows], np.int64)
+        call = call_times(rows)
         ret = return_times(rows)
     except KeyError, OverflowError:
         return None

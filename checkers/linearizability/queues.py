@@ -9,13 +9,14 @@ counting is exact. Source: Henzinger, Sezgin & Vafeiadis, CONCUR 2013, extended 
 """
 
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import Final
 
 import numpy as np
 
 from checkers.linearizability.decision import Witness
 from checkers.linearizability.operations import NEVER, NULL, Code, Int, Mask, Operations
-from checkers.linearizability.sentences import call_text, operation_text, rank, return_text, value_text
+from checkers.linearizability.sentences import Ranks, call_text, operation_text, rank, return_text, value_text
 from checkers.results.verdict import kept_per_type
 
 CLASSES: Final = ("duplicate", "unexpected", "premature", "order", "lost", "empty")
@@ -24,7 +25,7 @@ _LEAST: Final = np.iinfo(np.int64).min
 _ENDLESS: Final = 1 << 30
 
 
-@dataclass(slots=True, eq=False)
+@dataclass(eq=False)
 class Queue:
     """The analysis of a queue's history: the enqueue and first dequeue of each value, and the rows of each anomaly.
 
@@ -41,6 +42,11 @@ class Queue:
     metrics: dict[str, int] = field(default_factory=dict)
     lost: Int = field(default_factory=lambda: np.zeros(0, np.int64))
     takers: Int = field(default_factory=lambda: np.zeros(0, np.int64))
+
+    @cached_property
+    def ranks(self) -> Ranks:
+        """The order of all calls and returns."""
+        return rank(self.ops.call, self.ops.ret)
 
     @property
     def counts(self) -> dict[str, int]:
@@ -81,7 +87,7 @@ def sweep(ops: Operations, *, ordered: bool) -> Queue:
     missing[number] = False
     queue.lost = enqueues[missing & (ret[enqueues] != NEVER)]
     drains = np.flatnonzero((f == Code.DRAIN) & (ret == NEVER))
-    ranks = rank(call, ret)
+    ranks = queue.ranks
     m = ranks.count
     lost = _prefix(ranks.ret[queue.lost], m)
     taken = _prefix(ranks.call[queue.takers], m) + _ENDLESS * _prefix(ranks.call[drains], m)
@@ -237,7 +243,7 @@ def _empty(queue: Queue, row: int) -> tuple[tuple[int, ...], str]:
     The next value is always the one that stays inside longest.
     """
     ops = queue.ops
-    ranks = rank(ops.call, ops.ret)
+    ranks = queue.ranks
     e = queue.enqueue
     d = queue.dequeue
     begin = ranks.ret[e]

@@ -62,9 +62,10 @@ def mark_refused_operations(operations: Sequence[Operation], model: str, init: A
     refused = {
         place
         for place, op in enumerate(operations)
-        if op.outcome == "ok"
-        and op.returned is not None
+        if op.result is not None
         and op.f not in no_changes
+        and op.outcome == "ok"
+        and op.returned is not None
         and is_refusal(model, op.argument, op.result)
     }
     if not refused:

@@ -123,8 +123,9 @@ class RegisterChecker:
         """Search the keys whose writes are not unique; the other keys were decided by their zones."""
         rows = np.flatnonzero(ambiguous)
         key = np.zeros(len(rows), np.int64) if ops.key is None else ops.key[rows]
-        rows = rows[np.argsort(key, kind="stable")]
-        key = np.sort(key, kind="stable")
+        is_small = bool(((key >= 0) & (key < 1 << 16)).all())  # NumPy sorts 16 bits in linear time
+        by_key = np.argsort(key.astype(np.uint16) if is_small else key, kind="stable")
+        rows, key = rows[by_key], key[by_key]
         first_rows = (
             np.flatnonzero(np.concatenate([[True], key[1:] != key[:-1]])) if len(key) else np.zeros(0, np.int64)
         )

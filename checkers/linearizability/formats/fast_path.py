@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Final
 
 import numpy as np
@@ -76,12 +76,16 @@ class PlainHistory:
     findings: Sequence[FileAnomaly] = ()
     omissions: Sequence[Omission] = ()
     real_time_doubt: str = ""
+    _made: dict[tuple[str, bool], RecordedOperations] = field(default_factory=dict, init=False)
 
     def operations(self, reading: Interpretation) -> RecordedOperations:
         """Return the operations under an interpretation."""
         resolutions = {**reading, **self.stated}
-        shape = shape_of(self.model, resolutions.get("failed-cas", "dropped"))
-        return RecordedOperations(self.recording, self.pairs, shape, by_time=resolutions.get("order") == "time")
+        failed_cas, by_time = key = resolutions.get("failed-cas", "dropped"), resolutions.get("order") == "time"
+        if key not in self._made:
+            shape = shape_of(self.model, failed_cas)
+            self._made[key] = RecordedOperations(self.recording, self.pairs, shape, by_time=by_time)
+        return self._made[key]
 
 
 def read(

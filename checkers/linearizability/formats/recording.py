@@ -4,7 +4,7 @@ The order of the events is the order of real time. An invocation and the next ev
 operation. Events of the nemesis belong to none, and neither do completions without an invocation.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
@@ -27,6 +27,12 @@ SHORT: Final = (1 << 31) - 1
 
 NUMBER_MAX: Final = (1 << 62) - 1
 """Processes and times beyond this number are refused as damaged."""
+
+KEPT_MAX: Final = 200_000
+"""Up to so many operations are made only once, since a report goes through them several times."""
+
+FIRST_SINGLY: Final = 100
+"""So many operations are made before all values are converted, since most searches for one end among them."""
 
 
 @dataclass(slots=True)
@@ -225,6 +231,9 @@ class RecordedOperations(LazyOperations):
         self.recording = recording
         self.pairs = pairs
         self._shape = shape
+        self._kept: list[Operation] = []
+        columns = (recording.line, recording.process, recording.type, recording.function, recording.time)
+        self._columns = [column.data for column in columns]  # a view gives plain integers, and faster than an array
 
     def __len__(self) -> int:
         return len(self.pairs)
@@ -238,34 +247,48 @@ class RecordedOperations(LazyOperations):
         return self._operation(int(self.pairs.invoke[place]), int(self.pairs.complete[place]), self.recording.values)
 
     def __iter__(self) -> Iterator[Operation]:
-        pairs: Iterable[tuple[int, int]] = zip(self.pairs.invoke.tolist(), self.pairs.complete.tolist(), strict=True)
+        return iter(self._kept) if self._kept else self._each()
+
+    def _each(self) -> Iterator[Operation]:
+        yield from (made := self[:FIRST_SINGLY])
         values = self.recording.values.tolist()
-        for invoke, complete in pairs:
-            yield self._operation(invoke, complete, values)
+        is_kept = len(self) <= KEPT_MAX
+        invokes, completes = (events[FIRST_SINGLY:].tolist() for events in (self.pairs.invoke, self.pairs.complete))
+        for invoke, complete in zip(invokes, completes, strict=True):
+            yield (operation := self._operation(invoke, complete, values))
+            if is_kept:
+                made.append(operation)
+        self._kept = made if is_kept else []
 
     def _operation(self, invoke: int, complete: int, values: Values | list[Any]) -> Operation:
         recording = self.recording
-        f = recording.names[recording.function[invoke]]
-        kind = int(recording.type[complete]) if complete >= 0 else INFO
-        result_value = values[complete] if complete >= 0 else msgspec.UNSET
+        line, process, kind, function, time = self._columns
+        f = recording.names[function[invoke]]
+        is_completed = complete >= 0
         try:
-            outcome, argument, result = self._shape(f, values[invoke], kind, result_value, complete in recording.errors)
+            outcome, argument, result = self._shape(
+                f,
+                values[invoke],
+                kind[complete] if is_completed else INFO,
+                values[complete] if is_completed else msgspec.UNSET,
+                complete in recording.errors,
+            )
         except ShapeError as error:
-            raise recording.error(complete if error.completed and complete >= 0 else invoke, str(error)) from None
+            raise recording.error(complete if error.completed and is_completed else invoke, str(error)) from None
         except RecursionError:
             raise recording.error(invoke, "a value is nested too deeply") from None
-        returned = complete >= 0 and outcome != "info"
+        returned = is_completed and outcome != "info"
         return Operation(
             f=f,
-            process=int(recording.process[invoke]),
-            invoked=int(recording.time[invoke]) if self.by_time else invoke,
-            returned=None if not returned else int(recording.time[complete]) if self.by_time else complete,
+            process=process[invoke],
+            invoked=time[invoke] if self.by_time else invoke,
+            returned=None if not returned else time[complete] if self.by_time else complete,
             outcome=outcome,  # type: ignore[arg-type]
             argument=argument,
             result=result,
             key=None if recording.keys is None else recording.keys[invoke],
-            invoked_line=int(recording.line[invoke]),
-            returned_line=int(recording.line[complete]) if complete >= 0 else None,
-            invoked_time=int(recording.time[invoke]) if recording.clock else None,
-            returned_time=int(recording.time[complete]) if recording.clock and complete >= 0 else None,
+            invoked_line=line[invoke],
+            returned_line=line[complete] if is_completed else None,
+            invoked_time=time[invoke] if recording.clock else None,
+            returned_time=time[complete] if recording.clock and is_completed else None,
         )

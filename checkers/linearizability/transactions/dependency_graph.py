@@ -9,6 +9,7 @@ from collections import deque
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise
+from operator import itemgetter
 from typing import Any, Final
 
 import rustworkx
@@ -29,6 +30,7 @@ STARTS_MAX: Final = 64
 
 Edge = tuple[int, int, str, Any]
 """From, to, kind, and the (key, value) that the dependency is about."""
+_ENDS: Final = itemgetter(0, 1)
 
 
 @dataclass(slots=True)
@@ -75,20 +77,21 @@ class Graph:
 
     def add_real_time(self, call: Sequence[int], returned: Sequence[int | None]) -> None:
         """Add the real-time dependencies: a chain of auxiliary nodes, one a return, keeps their number linear."""
-        returns = sorted((end, row) for row, end in enumerate(returned) if end is not None)
-        calls = sorted((start, row) for row, start in enumerate(call))
-        index = 0
-        last_link = -1
-        for start, row in calls:
-            while index < len(returns) and returns[index][0] < start:
-                link = self.node()
-                self.edges.append((returns[index][1], link, RT, None))
-                if last_link >= 0:
-                    self.edges.append((last_link, link, RT, None))
-                last_link = link
-                index = index + 1
-            if last_link >= 0:
-                self.edges.append((last_link, row, RT, None))
+        rows = sorted((row for row, end in enumerate(returned) if end is not None), key=lambda row: returned[row] or 0)
+        ends = [returned[row] or 0 for row in rows]
+        first_link = self.size
+        linked = 0
+        edges = self.edges
+        for row in sorted(range(len(call)), key=call.__getitem__):
+            while linked < len(rows) and ends[linked] < call[row]:
+                link = first_link + linked
+                edges.append((rows[linked], link, RT, None))
+                if linked:
+                    edges.append((link - 1, link, RT, None))
+                linked += 1
+            if linked:
+                edges.append((first_link + linked - 1, row, RT, None))
+        self.size += linked
 
     def cycle(self, level: str) -> list[Edge] | None:
         """Return a short cycle that the level forbids, None if there is none.
@@ -112,16 +115,16 @@ class Graph:
 
     def order(self) -> list[int]:
         """Return the transactions in an order that keeps all dependencies; the graph must have no cycle."""
-        graph = rustworkx.PyDiGraph()
-        graph.add_nodes_from(range(self.size))
-        graph.add_edges_from_no_data([edge[:2] for edge in self.edges])
+        graph = _directed_graph(self.size, map(_ENDS, self.edges))
         return [node for node in rustworkx.topological_sort(graph) if node < self.count]
 
 
 def _edges_on_cycles(size: int, edges: Sequence[Edge]) -> list[Edge]:
     """Return the edges that lie on cycles."""
+    if not (found := components(size, map(_ENDS, edges))):
+        return []
     component = [0] * size
-    for number, members in enumerate(components(size, [edge[:2] for edge in edges]), 1):
+    for number, members in enumerate(found, 1):
         for node in members:
             component[node] = number
     return [edge for edge in edges if component[edge[0]] and component[edge[0]] == component[edge[1]]]
@@ -197,7 +200,14 @@ def common_name_of(cycle: Iterable[Edge]) -> str:
 
 def components(size: int, edges: Iterable[tuple[int, int]]) -> list[list[int]]:
     """Return the strongly connected components with more than one node, of a graph with the nodes 0 … `size` - 1."""
-    graph = rustworkx.PyDiGraph()
-    graph.add_nodes_from(range(size))
-    graph.add_edges_from_no_data(list(edges))
+    graph = _directed_graph(size, edges)
+    if rustworkx.is_directed_acyclic_graph(graph):  # the usual case, which this tells in a fraction of the time
+        return []
     return [members for members in rustworkx.strongly_connected_components(graph) if len(members) > 1]
+
+
+def _directed_graph(size: int, edges: Iterable[tuple[int, int]]) -> rustworkx.PyDiGraph[int, None]:
+    graph: rustworkx.PyDiGraph[int, None] = rustworkx.PyDiGraph()
+    graph.add_nodes_from(range(size))
+    graph.extend_from_edge_list(list(edges))
+    return graph

@@ -4,9 +4,10 @@ Each read shows all values that were appended before it, in order, so all depend
 read were appended after all that were read.
 """
 
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from itertools import pairwise
+from itertools import chain, pairwise
 from typing import Any, Final
 
 from checkers.linearizability.operations import HistoryError, Operation
@@ -44,11 +45,13 @@ class ListHistory:
 
 def split_transaction(row: int, op: Operation) -> Transaction:
     """Return an operation as a transaction. The values that it appended itself are at the end of what it read."""
-    transaction = Transaction(row, op.outcome)
+    reads: list[tuple[Key, Any]] = []
+    writes: dict[Key, list[Key]] = {}
+    appended_before = []
     for name, key, value in steps_of(op, APPEND):
-        hashable_key = hashable_value(key)
+        hashable_key = key if key.__class__ in PLAIN else hashable_value(key)
         if name == APPEND:
-            transaction.writes.setdefault(hashable_key, []).append(hashable_value(value))
+            writes.setdefault(hashable_key, []).append(value if value.__class__ in PLAIN else hashable_value(value))
             continue
         if op.outcome != "ok":
             continue
@@ -57,9 +60,9 @@ def split_transaction(row: int, op: Operation) -> Transaction:
         items: list[Key] = value or []
         if not PLAIN.issuperset(map(type, items)):
             items = [hashable_value(item) for item in items]
-        transaction.reads.append((hashable_key, items))
-        transaction.appended_before.append(len(transaction.writes.get(hashable_key, ())))
-    return transaction
+        reads.append((hashable_key, items))
+        appended_before.append(len(writes.get(hashable_key, ())))
+    return Transaction(row, op.outcome, reads, writes, appended_before=appended_before)
 
 
 def strip_initial_values(transactions: Sequence[Transaction], initial: Mapping[Key, list[Key]]) -> list[Anomaly]:
@@ -77,66 +80,58 @@ def strip_initial_values(transactions: Sequence[Transaction], initial: Mapping[K
 
 def infer_dependencies(transactions: list[Transaction]) -> ListHistory | None:
     """Infer the anomalies and dependencies of transactions; None if a value was appended to a list more than once."""
-    writer = _writer_of_each_value(transactions)
-    if writer is None:
+    lists = _lists_of(transactions)
+    if lists is None:
         return None
-    order, longest = _longest_reads(transactions)
-    history = ListHistory(transactions, _took_effect(transactions, order, writer), [], Graph(len(transactions)))
+    history = ListHistory(transactions, _took_effect(transactions, lists), [], Graph(len(transactions)))
     for transaction in transactions:
-        for (key, items), appended in zip(transaction.reads, transaction.appended_before, strict=True):
+        for place, (key, items) in enumerate(transaction.reads):
             if key in transaction.writes:
-                _check_own_values(history, transaction, key, items, appended)
-            _check_read(history, transaction, key, items, order[key], longest[key], writer)
+                _check_own_values(history, transaction, key, items, transaction.appended_before[place])
+            _check_read(history, transaction, key, items, lists[key])
     if history.anomalies:
         return history
-    reads, writers = _reads_and_writers(history)
-    for key in dict.fromkeys((*reads, *writers)):
-        _add_dependencies(history, key, order.get(key, []), writer, reads.get(key, []), writers.get(key, []))
+    read_keys = (key for transaction in transactions for key, _ in transaction.reads)
+    written_keys = (key for each in transactions if history.happened[each.row] for key in each.writes)
+    for key in dict.fromkeys(chain(read_keys, written_keys)):
+        _add_dependencies(history, key, lists[key])
     return history
 
 
-def _writer_of_each_value(transactions: Sequence[Transaction]) -> dict[tuple[Key, Key], int] | None:
-    """Return for each key and value the row of the transaction that appended it; None if one was appended twice."""
-    writer: dict[tuple[Key, Key], int] = {}
+@dataclass(slots=True)
+class _List:
+    """What the transactions did with one list."""
+
+    writer: dict[Key, int] = field(default_factory=dict)  # for each value, the row of the transaction that appended it
+    reads: list[tuple[int, list[Key]]] = field(default_factory=list)  # each with the row of the reader
+    order: list[Key] = field(default_factory=list)  # the longest read
+    longest: int = -1  # the row of the first transaction that read so much
+
+
+def _lists_of(transactions: Sequence[Transaction]) -> dict[Key, _List] | None:
+    """Return the appends and reads of each key; None if a value was appended to a list twice."""
+    lists: dict[Key, _List] = defaultdict(_List)
     for transaction in transactions:
+        row = transaction.row
         for key, values in transaction.writes.items():
+            writer = lists[key].writer
             for value in values:
-                if (key, value) in writer:
+                if value in writer:
                     return None
-                writer[key, value] = transaction.row
-    return writer
-
-
-def _longest_reads(transactions: Sequence[Transaction]) -> tuple[dict[Key, list[Key]], dict[Key, int]]:
-    """Return for each key the longest list that was read, and the row of the first transaction that read so much."""
-    order: dict[Key, list[Key]] = {}
-    reader: dict[Key, int] = {}
-    for transaction in transactions:
+                writer[value] = row
         for key, items in transaction.reads:
-            if key not in order or len(items) > len(order[key]):
-                order[key] = items
-                reader[key] = transaction.row
-    return order, reader
+            one = lists[key]
+            if not one.reads or len(items) > len(one.order):
+                one.order = items
+                one.longest = row
+            one.reads.append((row, items))
+    return lists
 
 
-def _took_effect(
-    transactions: Sequence[Transaction], order: Mapping[Key, list[Key]], writer: Mapping[tuple[Key, Key], int]
-) -> list[bool]:
+def _took_effect(transactions: Sequence[Transaction], lists: Mapping[Key, _List]) -> list[bool]:
     """Tell for each transaction whether it took effect: it ended ok, or the longest read shows one of its values."""
-    read_rows = {writer[key, value] for key, items in order.items() for value in items if (key, value) in writer}
+    read_rows = {row for one in lists.values() for row in map(one.writer.get, one.order)}
     return [transaction.outcome == "ok" or transaction.row in read_rows for transaction in transactions]
-
-
-def _reads_and_writers(history: ListHistory) -> tuple[dict[Key, list[tuple[int, list[Key]]]], dict[Key, list[int]]]:
-    """Return for each key its reads, each with the row of the reader, and the rows of its writers that took effect."""
-    reads: dict[Key, list[tuple[int, list[Key]]]] = {}
-    writers: dict[Key, list[int]] = {}
-    for transaction in history.transactions:
-        for key, items in transaction.reads:
-            reads.setdefault(key, []).append((transaction.row, items))
-        for key in transaction.writes if history.happened[transaction.row] else ():
-            writers.setdefault(key, []).append(transaction.row)
-    return reads, writers
 
 
 def _check_own_values(
@@ -151,35 +146,27 @@ def _check_own_values(
     history.reads_of_writers.append((transaction.row, key, len(items) - appended))
 
 
-def _check_read(
-    history: ListHistory,
-    transaction: Transaction,
-    key: Key,
-    items: list[Key],
-    order: list[Key],
-    longest: int,
-    writer: dict[Any, int],
-) -> None:
+def _check_read(history: ListHistory, transaction: Transaction, key: Key, items: list[Key], one: _List) -> None:
     """Compare a read with what was appended, and with the longest read of the same list."""
-    key_text = value_text(original_value(key))
-    follows = items == order[: len(items)]
+    row = transaction.row
+    follows = items == one.order[: len(items)]
     if not follows:
-        text = f"shows {key_text} in another order than the read that shows most of it"
-        history.anomalies.append(Anomaly("incompatible-order", (longest, transaction.row), text))
-    if not follows or transaction.row == longest:  # other reads show a prefix of the longest one
-        _check_values(history, transaction, key, items, writer)
-    own_values = transaction.writes.get(key, [])
+        text = f"shows {value_text(original_value(key))} in another order than the read that shows most of it"
+        history.anomalies.append(Anomaly("incompatible-order", (one.longest, row), text))
+    if not follows or row == one.longest:  # other reads show a prefix of the longest one
+        _check_values(history, transaction, key, items, one.writer)
+    own_values = transaction.writes.get(key)
     values_of_others = (
         items[: len(items) - len(own_values)] if own_values and items[-len(own_values) :] == own_values else items
     )
-    writer_row = writer.get((key, values_of_others[-1]), transaction.row) if values_of_others else transaction.row
-    if writer_row != transaction.row and history.transactions[writer_row].writes[key][-1] != values_of_others[-1]:
-        text = f"shows {key_text} as it was in the middle of another transaction"
-        history.anomalies.append(Anomaly("G1b", (writer_row, transaction.row), text))
+    writer_row = one.writer.get(values_of_others[-1], row) if values_of_others else row
+    if writer_row != row and history.transactions[writer_row].writes[key][-1] != values_of_others[-1]:
+        text = f"shows {value_text(original_value(key))} as it was in the middle of another transaction"
+        history.anomalies.append(Anomaly("G1b", (writer_row, row), text))
 
 
 def _check_values(
-    history: ListHistory, transaction: Transaction, key: Key, items: list[Key], writer: dict[Any, int]
+    history: ListHistory, transaction: Transaction, key: Key, items: list[Key], writer: Mapping[Key, int]
 ) -> None:
     """Compare each value of a read with the transaction that appended it, and the order with that of its appends."""
     key_text = value_text(original_value(key))
@@ -187,7 +174,7 @@ def _check_values(
         history.anomalies.append(Anomaly("duplicate", (transaction.row,), f"shows something twice in {key_text}"))
     values_by_writer: dict[int, int] = {}
     for value in items:
-        writer_row = writer.get((key, value))
+        writer_row = writer.get(value)
         if writer_row is None:
             text = f"shows {value_text(original_value(value))} in {key_text}, which nobody appended"
             history.anomalies.append(Anomaly("unexpected", (transaction.row,), text))
@@ -204,33 +191,30 @@ def _check_values(
             history.anomalies.append(Anomaly("incompatible-order", (writer_row, transaction.row), text))
 
 
-def _add_dependencies(
-    history: ListHistory,
-    key: Key,
-    order: list[Key],
-    writer: dict[Any, int],
-    reads: list[tuple[int, list[Key]]],
-    writers: list[int],
-) -> None:
+def _add_dependencies(history: ListHistory, key: Key, one: _List) -> None:
     """Add the dependencies that one list shows to the graph."""
     graph = history.graph
-    transactions = history.transactions
-    writer_rows = [writer[key, value] for value in order]
-    for (earlier, later), value in zip(pairwise(writer_rows), order[1:], strict=True):
-        graph.add(earlier, later, WW, (key, value))
-    known = set(order)
-    tail = [row for row in writers if not known.issuperset(transactions[row].writes[key])]
-    history.tails[key] = tail
+    edges = graph.edges
+    writer_rows = [one.writer[value] for value in one.order]
+    about = [(key, value) for value in one.order]
+    count = len(writer_rows)
+    pairs = zip(pairwise(writer_rows), about[1:], strict=True)
+    edges += [(earlier, later, WW, value) for (earlier, later), value in pairs if earlier != later]
+    known = set(one.order)
+    unread = (row for value, row in one.writer.items() if value not in known and history.happened[row])
+    tail = history.tails[key] = list(dict.fromkeys(unread))
     readers: list[int] = []
-    for row, items in reads:
+    for row, items in one.reads:
         length = len(items)
         while length and writer_rows[length - 1] == row:
             length -= 1
         if length:
-            graph.add(writer_rows[length - 1], row, WR, (key, order[length - 1]))
-        after = next((at for at in range(length, len(writer_rows)) if writer_rows[at] != row), None)
-        if after is not None:
-            graph.add(row, writer_rows[after], RW, (key, order[after]))
+            edges.append((writer_rows[length - 1], row, WR, about[length - 1]))
+        after = length
+        while after < count and writer_rows[after] == row:
+            after += 1
+        if after < count:
+            edges.append((row, writer_rows[after], RW, about[after]))
         else:
             readers.append(row)
     graph.add_between(readers, tail, RW, (key, None))

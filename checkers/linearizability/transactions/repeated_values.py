@@ -6,10 +6,12 @@ of these, and it does not if the reads without a choice already break it.
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from itertools import permutations, product
 from math import perm
 from typing import Final
+
+from msgspec.structs import replace
 
 from checkers.linearizability.encoding import canonical
 from checkers.linearizability.sentences import value_text

@@ -1,8 +1,8 @@
 """Divides a transaction into what it read from others and what it wrote."""
 
 from collections.abc import Hashable, Iterable, Iterator, Sequence
-from dataclasses import dataclass, field
-from typing import Any
+from dataclasses import dataclass
+from typing import Any, Final
 
 import msgspec
 
@@ -11,19 +11,19 @@ from checkers.linearizability.operations import Operation
 from checkers.linearizability.sentences import value_text
 
 Key = Hashable
+_SEQUENCES: Final = (list, tuple)
 
 
-@dataclass(slots=True)
-class Transaction:
+class Transaction(msgspec.Struct):
     """One transaction: `reads` are (key, value read from others), `writes` the values by key in the order written."""
 
     row: int
     outcome: str
-    reads: list[tuple[Key, Any]] = field(default_factory=list)
-    writes: dict[Key, list[Key]] = field(default_factory=dict)
-    inconsistent_reads: list[tuple[Key, Any]] = field(default_factory=list)
+    reads: list[tuple[Key, Any]] = msgspec.field(default_factory=list)
+    writes: dict[Key, list[Key]] = msgspec.field(default_factory=dict)
+    inconsistent_reads: list[tuple[Key, Any]] = msgspec.field(default_factory=list)
     """Reads that contradict what the transaction itself wrote or read before."""
-    appended_before: list[int] = field(default_factory=list)
+    appended_before: list[int] = msgspec.field(default_factory=list)
     """For each read of a list, how many values the transaction had appended to that list before."""
 
 
@@ -65,7 +65,7 @@ def lost_updates(reads: Iterable[tuple[int, Key, Hashable]]) -> list[Anomaly]:
     return lost
 
 
-def steps_of(op: Operation, writing: str) -> Iterator[tuple[str, Any, Any]]:
+def steps_of(op: Operation, writing: str) -> Iterator[Sequence[Any]]:
     """Yield the steps of a transaction with the values that it read. Raises HistoryError for another shape.
 
     The answer of a transaction that only writes may be null or true; one that reads has to tell what it read.
@@ -77,8 +77,9 @@ def steps_of(op: Operation, writing: str) -> Iterator[tuple[str, Any, Any]]:
     invoked_steps = steps if op.argument is None else op.argument
     if len(invoked_steps) != len(steps):
         raise shape_error(op, f"answers {steps!r}, which are not the steps of {invoked_steps!r}")
-    for step, invoked_step in zip(steps, invoked_steps, strict=True):
-        if step.__class__ not in (list, tuple) or len(step) != 3 or step[0] not in ("r", writing):
+    names = ("r", writing)
+    for step, invoked_step in zip(steps, invoked_steps, strict=False):
+        if step.__class__ not in _SEQUENCES or len(step) != 3 or step[0] not in names:
             raise shape_error(op, f'a step is ["r", key, value] or ["{writing}", key, value], not {step!r}')
         if step is not invoked_step and (
             step[0] != invoked_step[0] or step[1] != invoked_step[1] or (step[0] != "r" and step[2] != invoked_step[2])
@@ -90,7 +91,7 @@ def steps_of(op: Operation, writing: str) -> Iterator[tuple[str, Any, Any]]:
             )
         if not is_answered and op.outcome == "ok" and step[0] == "r" and step[2] is None:
             raise shape_error(op, "is ok, but does not say what it read")
-        yield step[0], step[1], step[2]
+        yield step
 
 
 def require_transactions(operations: Sequence[Operation]) -> None:

@@ -6,7 +6,7 @@ Positions on the axis are the ranks of the events that the page shows. A call ra
 from bisect import bisect_left
 from collections.abc import Hashable, Sequence
 from dataclasses import dataclass
-from itertools import accumulate
+from itertools import accumulate, chain
 from typing import TYPE_CHECKING, Any, Final
 
 import numpy as np
@@ -201,16 +201,17 @@ class _Axis:
     """The events of the shown operations in the order of real time, with the line and the clock time of each."""
 
     def __init__(self, operations: Sequence[Operation], nanoseconds: int) -> None:
-        events = {(op.invoked, 0): (op.invoked_line, op.invoked_time) for op in operations}
-        for op in operations:
-            if op.returned is not None and op.outcome != "info":
-                events[op.returned, 1] = (op.returned_line, op.returned_time)
-        ordered = sorted(events)
+        # An event is twice its position, plus 1 for a return, which sorts much faster than a pair.
+        calls = [2 * op.invoked for op in operations]
+        ends = [None if op.returned is None or op.outcome == "info" else 2 * op.returned + 1 for op in operations]
+        events = dict(zip(chain(calls, ends), chain(operations, operations), strict=True))
+        ordered = sorted(event for event in events if event is not None)
         rank = {event: place for place, event in enumerate(ordered)}
-        self.calls = [rank[op.invoked, 0] for op in operations]
-        self.ends = [None if op.returned is None or op.outcome == "info" else rank[op.returned, 1] for op in operations]
-        self.positions = [position for position, _ in ordered]
-        lines, times = ([events[event][column] for event in ordered] for column in (0, 1))
+        self.calls = [rank[event] for event in calls]
+        self.ends = [None if event is None else rank[event] for event in ends]
+        self.positions = [event // 2 for event in ordered]
+        lines = [events[event].returned_line if event % 2 else events[event].invoked_line for event in ordered]
+        times = [events[event].returned_time if event % 2 else events[event].invoked_time for event in ordered]
         self.lines: list[int] = [] if None in lines else [line or 0 for line in lines]
         self.lines_ascend = bool(self.lines) and self.lines == sorted(self.lines)
         known = [time for time in times if time is not None]
