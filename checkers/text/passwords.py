@@ -327,6 +327,8 @@ def _secrets(value: Any, name: str) -> Iterator[str]:
 
 def _secret_spans(text: str) -> list[tuple[int, int]]:
     """Return where a text has secrets that their surroundings give away, in order; no two spans overlap."""
+    if _OPTION_NAME.fullmatch(text):  # a single word, as most values are, has no surroundings
+        return []
     spans = [match.span(1) for match in _URL_PASSWORD.finditer(text)] if "://" in text else []
     spans += (dict(_assigned_spans(text)) | dict(_spans_in_rolls(text))).items()
     spans += (span for span in _printed_value_spans(text, is_secret) if not _SWITCH.fullmatch(text, *span))

@@ -13,7 +13,7 @@ from lab.advice.audit.judging import Judge, node_findings
 from lab.advice.audit.omission_rules import omission_findings
 from lab.advice.audit.result import Audit, Group, JudgedTopic, merge_findings
 from lab.advice.audit.shared_fixes import FixCheck
-from lab.advice.audit.version_rules import follows_procedure, version_findings
+from lab.advice.audit.version_rules import differently_exposed, follows_procedure, version_findings
 from lab.advice.config_parsing.configuration import Configuration
 from lab.advice.config_parsing.inventory import Inventory, TopicId
 from lab.advice.discovery.users_cluster import UnappliedFiles
@@ -64,15 +64,16 @@ def audit_cluster(configuration: Configuration, *, arguments: Sequence[str] = ()
     findings += omission_findings(omissions)
     # Servers that the lab has only made up have no version whose defects could be reported.
     has_servers = not inventory.has_stand_in and not inventory.has_only_clients
+    exposed = differently_exposed(subjects) if has_servers else []
     if has_servers:
-        findings += version_findings(subjects)
+        findings += version_findings(exposed)
     findings = with_forecast_errors(findings, results.groups)
 
     system = Path(plan.cluster.system).name
     version = "" if inventory.has_only_clients else product_of(plan).version(plan)
     lacks_nodes = any(subject.unbuilt.lacks_nodes for subject in subjects)
     without_effect = () if lacks_nodes else configuration.without_effect  # it would quote the lowered values
-    defects = known_defects_of(subjects if has_servers else [])
+    defects = known_defects_of(exposed)
     return Audit(
         merge_findings(findings),
         groups=() if inventory.has_stand_in else tuple(results.groups),

@@ -1,6 +1,6 @@
 """Rules about the version and the mode of a whole cluster. Pure."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
@@ -112,6 +112,17 @@ def deprecated_mode(subject: Subject) -> Iterator[Match]:
 
 
 RULES: Final = (known_defect, unsafe_operation, deprecated_mode)
+
+
+def differently_exposed(subjects: Sequence[Subject]) -> list[Subject]:
+    """Return the first of all topics that have the same open defects, of which the same ones break a promise. The
+    others would add nothing to what an audit says about the version."""
+    first: dict[Hashable, Subject] = {}
+    for subject in subjects:
+        defects = (each for each in all_exposures_of(subject, {}) if each.is_open_defect)
+        key = tuple((each.loss.id, each.breaks_promise, follows_procedure(subject, each.loss)) for each in defects)
+        first.setdefault(key, subject)
+    return [*first.values()]
 
 
 def version_findings(subjects: Sequence[Subject]) -> list[Finding]:

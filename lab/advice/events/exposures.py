@@ -83,10 +83,11 @@ def all_exposures_of(users: Configured, advice: Mapping[str, str], upgrade_to: s
     plan = users.plan
     product = product_of(users.plan)
     versions = [product.version(plan), *filter(None, [upgrade_to])]
+    mode = _mode_of(users)
     return tuple(
-        _exposure(loss, users, advice, versions)
+        _exposure(loss, users, advice, versions, mode)
         for loss in product_named(product.server_system(plan)).known_losses()
-        if loss.fits_mode(_mode_of(users)) and any(version in loss.affects for version in versions)
+        if loss.fits_mode(mode) and any(version in loss.affects for version in versions)
         if users.claims.replicas >= loss.least_replicas and not loss.library
     )
 
@@ -123,9 +124,11 @@ def _mode_of(users: Configured) -> str:
     return "" if mode is None else mode.name
 
 
-def _exposure(loss: KnownLoss, users: Configured, advice: Mapping[str, str], versions: list[str]) -> Exposure:
+def _exposure(
+    loss: KnownLoss, users: Configured, advice: Mapping[str, str], versions: list[str], mode: str
+) -> Exposure:
     remedies = loss.remedies if loss.remedies_replicas in (None, users.claims.replicas) else ()
-    is_mode_certain = loss.mode in ("", _mode_of(users))
+    is_mode_certain = loss.mode in ("", mode)
     are_obeyed = all(loss.remedies_work_in(version) for version in versions if version in loss.affects)
     working = remedies if are_obeyed and is_mode_certain else ()
     applied = next((remedy for remedy in working if _has(users, remedy, {})), None)
@@ -150,5 +153,6 @@ def _move_to_sound_version(remedies: Sequence[Remedy]) -> Remedy:
 def _has(cluster: Configured, remedy: Remedy, changes: Mapping[str, str]) -> bool:
     """Return whether the cluster has a remedy after these changes. One that has a loss lacks the version without it."""
     has_client = remedy.client in ("", cluster.plan.load.client)
-    has_settings = cluster.lacking(remedy.changes).items() <= cluster.lacking(changes).items()
-    return has_client and has_settings and not remedy.version
+    if not has_client or remedy.version:
+        return False
+    return cluster.lacking(remedy.changes).items() <= (cluster.lacking(changes) if changes else {}).items()

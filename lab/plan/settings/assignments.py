@@ -49,6 +49,7 @@ class Origin:
 
 
 Origins = Mapping[Slot, Origin]
+_OF_PLAN: Final = Origin(Layer.PLAN)
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +58,7 @@ class Assignment:
 
     key: str  # as its author spelled it, without the role; --set with this key replaces the value
     text: str
-    origin: Origin = Origin(Layer.PLAN)
+    origin: Origin = _OF_PLAN
     role: str = ""  # the only role that gets it; empty if all do
     slot: Slot | None = None  # None if no plan holds it
 
@@ -103,8 +104,9 @@ def per_node_text(texts: Sequence[str]) -> str:
 def slots_in(tables: Mapping[str, Any]) -> Iterator[Slot]:
     """Yield the slot of each setting in the tables of a plan, which need not be checked."""
     for table in SETTING_TABLES:
-        if isinstance(tables.get(table), Mapping):
-            yield from ((table, key) for key in tables[table])
+        if (settings := tables.get(table)) and isinstance(settings, Mapping):
+            for key in settings:
+                yield table, key
 
 
 def assignments_in(
@@ -115,6 +117,6 @@ def assignments_in(
     for slot in slots_in(tables):
         table, own_key = slot
         role, key = (table, own_key) if table in ROLE_TABLES else role_and_key(key_of(slot), roles)
-        origin = (origins or {}).get(slot, Origin(Layer.PLAN))
+        origin = origins.get(slot, _OF_PLAN) if origins else _OF_PLAN
         assignments.append(Assignment(key, property_text(tables[table][own_key]), origin, role, slot))
     return assignments

@@ -4,6 +4,7 @@ import shlex
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
+from functools import lru_cache
 from typing import Final
 
 from checkers.declarations.claims import Claims
@@ -259,6 +260,7 @@ def _numbers(version: str) -> tuple[int, ...]:
     return version_numbers(version.partition("@")[0].rpartition(":")[2])
 
 
+@lru_cache(maxsize=4096)
 def _is_before(version: str, other: str) -> bool:
     numbers = _numbers(version)
     others = _numbers(other)

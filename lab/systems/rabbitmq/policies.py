@@ -8,6 +8,7 @@ import math
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
+from functools import lru_cache
 from typing import Final
 
 from lab.plan.settings.assignments import Assignment
@@ -18,6 +19,7 @@ QUEUE_TYPE: Final = "topic.x-queue-type"
 POLICY, OPERATOR_POLICY = KINDS = ("policy", "operator_policy")
 PREFIX: Final = rf"topic\.({POLICY}|{OPERATOR_POLICY})\.(.+)\."
 """Matches what stands before a policy's KEY."""
+_MEMBER_KEY: Final = re.compile(f"{PREFIX}(.+)")
 SELECTORS: Final = ("priority", "apply-to", "pattern")
 TARGETS: Final = ("all", "queues", "classic_queues", "quorum_queues")
 MIRRORING_REMOVED: Final = (4,)
@@ -89,10 +91,16 @@ def setting_key(kind: str, name: str, key: str) -> str:
 
 def matches_name(pattern: str, name: str) -> bool | None:
     """Return whether a policy's pattern matches the name of a queue; None if the lab cannot read the pattern."""
+    compiled = _compiled(pattern)
+    return None if compiled is None else compiled.search(name[:255]) is not None
+
+
+@lru_cache(maxsize=4096)
+def _compiled(pattern: str) -> re.Pattern[str] | None:
     if re.search(r"\[:\^?\w+:\]", pattern):  # Python would take a POSIX class for a set of letters
         return None
     try:
-        return re.search(pattern, name[:255]) is not None
+        return re.compile(pattern)
     except re.error, RecursionError, OverflowError:
         return None
 
@@ -101,7 +109,7 @@ def policies_in(values: Resolved) -> list[Policy]:
     """Return all policies and operator policies among the settings."""
     members: dict[tuple[str, str], dict[str, Assignment]] = {}
     for assignment in values.assignments:
-        if (found := re.fullmatch(f"{PREFIX}(.+)", assignment.key)) and (value := values.value(assignment.key)):
+        if (found := _MEMBER_KEY.fullmatch(assignment.key)) and (value := values.value(assignment.key)):
             kind, name, key = found.groups()
             members.setdefault((kind, name), {})[key] = value
     return [Policy(kind, name, own) for (kind, name), own in members.items()]
@@ -109,7 +117,7 @@ def policies_in(values: Resolved) -> list[Policy]:
 
 def highest(values: Resolved, kind: str) -> list[Policy]:
     """Return the matching policies of a kind that have the highest priority. RabbitMQ applies any one of them."""
-    matching = [policy for policy in policies_in(values) if policy.kind == kind and policy.matches(values)]
+    matching = [policy for policy in values.derived(policies_in) if policy.kind == kind and policy.matches(values)]
     priority = max((policy.priority for policy in matching), default=0)
     return [policy for policy in matching if policy.priority == priority]
 

@@ -1,6 +1,7 @@
 """The product of every system that a system file describes."""
 
 from collections.abc import Mapping
+from functools import cache
 from importlib import import_module
 from importlib.util import find_spec
 from typing import TYPE_CHECKING, Any, Final
@@ -26,6 +27,7 @@ from nemesis.levers.custom_levers import Removal
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
+    from types import ModuleType
 
     from checkers.declarations.claims import Claims
     from lab.infrastructure import Hosts
@@ -172,8 +174,7 @@ class ShippedProduct(FileProduct):
         return [Needed(self._name, version)]
 
     def modes(self) -> Sequence[Mode]:
-        module = f"lab.systems.{self._name}.modes"
-        return import_module(module).MODES if find_spec(module) else ()
+        return module.MODES if (module := _shipped_module(self._name, "modes")) else ()
 
     def move_to_mode(self, tables: dict[str, Any], name: str) -> None:
         remove_other_modes(tables, name, self.modes(), self.declared_settings())
@@ -191,8 +192,7 @@ class ShippedProduct(FileProduct):
         yield from super().mistakes(plan)
 
     def declared_settings(self) -> Declarations:
-        module = f"lab.systems.{self._name}.settings"
-        return import_module(module).DECLARED if find_spec(module) else super().declared_settings()
+        return module.DECLARED if (module := _shipped_module(self._name, "settings")) else super().declared_settings()
 
     def resolved_settings(self, plan: Plan, origins: Origins | None = None) -> Resolved:
         """The declarations alone decide, so a dry run needs no client library."""
@@ -206,9 +206,9 @@ class ShippedProduct(FileProduct):
         """With a module ``promise`` the system file is not executed, so no client library is needed."""
         from lab.systems.system_files.claims import claims_of_promise
 
-        if not find_spec(module := f"lab.systems.{self._name}.promise"):
+        if (module := _shipped_module(self._name, "promise")) is None:
             return super().claims_without_server(plan, values)
-        promise = import_module(module).stated_promise(values)
+        promise = module.stated_promise(values)
         return claims_of_promise(promise, plan, Outlook(capacity=self.capacity(values)))
 
     def capacity(self, values: Resolved) -> Capacity:
@@ -220,8 +220,14 @@ class ShippedProduct(FileProduct):
         return import_module(package).DRIVER if find_spec(package) else None
 
     def known_losses(self) -> Sequence[KnownLoss]:
-        module = f"lab.systems.{self._name}.known_losses"
-        return import_module(module).KNOWN_LOSSES if find_spec(module) else ()
+        return module.KNOWN_LOSSES if (module := _shipped_module(self._name, "known_losses")) else ()
+
+
+@cache
+def _shipped_module(system: str, name: str) -> ModuleType | None:
+    """Import a module in the folder of a shipped system; None if the system has no such module."""
+    module = f"lab.systems.{system}.{name}"
+    return import_module(module) if find_spec(module) else None
 
 
 class UsersFile(FileProduct):

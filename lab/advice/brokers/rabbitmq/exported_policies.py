@@ -169,7 +169,7 @@ def _without_hosts(reading: Reading, policy: Exported) -> dict[str, Entry]:
 
 def _sentences(reading: Reading) -> Iterator[str]:
     values = reading.settings
-    for policy in policies.policies_in(values):
+    for policy in values.derived(policies.policies_in):
         highest = policies.highest(values, policy.kind)
         if not policy.targets(values):
             yield f"The {policy} is for another type of queue."
