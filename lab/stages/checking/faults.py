@@ -45,6 +45,7 @@ def impossible_faults(plan: Plan) -> Iterator[Mistake]:
     topology = topology_of(plan)
     ids = {fault.id for fault in drawn or ()}
     earlier: dict[str, FaultPlan] = {}
+    possible: set[str] = set()  # a long plan repeats its faults, and each check looks at the whole plan
     for number in range(len(plan.fault)):
         place: Place = ("fault", number)
         try:
@@ -61,7 +62,10 @@ def impossible_faults(plan: Plan) -> Iterator[Mistake]:
             mistake = f"fault {turns[0].spec} is due after the time limit of {plan.time_limit}"
             yield Mistake(mistake, (*place, "at"), (("time_limit",),))
         key = "target" if plan.fault[number].target else "kind"
-        yield from _impossible(turns[0].spec, (*place, "kind"), (*place, key), plan, topology)
+        if (spec := turns[0].spec) not in possible:
+            yield from (mistakes := [*_impossible(spec, (*place, "kind"), (*place, key), plan, topology)])
+            if not mistakes:
+                possible.add(spec)
     for number, text in enumerate(plan.cluster.prepare_for):
         place = ("cluster", "prepare_for", number)
         yield from _impossible(text, place, place, plan, topology)

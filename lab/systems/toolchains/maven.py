@@ -4,10 +4,10 @@ import os
 import re
 import shutil
 from collections.abc import Sequence
+from html import escape
 from pathlib import Path
 from typing import Final
 from urllib.parse import unquote, urlsplit
-from xml.sax.saxutils import escape
 
 from lab.errors import SetupError
 from lab.systems.downloads.downloading import ToolFailed, run_tool, tool_output
@@ -80,7 +80,7 @@ def proxy_settings() -> str:
         "password": unquote(proxy.password or ""),
         "nonProxyHosts": "|".join(f"{domain}|*.{domain}" for domain in domains),
     }
-    elements = "".join(f"<{name}>{escape(value)}</{name}>" for name, value in fields.items() if value)
+    elements = "".join(f"<{name}>{escape(value, quote=False)}</{name}>" for name, value in fields.items() if value)
     return f"<settings><proxies><proxy>{elements}</proxy></proxies></settings>\n"
 
 

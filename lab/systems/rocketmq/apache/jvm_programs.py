@@ -4,9 +4,9 @@ for each.
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from html import escape
 from pathlib import Path
 from typing import Final
-from xml.sax.saxutils import escape
 
 from lab.systems.downloads.jvm_locale import locale_prefix, locale_variables
 from lab.systems.rocketmq.apache.release import UNVERIFIED, Release, java
@@ -164,7 +164,7 @@ def _version_5_broker_xml() -> str:
 
 def _appender_xml(name: str, file: str, pattern: str) -> str:
     """Return the logback XML element that writes log lines in this pattern to a file."""
-    content = f"<file>{escape(file)}</file><encoder><pattern>{pattern}</pattern></encoder>"
+    content = f"<file>{escape(file, quote=False)}</file><encoder><pattern>{pattern}</pattern></encoder>"
     return f'<appender name="{name}" class="ch.qos.logback.core.FileAppender">{content}</appender>'
 
 

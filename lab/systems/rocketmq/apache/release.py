@@ -7,9 +7,9 @@ A release has three parts, because not every version publishes all: ``client`` (
 
 from collections.abc import Mapping
 from functools import partial
+from html import escape
 from pathlib import Path
 from typing import Final
-from xml.sax.saxutils import escape
 
 from lab.errors import PlanError, SetupError
 from lab.plan.plan import ROCKETMQ, Plan, names_folder
@@ -101,7 +101,7 @@ def resolve(version: str, part: str) -> Release:
 
 def pom(version: str, part: str) -> str:
     """Return the Maven project whose dependencies are one part of a release."""
-    version = escape(version)
+    version = escape(version, quote=False)
     dependencies = "\n".join(_DEPENDENCY.format(artifact=artifact, version=version) for artifact in PARTS[part])
     return _POM.format(part=part, version=version, dependencies=dependencies)
 
