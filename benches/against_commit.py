@@ -32,6 +32,7 @@ MOST_TURNS: Final = 5
 ENOUGH_S: Final = 5.0
 """A row gets no further turn once both versions together have taken this long."""
 SAMPLE_S: Final = 0.1
+FIGURE_NAMES: Final = {"wall_s": "wall", "cpu_s": "CPU", "python_cpu_s": "CPU of Python"}
 PACKAGES: Final = ("brokerlab", "checkers", "lab", "nemesis", "nodes")
 
 
@@ -40,7 +41,6 @@ class Use(NamedTuple):
 
     wall_s: float
     cpu_s: float
-    peak_mb: float  # of the largest process
     python_cpu_s: float  # of the Python processes alone; zero unless it was asked for
     exit_codes: tuple[int, ...]
 
@@ -64,7 +64,8 @@ class Checkout:
         folder.mkdir(exist_ok=True)
         output = folder / "output.txt"
         python_cpu_s: dict[int, float] = {}
-        codes, usages = [], []
+        codes = []
+        cpu_s = 0.0
         began = time.monotonic()
         for line in script.splitlines():
             with output.open("ab") as file:
@@ -77,17 +78,11 @@ class Checkout:
                 time.sleep(SAMPLE_S)
             process.returncode = os.waitstatus_to_exitcode(ended[1])
             codes.append(process.returncode)
-            usages.append(ended[2])
+            cpu_s += ended[2].ru_utime + ended[2].ru_stime
         printed = output.read_text(errors="replace")
         if not {*codes} <= {*VERDICT_EXIT.values()} or "Traceback (most recent call last)" in printed:
             raise SetupError(f"`{script}` of {self.sources} ended with {codes}:\n{printed[-2000:]}")
-        return Use(
-            wall_s=time.monotonic() - began,
-            cpu_s=sum(usage.ru_utime + usage.ru_stime for usage in usages),
-            peak_mb=max(usage.ru_maxrss for usage in usages) / 1024,
-            python_cpu_s=sum(python_cpu_s.values()),
-            exit_codes=tuple(codes),
-        )
+        return Use(time.monotonic() - began, cpu_s, sum(python_cpu_s.values()), tuple(codes))
 
 
 def _python_cpu_s() -> dict[int, float]:
@@ -162,20 +157,13 @@ def _measure(name: str, row: Row, session: Session) -> Iterator[Figure]:
     if len(codes := {use.exit_codes for turn in turns for use in turn}) > 1:
         session.notes.append(f"{name} ended with different exit codes, so the work may differ: {sorted(codes)}")
 
-    def medians(figure: str) -> list[float]:
-        return [median(getattr(use, figure) for use in uses) for uses in zip(*turns, strict=True)]
-
-    texts = {
-        "wall_s": "wall {:.2f} / {:.2f} s",
-        "cpu_s": "CPU {:.2f} / {:.2f} s",
-        **({"python_cpu_s": "Python's CPU {:.2f} / {:.2f} s"} if row.figure == "python_cpu_s" else {}),
-        "peak_mb": "{:.0f} / {:.0f} MB",
+    medians = {
+        figure: [median(getattr(use, figure) for use in uses) for uses in zip(*turns, strict=True)]
+        for figure in dict.fromkeys(("wall_s", "cpu_s", row.figure))
     }
-    this, other = medians(row.figure)
-    unit = f"× {texts[row.figure].partition(' {')[0]}"
-    yield Figure(
-        name, this / other, unit, compared_to=", ".join(text.format(*medians(key)) for key, text in texts.items())
-    )
+    both = ", ".join(f"{FIGURE_NAMES[figure]} {this:.2f} / {other:.2f} s" for figure, (this, other) in medians.items())
+    this, other = medians[row.figure]
+    yield Figure(name, this / other, f"× {FIGURE_NAMES[row.figure]}", compared_to=both)
 
 
 BENCH: Final = Bench(

@@ -182,7 +182,7 @@ def harnesses(porcupine: Porcupine | None, folder: Path, elle: Path | None, n: i
         comment = f"{len(operations)} operations in {our_time * 1e3:.3g} ms"
         if checks and checks[0].verdict == "Ok":
             comment += f", Porcupine {checks[0].busy * 1e3:.3g} ms"
-            yield Figure(f"{name} against Porcupine", checks[0].busy / our_time, "x", 1.0, True, comment)
+            yield Figure(f"{name} against Porcupine", checks[0].busy / our_time, "x", 2.0, True, comment)
         else:
             reason = "no Porcupine here" if porcupine is None else "Porcupine did not finish in 30 s"
             yield Figure(f"{name}", our_time * 1e3, "ms", None, False, f"{comment}; {reason}")
