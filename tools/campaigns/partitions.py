@@ -30,6 +30,7 @@ DATA: Final = ROOT / "docs" / "measured" / "partitions.json"
 _METHOD: Final = """\
 `make partitions` runs [the partition matrix](../partitions.md) on each cluster, with the lab's own clients and 30 sends
 a second. A cell shows its worst run, and its times are those without sends. A dash is a cut that the cluster lacks."""
+_CUT_ALONE: Final = "These runs lack [the failover after a cut](../partitions.md#the-failover-after-a-cut)."
 _TIMERS: Final = """\
 RocketMQ's producers refreshed their routes at once; Java's may need 30 s more. Valkey had the lab's
 `down-after-milliseconds=2000`, and [fails over later](#stalls) with its default."""
@@ -84,6 +85,7 @@ class Call(msgspec.Struct, kw_only=True):
     origins: list[Origin] = []
     took_s: int
     cells: list[Run]
+    is_cut_alone: bool = False  # the matrix did not yet go on with a failover
 
 
 def calls_in(folder: Path) -> list[Call]:
@@ -109,7 +111,7 @@ def _run(cell: Mapping[str, Any], folder: str) -> Run:
     return Run(
         cut=cell["cut"],
         verdict=figures.verdict,
-        what_happened="; ".join(_plain_words(figures)),
+        what_happened="; ".join(plain_words(figures)),
         lost=figures.lost or 0,
         outage_s=round(figures.sends.seconds, 1) if figures.sends else 0.0,
         linearizable=figures.linearizable,
@@ -118,7 +120,7 @@ def _run(cell: Mapping[str, Any], folder: str) -> Run:
     )
 
 
-def _plain_words(figures: Figures) -> Iterator[str]:
+def plain_words(figures: Figures) -> Iterator[str]:
     """Yield what became of the messages and of the sends, in words that need no legend."""
     if figures.lost:
         yield f"lost {figures.lost:,} messages" + " when the leader then failed" * figures.is_lost_by_failover
@@ -145,7 +147,8 @@ def render_section(calls: Mapping[str, Sequence[Call]]) -> str:
     origins = (origin for name in names for call in calls[name] for origin in call.origins or [Origin()])
     matrix = render_markdown(("cut", *(COLUMNS[name][0] for name in names)), cells)
     options = render_markdown(("column", "options of `lab run partitions`", "known defects that showed"), columns)
-    return "\n\n".join([_METHOD, matrix, _TIMERS, options, render_origins(origins)])
+    limits = [_CUT_ALONE] * any(call.is_cut_alone for name in names for call in calls[name])
+    return "\n\n".join([_METHOD, matrix, " ".join([*limits, _TIMERS]), options, render_origins(origins)])
 
 
 def _cell_text(cut: str, runs: Sequence[Run]) -> str:

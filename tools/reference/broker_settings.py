@@ -11,7 +11,7 @@ from lab.stages.checking.options import RunOptions, apply_options, default_table
 from lab.systems.registry import product_named
 from tools.reference.table import Table, code, codes
 
-HEAD: Final = ("setting", "also spelled", "of the", "vendor's default", "lab's value", "remarks")
+HEAD: Final = ("setting, and its other spellings", "of the", "vendor's default", "remarks")
 
 
 def tables() -> Iterator[Table]:
@@ -23,7 +23,10 @@ def tables() -> Iterator[Table]:
             continue
         options = RunOptions(system=name, version=download.default_version)
         settings = product.resolved_settings(plan_of_tables(apply_options(default_tables(options), options), NOWHERE))
-        yield Table(code(f"--system {name}"), HEAD, [_row(setting, settings) for setting in settings.declared])
+        rows = [_row(setting, settings) for setting in settings.declared if not setting.secret]
+        if secrets := [key for setting in settings.declared if setting.secret for key in _keys(setting)]:
+            rows.append((codes(secrets), "", "", "Their values are never shown."))
+        yield Table(code(f"--system {name}"), HEAD, rows)
 
 
 def _mode_rows() -> Iterator[tuple[str, ...]]:
@@ -36,26 +39,26 @@ def _mode_rows() -> Iterator[tuple[str, ...]]:
             yield code(name), code(mode.name), mode.title, nodes, versions
 
 
+def _keys(setting: Setting) -> list[str]:
+    return list(dict.fromkeys((setting.name, *setting.keys)))
+
+
 def _row(setting: Setting, settings: Resolved) -> tuple[str, ...]:
-    spellings = codes(key for key in setting.keys if key != setting.name)
-    deviation = ""
+    default = "inherited" if setting.overrides and setting.default is None else _value_text(setting.default, settings)
+    remarks = " ".join(_remarks(setting, settings))
+    return codes(_keys(setting)), settings.declared.scope_of(setting.name), default, remarks
+
+
+def _remarks(setting: Setting, settings: Resolved) -> Iterator[str]:
     if setting.lab is not None:
         unless = "" if setting.lab.with_files else "; not with your files"
-        deviation = f"{_value_text(setting.lab.value, settings)}, {setting.lab.reason}{unless}"
-    default = "inherited" if setting.overrides and setting.default is None else _value_text(setting.default, settings)
-    remarks = " ".join(_remarks(setting))
-    return code(setting.name), spellings, settings.declared.scope_of(setting.name), default, deviation, remarks
-
-
-def _remarks(setting: Setting) -> Iterator[str]:
+        yield f"The lab's value: {_value_text(setting.lab.value, settings)}, {setting.lab.reason}{unless}."
     if setting.overrides:
         yield f"{'May override' if setting.prevails else 'Overrides'} {code(setting.overrides)}."
     if setting.note:
         yield setting.note
     elif isinstance(setting.role, str):
         yield f"The value of the {setting.role}s counts."
-    if setting.secret:
-        yield "Its value is never shown."
 
 
 def _value_text(value: Computed, settings: Resolved) -> str:

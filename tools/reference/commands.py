@@ -19,7 +19,7 @@ _INTRODUCTION: Final = """\
 The commands of `lab` share their [exit codes](../results.md#exit-codes). `--flaw` and the other
 [options that test the lab itself](../../lab/extending.md#a-planted-flaw) are not listed. The package also installs
 [programs with RocketMQ's names](../../nodes/reference/node-programs.md), including `mqadmin`."""
-_COMMON_FROM: Final = 10
+_COMMON_FROM: Final = 5
 """An option that so many commands share is explained only once."""
 
 HelpRow = tuple[str, str]
@@ -36,8 +36,9 @@ class MarkdownHelp(click.HelpFormatter):
         self._heading = ""
 
     def write_usage(self, prog: str, args: str = "", prefix: str | None = None) -> None:
-        """Add the command's syntax as a block of code."""
-        self.blocks.append(f"```text\n{prog} {args}\n```")
+        """Add the command's syntax as a block of code, unless it has only options and would repeat the heading."""
+        if args != "[OPTIONS]":
+            self.blocks.append(f"```text\n{prog} {args}\n```")
 
     def write_heading(self, heading: str) -> None:
         """Keep a heading such as "Options" for the head of the next table."""

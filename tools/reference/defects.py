@@ -95,6 +95,7 @@ def _link_to(defect_id: str) -> str:
 def _entry(system: str, defect: KnownLoss) -> str:
     """Return the Markdown of one defect, from its heading on."""
     same = f"This is another plan for {_link_to(defect.same_as)}." if defect.same_as else ""
+    command = f"`lab run {defect.run}`{_frequency_text(defect)}."
     lines = [
         f"### {code(defect.id)}",
         "",
@@ -102,8 +103,7 @@ def _entry(system: str, defect: KnownLoss) -> str:
         "",
         f"* **Affected:** {_affected_text(defect)}",
         f"* **What to do:** {_advice_text(defect)}",
-        f"* **Command:** `lab run {defect.run}`",
-        f"* **Runs:** {_joined(_frequency_text(defect), _SEARCH[defect.found_by_search])}",
+        f"* **Command:** {_joined(command, _SEARCH[defect.found_by_search])}",
         f"* **Control:** {_control_text(defect)}",
         *(_fix_lines(defect.fix) if defect.fix else ()),
         f"* **Reports:** {defect.source}{_draft_link(defect)}",
@@ -131,9 +131,9 @@ def _advice_text(defect: KnownLoss) -> str:
 
 
 def _frequency_text(defect: KnownLoss) -> str:
-    if defect.frequency is None:
-        return "not counted."
-    return f"shown in {defect.frequency.shown} of {many(defect.frequency.runs, 'counted run')}."
+    """Return the end of a sentence that says how often the defect's command has shown it; nothing if nobody counted."""
+    frequency = defect.frequency
+    return f" showed it in {frequency.shown} of {many(frequency.runs, 'run')}" if frequency else ""
 
 
 def _control_text(defect: KnownLoss) -> str:

@@ -19,5 +19,5 @@ def parts(language: str) -> Iterator[Section | Table]:
     yield Section(page.running, f"{page.purpose}\n\n{commands}\n\n{phrases.introduction}")
     beliefs = [(*belief.texts[language], code(belief.command)) for belief in catalogue().beliefs]
     yield Table(page.beliefs, page.beliefs_head, beliefs)
-    columns = [column for column in read_columns(PUBLISHED) if column.version]
-    yield Section(page.questions, render_sections(columns, language))
+    (column,) = (column for column in read_columns(PUBLISHED) if column.version)
+    yield Section(page.questions, render_sections(column, language))

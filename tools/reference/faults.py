@@ -1,6 +1,7 @@
 """The tables of the notation for faults: the words that `lab faults` prints, with the proof of each kind."""
 
-from collections.abc import Iterator
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
 
 from lab.plan.fault_reference import Entry, sections
 from lab.plan.schedules.situations.catalogue import SITUATIONS
@@ -25,7 +26,7 @@ def tables() -> Iterator[Table]:
     ]
     yield Table(kinds_section.title, ("kind", "effect", "healing", "proven by", "default target", "example"), kinds)
     for section in other_sections:
-        yield Table(section.title, ("word", "meaning", "example"), [_entry_row(entry) for entry in section.entries])
+        yield Table(section.title, ("word", "meaning", "example"), _entry_rows(section.entries))
     situations = [(code(situation.id), situation.title, situation.exposes) for situation in SITUATIONS]
     yield Table("Situations of a search", ("situation", "what happens", "exposes"), situations)
 
@@ -45,6 +46,13 @@ def _effects_row(fault: str, effects: Effects) -> tuple[str, ...]:
     return (code(fault), does, needs, "yes" if effects.permanent else "no")
 
 
-def _entry_row(entry: Entry) -> tuple[str, ...]:
-    word, space, kind = entry.word.partition(" ")
-    return (f"{code(word)}{space}{kind}", entry.says, code(entry.printed_example))
+def _entry_rows(entries: Iterable[Entry]) -> list[tuple[str, ...]]:
+    """Return a row for each word. An option that means the same for several kinds of faults has one row."""
+    alike = defaultdict[tuple[str, str], list[Entry]](list)
+    for entry in entries:
+        alike[entry.word.partition(" ")[0], entry.says].append(entry)
+    rows: list[tuple[str, ...]] = []
+    for (word, meaning), same in alike.items():
+        kinds = ", ".join(entry.word.partition(" ")[2].strip("()") for entry in same)
+        rows.append((f"{code(word)} ({kinds})" if kinds else code(word), meaning, code(same[0].printed_example)))
+    return rows

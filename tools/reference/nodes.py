@@ -29,9 +29,11 @@ def served_requests(package: ModuleType) -> list[RequestCode]:
 
 def request_tables() -> Iterator[Table]:
     """Yield the requests that a broker and a name server serve, and the subcommands that our mqadmin lacks."""
-    for title, package in (("Broker", broker), ("Name server", namesrv)):
-        requests = [(str(request.value), code(request.name)) for request in served_requests(package)]
-        yield Table(title, ("code", "request"), requests)
+    served = [
+        (title, ", ".join(f"{code(request.name)} ({request.value})" for request in served_requests(package)))
+        for title, package in (("broker", broker), ("name server", namesrv))
+    ]
+    yield Table("Requests", ("node", "requests, with their codes"), served)
     by_reason = groupby(UNSUPPORTED_COMMANDS, key=UNSUPPORTED_COMMANDS.__getitem__)
     rows = [(codes(names), reason) for reason, names in by_reason]
     yield Table("Subcommands that our mqadmin does not have", ("subcommand", "reason, or what to use"), rows)
@@ -43,16 +45,12 @@ def setting_tables() -> Iterator[Table]:
     yield _refused_values("Broker", BROKER_UNSUPPORTED)
     yield _effective_keys("Name server", NamesrvConfig, NAMESRV_CHANGEABLE)
     yield _refused_values("Name server", NAMESRV_UNSUPPORTED)
-    programs: dict[str, list[str]] = {}
-    for program, keys in (
-        ("broker", BROKER_KEYS_WITHOUT_EFFECT),
-        ("name server", NAMESRV_KEYS_WITHOUT_EFFECT),
-        ("tutorials and other releases", OBSOLETE_KEYS),
-    ):
-        for key in keys:
-            programs.setdefault(key, []).append(program)
-    rows = [(code(key), ", ".join(programs[key])) for key in sorted(programs)]
-    yield Table("Keys that are accepted without effect", ("key", "of"), rows)
+    rows = [
+        ("broker", codes(sorted(BROKER_KEYS_WITHOUT_EFFECT))),
+        ("name server", codes(sorted(NAMESRV_KEYS_WITHOUT_EFFECT))),
+        ("tutorials and other releases", codes(sorted(OBSOLETE_KEYS))),
+    ]
+    yield Table("Keys that are accepted without effect", ("of", "keys"), rows)
 
 
 def _effective_keys(program: str, kind: type[BrokerConfig | NamesrvConfig], changeable: Sequence[str]) -> Table:

@@ -45,7 +45,7 @@ def _key_row(key: Key) -> tuple[str, ...]:
         takes = f"time{f', from {key.least.words}' if key.least else ''}{f' to {key.most.words}' if key.most else ''}"
     else:
         takes = key.takes.removeprefix("a ").removeprefix("whole ").replace(" in quotes", "")
-    return (code(key.name), takes, _default(key), key.text, code(f"{key.name} = {value_text(key.example)}"))
+    return (code(key.name), takes, _default(key), key.text, code(value_text(key.example)))
 
 
 def _default(key: Key) -> str:

@@ -1,4 +1,10 @@
-"""Tells whether the settings promised that an acknowledged message survives the faults that followed it."""
+"""Tells whether the settings promised that an acknowledged message survives the faults that followed it.
+
+A replicated message of m copies survives every kill, pause and partition. A lost disk destroys a copy, and so does a
+power cut unless the copy was synced. After p copies were destroyed, the message is promised only if every quorum still
+has a holder: (m - p) + votes > voters. If a replica in sync that lacks it may be elected, it is not promised once
+another broker has acknowledged.
+"""
 
 from bisect import bisect_left
 from collections.abc import Mapping, Sequence

@@ -1,5 +1,11 @@
 """C21, monitoring-notices: would the monitoring have reported the faults? Measures the time to detection of every
-fault, and finds faults that went unnoticed and false alarms."""
+fault, and finds faults that went unnoticed and false alarms.
+
+An alert belongs to the faults during which it begins, or within 15 s after their healing and before the next fault. Up
+to 30 s after a healing it still has a cause, since replicas catch up. The findings are notes unless the plan has the
+bound `detect_s`; a fault that was healed sooner than that need not be noticed. What operators do on purpose needs no
+alert, and explains those that come.
+"""
 
 from collections.abc import Sequence
 from typing import Final

@@ -4,6 +4,10 @@
 must see an acknowledgement, and a delivery where messages wait; otherwise the group has stalled. A stall is a violation
 if service was certainly owed, and undecided if the group was only able to serve. In the end each group must have
 recovered. For sends, grace periods and windows do not run while the load is idle.
+
+A stall is undecided if a fault is not proven or does not say what it cut, if no send was tried in more than a tenth
+of the owed time, if a quorum lacked a CPU for more than a fifth of the stall, or if the group was overloaded before any
+fault. A group that has lost the disks of a quorum for good need not recover.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -130,15 +130,15 @@ def render_table(columns: Sequence[Column], language: str = ENGLISH) -> str:
     return render_markdown((phrases.question, phrases.advice, *titles), rows)
 
 
-def render_sections(columns: Sequence[Column], language: str) -> str:
-    """Return a Markdown section for each drill: its question as the heading, its command, its answer, its results
-    on each system (`columns`), and the advice. The origin of the results comes first."""
-    paragraphs = [*origin_lines(columns, language)]
+def render_sections(column: Column, language: str) -> str:
+    """Return a Markdown section for each drill: its question as the heading, its command, its answer, its result on
+    one system (`column`), and the advice. The origin of the results comes first."""
+    paragraphs = [*origin_lines([column], language)]
     for drill in catalogue().drills:
         texts = drill.texts[language]
-        results = [f"* {markdown_cell(_result_line(drill, column, language))}" for column in columns]
+        result = markdown_cell(render_figures(column.figures.get(drill.name), language, drill.shows))
         command = f"```\n{drill.command()}\n```"
-        paragraphs += [f"### {texts.question}", command, texts.answer, "\n".join(results), texts.advice]
+        paragraphs += [f"### {texts.question}", command, texts.answer, f"> {result}", texts.advice]
     return "\n\n".join(paragraphs)
 
 

@@ -1,4 +1,8 @@
-"""The known losses of RocketMQ. `make reference` writes them into docs/reference/defects.md."""
+"""The known losses of RocketMQ. `make reference` writes them into docs/reference/defects.md.
+
+Two rarer defects have no entry, since no plan reproduces them. In 5.5.0, an elected master never serves if a slave
+connects during its change of role. In 5.3.3, a DLedger follower stays behind after late requests.
+"""
 
 from typing import Final
 

@@ -148,7 +148,7 @@ def test_the_suite_adds_its_figures_to_the_table_of_its_folder(tmp_path):
 @pytest.mark.parametrize("language", [ENGLISH, CHINESE])
 def test_each_question_heads_a_section_with_its_own_command_and_figures(language):
     column = Column(figures={"scaling": Figures(verdict="invalid", lost=7, acknowledged=987)})
-    sections = render_sections([column], language).split("### ")[1:]
+    sections = render_sections(column, language).split("### ")[1:]
     for drill, section in zip(DRILLS.values(), sections, strict=True):
         texts = drill.texts[language]
         assert section.startswith(f"{texts.question}\n\n```\n{drill.command()}\n```\n\n{texts.answer}")
