@@ -13,12 +13,11 @@ import time
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import psutil
 
 from checkers.results.verdict import Verdict
-from lab.batch.fork_server import ForkedProcess, ForkServer
 from lab.errors import ExitCode, LabBugError, LabError, SendsRefusedError, SetupError
 from lab.hosts.kernel.netns import is_machine_root
 from lab.interpreter import python_command
@@ -27,6 +26,9 @@ from lab.plan.planfile import value_text, with_files_in, write_plan
 from lab.recording.phases import ENDED_PHASES, Phase, read_phases
 from lab.recording.rundir import RunDir
 from lab.stages.results.outcome import REFUSAL, Outcome, read_outcome
+
+if TYPE_CHECKING:
+    from lab.batch.fork_server import ForkedProcess, ForkServer
 
 PROGRAM: Final = "lab.cli.run_process"
 SECOND_SIGNAL_S: Final = 1.0

@@ -12,6 +12,8 @@ from checkers.history.lab_events import CpuReading, MemoryKill
 from lab.hosts.kernel.cgroups import THIS_PROCESS
 
 _NOT_REPORTED: Final = (OSError, ValueError, KeyError)
+_NO_LIMIT_BYTES: Final = 1 << 62
+"""Version 1 of cgroups reports a number above this for a missing limit."""
 
 
 def cpu_reading(process: Path = THIS_PROCESS) -> CpuReading:
@@ -194,7 +196,9 @@ def _free_bytes(folder: Path) -> int:
         unused = limit - read_number(folder / "memory.current")
         prefix = ""
     else:
-        unused = read_number(folder / "memory.limit_in_bytes") - read_number(folder / "memory.usage_in_bytes")
+        if (limit := read_number(folder / "memory.limit_in_bytes")) > _NO_LIMIT_BYTES:
+            raise ValueError("no limit")
+        unused = limit - read_number(folder / "memory.usage_in_bytes")
         prefix = "total_"
     fields = read_fields(folder / "memory.stat")
     return unused + fields[f"{prefix}inactive_file"] + fields[f"{prefix}active_file"]

@@ -72,7 +72,7 @@ class Sampler:
 
     def _sample_node(self, node: str, pid: int) -> dict[str, object] | None:
         try:
-            process = self._known.setdefault(pid, psutil.Process(pid))
+            process = self._known[pid] = self._known.get(pid) or psutil.Process(pid)
             with process.oneshot():
                 times = process.cpu_times()
                 memory = process.memory_info()

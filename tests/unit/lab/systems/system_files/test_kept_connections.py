@@ -1,13 +1,15 @@
 """A kept connection answers as a new one would, also after the server has closed it."""
 
 import http.server
+import socket
 import threading
 from types import SimpleNamespace
 
 import pytest
 
 from lab.systems.nats.connections import PageRefusedError, monitoring
-from lab.systems.system_files.kept_connections import close_connections, keep_connections
+from lab.systems.system_files.kept_connections import close_connections, keep_connections, kept
+from lab.systems.valkey.connections import connect
 
 
 class Pages(http.server.BaseHTTPRequestHandler):
@@ -41,3 +43,23 @@ def test_only_a_polling_thread_keeps_its_connection_to_nats(node):
         monitoring(node, "missing")
     assert monitoring(node, "last") == port
     assert monitoring(node, "jsz") != port
+
+
+def test_the_library_of_valkey_connects_again_after_a_restart():
+    def serve_one_ping(listener):
+        with listener.accept()[0] as connection:
+            while b"PING" not in (commands := connection.recv(4096)):
+                connection.sendall(b"+OK\r\n" * commands.count(b"CLIENT"))
+            connection.sendall(b"+PONG\r\n")
+
+    keep_connections()
+    try:
+        with socket.create_server(("127.0.0.1", 0)) as listener:
+            for _ in range(2):
+                incarnation = threading.Thread(target=serve_one_ping, args=[listener], daemon=True)
+                incarnation.start()
+                with kept("node", lambda: connect(*listener.getsockname(), socket_timeout=60)) as server:
+                    assert server.ping()
+                incarnation.join()
+    finally:
+        close_connections()
