@@ -55,14 +55,12 @@ def totals_differ(operations: Sequence[Operation]) -> bool:
     return bool(_BankHistory(operations).wrong_totals(None))
 
 
-def _all_balances(results: Sequence[Any]) -> list[Balances]:
-    """Return what each of these reads shows. The accounts of a list are its positions."""
-    tables = [result if isinstance(result, dict) else dict(enumerate(result)) for result in results]
-    return [(tuple(table), tuple(table.values())) for table in tables]
-
-
 def _balances(result: Any) -> Balances:
-    return _all_balances([result])[0]
+    return (
+        (tuple(result), tuple(result.values()))
+        if isinstance(result, dict)
+        else (tuple(range(len(result))), tuple(result))
+    )
 
 
 def _initial_balances(init: Any) -> Balances:
@@ -79,7 +77,7 @@ class _BankHistory:
         self.read_rows = [row for row, op in enumerate(source) if op.f == READ and op.outcome == "ok"]
         self.transfer_rows = [row for row, op in enumerate(source) if op.f == "transfer" and op.outcome != "fail"]
         try:
-            reads = _all_balances([source[row].result for row in self.read_rows])
+            reads = [_balances(source[row].result) for row in self.read_rows]
             transfers = [_TRANSFER(source[row].argument) for row in self.transfer_rows]
             amounts = chain(chain.from_iterable(map(itemgetter(1), reads)), map(itemgetter(2), transfers))
             is_regular = set(map(type, amounts)) <= {int} and {op.f for op in source} <= {READ, "transfer"}
@@ -97,7 +95,7 @@ class _BankHistory:
         """
         totals = [None if held and min(held) < 0 else sum(held) for _, held in self.reads]
         total = sum(initial[1]) if initial else next((total for total in totals if total is not None), 0)
-        if totals.count(total) == len(totals):
+        if all(read_total == total for read_total in totals):
             return []
         rows_and_numbers = list(zip(self.read_rows, self.read_numbers.tolist(), strict=True))
         proof = [] if initial else [row for row, number in rows_and_numbers if totals[number] == total][:1]
