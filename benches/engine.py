@@ -14,7 +14,6 @@ import numpy as np
 from benches import generated_histories, knossos
 from benches.bench import Bench, Session
 from benches.harnesses import harnesses
-from benches.history_file import write_history
 from benches.porcupine import Porcupine, driver_input
 from benches.register_batch import decide_registers
 from benches.support.figures import Figure, shortest_time
@@ -89,7 +88,7 @@ def speedup(name: str, timed: Sequence[HistoryTimes], comment: str = "") -> Figu
     if len(porcupine_times) < len(timed):
         return Figure(name, our_time * 1e3, "ms", compared_to=f"{comment}; no time of Porcupine".lstrip("; "))
     text = f"ours {our_time * 1e3:.3g} ms, Porcupine {sum(porcupine_times) * 1e3:.3g} ms"
-    return Figure(name, sum(porcupine_times) / our_time, "x", 1.0, True, f"{text}; {comment}".rstrip("; "))
+    return Figure(name, sum(porcupine_times) / our_time, "x", 2.0, True, f"{text}; {comment}".rstrip("; "))
 
 
 def _time_valid_history(model: str, ops: Operations, *, repeat: int = 5, **options: Any) -> float:
@@ -222,27 +221,17 @@ for _ in range(repeat):
     begin = process_time()
     verdicts = {decide(model, ops).verdict for ops in many}
     times.append((process_time() - begin) / len(many))
-"""
-_CHECKED: Final = """
-import sys
-from time import process_time
-from checkers import check
-begin = process_time()
-verdicts = {check(sys.argv[1], sys.argv[2]).verdict}
-times = [process_time() - begin]
-"""
-_PRINTED: Final = """
 peak = next(line.split()[1] for line in open('/proc/self/status') if line.startswith('VmHWM'))
 print(min(times), int(peak) / 1e3, *verdicts)
 """
 
 
-def _run_script(script: str, *words: object) -> tuple[float, float]:
-    """Run a script in a new process.
+def _run_script(*words: object) -> tuple[float, float]:
+    """Run `_LOADED` in a new process.
 
     Returns its CPU seconds and peak megabytes; exits if a verdict is not valid.
     """
-    argv = [sys.executable, "-P", "-c", script + _PRINTED, *map(str, words)]
+    argv = [sys.executable, "-P", "-c", _LOADED, *map(str, words)]
     process = subprocess.run(argv, capture_output=True, text=True, check=True)
     took, peak, *verdicts = process.stdout.split()
     if verdicts != ["valid"]:
@@ -259,7 +248,7 @@ def _measure_in_new_process(
         f"{k}/{c}": getattr(ops, c) for k, ops in enumerate(histories) for c in columns if getattr(ops, c) is not None
     }
     np.savez(path, **arrays)
-    return _run_script(_LOADED, path, model, len(histories), repeat)
+    return _run_script(path, model, len(histories), repeat)
 
 
 def growth(session: Session) -> Iterator[Figure]:
@@ -292,31 +281,6 @@ def memory(session: Session) -> Iterator[Figure]:
         yield Figure(f"{model}, 1 M, {clients} clients, 5% unknown: memory", peak, "MB", compared_to=comment)
 
 
-def files(session: Session) -> Iterator[Figure]:
-    """Measure a new process from a compressed file of a million operations to the verdict."""
-    for model, make in MAKERS.items():
-        path = session.folder / f"{model}.jsonl.zst"
-        lines = write_history(make(MILLION, 20, 0.01), model, path)
-        took, peak = _run_script(_CHECKED, path, model)
-        yield Figure(f"{model}, 1 M from a file", took, "s of CPU time", compared_to=f"{lines:,} lines, {peak:.0f} MB")
-
-
-def startup(session: Session) -> Iterator[Figure]:
-    """Measure the time from the start of an interpreter to its first verdict."""
-    path = session.folder / "first.jsonl"
-    calls = [(kind, f) for f in ("write", "read") for kind in ("invoke", "ok")]
-    events = (f'{{"process": 0, "type": "{kind}", "f": "{f}", "value": 1}}\n' for kind, f in calls)
-    path.write_text("".join(events))
-
-    def started(script: str) -> float:
-        return shortest_time(lambda: subprocess.run([sys.executable, "-P", "-c", script], check=True), 5)
-
-    took = started(f"from checkers import check; assert check({str(path)!r}, 'cas-register').verdict == 'valid'")
-    bare = started("pass")
-    comment = f"a bare interpreter takes {bare * 1e3:.0f} ms more"
-    yield Figure("import and first verdict", (took - bare) * 1e3, "ms", compared_to=comment)
-
-
 BENCH: Final = Bench(
     "engine",
     "Measure the linearizability engine, and compare it with Porcupine if Go is installed.",
@@ -328,9 +292,7 @@ BENCH: Final = Bench(
         "seeds": seeds,
         "linear": linear,
         "growth": growth,
-        "startup": startup,
         "memory": memory,
-        "file": files,
         "harnesses": lambda session: harnesses(
             _porcupine(session.folder), session.folder, session.options["elle"], session.options["operations"]
         ),
