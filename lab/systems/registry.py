@@ -1,10 +1,11 @@
 """Finds the `Product` of whatever a plan names, and imports only that one. `lab.plan.system_names` lists them."""
 
+import contextlib
 from functools import cache
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-from lab.plan.system_names import ENTRIES, OWN_NODES, is_compose_file, is_system_file, system_named
+from lab.plan.system_names import ENTRIES, OWN_NODES, SHIPPED_SYSTEMS, is_compose_file, is_system_file, system_named
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -35,6 +36,14 @@ def product_named(system: str) -> Product:
         module = ENTRIES.get(system_named(system), ENTRIES[OWN_NODES]).module
     product: Product = import_module(f"lab.systems.{module}").PRODUCT
     return product
+
+
+def import_shipped_driver(system: str) -> None:
+    """Import the system file of a shipped system with its client library, for runs that are forked later. Any other
+    value of ``cluster.system`` loads nothing."""
+    if system in SHIPPED_SYSTEMS:
+        with contextlib.suppress(ImportError):  # a run says how to install the library
+            import_module(f"lab.systems.{system}.system")
 
 
 def known_losses_of(name: str) -> Sequence[KnownLoss]:
