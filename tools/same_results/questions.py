@@ -16,7 +16,7 @@ def commands(root: Path, runs: Sequence[Path], files: Sequence[Path], unpacked: 
     ``root`` is the clone whose inputs both commits get. Further ``runs`` are searched for in those folders, and each
     of ``files`` is a further deployment. Archives of runs are extracted into ``unpacked``.
     """
-    for archive in (root / "tests/inputs/recorded-harms").glob("*.tar.xz"):
+    for archive in (root / "tests/inputs").glob("recorded-*/*.tar.xz"):
         shutil.unpack_archive(archive, unpacked / archive.name.removesuffix(".tar.xz"))
     for folder in (root / "tests", unpacked, *runs):
         for run in sorted({history.parent for history in folder.rglob("history.jsonl*")}):
