@@ -61,6 +61,7 @@ OPTIONAL_FEATURES = (
     "checkers.explanation.call_explanations",
     "checkers.explanation.undecided",
     "checkers.export",
+    "checkers.facts.service.alerts",
     "checkers.linearizability.formats.read",
     "checkers.linearizability.formats.recording",
     "checkers.linearizability.formats.semantics",
@@ -103,8 +104,8 @@ OPTIONAL_FEATURES = (
     "nodes.replication",
     "nodes.store",
 )
-MOST_MODULES_OF_EVERY_RUN = 780
-"""Of our own. A real run adds about 30, which its plan and its result choose."""
+MOST_MODULES_OF_EVERY_RUN = 778
+"""Of our own. A real run adds about 34, which its plan and its result choose."""
 
 
 def test_a_run_imports_an_optional_feature_only_if_its_plan_uses_it():
