@@ -2,7 +2,6 @@
 
 import json
 from collections.abc import Callable, Hashable, Iterable, Sequence
-from pathlib import Path
 from typing import Any, Final
 
 from checkers.linearizability.operations import Operation
@@ -121,11 +120,6 @@ def _process_numbers(operations: Sequence[Operation]) -> list[int]:
         numbers[index] = number
         busy_until[number] = op.returned if op.outcome == "ok" and op.returned is not None else -1
     return numbers
-
-
-def write_lines(path: Path, rows: Iterable[dict[str, Any]]) -> None:
-    """Write rows as JSON lines. Raises OSError."""
-    path.write_bytes(lines_text(rows))
 
 
 def lines_text(rows: Iterable[dict[str, Any]]) -> bytes:

@@ -9,7 +9,7 @@ import pytest
 from playwright.sync_api import Page, expect
 
 from checkers import Budget, History, Operation, check, write_report
-from checkers.linearizability.subhistory import lines, write_lines
+from checkers.linearizability.subhistory import lines, lines_text
 from lab.cli.models.check_model import CheckOptions, check_model
 from tests.browser.conftest import Open
 from tests.browser.page_counts import counts_in
@@ -60,7 +60,7 @@ def generated(folder: Path, verdict: str) -> Path:
     """Write a history of 60 operations by five clients, some without an answer."""
     drawn = (histories.history(KIND, random.Random(seed), 60, 5, 0.05, verdict == "invalid") for seed in range(100))
     operations = next(each for each in drawn if check(each, KIND.model).verdict == verdict)
-    write_lines(folder / "history.jsonl", lines(operations))
+    (folder / "history.jsonl").write_bytes(lines_text(lines(operations)))
     return folder / "history.jsonl"
 
 

@@ -11,7 +11,7 @@ from checkers.linearizability import minimize as minimizing
 from checkers.linearizability.formats.read import read_operations
 from checkers.linearizability.minimize import minimize, shrink
 from checkers.linearizability.operations import Operation
-from checkers.linearizability.subhistory import lines, prefix_until, write_lines
+from checkers.linearizability.subhistory import lines, lines_text, prefix_until
 from tests.examples import examples
 from tests.unit.checkers.formats.brute import MODELS, bent, legal, linearizable
 
@@ -65,7 +65,7 @@ def test_what_remains_is_illegal_alone_and_smaller(model: str, tmp_path: Path) -
         assert not linearizable(model, small.operations), operations
         sizes.append(len(small.operations))
         path = tmp_path / "small.jsonl"
-        write_lines(path, lines(small.operations))
+        path.write_bytes(lines_text(lines(small.operations)))
         again = read_operations(path, model).operations
         assert not linearizable(model, again), (small.operations, path.read_text())
         assert [(op.f, op.outcome, op.argument, op.result) for op in again] == [

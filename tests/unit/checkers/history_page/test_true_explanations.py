@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from checkers.linearizability.subhistory import lines, write_lines
+from checkers.linearizability.subhistory import lines, lines_text
 from lab.cli.models.check_model import CheckOptions, check_model
 from tests.input_files import public_histories
 from tests.unit.checkers.history_page.pages import in_turn, stored
@@ -126,7 +126,9 @@ def test_the_explanation_of_each_invalid_public_history_is_true() -> None:
 def test_the_explanations_of_random_histories_are_true(tmp_path: Path, kind: str) -> None:
     path, explained = tmp_path / "history.jsonl", 0
     for seed in range(100):
-        write_lines(path, lines(histories.history(histories.KINDS[kind], random.Random(seed), 30, 4, 0.1, True)))
+        path.write_bytes(
+            lines_text(lines(histories.history(histories.KINDS[kind], random.Random(seed), 30, 4, 0.1, True)))
+        )
         example = example_of(path, kind, init="null", failed_cas="dropped")
         if example is not None and OBSERVATION.match(example["sentence"]):
             check_register(calls_of(path), example)
