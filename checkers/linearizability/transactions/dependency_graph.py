@@ -209,5 +209,5 @@ def components(size: int, edges: Iterable[tuple[int, int]]) -> list[list[int]]:
 def _directed_graph(size: int, edges: Iterable[tuple[int, int]]) -> rustworkx.PyDiGraph[int, None]:
     graph: rustworkx.PyDiGraph[int, None] = rustworkx.PyDiGraph()
     graph.add_nodes_from(range(size))
-    graph.extend_from_edge_list(list(edges))
+    graph.add_edges_from_no_data(list(edges))
     return graph
