@@ -137,6 +137,36 @@ def test_a_mistake_with_another_broker_is_caught_and_its_twin_is_valid(tmp_path,
     assert done.returncode == (0 if is_fixed else code), done.stderr + done.stdout
 
 
+WRITES_ROWS = """
+import os, sys, time
+from confluent_kafka import Consumer
+is_fixed = "--fixed" in sys.argv
+consumer = Consumer({"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"], "group.id": "billing",
+                     "auto.offset.reset": "earliest", "enable.auto.offset.store": not is_fixed})
+consumer.subscribe(["orders"])
+while True:
+    if (message := consumer.poll(0.5)) and not message.error():
+        time.sleep(0.03)
+        with open("rows", "ab") as rows:
+            rows.write(message.value() + b"\\n")
+        if is_fixed:
+            consumer.store_offsets(message)
+"""
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(("arguments", "code"), [([], 1), (["--fixed"], 0)])
+def test_a_timer_that_commits_the_message_in_work_is_caught_by_the_database(tmp_path, arguments, code):
+    server_or_skip("kafka")
+    (tmp_path / "billing.py").write_text(WRITES_ROWS)
+    (tmp_path / "rows").touch()
+    options = ["--system", "kafka", "--event", "kill-consumer", "--topic", "orders", "--acknowledged", r"placed (\S+)"]
+    options += ["--consumer", shlex.join([sys.executable, "billing.py", *arguments]), "--handled-query", "cat rows"]
+    command = [sys.executable, "-m", "lab", "try", *options, "--", *program("kafka_shop", "place")]
+    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert done.returncode == code, done.stderr + done.stdout
+
+
 def test_a_tests_own_kill_waits_until_the_consumer_has_a_message_in_hand(tmp_path):
     with brokerlab.cluster(topics=["orders"], out=tmp_path) as cluster:
         billing = cluster.spawn(*program("acknowledges_first"), handled=r"billed (\S+)")

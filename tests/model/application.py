@@ -40,13 +40,14 @@ HANDS_OFF = "the consumer acknowledges each message when it has put it into the 
 SKIPS_DUPLICATES = "the consumer marks a key after its work, prints it if it was new, and commits by a timer"
 MARKS_FIRST = "the consumer marks a key before its work, and skips marked ones"
 COMMITS_AT_EXIT = "at SIGTERM, the consumer acknowledges the rest of its batch"
+ACKNOWLEDGES_CANCELLED = "at SIGTERM, the consumer cancels the work on a message, and acknowledges it"
 QUEUES_IN_MEMORY = "the producer prints a key when it queues the message, and retries for ever"
 HAS_OUTBOX = "the same, but the queue outlasts a crash, so that it needs no flush at its end"
 SECOND_WAITS = "a second consumer waits as a standby"
 SECOND_HANGS = "a second consumer hangs after its first messages"
 ONE_BY_ONE = (
     COMMITS_EACH, PRINTS_AFTER_COMMIT, LOGS_IN_BACKGROUND, LOGS_BESIDE_TIMER, HANDS_OFF, SKIPS_DUPLICATES, MARKS_FIRST,
-    COMMITS_AT_EXIT, ACKNOWLEDGES_AND_RESTS,
+    COMMITS_AT_EXIT, ACKNOWLEDGES_AND_RESTS, ACKNOWLEDGES_CANCELLED,
 )  # fmt: skip
 
 
@@ -65,6 +66,7 @@ class Shop:
     commit_s: float = 5.0  # the interval of the consumer's timer, if it has one
     commit_delay_s: float = 0.0  # so late the commits of a timer in the handler's own thread reach the broker
     answer_s: float = COMMIT_S  # so long a consumer that prints after its commit waits for the answer
+    spread: int = 1  # a worker's messages take up to so many times as long as the shortest
     slow_every: int = 0  # a worker waits ten times as long for the answer to each so many of the acknowledgements
     throttle_s: float = 0.0  # so long the consumer waits after each message, if its flaw provides for that
     logs: bool = False  # a consumer with threads also prints a line before its work on each message
@@ -264,6 +266,7 @@ class Programs:
         consumer = await self._succeeding_consumer()
         queued = asyncio.Queue()
         commits = itertools.count(1)
+        lengths = itertools.cycle(range(self._shop.spread, 0, -1))
         is_careful = self._shop.flaw == POOL_PRINTS_AFTER_COMMIT
 
         async def work():
@@ -271,7 +274,7 @@ class Programs:
                 delivery = await queued.get()
                 if self._shop.logs:
                     await say("a message has come")
-                await asyncio.sleep(self._scenario.handling_s * is_careful)
+                await asyncio.sleep(self._scenario.handling_s * is_careful * next(lengths))
                 consumer.acknowledge(delivery)
                 is_slow = self._shop.slow_every and next(commits) % self._shop.slow_every == 0
                 await asyncio.sleep(COMMIT_S * (10 if is_slow else 1) + self._scenario.handling_s * (not is_careful))
@@ -310,7 +313,12 @@ class Programs:
             self._marked |= {message} if flaw == MARKS_FIRST else set()
             if flaw == ACKNOWLEDGES_AND_RESTS:
                 consumer.acknowledge(delivery)
-            await asyncio.sleep(0 if flaw == HANDS_OFF else self._scenario.handling_s)
+            work = asyncio.create_task(asyncio.sleep(0 if flaw == HANDS_OFF else self._scenario.handling_s))
+            if flaw == ACKNOWLEDGES_CANCELLED:
+                await asyncio.wait([work, asyncio.create_task(stop.wait())], return_when=asyncio.FIRST_COMPLETED)
+                await asyncio.sleep(COMMIT_S / 3)  # overdue work ends before the signal is noticed
+                is_new = work.done()
+            await work
             self._marked |= {message} if flaw == SKIPS_DUPLICATES else set()
             if flaw == PRINTS_AFTER_COMMIT:
                 consumer.acknowledge(delivery)

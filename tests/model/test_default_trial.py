@@ -18,6 +18,7 @@ from lab.stages.operations.operator_actions import Operator
 from tests.model import application as flaws
 from tests.model.application import Shop
 from tests.model.assessed_programs import PROGRAMS, SOUND
+from tests.model.system import ModelSystem
 from tests.model.virtual_run import write_system_file
 from tests.model.virtual_try import model_trial
 
@@ -97,6 +98,8 @@ CARELESS = [
     (flaws.POOL_ACKNOWLEDGES_FIRST, {"work_s": 0.05, "logs": True}),
     (flaws.MARKS_FIRST, {}),
     *((flaws.COMMITS_AT_EXIT, {"rate": rate}) for rate in (8, 2, 1)),
+    *((flaws.COMMITS_AT_EXIT, {"broker": {"batch": batch, "redelivery_s": 1000.0}}) for batch in (2, 5, 7)),
+    (flaws.ACKNOWLEDGES_CANCELLED, {}),
     (flaws.ACKNOWLEDGES_AND_RESTS, {"throttle_s": 0.05, "work_s": 0.03}),
     (flaws.ACKNOWLEDGES_AND_RESTS, {"throttle_s": 0.2, "work_s": 0.05, "rate": 2}),
 ]
@@ -144,6 +147,22 @@ def test_a_careful_consumer_passes_both_stops(tmp_path, flaw, fields):
     trial, moments = tried(tmp_path, flaw, resume_s=None, **fields)
     assert (trial.verdict, len(moments)) == ("valid", 2), (moments, trial.explanation)
     assert {Moment.HELD, Moment.IDLE}.isdisjoint(moments)
+
+
+def test_acknowledgements_above_a_floor_do_not_make_a_careful_pool_look_careless(tmp_path, monkeypatch):
+    pending = ModelSystem.pending
+
+    def pending_as_nats(system, nodes, topic):
+        (exact,) = pending(system, nodes, topic)
+        floors = {}
+        for partition, first, _ in exact.ranges:
+            floors.setdefault(partition, first)
+        return [replace(exact, ranges=[(*floor, None) for floor in floors.items()], is_exact=False)]
+
+    monkeypatch.setattr(ModelSystem, "pending", pending_as_nats)
+    broker = {"batch": 20, "redelivery_s": 1000.0}
+    trial, moments = tried(tmp_path, flaws.POOL_PRINTS_AFTER_COMMIT, broker=broker, rate=20, spread=8, resume_s=None)
+    assert (trial.verdict, Moment.HELD in moments) == ("valid", False), trial.explanation
 
 
 @pytest.mark.parametrize(

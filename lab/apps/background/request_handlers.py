@@ -44,6 +44,7 @@ from lab.apps.control.program_requests import (
     RunProgram,
     StartedProgram,
     StartProgram,
+    StepBeforeSignal,
 )
 from lab.apps.control.request import Done, Request
 from lab.apps.control.topic_requests import (
@@ -155,6 +156,7 @@ class RequestHandlers:
             ListOtherTopics: self._other_topics,
             HoldOutput: self._programs.hold_output,
             RunProgram: self._programs.run,
+            StepBeforeSignal: self._programs.note_step,
             GetHabits: self._programs.habits,
             GetMemberships: self._memberships,
             GetPending: lambda request: _pending_answer(cluster, request.topic),

@@ -6,7 +6,7 @@ from typing import Any
 from msgspec import Struct
 
 from checkers.programs.observations import Membership
-from lab.apps.control.request import Request
+from lab.apps.control.request import Done, Request
 from lab.systems.interface.programs import ProgramGuide
 from nemesis.levers.custom_levers import Removal
 
@@ -113,12 +113,32 @@ class ProgramRun(Struct):
     ran_s: float = 0.0
     key_lines_s: list[float] = []
 
+    @property
+    def silence_s(self) -> float:
+        """For how long it had printed no key when it was frozen."""
+        return self.ran_s - max(self.key_lines_s, default=0.0)
+
 
 class RunProgram(Request[ProgramRun], tag="run-program"):
-    """Let a consumer and its output go on, and freeze it after ``seconds`` unless that is None."""
+    """Let a consumer and its output go on, and freeze it after ``seconds`` unless that is None. It goes on no earlier
+    than ``at_s``, by the monotonic clock."""
 
     name: str
     seconds: float | None
+    at_s: float = 0.0
+
+
+class StepBeforeSignal(Request[Done], tag="step-before-signal"):
+    """Let a frozen consumer run for ``seconds`` just before its SIGTERM. After a freeze its work is overdue, and would
+    end before it notices the signal.
+
+    If it prints its keys, the step is repeated until it ends ``silence_s`` after a key, and within ``longest_s``.
+    """
+
+    name: str
+    seconds: float
+    silence_s: float = 0.0
+    longest_s: float = 0.0
 
 
 class GetHabits(Request[dict[str, list[str]]], tag="habits"):

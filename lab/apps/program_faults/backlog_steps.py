@@ -5,13 +5,12 @@ from collections import Counter
 from collections.abc import Iterator
 from itertools import pairwise
 from statistics import median_high
-from typing import Final
+from typing import Final, NamedTuple
 
 from checkers.programs.observations import Moment
 from lab.apps.program_faults.watched_consumer import (
     BACKLOG_S,
     FREEZES_AFTER_COMMIT,
-    HOLD_S,
     INTO_BACKLOG,
     LOGGING_S,
     LONGEST_FREEZE_S,
@@ -29,24 +28,55 @@ REGULAR_MESSAGES: Final = 3
 """A step without a key counts as work if so many messages in a row had it; a single one may be a slow commit."""
 FREEZES_BEFORE_COMMIT: Final = 3
 """A crash before the commit follows when so many freezes have found the consumer there."""
+STEPS_INTO_BATCH: Final = 3
+"""An orderly stop waits so many steps for a new batch. At the end of one, a commit of all fetched messages is right."""
+STEP_PERIOD_S: Final = 0.4994
+"""A timer that is overdue fires at the start of a step, when the message that it commits ends too. If its interval is
+five seconds, it fires next 6 ms into a step, in the following message. Other multiples of 0.5 s drift there too."""
+CRASH_STEPS: Final = 40
 
 
-def freeze_in_work(consumer: WatchedConsumer, *, is_crash: bool) -> Moment | None:
+class _Step(NamedTuple):
+    """A run of ``seconds`` ends in the work on a message if the consumer was silent for its last ``silence_s``, and
+    the freeze came within ``longest_s``."""
+
+    seconds: float
+    silence_s: float
+    longest_s: float
+
+
+def freeze_for_crash(consumer: WatchedConsumer) -> Moment | None:
     """Freeze the consumer early in a message of a backlog, if its work takes long enough for that."""
     freezes = Counter[bool]()
-    for is_in_batch in _freezes_in_work(consumer, 2 * INTO_BACKLOG if is_crash else BATCHES_KEYS):
-        is_after_commit = is_crash and bool(consumer.given_up())
+    for is_in_batch, _ in _freezes_in_work(consumer, 2 * INTO_BACKLOG):
+        is_after_commit = bool(consumer.given_up())
         freezes[is_after_commit] += 1
         needed = FREEZES_AFTER_COMMIT if is_after_commit else FREEZES_BEFORE_COMMIT
         is_last = not consumer.is_sending() and consumer.waiting() < INTO_BACKLOG
-        if is_in_batch and (freezes[is_after_commit] >= needed or is_last or not is_crash):
+        if is_in_batch and (freezes[is_after_commit] >= needed or is_last):
             return Moment.AFTER_COMMIT if is_after_commit else Moment.IN_WORK
     return None
 
 
-def _freezes_in_work(consumer: WatchedConsumer, keys: int) -> Iterator[bool]:
+def freeze_for_signal(consumer: WatchedConsumer) -> Moment | None:
+    """The same for an orderly stop, which should come in the middle of a batch, and before the work is overdue."""
+    steps_at_end = 0
+    for is_in_batch, step in _freezes_in_work(consumer, BATCHES_KEYS):
+        has_more = consumer.waiting() > STEPS_INTO_BATCH
+        if not is_in_batch:
+            continue
+        if has_more and steps_at_end < STEPS_INTO_BATCH and _is_at_end_of_batch(consumer):
+            steps_at_end += 1
+            continue
+        if step and has_more:
+            consumer.program.step_before_signal(*step)
+        return Moment.IN_WORK
+    return None
+
+
+def _freezes_in_work(consumer: WatchedConsumer, keys: int) -> Iterator[tuple[bool, _Step | None]]:
     """Let the consumer work off a backlog of so many keys in steps. After each step that has left it frozen in a
-    message, yield whether it is probably in the middle of a batch.
+    message, yield whether it is probably in the middle of a batch, and the step if one leads into the next message.
 
     A freeze outlasts whatever the consumer waits for. So it finishes its messages at once when it goes on, and is
     then silent for as long as the next ones take. If it regularly needs further steps until its next key, as with
@@ -60,11 +90,11 @@ def _freezes_in_work(consumer: WatchedConsumer, keys: int) -> Iterator[bool]:
         consumer.wait_until(lambda: consumer.waiting() < 2, BACKLOG_S)
     backlog = _build_backlog(consumer, keys)
     began = time.monotonic()
-    step_s = (begins_s + ends_s) / 2
+    step = _Step((begins_s + ends_s) / 2, WORK_S / 3, 0.8 * ends_s)
     lines = silent_steps = freezes = 0
     silent_steps_before_lines: list[int] = []
     while backlog and time.monotonic() < began + STEPS_S + freezes * LONGEST_FREEZE_S:
-        run = consumer.program.run_for(step_s)
+        run = consumer.program.run_for(step.seconds)
         lines += len(run.key_lines_s)
         if run.key_lines_s:
             silent_steps_before_lines.append(silent_steps)
@@ -73,13 +103,13 @@ def _freezes_in_work(consumer: WatchedConsumer, keys: int) -> Iterator[bool]:
             silent_steps += 1
         is_in_batch = lines >= INTO_BACKLOG or backlog < INTO_BACKLOG or time.monotonic() > began + STEPS_S / 2
         latest = silent_steps_before_lines[1:][-REGULAR_MESSAGES:]
-        usual_steps = min(latest) if len(latest) == REGULAR_MESSAGES and step_s >= WORK_S else 0
-        is_silent = max(run.key_lines_s, default=0.0) + WORK_S / 3 < run.ran_s < 0.8 * ends_s
+        usual_steps = min(latest) if len(latest) == REGULAR_MESSAGES and step.seconds >= WORK_S else 0
+        is_silent = run.silence_s > step.silence_s and run.ran_s < step.longest_s
         is_in_work = is_silent and silent_steps == usual_steps and backlog > len(run.key_lines_s)
         backlog = _freeze_for_backlog(consumer, SETTLE_S, len(run.key_lines_s) + 1)
         if is_in_work:
             freezes += 1
-            yield is_in_batch
+            yield is_in_batch, None if usual_steps else step
 
 
 def _build_backlog(consumer: WatchedConsumer, keys: int) -> int:
@@ -118,7 +148,7 @@ def freeze_between_messages(consumer: WatchedConsumer) -> Moment:
     for attempt in range(ROUNDS):
         run = consumer.program.run_for(RUN_S + attempt * WORK_S)  # out of step with a steady producer
         time.sleep(SETTLE_S)
-        if max(run.key_lines_s, default=0.0) + WORK_S / 2 < run.ran_s and not consumer.given_up():
+        if run.silence_s > WORK_S / 2 and not consumer.given_up():
             break
     return Moment.IN_BACKLOG if _freeze_for_backlog(consumer, BACKLOG_S / 2) else Moment.IDLE
 
@@ -128,15 +158,35 @@ def step_through_backlog(consumer: WatchedConsumer, *, is_crash: bool) -> Moment
     moment is fair, since a row is the work itself."""
     _freeze_for_backlog(consumer, BACKLOG_S)
     rows = len(consumer.program.handled_ns)
-    deadline = time.monotonic() + (2 * HOLD_S if is_crash else BACKLOG_S)
-    while time.monotonic() < deadline and (is_crash or len(consumer.program.handled_ns) < rows + INTO_BACKLOG):
-        consumer.program.run_for(WORK_S)
-        time.sleep(2 * LOGGING_S)
-        if is_crash and consumer.given_up():
+    began = time.monotonic()
+    for step in range(CRASH_STEPS if is_crash else INTO_BACKLOG + STEPS_INTO_BATCH):
+        consumer.program.run_for(1.5 * WORK_S, began + step * STEP_PERIOD_S)
+        time.sleep(LOGGING_S)
+        if is_crash and _has_given_up_rows(consumer):
             return Moment.AFTER_COMMIT
+        is_in_batch = step >= INTO_BACKLOG - 1 or len(consumer.program.handled_ns) >= rows + INTO_BACKLOG
+        if not is_crash and is_in_batch and not _is_at_end_of_batch(consumer):
+            break
         if consumer.waiting() < 2 and not consumer.is_sending():
             break
-    return Moment.IN_BACKLOG if _freeze_for_backlog(consumer, 0) else Moment.IDLE
+    if not _freeze_for_backlog(consumer, 0):
+        return Moment.IDLE
+    if not is_crash and consumer.waiting() > 1:
+        consumer.program.step_before_signal(2 * WORK_S)
+    return Moment.IN_BACKLOG
+
+
+def _has_given_up_rows(consumer: WatchedConsumer) -> bool:
+    """Return whether a committed message has no row, even when the query has had time to show the last ones."""
+    if not consumer.given_up():
+        return False
+    time.sleep(LOGGING_S)
+    return bool(consumer.given_up())
+
+
+def _is_at_end_of_batch(consumer: WatchedConsumer) -> bool:
+    """Return whether the brokers show that after one more message the consumer may have no unbegun one in hand."""
+    return (in_hand := consumer.standing().in_hand()) is not None and in_hand < 3
 
 
 def _freeze_for_backlog(consumer: WatchedConsumer, shortest_s: float, keys: int = 1) -> int:

@@ -3,6 +3,7 @@
 import time
 from collections import Counter
 from enum import Enum, auto
+from itertools import count
 from typing import Final
 
 from checkers.programs.keys import printing_times_by_key
@@ -60,7 +61,7 @@ def await_early_commit(consumer: WatchedConsumer) -> Moment | None:
     deadline = time.monotonic() + longest_s
     looks_without_commit = 0
     began = time.monotonic()
-    while True:
+    for looks in count(1):
         standing = consumer.standing()
         if _stays_unhandled(consumer, standing):
             return Moment.AFTER_COMMIT
@@ -69,7 +70,8 @@ def await_early_commit(consumer: WatchedConsumer) -> Moment | None:
         consumer.uncommitted_s = longest_s if is_late and time.monotonic() >= deadline else 0.0
         # The first lines are those that the hold has kept back.
         has_seen_keys = min(consumer.program.handled_ns[-WATCHED_KEYS:]) / 1e9 > began + LOGGING_S
-        is_over = time.monotonic() > began + (REPORTING_S if has_seen_keys else STEPS_S) or consumer.is_running_out()
+        has_watched = looks >= ROUNDS and time.monotonic() > began + (REPORTING_S if has_seen_keys else STEPS_S)
+        is_over = has_watched or consumer.is_running_out()
         if (is_over and not is_late) or consumer.uncommitted_s or not consumer.may_get_work():
             break
     if looks_without_commit > 1 and (committed := list(filter(standing.is_committed, uncommitted))):
@@ -144,7 +146,7 @@ def _order_of_line_and_commit(consumer: WatchedConsumer) -> _Order:
         ages_s = [run.ran_s - line_s for line_s in run.key_lines_s]
         earlier_key = consumer.program.handled[::-1][sum(age_s < WORK_S for age_s in ages_s) :][:1]
         order = _Order.TOGETHER
-        if standing.uncommitted(earlier_key):
+        if standing.is_certain and standing.uncommitted(earlier_key):
             time.sleep(LATE_COMMIT_S)
             order = _Order.LINE_FIRST if consumer.standing().uncommitted(earlier_key) else order
         elif standing.given_up(consumer.passed) and min(ages_s, default=0) >= LONG_WORK_S:

@@ -7,7 +7,12 @@ is left at one of the moments of `Moment`, each of which has its own evidence ag
 import time
 
 from checkers.programs.observations import ConsumerStop, Moment
-from lab.apps.program_faults.backlog_steps import freeze_between_messages, freeze_in_work, step_through_backlog
+from lab.apps.program_faults.backlog_steps import (
+    freeze_between_messages,
+    freeze_for_crash,
+    freeze_for_signal,
+    step_through_backlog,
+)
 from lab.apps.program_faults.early_commit import await_early_commit
 from lab.apps.program_faults.watched_consumer import WatchedConsumer
 from lab.apps.programs.program import Program
@@ -49,7 +54,7 @@ def _reach(consumer: WatchedConsumer, *, is_crash: bool) -> Moment:
     others = [member for member in consumer.members if member is not consumer.program and not member.handled.database]
     for member in others:  # or else they would take the backlog
         member.hold_output()
-    moment = freeze_in_work(consumer, is_crash=is_crash) or freeze_between_messages(consumer)
+    moment = (freeze_for_crash if is_crash else freeze_for_signal)(consumer) or freeze_between_messages(consumer)
     for member in others:
         member.run_for(None)
     return moment

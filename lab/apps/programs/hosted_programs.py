@@ -25,6 +25,7 @@ from lab.apps.control.program_requests import (
     RunProgram,
     StartedProgram,
     StartProgram,
+    StepBeforeSignal,
     Supervision,
 )
 from lab.apps.program_faults.program_faults import ProgramFault
@@ -42,6 +43,7 @@ RESTART_S: Final = 1.0
 POLL_S: Final = 0.1
 BY_OPERATOR: Final = "operator-restart"
 OPERATOR_GRACE_S: Final = 5.0
+STEPS_BEFORE_SIGNAL: Final = 8
 ALIVE: Final = (NodeState.RUNNING, NodeState.PAUSED)
 
 
@@ -54,6 +56,7 @@ class HostedPrograms:
         self._supervising: list[asyncio.Task[None]] = []
         self._retired: set[str] = set()  # ended by the test, so that no healing starts them again
         self._terminals: dict[str, Terminal] = {}  # of the consumers that print their keys
+        self._steps: dict[str, StepBeforeSignal] = {}
         self.played_kills: set[str] = set()
         """The ids of a plan's faults that are under way, whose healing gives any program a new process."""
         self.connections = ProgramConnections(self._program_with_port)
@@ -140,6 +143,9 @@ class HostedPrograms:
         """Let a consumer go on for some time, and return when it has printed keys. One that has ended does nothing."""
         supervisor = self._cluster.supervisor
         name = self._known_name(request.name)
+        if request.seconds is None:
+            self._steps.pop(name, None)
+        await asyncio.sleep(max(0.0, request.at_s - self._cluster.clock.monotonic()))
         times_s: list[float] = []
         if terminal := self._terminals.get(name):
             terminal.read()
@@ -156,6 +162,20 @@ class HostedPrograms:
         if terminal:
             terminal.read()
         return ProgramRun(ran_s, [time_s - began_s for time_s in times_s])
+
+    async def note_step(self, request: StepBeforeSignal) -> None:
+        """Keep a step for the next SIGTERM of a frozen consumer. It is dropped if the consumer is released first."""
+        self._steps[self._known_name(request.name)] = request
+
+    async def _step_before_signal(self, name: str) -> None:
+        if (step := self._steps.pop(name, None)) is None:
+            return
+        for _ in range(STEPS_BEFORE_SIGNAL):
+            run = await self.run(RunProgram(name, step.seconds))
+            is_in_work = run.key_lines_s and run.silence_s > step.silence_s and run.ran_s < step.longest_s
+            if is_in_work or name not in self._terminals:
+                return
+            await asyncio.sleep(max(POLL_S, step.longest_s))
 
     async def end_sessions(self, stopped: Sequence[str]) -> None:
         """Have the brokers forget the members of the topic's groups, if a consumer was ``stopped``, and no other
@@ -197,6 +217,7 @@ class HostedPrograms:
             self._cluster.supervisor,
             is_graceful=bool(signal_option),
             is_retired=self._retired.__contains__,
+            approach=self._step_before_signal,
             release=lambda name: self.run(RunProgram(name, None)),
         )
 

@@ -25,6 +25,7 @@ from lab.apps.control.program_requests import (
     ProgramState,
     RunProgram,
     StartProgram,
+    StepBeforeSignal,
 )
 from lab.apps.control.program_requests import Supervision as Supervision
 from lab.apps.programs.database import Database
@@ -234,9 +235,14 @@ class Program:
         that waits already is let through. `run_for` ends the hold."""
         return ask(self._folder, HoldOutput(self.name, passes_line)).is_waiting
 
-    def run_for(self, seconds: float | None) -> ProgramRun:
-        """Let a consumer and its output go on, and freeze it after so many seconds unless that is None."""
-        return ask(self._folder, RunProgram(self.name, seconds))
+    def run_for(self, seconds: float | None, at_s: float = 0.0) -> ProgramRun:
+        """Let a consumer and its output go on, and freeze it after so many seconds unless that is None. It goes on no
+        earlier than ``at_s``, by the monotonic clock."""
+        return ask(self._folder, RunProgram(self.name, seconds, at_s))
+
+    def step_before_signal(self, seconds: float, silence_s: float = 0.0, longest_s: float = 0.0) -> None:
+        """Have a frozen consumer make a last step just before its SIGTERM; see `StepBeforeSignal`."""
+        ask(self._folder, StepBeforeSignal(self.name, seconds, silence_s, longest_s))
 
     def forget(self) -> None:
         """Read the rest of the output, after the cluster has ended the program."""

@@ -40,6 +40,19 @@ class Standing:
         """Return those of the keys that the positions show a group to get again."""
         return [key for key in keys if self.stored and self.stored.places(key) and not self.is_committed(key)]
 
+    @property
+    def is_certain(self) -> bool:
+        """Whether a delivered message inside the pending ranges is uncommitted. After acknowledgements out of order,
+        NATS tells only between which messages the others lie."""
+        return all(group.is_exact or group.held is None for group in self.groups)
+
+    def in_hand(self) -> int | None:
+        """Return how many unhandled messages the consumers have fetched at least; None if the brokers cannot tell."""
+        if not self.groups or any(group.held is None for group in self.groups):
+            return None
+        undelivered = sum(group.unacknowledged - (group.held or 0) for group in self.groups)
+        return len(unhandled_keys(self.share.keys, self.share.consumers)) - undelivered
+
     def given_up(self, ignored: Collection[str] = ()) -> list[str]:
         """Return the keys that were committed at that moment, and are unhandled even now. Without positions only their
         number is known, and the oldest unhandled keys stand for them."""
