@@ -38,6 +38,7 @@ from checkers.facts.queues.message_order import passed_by_consumers, receipts
 from checkers.facts.queues.queue_logs import rerouted
 from checkers.history.columns import NEVER, Int
 from checkers.history.meta import Meta
+from checkers.results.figure_names import DIFFERING_FILTERS, POSITION_REUSED
 from checkers.results.verdict import Record
 from checkers.text.formatting import at, joined, many
 
@@ -47,10 +48,8 @@ EXPLAINED_FINDINGS: Final = ("skipped", "unfinished", STUCK)
 
 ON_THE_WAY: Final = "on-the-way"
 SKIPPED: Final = "skipped"
-POSITION_REUSED: Final = "position-reused"
 POSITION_LOST: Final = "position-lost"
 NOT_IN_FINAL_READ: Final = "not-in-final-read"
-DIFFERING_FILTERS: Final = "differing-filters"
 _NAMES: Final = {KILLED: "consumer-killed", NOT_RECEIVED: SKIPPED, EXPIRED_OR_SKIPPED: "expired-or-skipped"}
 """The names of causes in the verdict, where they differ from those of the check."""
 BY_LIMIT: Final = (EXPIRED, _NAMES[EXPIRED_OR_SKIPPED])

@@ -28,6 +28,9 @@ NAMES_OF_LOSSES: Final = frozenset(
 
 UNKNOWN: Final = "unknown"
 """The name of the cause if none is proven."""
+POSITION_REUSED: Final = "position-reused"
+DIFFERING_FILTERS: Final = "differing-filters"
+"""Two causes of unhandled messages, by which known defects are recognized."""
 KNOWN_DEFECT: Final = "known-defect"  # in its place, if the servers' logs show one
 PLANTED_FLAW: Final = "planted-flaw"  # in its place, since a flaw may have caused any loss
 WEAK_ACKNOWLEDGEMENT: Final = "weak-acknowledgement"  # of a user's program, which allows a loss by any fault

@@ -7,12 +7,13 @@ from typing import Final, NamedTuple
 import numpy as np
 
 from checkers.declarations.check_names import CheckCode
-from checkers.explanation.consumer_explanations import POSITION_REUSED, SKIPPED
+from checkers.explanation.consumer_explanations import SKIPPED
 from checkers.explanation.defects.affected_servers import groups_of_sends
 from checkers.explanation.losses.loss_consequences import places_of_sends, skips_only
 from checkers.facts.facts import Facts
 from checkers.history.columns import Int
 from checkers.node_logs.traces import LOST, NOT_INDEXED, ROLLED_BACK, LossTrace, Matches, Recognized
+from checkers.results.figure_names import POSITION_REUSED
 from checkers.results.verdict import Anomaly
 
 _UNACKNOWLEDGED_READS: Final = ("unacked-dirty-read", "unacked-vanished-read")

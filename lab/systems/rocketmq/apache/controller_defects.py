@@ -10,11 +10,11 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 from typing import Final
 
-from checkers.explanation.consumer_explanations import POSITION_REUSED
 from checkers.facts.faults.fault_effects import HARMS_STORE, LOSES_DATA
 from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import ACKNOWLEDGED_ALONE, LOST, ROLLED_BACK, LossTrace
 from checkers.node_logs.unusual import RESOLUTION_NS
+from checkers.results.figure_names import POSITION_REUSED
 from lab.systems.rocketmq.apache.role_change_defects import epoch_start_lines
 
 _TO_MASTER: Final = re.compile(r"Begin to change to master, .*new Epoch:(?P<epoch>\d+)")

@@ -5,9 +5,13 @@ A file's name is the offset of its first byte, and no entry continues in the nex
 MappedFileQueue, DLedger class MmapFileList.
 """
 
+import struct
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Final
+
+ENTRY: Final = struct.Struct(">qiq")
+"""An entry of a queue's file: the record's offset in the log, its size, and the hash of its tag."""
 
 PIECE: Final = 4 * 1024 * 1024
 ENTRY_MAX: Final = 32 * 1024 * 1024

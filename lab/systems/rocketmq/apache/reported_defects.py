@@ -6,8 +6,8 @@ from checkers.checks.consumers import delivery_to_consumer_groups
 from checkers.checks.consumers.redeliveries import REDELIVERED
 from checkers.declarations.check_names import CheckCode
 from checkers.declarations.remedy import Remedy
-from checkers.explanation.consumer_explanations import DIFFERING_FILTERS
 from checkers.facts.faults.restarts import FAILED_START
+from checkers.results.figure_names import DIFFERING_FILTERS
 from lab.systems.interface.known_losses import UNBOUNDED, Category, KnownLoss, Versions
 from lab.systems.interface.reproductions import Control, ControlKind, Frequency, Symptom
 from lab.systems.rocketmq.apache import reported_evidence

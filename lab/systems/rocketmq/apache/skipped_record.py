@@ -16,7 +16,7 @@ from checkers.node_logs.traces import NEVER_HANDLED, NOT_INDEXED, LossTrace, Off
 from lab.systems.interface.index_gaps import IndexGap, IndexGaps
 from lab.systems.interface.known_losses import UNREPORTED, KnownLoss, Promise, Versions
 from lab.systems.interface.reproductions import Control, ControlKind, Frequency
-from lab.systems.rocketmq.apache.store_files import ENTRY
+from lab.systems.rocketmq.apache.mapped_files import ENTRY
 
 _STARTED: Final = re.compile(r"last shutdown (?P<how>(?:ab)?normally)")
 _CONFIRMED: Final = re.compile(r"store checkpoint file confirmPhyOffset (?P<offset>\d+)")

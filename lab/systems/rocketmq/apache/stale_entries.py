@@ -16,8 +16,8 @@ from checkers.node_logs.traces import NOT_INDEXED, LossTrace, OffsetJump, Stored
 from lab.systems.interface.index_gaps import IndexGap, IndexGaps
 from lab.systems.interface.known_losses import KnownLoss, Promise, Versions
 from lab.systems.interface.reproductions import Frequency
+from lab.systems.rocketmq.apache.mapped_files import ENTRY
 from lab.systems.rocketmq.apache.role_change_defects import BECAME_MASTER
-from lab.systems.rocketmq.apache.store_files import ENTRY
 
 _STARTED: Final = re.compile(r"last shutdown (?:ab)?normally")
 _QUEUES_CUT: Final = re.compile(

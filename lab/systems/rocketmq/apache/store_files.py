@@ -11,11 +11,10 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
-from lab.systems.rocketmq.apache.mapped_files import file_of, files_of, read_piece
+from lab.systems.rocketmq.apache.mapped_files import ENTRY, file_of, files_of, read_piece
 from lab.systems.rocketmq.calls import LogPiece
 from nodes.remoting.message import MAGIC_FILLER, RecordError, decode_record
 
-ENTRY: Final = struct.Struct(">qiq")
 _HEAD: Final = struct.Struct(">iI")
 _GAP: Final = 0x7FFFFFFF  # the size in filler entries at the beginning of a queue that does not start at 0
 _BATCH: Final = (

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from lab.systems.rocketmq.apache import mapped_files
-from lab.systems.rocketmq.apache.mapped_files import read_piece
-from lab.systems.rocketmq.apache.store_files import ENTRY, StoreFiles, complete_records
+from lab.systems.rocketmq.apache.mapped_files import ENTRY, read_piece
+from lab.systems.rocketmq.apache.store_files import StoreFiles, complete_records
 from lab.systems.rocketmq.apache.system import address_of
 from lab.systems.rocketmq.dump import Dump, Index, lines_of
 from lab.systems.rocketmq.log_entries import plain_entries
