@@ -1,7 +1,7 @@
 """Names the anomaly of a counter-example as the field does, and describes it in a sentence of at most 30 words."""
 
 import re
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
@@ -9,7 +9,7 @@ from checkers.counter_examples import register_anomalies
 from checkers.counter_examples.finding import ExplainedAnomaly, at, call_at, who
 from checkers.counter_examples.labels import SHORT, comparable, label, shortened, shown
 from checkers.linearizability.checker import QUEUES
-from checkers.linearizability.decision import Dependency, Witness
+from checkers.linearizability.decision import Decision, Dependency, Witness
 from checkers.linearizability.encoding import is_pending, return_time
 from checkers.linearizability.findings import REVISION_ANOMALIES
 from checkers.linearizability.operations import Operation, Operations
@@ -92,11 +92,22 @@ def anomaly_phrase(anomaly: str) -> str:
     return _NAMES.get(anomaly, anomaly.replace("-", " "))
 
 
-def counts_text(counts: Mapping[str, int]) -> str:
+LOST_LABELS: Final = {
+    "fifo-queue": "dequeue that overtakes a lost value",
+    "set": "operation whose value a later read lacks",
+}
+"""These models count the operations that show a loss, and not the lost values."""
+
+
+def counts_text(decision: Decision) -> str:
     """Return how many anomalies of each class a checker found; nothing if there is only one."""
+    counts = decision.counts
     if sum(counts.values()) < 2:
         return ""
-    parts = [f"{count:,} × {name}" for name, count in counts.items() if count and name not in CONFLICTS]
+    labels = {"lost": LOST_LABELS.get(decision.model, "lost")}
+    parts = [
+        f"{count:,} × {labels.get(name, name)}" for name, count in counts.items() if count and name not in CONFLICTS
+    ]
     if pairs := sum(counts.get(name, 0) for name in CONFLICTS):
         parts.append(f"{pairs:,} × two values in no legal order (one stale read can cause many)")
     return ", ".join(parts)

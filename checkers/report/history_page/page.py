@@ -77,7 +77,7 @@ def render_page(
             figures=_figures(history, viewer, excerpt),
             left_out=excerpt.left_out,
             anomalies=[(class_name(each.anomaly), each.text) for each in witnesses],
-            counts=counts_text(decision.counts),
+            counts=counts_text(decision),
             notes=all_notes,
             facts=_facts(checked, command),
             page={**history_assets().members(), "data": data},

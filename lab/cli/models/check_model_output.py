@@ -226,7 +226,7 @@ def _prefix_text(decision: Decision) -> Iterator[str]:
 
 
 def _anomalies_text(decision: Decision) -> Iterator[str]:
-    if counts := counts_text(decision.counts):
+    if counts := counts_text(decision):
         yield f"counts:   {counts}"
     first = decision.witness
     shown_classes = {class_name(first.anomaly)} if first is not None else set()

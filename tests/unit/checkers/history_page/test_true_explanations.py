@@ -143,6 +143,14 @@ def test_a_stale_read_names_the_first_of_many_writes_and_counts_as_no_more_than_
     assert "counts:   3 × two values in no legal order (one stale read can cause many)\n" in text
 
 
+def test_the_dequeues_after_one_lost_value_are_not_counted_as_lost_values(tmp_path: Path) -> None:
+    calls = [*((0, "enqueue", n, n) for n in range(4)), *((0, "dequeue", None, n) for n in range(1, 4))]
+    _, text = check_model(
+        stored(tmp_path / "h.jsonl", in_turn(*calls)), CheckOptions(model="fifo-queue"), as_json=False
+    )
+    assert "counts:   3 × dequeue that overtakes a lost value\n" in text
+
+
 @pytest.mark.parametrize(("last", "is_noted"), [(4, True), (3, False)])
 def test_a_file_that_jepsen_passes_for_its_reads_of_nil_says_so(tmp_path: Path, last: int, is_noted: bool) -> None:
     events = in_turn((0, "write", 4, 4), (1, "read", "nil", "nil"), (1, "read", "nil", last))
