@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from lab.advice.events.catalogue import CATALOGUE, EVENTS, Family
+from lab.advice.events.consumer_absence import CONSUMER_AWAY
 from lab.advice.events.event import Event
 from lab.advice.events.row_evidence import EvidenceKind
 from nemesis.levers.operator_levers import Handover
@@ -32,4 +33,6 @@ def _event_row(entry: Event | Family) -> tuple[str, ...]:
     counts = (
         "with a loss or another failure; its downtime only if `--only` names it" if entry.gates_only_loss else "always"
     )
+    if entry is CONSUMER_AWAY:
+        counts = "only for some limits, or if `--only` names it"
     return (name, entry.help, counts)
