@@ -1,10 +1,10 @@
 """The systems under test, each in a folder of its own. The `registry` finds them; the lab uses all of them through
 `product` before a cluster exists, and through `interface.contract` while it runs.
 
-`kafka`, `nats`, `rabbitmq` and `valkey` each have a `system.py`, whose method `program` returns the command of a node.
-`lab.hosts.processes.supervisor` starts that command. `system_files` adapts such drivers to the contract, also those of
-users. Only a product acts on the name of a mode, and only this package and `lab.plan` may ask which kind of system a
-plan names.
+`kafka`, `nats`, `rabbitmq` and `valkey` each have a `system.py`, whose method `program` returns the command of a node;
+that which starts Kafka is built in `kafka.servers`. `lab.hosts.processes.supervisor` runs such a command.
+`system_files` adapts such drivers to the contract, also those of users. Only a product acts on the name of a mode, and
+only this package and `lab.plan` may ask which kind of system a plan names.
 """
 
 from typing import TYPE_CHECKING
