@@ -6,7 +6,7 @@ nothing.
 
 The names below are the stable interface (see checkers/api.py); each is imported when it is first used.
 
-`history` reads the recording, and `facts` derives what several checks need, such as which messages are lost.
+`history` reads the recording, and `facts` derives what several checks need: `facts/fates.py` detects lost messages.
 `checks` has the checks, and `check_catalogue` finds them. `document` writes results of several runs.
 `judging` runs them and makes the verdict, `explanation` explains it, and `report` renders it. `declarations` has
 what systems and plans state about a run, and `results` the values that a verdict consists of. `cluster_state` tells the
