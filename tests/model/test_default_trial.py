@@ -18,6 +18,7 @@ from lab.stages.operations.operator_actions import Operator
 from tests.model import application as flaws
 from tests.model.application import Shop
 from tests.model.assessed_programs import PROGRAMS, SOUND
+from tests.model.infrastructure import ModelProcesses
 from tests.model.system import ModelSystem
 from tests.model.virtual_run import write_system_file
 from tests.model.virtual_try import model_trial
@@ -149,6 +150,27 @@ def test_a_careful_consumer_passes_both_stops(tmp_path, flaw, fields):
     assert {Moment.HELD, Moment.IDLE}.isdisjoint(moments)
 
 
+@pytest.mark.parametrize(
+    ("flaw", "fields"),
+    [
+        (flaws.PRINTS_AFTER_COMMIT, {"work_s": 0.012, "answer_s": 0.007}),
+        (flaws.POOL_PRINTS_AFTER_COMMIT, {"slow_every": 13}),
+    ],
+    ids=str,
+)
+def test_a_careful_consumer_that_sigterm_ends_at_once_passes(tmp_path, monkeypatch, flaw, fields):
+    terminate = ModelProcesses.terminate
+
+    async def end_at_once(processes, node, grace_s, fault_id=None, **options):
+        if fault_id and "consume" in processes.spec(node).argv:
+            return await processes.kill(node, fault_id)
+        return await terminate(processes, node, grace_s, fault_id, **options)
+
+    monkeypatch.setattr(ModelProcesses, "terminate", end_at_once)
+    trial, moments = tried(tmp_path, flaw, resume_s=None, **fields)
+    assert (trial.verdict, len(moments)) == ("valid", 2), (moments, trial.explanation)
+
+
 def test_acknowledgements_above_a_floor_do_not_make_a_careful_pool_look_careless(tmp_path, monkeypatch):
     pending = ModelSystem.pending
 
@@ -247,7 +269,7 @@ def test_a_plain_kill_meets_the_commit_of_a_consumer_without_keys(tmp_path, monk
 
     monkeypatch.setattr(trial_module, "_record_programs", kill_as_test)
     with pytest.raises(Finished) as finished:
-        tried(tmp_path, flaw)
+        tried(tmp_path, flaw, work_s=0.001 if flaw == flaws.PRINTS_AFTER_COMMIT else 0.02)
     assert finished.value.args == (loses, is_blind)
 
 

@@ -489,7 +489,7 @@ class Cluster:
         progress = Progress(self, topic, self._key_patterns.get(topic), producers, consumers)
         if not victim.is_consumer:
             if freeze_after_commit(progress, victim):
-                text = f"{victim.name} was stopped in a backlog, perhaps between two messages."
+                text = f"The lab does not know what {victim.name} had handled, so its stop may have missed its work."
             else:
                 text = f"No message was seen to wait for {victim.name}, so its stop may have put nothing at risk."
             recording.remark(f"{text} Spawn a consumer with handled=, a pattern or a function that returns its keys.")

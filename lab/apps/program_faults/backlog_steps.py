@@ -59,24 +59,32 @@ def freeze_for_crash(consumer: WatchedConsumer) -> Moment | None:
 
 
 def freeze_for_signal(consumer: WatchedConsumer) -> Moment | None:
-    """The same for an orderly stop, which should come in the middle of a batch, and before the work is overdue."""
-    steps_at_end = 0
+    """The same for an orderly stop, which should come in the middle of a batch, and before the work is overdue.
+
+    A consumer without a handler ends at once, so it must not be between a commit and its line. If a freeze has found it
+    there, it gets no last step, after which the brokers cannot be asked any more.
+    """
+    steps_at_end = freezes_after_commit = 0
     for is_in_batch, step in _freezes_in_work(consumer, BATCHES_KEYS):
-        has_more = consumer.waiting() > STEPS_INTO_BATCH
-        if not is_in_batch:
-            continue
-        if has_more and steps_at_end < STEPS_INTO_BATCH and _is_at_end_of_batch(consumer):
-            steps_at_end += 1
-            continue
-        if step and has_more:
-            consumer.program.step_before_signal(*step)
-        return Moment.IN_WORK
+        if consumer.given_up():
+            freezes_after_commit += 1
+            if freezes_after_commit == ROUNDS:
+                break
+        elif is_in_batch:
+            has_more = consumer.waiting() > STEPS_INTO_BATCH
+            if has_more and steps_at_end < STEPS_INTO_BATCH and _is_at_end_of_batch(consumer):
+                steps_at_end += 1
+                continue
+            if step and has_more and not freezes_after_commit:
+                consumer.program.step_before_signal(*step)
+            return Moment.IN_WORK
     return None
 
 
 def _freezes_in_work(consumer: WatchedConsumer, keys: int) -> Iterator[tuple[bool, _Step | None]]:
     """Let the consumer work off a backlog of so many keys in steps. After each step that has left it frozen in a
-    message, yield whether it is probably in the middle of a batch, and the step if one leads into the next message.
+    message, yield whether it is probably in the middle of a batch, and the step if it has led from one message into the
+    next. Of several workers, one may be silent because it waits for the answer to its commit.
 
     A freeze outlasts whatever the consumer waits for. So it finishes its messages at once when it goes on, and is
     then silent for as long as the next ones take. If it regularly needs further steps until its next key, as with
@@ -109,7 +117,7 @@ def _freezes_in_work(consumer: WatchedConsumer, keys: int) -> Iterator[tuple[boo
         backlog = _freeze_for_backlog(consumer, SETTLE_S, len(run.key_lines_s) + 1)
         if is_in_work:
             freezes += 1
-            yield is_in_batch, None if usual_steps else step
+            yield is_in_batch, step if len(run.key_lines_s) == 1 else None
 
 
 def _build_backlog(consumer: WatchedConsumer, keys: int) -> int:
