@@ -18,6 +18,7 @@ from checkers.facts.faults.recorded_fault import RecordedFault
 from checkers.facts.faults.restarts import recorded_hangs
 from checkers.facts.faults.user_faults import with_observed_effects
 from checkers.facts.leaders.send_terms import send_terms
+from checkers.facts.machine.older_pauses import inferred_pauses
 from checkers.facts.observations import Observed, observe
 from checkers.facts.queues.bound_queues import storing_queues
 from checkers.facts.queues.queue_logs import QueueLogs, queue_logs
@@ -169,6 +170,7 @@ def _derive_facts(history: History, dumps: Path | None, model: Any) -> Facts:
         retention=retention,
         model=model,
         fates=fates,
+        suspected_pauses=inferred_pauses(history, observed),
     )
 
 

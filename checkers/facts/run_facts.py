@@ -13,7 +13,6 @@ from checkers.facts.faults.fault_windows import Phases
 from checkers.facts.faults.recorded_fault import RecordedFault
 from checkers.facts.faults.restarts import Hang
 from checkers.facts.idle_time import IdleTime, idle_time
-from checkers.facts.machine.older_pauses import inferred_pauses
 from checkers.facts.node_answers import NodeAnswers
 from checkers.facts.observations import Observed
 from checkers.facts.queues.queue_logs import QueueLogs
@@ -105,17 +104,16 @@ class Facts:
     before_restart: Facts | None = None  # None if these facts have nothing from after a restart
     model: Any = None  # the one that the caller gave for a workload without messages
     excuses_stalls: bool = True  # whether the rules about time leave out the machine's recorded stalls
+    suspected_pauses: tuple[tuple[int, int], ...] = ()  # of the machine; they doubt, and excuse nothing
     answers: NodeAnswers = field(init=False)
     cluster_windows: tuple[RecordedFault, ...] = field(init=False)  # without the faults that only take clients away
     idle: IdleTime = field(init=False)
-    suspected_pauses: tuple[tuple[int, int], ...] = field(init=False)  # of the machine; they doubt, and excuse nothing
 
     def __post_init__(self) -> None:
         """Derive the fields that follow from the given ones. The class is frozen, so they are set through `object`."""
         object.__setattr__(self, "answers", NodeAnswers(self.history, self.observed))
         object.__setattr__(self, "cluster_windows", cluster_faults(self.history, self.windows))
         object.__setattr__(self, "idle", idle_time(self.history, self.span))
-        object.__setattr__(self, "suspected_pauses", inferred_pauses(self.history, self.observed))
 
     @property
     def excused_count(self) -> int:

@@ -11,7 +11,7 @@ from checkers.checks.performance.nodes_stay_steady import outside_faults
 from checkers.checks.performance.response_times import ResponseTimes, served_meanwhile
 from checkers.facts.machine.cpu_times import CpuTimes
 from checkers.facts.machine.cpu_waits import longest_processor_wait, starved
-from checkers.facts.machine.older_pauses import PollSchedule
+from checkers.facts.machine.older_pauses import PollSchedule, inferred_pauses
 from checkers.facts.machine.overload import Bottleneck, BoundDoubts, shortfall_of
 from checkers.facts.service.node_samples import LAB, NodeSamples
 from checkers.facts.spans import clip_spans
@@ -189,7 +189,8 @@ def test_the_machine_was_paused_if_most_polls_are_over_half_a_second_late(late_n
     polls = [status(A, second) for second in (0, 0.1, 0.15, 0.2, 0.3)]
     for node in late_nodes:
         polls += [status(node, second) for second in (0, 0.1, 0.2, 0.3, resumed)]
-    assert facts_of(statuses=polls).suspected_pauses == (span(0.3, resumed),) * is_pause
+    facts = facts_of(statuses=polls)
+    assert inferred_pauses(facts.history, facts.observed) == (span(0.3, resumed),) * is_pause
 
 
 def test_pauses_excuse_as_much_as_lies_within_the_span():
