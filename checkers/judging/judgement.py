@@ -4,6 +4,8 @@ Judging a stored history again gives the same verdict, since no check uses a clo
 depends on the machine, and whether a search exceeds its budget, which makes its check unknown.
 """
 
+from __future__ import annotations  # so that `inspect.signature` works without the import of users' checks
+
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial, reduce

@@ -1,11 +1,13 @@
 """A command imports only what it needs, because imports take most of the time of a short command."""
 
+import inspect
 import subprocess
 import sys
 from importlib.util import find_spec
 
 import pytest
 
+from checkers.judging.judgement import judge
 from lab.cli.main import main
 from lab.version import ROOT
 
@@ -161,3 +163,7 @@ def test_the_effects_of_a_fault_and_the_name_of_a_check_need_no_other_declaratio
 @pytest.mark.parametrize("name", main.commands)
 def test_each_command_is_found_in_its_module(name):
     assert main.commands[name].name == name
+
+
+def test_a_signature_can_be_read_although_a_type_in_it_is_imported_late():
+    assert "user_checks" in inspect.signature(judge).parameters
