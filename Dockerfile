@@ -1,7 +1,7 @@
 # The whole lab; docs/machines.md has the details.
 #   docker build -t brokerlab .
 #   docker run --rm -it --privileged -v "$PWD:$PWD" -w "$PWD" -v brokerlab:/cache brokerlab run demo
-ARG BASE=docker.io/library/python:3.14-slim-trixie
+ARG BASE=docker.io/library/python:3.15-slim-trixie
 FROM $BASE
 
 # gcc builds the checkers' core now, and the library of the fault `clock` in a run.

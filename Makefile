@@ -139,10 +139,10 @@ pictures: install ## write the pictures of the manual from real runs (as root, w
 
 pins: tools ## write constraints.txt after a change of the dependencies; UPGRADE=1 takes the newest versions
 	$(BIN)/python -m pip install --quiet --disable-pip-version-check --upgrade --target .venv/uv 'uv>=0.5,<1'
-	.venv/uv/bin/uv pip compile --quiet --universal --python-version 3.14 --extra dev --extra docs --no-annotate \
+	.venv/uv/bin/uv pip compile --quiet --universal --python-version 3.15 --extra dev --extra docs --no-annotate \
 		--custom-compile-command 'make pins' $(if $(UPGRADE),--upgrade) --output-file constraints.txt pyproject.toml
 
-wheels: ## wheels with compiled nodes in dist/, one for each of Python 3.14 and 3.15 (PYTHONS=python3.15 names others)
+wheels: ## a wheel with compiled nodes in dist/, for Python 3.15 or for each of PYTHONS
 	@sh bin/wheels $(PYTHONS)
 
 ### Testing the verdicts

@@ -1,6 +1,6 @@
 """Builds the compiled parts where a C compiler is found; without one everything works, slower.
 
-Those of the checkers are C and fit every Python from 3.14 on. Those of the nodes come from bin/compile.py and fit only
+Those of the checkers are C and fit every Python from 3.15 on. Those of the nodes come from bin/compile.py and fit only
 the Python that made them, as does a wheel with them in it; bin/setup has them made for a clone.
 """
 
@@ -22,7 +22,7 @@ LINES = "checkers/linearizability/formats"
 PARTS = (
     "module", "event_order", "ids", "linear_time", "budget", "state", "window", "pruning", "beam", "search", "setup",
 )  # fmt: skip
-MACROS = [("Py_LIMITED_API", "0x030E0000"), ("_GNU_SOURCE", None)]
+MACROS = [("Py_LIMITED_API", "0x030F0000"), ("_GNU_SOURCE", None)]
 FLAGS = ["-std=c23", "-O3", "-g0", "-fvisibility=hidden", "-Wall", "-Wextra"]
 MANUAL = (
     *("*.md", "docs/**/*.md", "docs/*.png"),
@@ -137,5 +137,5 @@ setup(
             optional=True,
         ),
     ],
-    options={"bdist_wheel": {"py_limited_api": "cp314"}, "build_ext": {"parallel": True}},
+    options={"bdist_wheel": {"py_limited_api": "cp315"}, "build_ext": {"parallel": True}},
 )

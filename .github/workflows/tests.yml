@@ -24,13 +24,13 @@ jobs:
       fail-fast: false
       matrix:
         machine: [ubuntu-24.04]
-        python: ["3.14"] # the tests need ast-grep-py, which has no wheel for 3.15
+        python: ["3.15"]
         # The parts of .ci/run for a change, and `make test-all` at night or on request.
         part: ${{ fromJSON((github.event_name == 'push' || github.event_name == 'pull_request') && '["quick", "slow", "headlines"]' || '["all"]') }}
         include:
           - { machine: ubuntu-24.04, python: "3.15", part: wheel }
           - { machine: ubuntu-24.04-arm, python: "3.15", part: wheel }
-          - { machine: ubuntu-24.04-arm, python: "3.14", part: quick }
+          - { machine: ubuntu-24.04-arm, python: "3.15", part: quick }
     env:
       PART: ${{ matrix.part }}
       CC: gcc-14 # the default of this Ubuntu lacks C23
@@ -97,7 +97,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.14"
+          python-version: "3.15"
           cache: pip
           cache-dependency-path: constraints.txt
       - run: make demo PYTHON=python3

@@ -1,5 +1,5 @@
 /* The Python module `_core`: columns come in through the buffer protocol, verdicts and counts go out. Stable ABI of
- * 3.14. */
+ * 3.15. */
 #define PY_SSIZE_T_CLEAN
 #include <Python.h>
 

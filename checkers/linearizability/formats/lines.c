@@ -1,5 +1,5 @@
 /* Reads regular JSON lines of a history as columns, with the same result as the typed decoder but without objects.
- * Stable ABI of Python 3.14.
+ * Stable ABI of Python 3.15.
  *
  * Regular are ASCII text without escapes, integers of 64 bits, and values that are a number, a string, null or a pair
  * of these. If a block has anything else, right or wrong, it is left to the decoder as a whole, which also has the
