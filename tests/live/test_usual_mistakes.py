@@ -142,7 +142,8 @@ import os, sys, time
 from confluent_kafka import Consumer
 is_fixed = "--fixed" in sys.argv
 consumer = Consumer({"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"], "group.id": "billing",
-                     "auto.offset.reset": "earliest", "enable.auto.offset.store": not is_fixed})
+                     "auto.offset.reset": "earliest", "enable.auto.offset.store": not is_fixed,
+                     "auto.commit.interval.ms": sys.argv[1]})
 consumer.subscribe(["orders"])
 while True:
     if (message := consumer.poll(0.5)) and not message.error():
@@ -155,7 +156,7 @@ while True:
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize(("arguments", "code"), [([], 1), (["--fixed"], 0)])
+@pytest.mark.parametrize(("arguments", "code"), [(["5000"], 1), (["200"], 1), (["200", "--fixed"], 0)])
 def test_a_timer_that_commits_the_message_in_work_is_caught_by_the_database(tmp_path, arguments, code):
     server_or_skip("kafka")
     (tmp_path / "billing.py").write_text(WRITES_ROWS)

@@ -41,6 +41,8 @@ SKIPS_DUPLICATES = "the consumer marks a key after its work, prints it if it was
 MARKS_FIRST = "the consumer marks a key before its work, and skips marked ones"
 COMMITS_AT_EXIT = "at SIGTERM, the consumer acknowledges the rest of its batch"
 ACKNOWLEDGES_CANCELLED = "at SIGTERM, the consumer cancels the work on a message, and acknowledges it"
+GATHERS = "the consumer works on a whole batch at once, prints its keys, and acknowledges it"
+GATHERS_AND_CANCELS = "the same, but at SIGTERM it cancels that work, and still acknowledges the batch"
 QUEUES_IN_MEMORY = "the producer prints a key when it queues the message, and retries for ever"
 HAS_OUTBOX = "the same, but the queue outlasts a crash, so that it needs no flush at its end"
 SECOND_WAITS = "a second consumer waits as a standby"
@@ -242,6 +244,21 @@ class Programs:
         await asyncio.sleep(COMMIT_S * queued.qsize())
         logger.cancel()
 
+    async def _consume_gathered(self, say, stop):
+        consumer = await self._succeeding_consumer()
+        while not stop.is_set():
+            if not (batch := await consumer.receive(3 * RETRY_S)):
+                continue
+            work = asyncio.create_task(asyncio.sleep(self._scenario.handling_s))
+            await asyncio.wait([work, asyncio.create_task(stop.wait())], return_when=asyncio.FIRST_COMPLETED)
+            await asyncio.sleep(COMMIT_S / 3)  # overdue work ends before the signal is noticed
+            if work.done() or self._shop.flaw == GATHERS:
+                await work
+                for delivery in batch:
+                    await self._bill(delivery.receipt[1].message, say)
+            for delivery in batch:
+                consumer.acknowledge(delivery)
+
     async def _consume_with_timer(self, say, stop):
         consumer = await self._succeeding_consumer()
         waiting, to_commit = [], []
@@ -353,6 +370,8 @@ class Programs:
             await self._consume_one_by_one(say, stop)
         if self._shop.flaw in (POOL_PRINTS_AFTER_COMMIT, POOL_ACKNOWLEDGES_FIRST):
             await self._consume_with_pool(say, stop)
+        if self._shop.flaw in (GATHERS, GATHERS_AND_CANCELS):
+            await self._consume_gathered(say, stop)
         if self._shop.flaw in (COMMITS_BATCHES, LOGS_BESIDE_BATCHES):
             await self._consume_batches(say, stop)
         if self._shop.flaw in (THREAD_COMMITS_RECEIVED, THREAD_COMMITS_FLUSHING, THREAD_COMMITS_HANDLED):

@@ -84,6 +84,7 @@ TIMERS = [
     {"flush_s": 5},
     {"flush_s": 15, "rate": 2},
 ]
+POOLS = [{"work_s": 0.05, "broker": LIKE_KAFKA | {"batch": batch}} for batch in (4, 10, 1000)]
 CARELESS = [
     *((flaws.THREAD_COMMITS_RECEIVED, fields) for fields in TIMERS),
     *(
@@ -101,6 +102,7 @@ CARELESS = [
     *((flaws.COMMITS_AT_EXIT, {"rate": rate}) for rate in (8, 2, 1)),
     *((flaws.COMMITS_AT_EXIT, {"broker": {"batch": batch, "redelivery_s": 1000.0}}) for batch in (2, 5, 7)),
     (flaws.ACKNOWLEDGES_CANCELLED, {}),
+    *((flaws.GATHERS_AND_CANCELS, fields) for fields in POOLS),
     (flaws.ACKNOWLEDGES_AND_RESTS, {"throttle_s": 0.05, "work_s": 0.03}),
     (flaws.ACKNOWLEDGES_AND_RESTS, {"throttle_s": 0.2, "work_s": 0.05, "rate": 2}),
 ]
@@ -110,6 +112,7 @@ CAREFUL = [
     (flaws.COMMITS_HANDLED, {"commit_delay_s": 1, "work_s": 0.002}),
     (flaws.COMMITS_BATCHES, {"work_s": 0.3, "rate": 3}),
     (flaws.LOGS_BESIDE_BATCHES, {}),
+    *((flaws.GATHERS, fields) for fields in POOLS),
     (flaws.LOGS_BESIDE_BATCHES, {"work_s": 0.3, "broker": LIKE_KAFKA | {"batch": 70}}),  # one commit falls in the hold
     *((flaws.POOL_PRINTS_AFTER_COMMIT, {"work_s": work_s, "slow_every": 13}) for work_s in (0.05, 0.3)),
     (flaws.POOL_PRINTS_AFTER_COMMIT, {"work_s": 0.2, "rate": 3, "logs": True}),

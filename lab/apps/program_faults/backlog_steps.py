@@ -33,7 +33,12 @@ STEPS_INTO_BATCH: Final = 3
 STEP_PERIOD_S: Final = 0.4994
 """A timer that is overdue fires at the start of a step, when the message that it commits ends too. If its interval is
 five seconds, it fires next 6 ms into a step, in the following message. Other multiples of 0.5 s drift there too."""
-CRASH_STEPS: Final = 40
+SHORT_STEP_S: Final = 1.5 * WORK_S
+CRASH_STEPS_S: Final = (
+    *[SHORT_STEP_S] * 40,
+    *(interval_ms / 1000 + late_s for late_s in (0.004, 0.007) for interval_ms in range(50, 500, 50)),
+)
+"""The later steps are for timers below half a second, which fire at a step's start and again just before its end."""
 
 
 class _Step(NamedTuple):
@@ -48,7 +53,7 @@ class _Step(NamedTuple):
 def freeze_for_crash(consumer: WatchedConsumer) -> Moment | None:
     """Freeze the consumer early in a message of a backlog, if its work takes long enough for that."""
     freezes = Counter[bool]()
-    for is_in_batch, _ in _freezes_in_work(consumer, 2 * INTO_BACKLOG):
+    for is_in_batch, _, _ in _freezes_in_work(consumer, 2 * INTO_BACKLOG):
         is_after_commit = bool(consumer.given_up())
         freezes[is_after_commit] += 1
         needed = FREEZES_AFTER_COMMIT if is_after_commit else FREEZES_BEFORE_COMMIT
@@ -61,11 +66,13 @@ def freeze_for_crash(consumer: WatchedConsumer) -> Moment | None:
 def freeze_for_signal(consumer: WatchedConsumer) -> Moment | None:
     """The same for an orderly stop, which should come in the middle of a batch, and before the work is overdue.
 
-    A consumer without a handler ends at once, so it must not be between a commit and its line. If a freeze has found it
-    there, it gets no last step, after which the brokers cannot be asked any more.
+    A consumer without a handler ends at once, so it must not be between a commit and its line. After its last step the
+    brokers cannot be asked any more. So it gets that step only if its lines precede its commits, or if it has a single
+    worker, which no freeze has found after a commit.
     """
+    is_line_first = consumer.holds_next_line() and not consumer.wait_until(consumer.given_up, 2 * LOGGING_S)
     steps_at_end = freezes_after_commit = 0
-    for is_in_batch, step in _freezes_in_work(consumer, BATCHES_KEYS):
+    for is_in_batch, step, lines in _freezes_in_work(consumer, BATCHES_KEYS):
         if consumer.given_up():
             freezes_after_commit += 1
             if freezes_after_commit == ROUNDS:
@@ -75,16 +82,16 @@ def freeze_for_signal(consumer: WatchedConsumer) -> Moment | None:
             if has_more and steps_at_end < STEPS_INTO_BATCH and _is_at_end_of_batch(consumer):
                 steps_at_end += 1
                 continue
-            if step and has_more and not freezes_after_commit:
+            if has_more and not freezes_after_commit and (is_line_first or lines == 1):
                 consumer.program.step_before_signal(*step)
             return Moment.IN_WORK
     return None
 
 
-def _freezes_in_work(consumer: WatchedConsumer, keys: int) -> Iterator[tuple[bool, _Step | None]]:
+def _freezes_in_work(consumer: WatchedConsumer, keys: int) -> Iterator[tuple[bool, _Step, int]]:
     """Let the consumer work off a backlog of so many keys in steps. After each step that has left it frozen in a
-    message, yield whether it is probably in the middle of a batch, and the step if it has led from one message into the
-    next. Of several workers, one may be silent because it waits for the answer to its commit.
+    message, yield whether it is probably in the middle of a batch, the step, and how many lines with keys it has
+    printed in it. Of several workers, one may be silent because it waits for the answer to its commit.
 
     A freeze outlasts whatever the consumer waits for. So it finishes its messages at once when it goes on, and is
     then silent for as long as the next ones take. If it regularly needs further steps until its next key, as with
@@ -117,7 +124,7 @@ def _freezes_in_work(consumer: WatchedConsumer, keys: int) -> Iterator[tuple[boo
         backlog = _freeze_for_backlog(consumer, SETTLE_S, len(run.key_lines_s) + 1)
         if is_in_work:
             freezes += 1
-            yield is_in_batch, step if len(run.key_lines_s) == 1 else None
+            yield is_in_batch, step, len(run.key_lines_s)
 
 
 def _build_backlog(consumer: WatchedConsumer, keys: int) -> int:
@@ -167,8 +174,8 @@ def step_through_backlog(consumer: WatchedConsumer, *, is_crash: bool) -> Moment
     _freeze_for_backlog(consumer, BACKLOG_S)
     rows = len(consumer.program.handled_ns)
     began = time.monotonic()
-    for step in range(CRASH_STEPS if is_crash else INTO_BACKLOG + STEPS_INTO_BATCH):
-        consumer.program.run_for(1.5 * WORK_S, began + step * STEP_PERIOD_S)
+    for step, seconds in enumerate(CRASH_STEPS_S if is_crash else [SHORT_STEP_S] * (INTO_BACKLOG + STEPS_INTO_BATCH)):
+        consumer.program.run_for(seconds, began + step * STEP_PERIOD_S)
         time.sleep(LOGGING_S)
         if is_crash and _has_given_up_rows(consumer):
             return Moment.AFTER_COMMIT
