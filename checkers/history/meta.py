@@ -12,6 +12,7 @@ from checkers.declarations.workload_traits import Traits
 from checkers.history.event import FORMAT_VERSION, FORMAT_WITH_FEATURES
 from checkers.history.features import unknown_features
 from checkers.history.older_meta import (
+    lacks_min_in_sync,
     upgraded_meta,
     with_claims_about_service,
     with_rerouting,
@@ -150,10 +151,6 @@ class Gates(msgspec.Struct, frozen=True):
 
 ODD_SETTING: Final = "effective-settings"
 """The pattern of a `log-pattern` event about a setting that a node did not confirm."""
-PROGRAM_HANDLING: Final = "program-handling"
-"""Earlier releases' event with figures of users' consumers."""
-PROGRAM_FINDING: Final = "program-finding"
-"""Earlier releases' event of a finding about users' programs; its value has a `kind`, a `severity` and a `text`."""
 APPLICATION: Final = "application"
 """The workload of a run in which a user's own program sent the messages. Its output says which were acknowledged."""
 
@@ -218,6 +215,8 @@ class Meta(msgspec.Struct, frozen=True, dict=True):
     """What the system claims. `parse_meta` translates older recordings."""
     why_claims_are_guessed: str = ""
     """Set if that translation does not know the system."""
+    has_unknown_minimum: bool = False
+    """A leader with an in-sync set may answer alone, and the claims do not tell when it must refuse sends."""
     words: Words = msgspec.field(default_factory=Words)
     """`parse_meta` fills them in for older recordings."""
     roles: dict[str, list[str]] = msgspec.field(default_factory=dict)
@@ -392,4 +391,4 @@ def parse_meta(value: Any) -> Meta:
     except msgspec.ValidationError as error:
         raise MetaError(f"the meta event is malformed: {error}") from error
     claims = with_rerouting(with_claims_about_service(meta.claims, meta.client), meta.system, meta.progress.because)
-    return msgspec.structs.replace(meta, claims=claims)
+    return msgspec.structs.replace(meta, claims=claims, has_unknown_minimum=lacks_min_in_sync(claims))

@@ -147,6 +147,12 @@ def with_rerouting(claims: Claims, system: str, reason_for_grace: str) -> Claims
     return replace(claims, rerouting_s=max(0.0, float(stall[1]) - 20), rerouting_setting="net_ticktime")
 
 
+def lacks_min_in_sync(claims: Claims) -> bool:
+    """Return whether these may be claims of RocketMQ's controllers from a release that did not record `min_in_sync`.
+    The oldest also lack `all_in_sync` and `lag_s`."""
+    return not claims.by and not claims.min_in_sync and (claims.all_in_sync or not claims.lag_s)
+
+
 def _of_system_file(meta: _OlderMeta, declared: _Declared, group: _OlderGroup) -> Claims:
     """These recordings do not say whether copies were written."""
     return Claims(

@@ -90,6 +90,14 @@ class FlowFigures(msgspec.Struct, frozen=True, kw_only=True):
         return f"all {self.acknowledged:,} acknowledged keys {state}{later}"
 
 
+class ConsumerFigures(msgspec.Struct, frozen=True):
+    """Over all topics: how many keys the consumers have never handled or got again, and their longest stall."""
+
+    never_handled: int
+    redelivered: int | None = None
+    stall_s: float | None = None
+
+
 class FailureCounts(msgspec.Struct, frozen=True, kw_only=True):
     """How many sends a producer has reported as failed. `by_fault` has the ids of the faults as keys."""
 

@@ -9,7 +9,7 @@ import shlex
 import pytest
 
 import brokerlab
-from checkers.history.meta import PROGRAM_HANDLING
+from checkers.facts.older_programs import PROGRAM_HANDLING
 from checkers.judging.judgement import judge
 from lab.apps.programs.plan_demands import unjudged_demand_lines
 from lab.cli.main import main

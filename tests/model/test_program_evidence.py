@@ -6,8 +6,8 @@ from dataclasses import replace
 import pytest
 from click.testing import CliRunner
 
+from checkers.facts.older_programs import PROGRAM_FINDING, PROGRAM_HANDLING
 from checkers.history.builder import load_history
-from checkers.history.meta import PROGRAM_FINDING, PROGRAM_HANDLING
 from checkers.results.verdict import Severity
 from lab.apps.background.trial import Application, checked_trial
 from lab.cli.main import main

@@ -78,11 +78,8 @@ class _Promises:
         """Mark those of the impossible sends that a leader may confirm alone, since its followers left the in-sync set
         while they waited. The first such answer shows that the set is too small, so a later send must be refused."""
         meta = self._facts.history.meta
-        claims = meta.claims
-        if not claims.min_in_sync:
-            # Older recordings of RocketMQ's controllers lack that claim, and the oldest also `all_in_sync` and `lag_s`.
-            has_controllers = not claims.by and meta.elects(self._group) == "in-sync"
-            return np.full(len(impossible), has_controllers and (claims.all_in_sync or not claims.lag_s))
+        if not meta.claims.min_in_sync:
+            return np.full(len(impossible), meta.has_unknown_minimum and meta.elects(self._group) == "in-sync")
         begin, end = self._sends.begin[impossible], self._sends.end[impossible]
         earlier_begin, _ = prefix_maximum(end=end, key=begin, begin=begin)  # of an impossible send answered before
         since_earlier = possible_copies(self._facts, self._group, self._node, Intervals(earlier_begin, end))

@@ -1,10 +1,8 @@
 """C26, programs-go-on: did a user's own programs go on after the faults, and handle each message as often as demanded?
 
-`checkers.programs` decides that from the events about the programs. A history of an earlier release has findings and
-figures in their place, which are taken as they are.
+`checkers.programs` decides that from the events about the programs.
 """
 
-import contextlib
 from typing import Final
 
 import msgspec
@@ -13,7 +11,7 @@ from checkers.checks.counted_bounds import judged_excess
 from checkers.checks.declaration import Checker
 from checkers.declarations.check_names import CheckCode
 from checkers.facts.facts import Facts
-from checkers.history.meta import PROGRAM_FINDING, PROGRAM_HANDLING
+from checkers.facts.older_programs import has_stored_results, stored_figures, stored_findings
 from checkers.programs.keys import keys_text
 from checkers.programs.observations import EVENTS
 from checkers.programs.result import (
@@ -22,7 +20,7 @@ from checkers.programs.result import (
     FAILED_SENDS,
     LOST,
     LOST_KEYS,
-    UNPROVEN,
+    ConsumerFigures,
     FlowFigures,
     ProgramFinding,
     ProgramsResult,
@@ -32,24 +30,12 @@ from checkers.results.verdict import Anomaly, Findings, Record, Severity
 
 NAME: Final = CheckCode.PROGRAMS_GO_ON
 TITLE: Final = "programs go on, and handle every message"
-STORED_FINDING_KINDS: Final = (
-    "never-handled",
-    "stored-twice",
-    "handled-twice",
-    "standstill",
-    "nothing-at-risk",
-    "weak-acknowledgement",
-    "restarted",
-    "idle-consumer",
-)
-"""The kinds of findings that the history of an earlier release may contain as events."""
-PROGRAM_EVENTS: Final = (*EVENTS.values(), PROGRAM_FINDING, PROGRAM_HANDLING)
 
 
 def has_programs(facts: Facts) -> bool:
     """Tell whether the check applies: the user's own programs were observed, or a user's command ran and the history
     has a message that the lab did not send (a foreign value)."""
-    has_events = any(facts.history.lab(name) for name in PROGRAM_EVENTS)
+    has_events = any(facts.history.lab(name) for name in EVENTS.values()) or has_stored_results(facts.history)
     return has_events or (_ran_user_command(facts) and has_foreign_value(facts.history.values))
 
 
@@ -66,7 +52,10 @@ def check_programs(facts: Facts) -> Record:
     if result.failed_sends is not msgspec.UNSET:
         findings.counts[FAILED_SEND_COUNT] = result.failed_sends.total
     _add_message_counts(findings, result, is_beside_load=_has_lab_load(facts))
-    _add_findings_stored_in_old_history(findings, facts)
+    for anomaly in stored_findings(facts.history):
+        findings.found(anomaly)
+    for figures in stored_figures(facts.history):
+        _add_consumer_figures(findings, figures)
     if not _has_lab_load(facts):
         _check_bounds(facts, findings)
     return findings.record()
@@ -158,42 +147,21 @@ def _add_losses(findings: Findings, flows: list[FlowFigures]) -> None:
         findings.found(Anomaly(LOST, Severity.VIOLATION, f"{text}: {keys_text(flow.lost)}", scope=flow.topic))
 
 
-def _sum_consumer_figures(topics: list[FlowFigures], *, is_beside_load: bool) -> _ConsumerFigures:
+def _sum_consumer_figures(topics: list[FlowFigures], *, is_beside_load: bool) -> ConsumerFigures:
     """Sum over all topics the messages that the user's programs never handled or got again, and find the longest stall.
 
     If the lab's own clients ran, too (`is_beside_load`), they measure the downtime, so stalls are left out.
     """
     redelivered = [topic.redelivered for topic in topics if topic.redelivered is not None]
     stalls_s = [topic.stall_s for topic in topics if topic.stall_s is not None and not is_beside_load]
-    return _ConsumerFigures(
+    return ConsumerFigures(
         never_handled=sum(len(topic.never_handled) + len(topic.skipped_at_start) for topic in topics),
         redelivered=sum(redelivered) if redelivered else None,
         stall_s=max(stalls_s, default=None),
     )
 
 
-def _add_findings_stored_in_old_history(findings: Findings, facts: Facts) -> None:
-    """Add the findings and figures about programs that an earlier release has stored as events in the history. A
-    finding with an unknown severity is undecided."""
-    severities = {severity.value: severity for severity in Severity}
-    for event in facts.history.lab(PROGRAM_FINDING):
-        value = event.value if isinstance(event.value, dict) else {}
-        ops = (event.index,)
-        severity = severities.get(str(value.get("severity")), Severity.UNDECIDED)
-        kind = str(value["kind"]) if value.get("kind") in STORED_FINDING_KINDS else UNPROVEN
-        findings.found(Anomaly(kind, severity, str(value.get("text")), ops=ops, core=ops))
-    for event in facts.history.lab(PROGRAM_HANDLING):
-        with contextlib.suppress(msgspec.ValidationError):  # no verdict depends on the figures
-            _add_consumer_figures(findings, msgspec.convert(event.value, _ConsumerFigures))
-
-
-class _ConsumerFigures(msgspec.Struct):
-    never_handled: int
-    redelivered: int | None = None
-    stall_s: float | None = None
-
-
-def _add_consumer_figures(findings: Findings, handling: _ConsumerFigures) -> None:
+def _add_consumer_figures(findings: Findings, handling: ConsumerFigures) -> None:
     """Record how many messages the consumers never handled or got again, and their longest stall."""
     findings.counts["never handled"] = handling.never_handled
     if handling.redelivered is not None:
