@@ -2,6 +2,8 @@
 
 import hashlib
 import sys
+from importlib.machinery import ModuleSpec, SourceFileLoader
+from importlib.util import module_from_spec
 from pathlib import Path
 from types import ModuleType
 from typing import Final
@@ -36,7 +38,8 @@ def digest_of(source: bytes) -> str:
 
 def executed_module(file: FileSource) -> ModuleType:
     """Execute a file as a new module. Raises PlanError with the line of its exception."""
-    module = ModuleType(f"brokerlab_system_{digest_of(file.source)}")
+    name = f"brokerlab_system_{digest_of(file.source)}"
+    module = module_from_spec(ModuleSpec(name, SourceFileLoader(name, str(file.path))))  # else tracebacks warn
     module.__file__ = str(file.path)
     sys.modules[module.__name__] = module  # dataclasses look their module up
     try:
