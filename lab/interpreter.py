@@ -11,7 +11,7 @@ import sys  # nothing else: these two are there before the path of imports matte
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 """The folder that holds the lab's packages."""
-UTF8_OPTIONS = ("-X", "utf8") if sys.flags.utf8_mode else ()
+UTF8_OPTIONS = ("-X", f"utf8={sys.flags.utf8_mode}")
 """With these, another Python encodes paths as this one does."""
 
 

@@ -51,7 +51,7 @@ def test_a_release_promises_what_ours_does(tmp_path: Path, monkeypatch: pytest.M
         assert "brokerRole=SYNC_MASTER" in conf
         assert program.argv[0] == "java"
     ours = PythonNodes().program("namesrv", "namesrv", tmp_path, {"listenPort": 7})
-    assert ours.argv[3:5] == ["nodes", "namesrv"]
+    assert " nodes namesrv " in " ".join(ours.argv)
     assert (tmp_path / "namesrv.conf").read_text() == "listenPort=7\nbindAddress=127.0.0.1\n"
 
 
