@@ -263,6 +263,7 @@ class Moment(StrEnum):
     AFTER_COMMIT = "after-commit"  # its output flowed, and it had not reported a message that it had committed
     IN_WORK = "in-work"  # it had just begun a message of a backlog
     IN_BACKLOG = "in-backlog"  # keys waited for it, and its messages take too little time to aim at one
+    MISSED = "missed"  # the same, but they take long enough, and only their uneven timing has spoilt the aim
     IDLE = "idle"
 
 

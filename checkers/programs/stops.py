@@ -14,7 +14,8 @@ def idle_stop_findings(recording: Recording, consumers: Sequence[RecordedProgram
     """Yield a doubt for each consumer that had no message in hand at any of its stops, with the command that can decide
     it if the recording has one. One that had not handled any key until then is a standby, and gets a note.
 
-    One whose commit the lab has awaited in vain gets a doubt too, unless it seems to keep its position elsewhere."""
+    A stop that has missed the work gives a doubt too. So does a commit that the lab has awaited in vain, unless the
+    consumer seems to keep its position elsewhere."""
     commands = [one.command for one in recording.all(Untried) if one.omission is Omission.WORKING_CONSUMER]
     for consumer in consumers:
         stops = [stop for stop in recording.all(ConsumerStop) if stop.program == consumer.name]
@@ -27,6 +28,9 @@ def idle_stop_findings(recording: Recording, consumers: Sequence[RecordedProgram
                 )
             else:
                 yield ProgramFinding(NOT_TRIED, Severity.NOTE, f"{text}, and seems to keep its position elsewhere.")
+        if any(stop.moment is Moment.MISSED for stop in stops):
+            text = f"A stop of {consumer.name} has missed its work, whose timing was too uneven."
+            yield doubt(f"{text} Repeat the trial on a quieter machine, or use --handled-query.", NOTHING_AT_RISK)
         if not stops or any(stop.moment is not Moment.IDLE for stop in stops):
             continue
         text = f"{consumer.name} had no message in hand at any of its stops"

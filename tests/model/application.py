@@ -14,6 +14,7 @@ from tests.model.system import RETRY_S, Client, ModelSystem
 TOPIC = "orders"
 PROCESS_NUMBERS = 100_000
 COMMIT_S = 0.003
+ANSWER_TIMEOUT_S = 1.0  # as in nats-py, where it also expires if the answer came while the process was frozen
 REPORTS_FAILED_SENDS = "the producer prints a key although its send has failed"
 GIVES_UP = "the producer hangs after a failed send"
 EXITS = "the producer exits after a failed send"
@@ -339,7 +340,9 @@ class Programs:
             self._marked |= {message} if flaw == SKIPS_DUPLICATES else set()
             if flaw == PRINTS_AFTER_COMMIT:
                 consumer.acknowledge(delivery)
+                asked_s = self.broker.now
                 await asyncio.sleep(self._shop.answer_s)
+                is_new = self.broker.now - asked_s < ANSWER_TIMEOUT_S
             if flaw in (LOGS_IN_BACKGROUND, LOGS_BESIDE_TIMER, HANDS_OFF):
                 queued.put_nowait(message)
             elif is_new:

@@ -8,8 +8,10 @@ from checkers.programs.observations import ConsumerStop, Moment
 from checkers.results.verdict import Severity
 from lab.apps.background import trial as trial_module
 from lab.apps.background.trial import Application, checked_trial
+from lab.apps.control.program_requests import RunProgram
 from lab.apps.program_faults.fault_names import PRODUCER_CUT
 from lab.apps.program_faults.trial_faults import FaultedPrograms
+from lab.apps.programs.hosted_programs import HostedPrograms
 from lab.cli.trial_plan import planned_trial
 from lab.errors import UnprovenError
 from lab.plan.planfile import tables_text
@@ -210,6 +212,18 @@ def test_handling_once_is_proven_only_by_a_message_that_comes_twice(tmp_path, fl
 def test_a_consumer_whose_commit_no_crash_has_met_gets_no_pass(tmp_path, flaw, resume_s, verdict):
     trial, _ = tried(tmp_path, flaw, commit_s=120, rate=1, resume_s=resume_s)
     assert trial.verdict == verdict, trial.explanation
+
+
+@pytest.mark.parametrize(("work_s", "verdict"), [(0.03, "unknown"), (0, "valid")])
+def test_a_stop_that_a_busy_machine_keeps_from_the_work_gives_no_pass(tmp_path, monkeypatch, work_s, verdict):
+    run = HostedPrograms.run
+
+    async def run_too_long(programs, request):
+        return await run(programs, RunProgram(request.name, request.seconds and request.seconds + 0.02, request.at_s))
+
+    monkeypatch.setattr(HostedPrograms, "run", run_too_long)
+    trial, moments = tried(tmp_path, flaws.ACKNOWLEDGES_CANCELLED if work_s else flaws.COMMITS_EACH, work_s=work_s)
+    assert (trial.verdict, Moment.MISSED in moments) == (verdict, bool(work_s)), trial.explanation
 
 
 def test_the_first_stop_does_not_wait_for_a_key_of_the_held_consumer(tmp_path):

@@ -4,7 +4,7 @@ import time
 from collections import Counter
 from collections.abc import Iterator
 from itertools import pairwise
-from statistics import median_high
+from statistics import median_high, median_low
 from typing import Final, NamedTuple
 
 from checkers.programs.observations import Moment
@@ -48,6 +48,14 @@ class _Step(NamedTuple):
     seconds: float
     silence_s: float
     longest_s: float
+
+
+class _Silence(NamedTuple):
+    """A time after a freeze. It ``is_long`` if most messages take so long that a stop must be able to meet one."""
+
+    begins_s: float
+    ends_s: float
+    is_long: bool
 
 
 def freeze_for_crash(consumer: WatchedConsumer) -> Moment | None:
@@ -97,15 +105,13 @@ def _freezes_in_work(consumer: WatchedConsumer, keys: int) -> Iterator[tuple[boo
     then silent for as long as the next ones take. If it regularly needs further steps until its next key, as with
     a pause between messages, only the last of them is certain to be work.
     """
-    if (silence_s := _silence_after_freezes(consumer)) is None:
+    begins_s, ends_s, is_long = _silence_after_freezes(consumer)
+    if begins_s == ends_s:
+        consumer.is_work_missed = is_long
         return
-    begins_s, ends_s = silence_s
-    if consumer.is_sending():
-        consumer.program.run_for(None)
-        consumer.wait_until(lambda: consumer.waiting() < 2, BACKLOG_S)
     backlog = _build_backlog(consumer, keys)
     began = time.monotonic()
-    step = _Step((begins_s + ends_s) / 2, WORK_S / 3, 0.8 * ends_s)
+    step = _Step((begins_s + ends_s) / 2, WORK_S / 3, begins_s + 0.8 * (ends_s - begins_s))
     lines = silent_steps = freezes = 0
     silent_steps_before_lines: list[int] = []
     while backlog and time.monotonic() < began + STEPS_S + freezes * LONGEST_FREEZE_S:
@@ -125,22 +131,28 @@ def _freezes_in_work(consumer: WatchedConsumer, keys: int) -> Iterator[tuple[boo
         if is_in_work:
             freezes += 1
             yield is_in_batch, step, len(run.key_lines_s)
+    consumer.is_work_missed = is_long and lines > INTO_BACKLOG and backlog > 1
 
 
 def _build_backlog(consumer: WatchedConsumer, keys: int) -> int:
     """Freeze the consumer when so many keys wait for it, and return their number. A slow producer needs
     longer for them than a freeze may last, so the consumer waits in the write of a key instead."""
-    if _freeze_for_backlog(consumer, BACKLOG_S) < keys and consumer.is_sending():
+    if not consumer.is_sending():
+        return _freeze_for_backlog(consumer, SETTLE_S)
+    consumer.program.run_for(None)
+    consumer.wait_until(lambda: consumer.waiting() < 2, BACKLOG_S)
+    _freeze_outside_commit(consumer)  # or the wait for the answer may time out, and the line would never come
+    if _freeze_for_backlog(consumer, BACKLOG_S) < keys:
         consumer.program.run_for(None)
         consumer.program.hold_output()
         consumer.wait_until(lambda: consumer.waiting() >= keys or not consumer.is_sending(), consumer.patience_s)
     return _freeze_for_backlog(consumer, 0)
 
 
-def _silence_after_freezes(consumer: WatchedConsumer) -> tuple[float, float] | None:
+def _silence_after_freezes(consumer: WatchedConsumer) -> _Silence:
     """Return from when until when after a freeze the consumer usually prints no key, although keys wait for it.
 
-    The result is None if that is too short for work. If other gaps are short, a long one may be a slow answer of
+    That time is empty if it is too short for work. If other gaps are short, a long one may be a slow answer of
     the brokers, so it must then be twice as long.
     """
     silences_s = []
@@ -152,20 +164,30 @@ def _silence_after_freezes(consumer: WatchedConsumer) -> tuple[float, float] | N
         silences_s += [pair for pair in pairwise(times_s) if pair[1] - pair[0] >= WORK_S][:1]
         short_gaps += sum(WORK_S / 8 < later - earlier < WORK_S for earlier, later in pairwise(run.key_lines_s))
     if len(silences_s) < ROUNDS // 2:
-        return None
+        return _Silence(0, 0, is_long=False)
     begins_s = median_high(begin_s for begin_s, _ in silences_s)
     ends_s = sorted(end_s for _, end_s in silences_s)[1]
-    return (begins_s, ends_s) if ends_s - begins_s >= WORK_S * (2 if short_gaps > 1 else 1) else None
+    is_work = ends_s - begins_s >= WORK_S * (2 if short_gaps > 1 else 1)
+    usual_s = median_low(end_s - begin_s for begin_s, end_s in silences_s)
+    is_long = short_gaps <= 1 and 2 * WORK_S <= usual_s < RUN_S - WORK_S  # a silent run may fill a buffer
+    return _Silence(begins_s, ends_s if is_work else begins_s, is_long)
 
 
 def freeze_between_messages(consumer: WatchedConsumer) -> Moment:
     """Freeze the consumer when it has printed all keys that it has committed, and let further ones wait for it."""
+    _freeze_outside_commit(consumer)
+    if not _freeze_for_backlog(consumer, BACKLOG_S / 2):
+        return Moment.IDLE
+    return Moment.MISSED if consumer.is_work_missed else Moment.IN_BACKLOG
+
+
+def _freeze_outside_commit(consumer: WatchedConsumer) -> None:
+    """Try a few times to freeze the consumer when it has printed all keys that it has committed."""
     for attempt in range(ROUNDS):
         run = consumer.program.run_for(RUN_S + attempt * WORK_S)  # out of step with a steady producer
         time.sleep(SETTLE_S)
         if run.silence_s > WORK_S / 2 and not consumer.given_up():
-            break
-    return Moment.IN_BACKLOG if _freeze_for_backlog(consumer, BACKLOG_S / 2) else Moment.IDLE
+            return
 
 
 def step_through_backlog(consumer: WatchedConsumer, *, is_crash: bool) -> Moment:

@@ -41,6 +41,7 @@ class WatchedConsumer:
         self.program = program
         self.patience_s = patience_s
         self.uncommitted_s = 0.0  # see `ConsumerStop`
+        self.is_work_missed = False  # see `Moment.MISSED`
         memberships = progress.cluster.recording.ask_groups(progress.topic, progress.consumers).memberships
         self.members = group_of_victims([program.name], progress.consumers, memberships)[1]
         times_ns = progress.acknowledged_ns()
